@@ -64,7 +64,7 @@ jobs:
       - run: apt-get update -q && apt-get install -qy --no-install-recommends chromium libfaketime
       # The tests look for lnd when they are compiled.
       - run: tests/lnd/build.sh
-      - run: cargo test --workspace --features debal-ldk/consensus --no-fail-fast 2>&1 | tee "$RUNNER_TEMP/tests"
+      - run: cargo test --workspace --features debal-nodes/consensus --no-fail-fast 2>&1 | tee "$RUNNER_TEMP/tests"
       - name: Check that the tests found lnd
         run: if grep -a '\.\.\. ignored, needs lnd' "$RUNNER_TEMP/tests"; then exit 1; fi
       - run: cargo test -p debal-simulator --features mutants --test mutants

@@ -2,7 +2,7 @@
 
 use crate::config::ConfigError;
 use debal_crypto::SeedFileError;
-use debal_fees_history::HistoryError;
+use debal_fees_manager::history::HistoryError;
 use debal_net::NetError;
 use debal_store::{JournalError, LockError};
 use debal_types::ChannelId;

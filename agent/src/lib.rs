@@ -44,10 +44,10 @@
 //! | --- | --- |
 //! | node state and DRL | `agent/liquidity/src/request.rs`, `agent/learning/src/needs.rs` |
 //! | gossip | `agent/net/src/gossip.rs` |
-//! | leader election | `protocol/group/src/election.rs` |
+//! | leader election | `protocol/src/group/election.rs` |
 //! | graph neural network (GNN) | `agent/learning/src/gnn` |
-//! | engine | `agent/rebalance/joint`, `protocol/cycles/src/member`, `agent/rebalance/src/engine` |
-//! | scheduler | `protocol/cycles/src/epoch`, `agent/liquidity/src/trigger.rs` |
+//! | engine | `agent/rebalance/joint`, `protocol/src/cycles/member`, `agent/rebalance/src/engine` |
+//! | scheduler | `protocol/src/cycles/epoch`, `agent/liquidity/src/trigger.rs` |
 //!
 //! Thresholds and a policy from deep reinforcement learning (DRL) decide which channels need
 //! liquidity, and members gossip their rounded balances. The elected leader estimates hidden
@@ -67,6 +67,7 @@ mod error;
 mod events;
 mod fees;
 mod group;
+pub mod import;
 pub mod init;
 mod liquidity;
 mod metrics;

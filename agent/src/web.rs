@@ -5,7 +5,7 @@ use crate::error::StartError;
 use crate::store::DataDir;
 use crate::supervisor::{Supervisor, Task};
 use debal_crypto::{Digest, Domain, Identity};
-use debal_fees_history::FeeHistory;
+use debal_fees_manager::history::FeeHistory;
 use debal_web::tell::Notifier;
 use debal_web::{Setup, Socket, Source, Web};
 use std::path::Path;

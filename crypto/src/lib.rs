@@ -1,8 +1,10 @@
 //! Keys, signatures, the election's VRF, hash locks and digests.
 //!
-//! Layer 0: everything above signs, verifies and hashes through this crate. It must never log,
-//! print or serialise a secret, never read a clock, and never hash or sign bytes without a label of
-//! the [`domain`] table in front of them.
+//! Start with [`Identity`], an agent's long-term key. The protocol signs and verifies through a
+//! [`Suite`], so that a simulation can use a faster one. [`vrf`] draws the tickets of an election.
+//!
+//! Every hash and signature covers a label from the [`domain`] table, so that a message of one kind
+//! never passes for another. No secret is logged, printed or serialised, and no clock is read.
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
 pub mod bytes;

@@ -3,7 +3,7 @@
 
 use data_encoding::HEXLOWER;
 use debal_fuzz::group::{crypto, honest_run};
-use debal_group::certificate::{HEADER, verify};
+use debal_protocol::group::certificate::{HEADER, verify};
 
 fn seeds() -> [Vec<u8>; 1] {
     let file = honest_run().certificate;

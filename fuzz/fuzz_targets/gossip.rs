@@ -3,7 +3,7 @@
 
 use debal_fuzz::group::{EPOCH_MS, HonestRun, crypto, honest_run, identity, now};
 use debal_fuzz::{seed, step, steps};
-use debal_group::Group;
+use debal_protocol::group::Group;
 use std::sync::LazyLock;
 
 const IS_GOSSIP: u8 = 4;

@@ -4,7 +4,7 @@
 use data_encoding::BASE32_NOPAD;
 use debal_crypto::{Digest, Domain};
 use debal_fuzz::group::{crypto, honest_run, now, profile};
-use debal_group::{Group, Invitation};
+use debal_protocol::group::{Group, Invitation};
 
 fn with_checksum(content: &[u8]) -> String {
     let digest = Digest::of(Domain::MessageDigest, &[b"debal/2/group;", content]);

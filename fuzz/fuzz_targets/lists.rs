@@ -3,8 +3,8 @@
 
 use debal_fuzz::group::{crypto, identity, now, profile};
 use debal_fuzz::{seed, step, steps};
-use debal_group::list::{Formation, ListEffect, MemberList, Position, Situation, list_of};
-use debal_group::{Charter, Group, NodeKey};
+use debal_protocol::group::list::{Formation, ListEffect, MemberList, Position, Situation, list_of};
+use debal_protocol::group::{Charter, Group, NodeKey};
 use std::sync::LazyLock;
 
 static CHARTER: LazyLock<Charter> =

@@ -1,8 +1,8 @@
 //! Summaries, loans, refreshes, plans, consents, reports and statements, as a member receives them.
 #![no_main]
 
-use debal_cycles::participant::*;
-use debal_cycles::*;
+use debal_protocol::cycles::participant::*;
+use debal_protocol::cycles::*;
 use debal_fuzz::{seed, step, steps};
 use debal_types::{ChannelId, Now};
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ const START_MS: u64 = 1_800_000_000_000;
 const EPOCH_MS: u64 = 600_000;
 /// The ring, in order. Nodes 1 and 3 are members, and node 1 is tested.
 const RING: [u8; 4] = [1, 2, 3, 4];
-const RELEASED: &str = include_str!("../../protocol/cycles/src/released.txt");
+const RELEASED: &str = include_str!("../../protocol/src/cycles/released.txt");
 
 fn key(node: u8) -> NodeKey {
     [node; 33].into()

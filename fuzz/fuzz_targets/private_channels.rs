@@ -1,9 +1,9 @@
 //! Agreements on private channels and their descriptions, as a member of a triangle receives them.
 #![no_main]
 
-use debal_cycles::participant::{Participant, Payload};
-use debal_cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
-use debal_cycles::{Extension, Member, NodeKey};
+use debal_protocol::cycles::participant::{Participant, Payload};
+use debal_protocol::cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
+use debal_protocol::cycles::{Extension, Member, NodeKey};
 use debal_fuzz::{seed, step, steps};
 use debal_types::{ChannelId, Now};
 

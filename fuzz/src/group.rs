@@ -6,7 +6,7 @@ use debal_crypto::{
     Digest, Domain, Identity, NodeId, RealSuite, Secret, Signature, SignatureError, Suite,
     VrfError, VrfKey, VrfOutput, VrfPreout, VrfProof,
 };
-use debal_group::{Charter, Crypto, Effect, Group, Invitation, Profile};
+use debal_protocol::group::{Charter, Crypto, Effect, Group, Invitation, Profile};
 use debal_types::Now;
 use std::sync::{Arc, LazyLock};
 

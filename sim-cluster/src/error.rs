@@ -6,7 +6,7 @@
 use std::io;
 use std::path::Path;
 
-pub use debal_topology::InputError;
+pub use debal_plan::topology::InputError;
 
 /// Why a command did not do what it was asked to.
 #[derive(Debug, thiserror::Error)]

@@ -1,8 +1,12 @@
-//! Real multi-process DEBAL clusters on real Lightning topologies: start agents, open channels,
-//! send payments, break things, and report what rebalancing changed.
+//! Runs clusters of real DEBAL agents on real Lightning nodes, and reports what rebalancing
+//! changed.
 //!
-//! This crate speaks to agents only through their control sockets and process signals. It must
-//! never reach into an agent's state, and never decide anything about money: it counts.
+//! Start with [`cli`], which has the commands. A run takes a `scenario`, has `launch` start the
+//! nodes and agents, sends the payments of `demand`, injects the `fault`s, and writes a `report`.
+//! `chaos` does the same under random faults, and audits the funds.
+//!
+//! A cluster reaches an agent only through its control socket and process signals, as an operator
+//! would. It decides nothing about funds.
 
 pub mod chaos;
 pub mod cli;
@@ -20,4 +24,4 @@ pub mod report;
 pub mod run;
 mod scenario;
 
-pub use debal_topology::{balances, random};
+pub use debal_plan::topology::{balances, random};

@@ -22,8 +22,10 @@ fn main() -> ExitCode {
         return sim_cluster::passthrough::run_dishonest(arguments);
     }
     if first.is_some_and(|first| first == LDK) {
-        return debal_ldk::cli::run(std::iter::once(OsString::from("debal-ldk")).chain(arguments));
+        return debal_nodes::ldk::cli::run(
+            std::iter::once(OsString::from("debal-ldk")).chain(arguments),
+        );
     }
-    debal_ldk_client::Program::is_inside(LDK);
+    debal_lightning::ldk::Program::is_inside(LDK);
     sim_cluster::cli::main()
 }

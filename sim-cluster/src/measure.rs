@@ -2,7 +2,7 @@
 //!
 //! A measure must never be computed in two places: progress, report and tests use these.
 
-use debal_topology::{Channel, Graph};
+use debal_plan::topology::{Channel, Graph};
 
 /// Gini coefficient of a node's outbound ratios: `sum_ij |z_i - z_j| / (2 n sum_j z_j)`, as in
 /// arXiv 1912.09555. 0 for a node without channels or without outbound liquidity.

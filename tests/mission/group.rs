@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, sim_cluster};
 use crate::member::{Cycle, Member, Outcome};
-use debal_ldk_client::wire::Hop;
+use debal_lightning::ldk::wire::Hop;
 use debal_test_support::{Polled, wait_for};
 use serde::Deserialize;
 use std::collections::BTreeMap;

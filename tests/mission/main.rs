@@ -11,8 +11,8 @@ mod group;
 mod member;
 mod request;
 
-use debal_cycles::Scorer;
-use debal_cycles::demand::Forecaster;
+use debal_protocol::cycles::Scorer;
+use debal_protocol::cycles::demand::Forecaster;
 use group::{Group, verify_offline};
 use member::Member;
 use std::collections::BTreeMap;

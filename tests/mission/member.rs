@@ -1,12 +1,12 @@
 //! One member of a group: blocking calls to its Lightning node, and to its agent's control socket.
 
 use crate::cluster::LIMIT;
-use debal_cycles::Scorer;
-use debal_ldk_client::LdkNode;
-use debal_ldk_client::wire::routing::{History, RouteHtlc};
-use debal_ldk_client::wire::{ChannelFields, Hop};
+use debal_lightning::ldk::LdkNode;
+use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
+use debal_lightning::ldk::wire::{ChannelFields, Hop};
+use debal_lightning::node::LightningKey;
 use debal_liquidity::status::{GroupStatus, Scid, Status};
-use debal_node::LightningKey;
+use debal_protocol::cycles::Scorer;
 use debal_types::ChannelId;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

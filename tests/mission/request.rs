@@ -1,12 +1,12 @@
 //! One fixed request to the leader's planner: a ring with chords, in which all nodes lend.
 
-use debal_cycles::demand::{Forecaster, ForwardCount, ForwardCounts, RoughCount};
-use debal_cycles::lending::{Band, LendingLimits};
-use debal_cycles::{
+use debal_protocol::cycles::demand::{Forecaster, ForwardCount, ForwardCounts, RoughCount};
+use debal_protocol::cycles::lending::{Band, LendingLimits};
+use debal_protocol::cycles::{
     ChannelState, CreditLimits, Input, Member, NodeKey, NodeState, Offer, Offers, PlanRequest,
 };
-use debal_joint::{Planner, Scoring};
 use debal_rebalance::engine::node::Graph;
+use debal_rebalance::group::{Planner, Scoring};
 use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::{Bounded, ChannelId};
 

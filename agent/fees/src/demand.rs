@@ -1,9 +1,9 @@
 //! The demand model's view of a node's state.
 
+use crate::learn::DAY_S;
+use crate::learn::span;
+use crate::learn::traffic::{ChannelState, DemandModel, NodeDemand, RecordedHistory, Transfer};
 use crate::state::{Channel, Node, NodeState};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::span;
-use debal_fees_learn::traffic::{ChannelState, DemandModel, NodeDemand, RecordedHistory, Transfer};
 
 const BLOCK_S: i64 = 600;
 

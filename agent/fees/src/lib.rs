@@ -1,9 +1,12 @@
-//! Fee rules: the text of a rule file and a node's state in, decisions with reasons out.
+//! Decides a node's fees from a rule file and a recorded state, without IO.
 //!
-//! Pure: no input or output, no clock, no randomness, no database. It must never apply anything:
-//! a decision is data, and the agent sends it. charge-lnd's files run unchanged; the superset adds
-//! keys and strategies and never changes what an old file means. `DESIGN.md` has the types,
-//! `docs/guide/fee-rules.md` every key.
+//! Start with [`Rules::compile`], and pass the result and a [`NodeState`] to [`evaluate`]. Each
+//! decision is data with its reasons, and `debal-fees-manager` sends it. A channel whose rule has
+//! an error is never changed. charge-lnd's files run unchanged; our keys only add to them.
+//!
+//! [`learn`] models each channel's demand, and [`learned`] turns that model into rates.
+//! [`announced`] has the rule for lowering a depleted channel's `max_htlc`. `DESIGN.md` explains
+//! the types, and `docs/guide/fee-rules.md` lists every key.
 
 mod advice;
 pub mod announced;
@@ -22,6 +25,7 @@ mod held;
 pub mod ids;
 mod ini;
 mod interpolate;
+pub mod learn;
 pub mod learned;
 mod learning_start;
 pub mod limits;

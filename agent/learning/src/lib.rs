@@ -8,7 +8,7 @@
 //!
 //! [`model`] reads their files, and [`net`] evaluates small dense networks.
 //!
-//! This crate only runs models; `debal-train` trains them. It must never read a clock or a file,
+//! This crate only runs models; `debal-lab` trains them. It must never read a clock or a file,
 //! use randomness, or panic on a bad model.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]

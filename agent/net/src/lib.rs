@@ -1,12 +1,12 @@
-//! The libp2p shell of DEBAL: opaque bytes in, opaque bytes out, everything bounded.
+//! The libp2p network between agents, over TCP or custom Lightning messages.
 //!
-//! [`start`] gives a [`NetHandle`] to speak through and a receiver of [`NetEvent`]s to listen to.
-//! Direct messages go over request-response, gossip over gossipsub with explicit verdicts; peers
-//! prove the network id by identify. The consumer chooses whom to dial, and only peers that it
-//! gives a score of 0 or more by [`NetHandle::set_app_score`] take part in gossip.
+//! Start with [`start`], which returns a [`NetHandle`] for sending and a receiver of [`NetEvent`]s.
+//! Direct messages use request-response. Gossip uses gossipsub, and is relayed only after the
+//! caller has accepted it. The caller chooses whom to dial, and only peers with a score of 0 or
+//! more ([`NetHandle::set_app_score`]) take part in gossip.
 //!
-//! This crate must never parse a payload, know about money or the protocol, wait for its consumer,
-//! or reserve memory that a peer merely announced.
+//! Payloads are opaque bytes. Every queue is bounded, the network never waits for its caller, and
+//! no memory is reserved for a size that a peer has merely announced.
 
 mod behaviour;
 mod book;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
+use crate::topology::balances::StartingBalances;
+use crate::topology::{Graph, InputError, MAX_CHANNELS};
 use debal_text::{Columns, DigitGrouping, Row, TextError};
-use debal_topology::balances::StartingBalances;
-use debal_topology::{Graph, InputError, MAX_CHANNELS};
 
 use crate::failure::Failure;
 

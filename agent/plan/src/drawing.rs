@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use debal_planner::network::Network;
-use debal_planner::plan::Plan;
+use crate::solver::network::Network;
+use crate::solver::plan::Plan;
 
 /// The plan in the language of Graphviz.
 pub fn dot(plan: &Plan, network: &Network) -> String {

@@ -6,8 +6,8 @@
 
 use std::path::Path;
 
-use debal_planner::charge::{ChargeProblem, ChargedLink};
-use debal_planner::plan::{Mode, Problem, charge_problem, read_problem};
+use crate::solver::charge::{ChargeProblem, ChargedLink};
+use crate::solver::plan::{Mode, Problem, charge_problem, read_problem};
 
 use crate::failure::Failure;
 use crate::{Shown, read};

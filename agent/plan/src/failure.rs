@@ -2,9 +2,9 @@
 //!
 //! It must never lose what is to blame.
 
-use debal_planner::document::Value;
-use debal_planner::network::{InputError, Network};
-use debal_planner::plan::{Diagnosis, PlanError};
+use crate::solver::document::Value;
+use crate::solver::network::{InputError, Network};
+use crate::solver::plan::{Diagnosis, PlanError};
 
 /// A failure with its exit code.
 #[derive(Debug)]
@@ -64,8 +64,8 @@ impl From<InputError> for Failure {
     }
 }
 
-impl From<debal_topology::InputError> for Failure {
-    fn from(error: debal_topology::InputError) -> Failure {
+impl From<crate::topology::InputError> for Failure {
+    fn from(error: crate::topology::InputError) -> Failure {
         let mut failure = Failure::of(3, "invalid_graph", error.to_string());
         let (file, place) = (Value::text(&error.file), Value::text(&error.place));
         failure.blame = vec![Value::table([("file", file), ("field", place)])];

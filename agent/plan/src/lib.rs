@@ -1,7 +1,11 @@
-//! `debal plan`: the planner on files.
+//! Plans the cheapest or fastest moves over any flow network.
 //!
-//! It must never decide anything that the planner decides: it reads, asks, prints, and keeps time.
-//! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid or infeasible input.
+//! Start with [`solver`], which has the network simplex, the branch and bound for fixed charges,
+//! and the schedules. It does no IO, and decides by integers only, so its plans are exact. A
+//! group's leader uses it too. [`topology`] reads graph files and generates networks.
+//!
+//! The other modules are the command `debal plan`. They read problems, keep the time limit and
+//! print plans, but contain no planning logic. `DESIGN.md` explains the algorithms.
 
 mod args;
 mod balances;
@@ -14,6 +18,8 @@ mod read;
 mod schedule;
 mod show;
 mod solve;
+pub mod solver;
+pub mod topology;
 mod vectors;
 
 use std::io::Write;
@@ -65,7 +71,7 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
 }
 
 /// Says once what was read of a graph otherwise than it stands in its file.
-pub(crate) fn tell_notes(graph: &debal_topology::Graph, err: &mut dyn Write) {
+pub(crate) fn tell_notes(graph: &crate::topology::Graph, err: &mut dyn Write) {
     for note in &graph.notes {
         let _ = writeln!(err, "{note}");
     }

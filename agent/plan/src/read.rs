@@ -5,9 +5,9 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use debal_planner::document::{DOCUMENT_MAX_BYTES, Value, parse_json, parse_toml};
-use debal_planner::network::InputError;
-use debal_planner::plan::Progress;
+use crate::solver::document::{DOCUMENT_MAX_BYTES, Value, parse_json, parse_toml};
+use crate::solver::network::InputError;
+use crate::solver::plan::Progress;
 
 use crate::failure::Failure;
 
@@ -122,8 +122,8 @@ fn told(progress: &Progress) -> String {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-    use debal_planner::document::parse_json;
-    use debal_planner::plan::{read_problem, solve};
+    use crate::solver::document::parse_json;
+    use crate::solver::plan::{read_problem, solve};
 
     use super::*;
 

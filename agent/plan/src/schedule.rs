@@ -4,10 +4,10 @@
 
 use std::path::Path;
 
-use debal_planner::document::Value;
-use debal_planner::exact::Decimal;
-use debal_planner::network::{InputError, Network, NetworkDefinition, amount, read_network};
-use debal_planner::schedule::{Funds, Move, Schedule, order};
+use crate::solver::document::Value;
+use crate::solver::exact::Decimal;
+use crate::solver::network::{InputError, Network, NetworkDefinition, amount, read_network};
+use crate::solver::schedule::{Funds, Move, Schedule, order};
 
 use crate::failure::Failure;
 use crate::{Shown, read};

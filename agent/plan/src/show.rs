@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use debal_planner::document::Value;
-use debal_planner::exact::Decimal;
-use debal_planner::network::Network;
-use debal_planner::plan::{Certificate, Mode, Plan, Problem, Step};
+use crate::solver::document::Value;
+use crate::solver::exact::Decimal;
+use crate::solver::network::Network;
+use crate::solver::plan::{Certificate, Mode, Plan, Problem, Step};
 
 /// A plan as `solve --json` prints it, but for its certificate.
 pub(crate) fn plan_json(plan: &Plan, network: &Network) -> Value {

@@ -5,11 +5,11 @@
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 
-use debal_planner::document::Value;
-use debal_planner::exact::Decimal;
-use debal_planner::network::{InputError, Place, amount};
-use debal_planner::plan::verify::verify as check;
-use debal_planner::plan::{self, Certificate, Problem, Step, read_problem};
+use crate::solver::document::Value;
+use crate::solver::exact::Decimal;
+use crate::solver::network::{InputError, Place, amount};
+use crate::solver::plan::verify::verify as check;
+use crate::solver::plan::{self, Certificate, Problem, Step, read_problem};
 
 use crate::args::Solve;
 use crate::failure::Failure;

@@ -4,11 +4,11 @@
 
 use std::path::{Path, PathBuf};
 
-use debal_planner::document::Value;
-use debal_planner::exact::Decimal;
-use debal_planner::network::{Edge, Network, read_network};
-use debal_planner::plan::verify::verify;
-use debal_planner::plan::{self, PlanError, read_problem};
+use crate::solver::document::Value;
+use crate::solver::exact::Decimal;
+use crate::solver::network::{Edge, Network, read_network};
+use crate::solver::plan::verify::verify;
+use crate::solver::plan::{self, PlanError, read_problem};
 
 use crate::failure::{self, Failure};
 use crate::read::{self, Watch};

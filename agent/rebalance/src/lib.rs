@@ -1,19 +1,26 @@
-//! Rebalances one node's channels by circular payments.
+//! Rebalances channels by circular payments, for one node and for a group.
 //!
-//! `debal rebalance` is [`cli`]; programs pass a [`Request`] to [`search::run::execute`].
+//! Start with [`engine::pay`], through which every payment goes. It writes its journal before it
+//! sends, and releases a preimage only for the HTLC that it has sent. The other modules decide what
+//! to pay:
 //!
-//! | path | job |
+//! | module | job |
 //! | --- | --- |
-//! | `engine` | sends one payment atomically, and recovers it after a crash |
-//! | `search` | chooses the routes and amounts, and learns from each result |
-//! | `command` | `debal rebalance` and `debal ring` |
+//! | [`search`] | chooses one node's routes and amounts, and learns from each result |
+//! | [`keeper`] | runs a pass: finds each channel's need, quotes it, and pays within a reserved budget |
+//! | [`group`] | plans a leader's cycles and cost shares, and checks a route for its opener |
 //! | `rebates` | pays and receives the rebates of a group's cycles |
+//! | `command` | `debal rebalance` ([`cli`]) and `debal ring` |
+//!
+//! The decisions that need no node, such as budgets and approvals, are in `debal-liquidity`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod command;
 pub mod engine;
 pub mod failure;
+pub mod group;
+pub mod keeper;
 pub mod rebates;
 pub mod search;
 

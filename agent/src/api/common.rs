@@ -9,7 +9,7 @@ use crate::liquidity::LiquidityManager;
 use crate::store::DataDir;
 use crate::{clock, task};
 use debal_fees_manager::FeeNode;
-use debal_keeper::NotOpen;
+use debal_rebalance::keeper::NotOpen;
 use debal_rebalance::search::names::Names;
 use debal_types::ChannelId;
 use debal_web::Door;

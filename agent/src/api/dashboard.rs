@@ -9,7 +9,7 @@ use crate::liquidity::LiquidityManager;
 use crate::liquidity::manual::Manual;
 use crate::store::DataDir;
 use crate::store::reader::{HistoryReader, ON_CHAIN, ReadError, Selection, net_msat};
-use debal_fees_history::{FailedForward, FeeHistory};
+use debal_fees_manager::history::{FailedForward, FeeHistory};
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
 use debal_web::Activity;

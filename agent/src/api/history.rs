@@ -9,7 +9,7 @@ use crate::error::ApiError;
 use crate::store::DataDir;
 use crate::store::reader::ReadError;
 use crate::{clock, task};
-use debal_fees_history::FeeHistory;
+use debal_fees_manager::history::FeeHistory;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::ops::Range;

@@ -1,7 +1,7 @@
 //! Reads an invitation as people paste it.
 
 use crate::error::ApiError;
-use debal_group::Invitation;
+use debal_protocol::group::Invitation;
 
 /// More pieces than any mail client breaks an invitation into.
 const PASTED_WORDS_MAX: usize = 500;

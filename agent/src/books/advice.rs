@@ -6,7 +6,7 @@ use super::commands::Commands;
 use super::returns::ChannelReturn;
 use super::update::{OpenChannel, Updated};
 use super::{Books, DAY_MS, Part, Result};
-use debal_fees_history::books::{ChannelRow, Forwards};
+use debal_fees_manager::history::books::{ChannelRow, Forwards};
 use debal_liquidity::Settings;
 use debal_liquidity::status::Scid;
 use debal_liquidity::status::todo::{IdleChannel, STAKE_DAYS};

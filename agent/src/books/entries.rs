@@ -1,7 +1,7 @@
 //! Reads the stored entries of a period, in memory that does not grow with a shop's sales.
 
 use super::{Books, DAY_MS, DAY_S, Result, at_ms};
-use debal_fees_history::books::{Entry, EntryKind};
+use debal_fees_manager::history::books::{Entry, EntryKind};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::ops::Range;

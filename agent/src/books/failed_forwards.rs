@@ -1,7 +1,7 @@
 //! The forwards that failed for lack of balance, in this week and the one before.
 
-use debal_fees_history::{FeeHistory, HistoryError};
-use debal_fees_learn::DAY_S;
+use debal_fees::learn::DAY_S;
+use debal_fees_manager::history::{FeeHistory, HistoryError};
 use debal_liquidity::status::FailedForwards;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;

@@ -23,7 +23,7 @@ pub(crate) mod update;
 mod tests;
 
 use crate::store::reader::{HistoryReader, ReadError};
-use debal_fees_history::books::{ChannelRow, Entry, Forwards};
+use debal_fees_manager::history::books::{ChannelRow, Entry, Forwards};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -5,7 +5,7 @@
 
 use super::payback::{Buyer, Inventory, Paybacks, Purchase};
 use super::{Books, DAY_MS, Result, at_ms, channel_id};
-use debal_fees_history::books::{ChannelRow, Entry, EntryKind, Forwards};
+use debal_fees_manager::history::books::{ChannelRow, Entry, EntryKind, Forwards};
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@ use super::advice::{Doubt, Protection, Verdict};
 use super::update::{OpenChannel, Updated};
 use super::*;
 use crate::store::DataDir;
-use debal_fees_history::books::{EntryKind, Tables};
-use debal_fees_history::{FeeHistory, ForwardRow, Owner};
+use debal_fees_manager::history::books::{EntryKind, Tables};
+use debal_fees_manager::history::{FeeHistory, ForwardRow, Owner};
 use debal_store::history::{MoveKind, MoveRow};
 
 const NOW_MS: u64 = 1_000 * DAY_MS;

@@ -2,7 +2,7 @@
 
 use super::{Books, DAY_MS, Result, at_ms};
 use crate::store::reader::{Selection, net_msat};
-use debal_fees_history::books::EntryKind;
+use debal_fees_manager::history::books::EntryKind;
 use debal_store::history::MoveKind;
 use debal_types::ChannelId;
 use serde::Serialize;

@@ -4,7 +4,7 @@
 use super::swaps::{self, Swap};
 use super::{Books, Result, at_ms};
 use crate::store::reader::{ON_CHAIN, net_msat, signed};
-use debal_fees_history::books::{Entry, EntryKind};
+use debal_fees_manager::history::books::{Entry, EntryKind};
 use debal_liquidity::capacity::Direction;
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;

@@ -212,7 +212,7 @@ impl Launch {
     fn fee_warnings(&self, node: &NodeAccess) -> Vec<String> {
         let Some(fees) = &self.config.fees else { return Vec::new() };
         let mode = self.liquidity.mode().unwrap_or_default();
-        match debal_fees_cli::read_rule_file(&fees.rules) {
+        match debal_fees_manager::cli::read_rule_file(&fees.rules) {
             Ok(file) => keys_not_in_force(&file.rules, &self.liquidity.fee_options, mode, node),
             Err(why) => vec![format!("Fee rules: none is in force: {why}")],
         }

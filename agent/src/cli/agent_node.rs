@@ -1,4 +1,5 @@
-//! Supplies the agent and its node to `debal_access::selection`, which cannot find them itself.
+//! Supplies the agent and its node to `debal_lightning::access::selection`, which cannot find them
+//! itself.
 
 use super::args::{Target, data_dir_from_environment, home_path};
 use super::{client, locate};
@@ -8,8 +9,8 @@ use crate::daemon::configured_node;
 use crate::liquidity::manual::Grant;
 use crate::store::CONFIG_NAME;
 use clap::{Arg, ArgMatches};
-use debal_access::Access;
-use debal_access::selection::Source;
+use debal_lightning::access::Access;
+use debal_lightning::access::selection::Source;
 use std::path::PathBuf;
 
 const DATA_DIR_ID: &str = "data_dir";
@@ -59,7 +60,8 @@ impl FoundAgent {
     /// The node of the running agent, or else of its configuration file.
     pub(super) fn node(&self) -> Option<Access> {
         let configured = || configured_node(&self.configuration()?).ok()?.options();
-        running_node(&self.target).or_else(|| debal_access::options::of_agent(&configured()?))
+        running_node(&self.target)
+            .or_else(|| debal_lightning::access::options::of_agent(&configured()?))
     }
 
     /// A message if an option names this agent, and a source of lower rank was selected.
@@ -80,5 +82,5 @@ impl FoundAgent {
 pub(super) fn running_node(target: &Target) -> Option<Access> {
     let request = Op::BeginRebalance { max_fee_msat: 0, dry_run: true };
     let grant: Grant = serde_json::from_value(client::ask(target, &request).ok()?).ok()?;
-    debal_access::options::of_agent(&grant.options)
+    debal_lightning::access::options::of_agent(&grant.options)
 }

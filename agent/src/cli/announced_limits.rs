@@ -11,7 +11,7 @@ use crate::store::DataDir;
 use debal_fees::Needs;
 use debal_fees::announced::{is_marked, is_unmarked_step};
 use debal_fees::state::Channel;
-use debal_fees_history::FeeHistory;
+use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{Announcer, Treatment};
 use debal_liquidity::Settings;
 use debal_store::LockError;
@@ -179,7 +179,7 @@ fn writing_node(config: &AgentConfig) -> Result<NodeClient, Failure> {
     super::group::print_stderr(
         "The agent's macaroon cannot set policies; trying admin.macaroon.\n",
     );
-    let place = debal_lnd::LndConfig { macaroon: None, ..place.clone() };
+    let place = debal_lightning::lnd::LndConfig { macaroon: None, ..place.clone() };
     let admin = Baking { place, file: PathBuf::new() }.admin_place();
     Ok(NodeClient::new(NodeAccess::Lnd(admin)))
 }

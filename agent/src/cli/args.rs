@@ -13,7 +13,7 @@ pub(super) fn expand_home(path: impl Into<PathBuf>) -> PathBuf {
     let path = path.into();
     // The configuration's reader trims a variable too, and both must find the same directory.
     let path = path.to_str().map(|text| PathBuf::from(text.trim())).unwrap_or(path);
-    if path.exists() { path } else { debal_access::expand_home(&path) }
+    if path.exists() { path } else { debal_lightning::access::expand_home(&path) }
 }
 
 pub(super) fn home_path() -> impl TypedValueParser<Value = PathBuf> {

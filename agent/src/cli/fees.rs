@@ -6,9 +6,9 @@ use super::named_node::is_node_of_agent;
 use super::node_books::block_on;
 use crate::store::{CONFIG_NAME, DataDir};
 use clap::{ArgMatches, CommandFactory};
-use debal_access::options;
-use debal_access::selection::{Inputs, Precedence, Selection, Source, select};
-use debal_fees_cli::{Args, Command};
+use debal_fees_manager::cli::{Args, Command};
+use debal_lightning::access::options;
+use debal_lightning::access::selection::{Inputs, Precedence, Selection, Source, select};
 use debal_text::Parsed;
 use std::io::Write;
 use std::path::Path;
@@ -39,7 +39,7 @@ pub(super) fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) ->
     if let Some(agent) = &agent {
         use_files_of(agent, &mut parsed);
     }
-    debal_fees_cli::run_on(parsed, &selection, out, err)
+    debal_fees_manager::cli::run_on(parsed, &selection, out, err)
 }
 
 /// A command with a history of its own has always run without an agent.

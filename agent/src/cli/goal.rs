@@ -4,9 +4,9 @@ use super::args::Target;
 use super::{client, typed};
 use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig};
+use debal_lightning::node::LightningKey;
 use debal_liquidity::status::{ChannelStatus, Status};
 use debal_liquidity::{GoalScope, Policy, thousands};
-use debal_node::LightningKey;
 use debal_web::words::plain;
 
 /// Peers that a note names.
@@ -74,7 +74,7 @@ fn purchase_note(status: &Status, policy: &Policy) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_keeper::Terms;
+    use debal_rebalance::keeper::Terms;
     use serde_json::json;
 
     #[test]

@@ -32,7 +32,7 @@ enum Action {
         name: String,
         /// Epoch duration: the time between two plans [default: group.epoch_s].
         #[arg(long, value_name = "MS")]
-        #[arg(value_parser = clap::value_parser!(u64).range(debal_group::limits::EPOCH_MS))]
+        #[arg(value_parser = clap::value_parser!(u64).range(debal_protocol::group::limits::EPOCH_MS))]
         epoch_ms: Option<u64>,
         #[command(flatten)]
         target: Target,

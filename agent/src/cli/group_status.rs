@@ -2,9 +2,9 @@
 
 use super::Shown;
 use super::show::table;
-use debal_cycles::NodeKey;
-use debal_group::certificate::VerifiedCertificate;
 use debal_liquidity::status::{GroupMember, GroupState, GroupStatus, MemberTrust};
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::group::certificate::VerifiedCertificate;
 use debal_text::wrapped;
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use crate::daemon::tests::{LIMIT, Operator};
 use crate::store::DataDir;
-use debal_cln_fake::{Fake, sample};
 use debal_test_support::wait_for_async;
+use debal_tests::cln_fake::{Fake, sample};
 use std::process::ExitCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -3,7 +3,7 @@
 use super::{Failure, Shown};
 use crate::init;
 use crate::store::DEFAULT_DIRECTORY;
-use debal_access::lnd_conf::{self, LndConf};
+use debal_lightning::access::lnd_conf::{self, LndConf};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -71,7 +71,7 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     let invalid = |reason: &dyn std::fmt::Display| {
         Failure::invalid(format!("--lnddir {}: {reason}", directory.display()))
     };
-    let directory = std::path::absolute(debal_access::expand_home(directory));
+    let directory = std::path::absolute(debal_lightning::access::expand_home(directory));
     let directory = directory.map_err(|error| invalid(&error))?;
     std::fs::read_dir(&directory).map_err(|error| match error.kind() {
         std::io::ErrorKind::PermissionDenied => invalid(&format!(

@@ -37,7 +37,7 @@ fn system_dir() -> PathBuf {
 /// The end of a message that no agent was found, if the package's is hidden from this user.
 pub(super) fn forbidden_note() -> Option<String> {
     let directory = system_dir();
-    debal_lnd::files::is_forbidden(&directory.join(CONFIG_NAME)).then(|| {
+    debal_lightning::lnd::files::is_forbidden(&directory.join(CONFIG_NAME)).then(|| {
         format!(
             ". Permission denied for {}; to use its agent, run as its user",
             directory.display()
@@ -46,7 +46,7 @@ pub(super) fn forbidden_note() -> Option<String> {
 }
 
 fn installed() -> [PathBuf; 2] {
-    [system_dir(), debal_access::expand_home(HOME_DIR.as_ref())]
+    [system_dir(), debal_lightning::access::expand_home(HOME_DIR.as_ref())]
 }
 
 fn first_config(directories: [PathBuf; 2]) -> Option<PathBuf> {

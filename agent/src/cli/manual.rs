@@ -15,7 +15,7 @@ pub(super) fn commands() -> Command {
     Cli::command().mut_subcommands(|entry| {
         let (name, full) = match entry.get_name() {
             "plan" => ("plan", debal_plan::command()),
-            "fees" => ("fees", debal_fees_cli::Args::command()),
+            "fees" => ("fees", debal_fees_manager::cli::Args::command()),
             "charge-lnd" => ("charge-lnd", charge_lnd()),
             "rebalance" => ("rebalance", super::rebalance::command()),
             _ => return entry,
@@ -27,7 +27,7 @@ pub(super) fn commands() -> Command {
 
 /// `charge-lnd` is a command of the fee program and understands its common words.
 fn charge_lnd() -> Command {
-    let fees = debal_fees_cli::Args::command();
+    let fees = debal_fees_manager::cli::Args::command();
     let common = fees.get_arguments().filter(|word| word.is_global_set()).cloned();
     fees.find_subcommand("charge-lnd").cloned().unwrap_or_default().args(common)
 }

@@ -62,7 +62,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 /// A certificate file is smaller; a larger file is refused after this much.
-const CERTIFICATE_MAX_BYTES: u64 = debal_group::certificate::FILE_MAX_BYTES as u64;
+const CERTIFICATE_MAX_BYTES: u64 = debal_protocol::group::certificate::FILE_MAX_BYTES as u64;
 
 /// Keeps the channels of Lightning nodes liquid.
 #[derive(Debug, Parser)]
@@ -106,7 +106,8 @@ impl Failure {
     fn report(self, json: bool) -> ExitCode {
         let Self { code, kind, message } = self;
         // A macaroon that was pasted in the wrong place would be quoted.
-        let message = message.split(' ').map(debal_lnd::redacted).collect::<Vec<_>>().join(" ");
+        let message =
+            message.split(' ').map(debal_lightning::lnd::redacted).collect::<Vec<_>>().join(" ");
         if json {
             println!("{}", json!({ "error": { "kind": kind, "message": message } }));
         }
@@ -181,7 +182,7 @@ type Run = fn(&[String], &mut dyn Write, &mut dyn Write) -> u8;
 
 /// `debal import`, for the keys that this agent has.
 fn import(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    debal_import::run(words, out, err, &|key: &str| table::find(key).is_some())
+    crate::import::run(words, out, err, &|key: &str| table::find(key).is_some())
 }
 
 fn own_line(run: Run, words: &[String]) -> ExitCode {
@@ -194,7 +195,7 @@ fn handed_on(command: &Command, json: bool) -> Option<ExitCode> {
     let (run, first, words): (Run, _, _) = match command {
         Command::Plan { words } => (debal_plan::run, json, words),
         Command::Fees { words } => (fees::run, json, words),
-        Command::ChargeLnd { words } => (debal_fees_cli::run, Some("charge-lnd"), words),
+        Command::ChargeLnd { words } => (debal_fees_manager::cli::run, Some("charge-lnd"), words),
         Command::Import { words } => (import, json, words),
         Command::Ring { words } => {
             let words = json.map(str::to_owned).into_iter().chain(words.clone());
@@ -314,7 +315,7 @@ fn verify(file: &Path) -> Result<Shown, Failure> {
     };
     let named = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let bytes = read(file).map_err(|error| Failure::invalid(named(&error)))?;
-    if bytes.starts_with(debal_group::certificate::HEADER.as_bytes()) {
+    if bytes.starts_with(debal_protocol::group::certificate::HEADER.as_bytes()) {
         let verified = crate::group::verify_certificate(&bytes);
         let verified = verified.map_err(|error| Failure::invalid(named(&error)))?;
         // A certificate has no aliases; those of the agent's own group are at hand.

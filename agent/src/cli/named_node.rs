@@ -5,10 +5,10 @@ use super::locate;
 use crate::config::NodeAccess;
 use crate::node::NodeClient;
 use crate::store::DataDir;
-use debal_access::Access;
-use debal_access::selection::{Inputs, Precedence, Selection, select};
-use debal_lnd::choice::choose;
-use debal_lnd::{Address, LndConfig, Prefer, Transport};
+use debal_lightning::access::Access;
+use debal_lightning::access::selection::{Inputs, Precedence, Selection, select};
+use debal_lightning::lnd::choice::choose;
+use debal_lightning::lnd::{Address, LndConfig, Prefer, Transport};
 use std::path::{Path, PathBuf};
 
 /// The node of the `LND_*` variables, compared with that of the installed agent.

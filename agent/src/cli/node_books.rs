@@ -13,12 +13,12 @@ use crate::config::{AgentConfig, NodeAccess, Sources};
 use crate::node::{Identity, NodeClient, RecordError, Records};
 use crate::store::reader::{HistoryReader, Selection};
 use crate::store::{DataDir, manual};
-use debal_access::Access;
-use debal_access::options::Options;
-use debal_access::selection::{Inputs, Precedence, Source, select};
-use debal_fees_history::FeeHistory;
-use debal_lnd::Prefer;
-use debal_lnd::choice::choose;
+use debal_fees_manager::history::FeeHistory;
+use debal_lightning::access::Access;
+use debal_lightning::access::options::Options;
+use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
+use debal_lightning::lnd::Prefer;
+use debal_lightning::lnd::choice::choose;
 use debal_rebalance::search::run::usual_state;
 use debal_store::history::MoveKind;
 use std::io::IsTerminal;
@@ -161,7 +161,7 @@ impl<'a> Location<'a> {
         let inherited = inputs.variables.macaroon_path;
         let macaroon = inputs.options.macaroon_path.filter(|file| Some(file) != inherited.as_ref());
         if let (NodeAccess::Lnd(place), Some(file)) = (&mut access, macaroon) {
-            place.macaroon = Some(debal_access::expand_home(&file));
+            place.macaroon = Some(debal_lightning::access::expand_home(&file));
         }
         Ok(NodeClient::new(access))
     }

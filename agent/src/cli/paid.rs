@@ -12,7 +12,7 @@ use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::store::reader::{HistoryReader, ReadError, Selection};
 use crate::store::{DataDir, manual};
-use debal_node::LightningKey;
+use debal_lightning::node::LightningKey;
 use debal_rebalance::search::graph::Key;
 use debal_rebalance::search::names::{Named, Names};
 use debal_rebalance::search::run::usual_state;

@@ -4,8 +4,8 @@ use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, BAKED_NAME, Baking, LiquidityConfig, NodeAccess, SettingsFile};
 use crate::node::Requirements;
 use crate::node::permission::{GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group};
-use debal_lnd::bakery::ROOT_KEY_ID;
-use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
+use debal_lightning::lnd::bakery::ROOT_KEY_ID;
+use debal_lightning::lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -123,14 +123,15 @@ fn commands(tasks: &[Task], group: bool, profit: bool) -> Shown {
         if group { with_group(tasks) } else { (bake_macaroon(tasks), create_rune(tasks)) };
     // The agent keeps the books, and protects the liquidity that own payments need.
     let reads_books = profit || group || tasks.contains(&Task::Observe);
-    let of_books = debal_lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
+    let of_books =
+        debal_lightning::lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
     for method in of_books.filter(|_| reads_books) {
         let grant = format!(" uri:{method}");
         if !lnd.contains(&grant) {
             lnd += &grant;
         }
     }
-    for method in debal_cln::records::allow_list().filter(|_| reads_books) {
+    for method in debal_lightning::cln::records::allow_list().filter(|_| reads_books) {
         let grant = format!("\"method={method}\"");
         if let Some(end) = cln.find(']').filter(|_| !cln.contains(&grant)) {
             cln.insert_str(end, &format!(",{grant}"));

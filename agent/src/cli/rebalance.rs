@@ -12,8 +12,8 @@ use crate::init::CONFIG_NAME;
 use crate::liquidity::manual::Grant;
 use crate::store::DataDir;
 use clap::{Args, Command};
-use debal_access::options;
-use debal_access::selection::{Inputs, Precedence, Selection, Source, select};
+use debal_lightning::access::options;
+use debal_lightning::access::selection::{Inputs, Precedence, Selection, Source, select};
 use debal_liquidity::{Settings, thousands};
 use debal_rebalance::cli::CommandLine;
 use debal_text::Parsed;
@@ -65,7 +65,7 @@ pub(super) fn run(words: &[String]) -> Result<ExitCode, Failure> {
 fn run_on_node(
     words: &[String],
     named: Target,
-    options: debal_access::Access,
+    options: debal_lightning::access::Access,
 ) -> Result<u8, Failure> {
     let data_dir = named.data_dir.clone().or_else(super::args::data_dir_from_environment);
     let target = Target { data_dir, ..named.clone() };
@@ -75,7 +75,7 @@ fn run_on_node(
 
     match inputs.ranking(Precedence::REBALANCE).as_slice() {
         [Source::Variables, Source::InstalledAgent] if !is_other_node(&inputs, &target)? => {
-            inputs.variables = debal_access::Access::default();
+            inputs.variables = debal_lightning::access::Access::default();
             through_agent(&target, &inputs, words)
         }
         [Source::Options | Source::Variables, ..] => {

@@ -13,7 +13,7 @@ use crate::config::{AgentConfig, LiquidityConfig, RingName, SavedRing, SettingsF
 use crate::group::RingState;
 use crate::store::{DataDir, StoredKey};
 use clap::CommandFactory;
-use debal_access::selection::{Inputs, Precedence, select};
+use debal_lightning::access::selection::{Inputs, Precedence, select};
 use debal_liquidity::status::Status;
 use debal_rebalance::ring;
 use debal_text::Parsed;
@@ -51,7 +51,7 @@ pub(super) fn run(words: &[String]) -> ExitCode {
     }
 
     let agent = FoundAgent::find(data_dir.clone());
-    let options = debal_access::options::given(&matches);
+    let options = debal_lightning::access::options::given(&matches);
     let inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));
     let selection = select(&inputs, Precedence::RING, || agent.as_ref()?.node());
     // Any other node may be another member of the ring, and would pay instead.

@@ -5,7 +5,7 @@ use super::{Failure, client, paid, show};
 use crate::api::Op;
 use crate::clock;
 use crate::store::reader::{HistoryReader, Selection};
-use debal_cycles::limits::{ARRIVE_WITHIN_MS, START_WITHIN_MS};
+use debal_protocol::cycles::limits::{ARRIVE_WITHIN_MS, START_WITHIN_MS};
 use debal_store::history::{EventRow, MoveKind, MoveRow};
 use debal_web::words::{line, plain, short, span};
 use serde_json::Value;

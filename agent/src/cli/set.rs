@@ -169,7 +169,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     }
     if let Some(Some(rules)) = changes.get("fees.rules") {
         let rules = path.with_file_name(".").join(super::args::expand_home(rules.trim()));
-        debal_fees_cli::read_rule_file(&rules).map_err(Failure::invalid)?;
+        debal_fees_manager::cli::read_rule_file(&rules).map_err(Failure::invalid)?;
     }
     let old: Vec<Option<String>> = changes.keys().map(|key| file.shown(key)).collect();
     let effects = ring_notes(&path, &changes);

@@ -1,8 +1,8 @@
 //! `lightning.bake`: the macaroon that the agent bakes for itself, and the one that it bakes from.
 
 use super::reader::Reader;
-use debal_access::lnd_conf::find_macaroon;
-use debal_lnd::{LndConfig, Prefer};
+use debal_lightning::access::lnd_conf::find_macaroon;
+use debal_lightning::lnd::{LndConfig, Prefer};
 use std::path::PathBuf;
 
 /// The name of a baked macaroon's file.
@@ -33,7 +33,7 @@ impl Baking {
     pub(crate) fn is_restricted(&self) -> bool {
         let config = self.admin_place().config(Prefer::Grpc).ok();
         let grants = config.and_then(|config| config.macaroon.grants().ok());
-        grants.is_some_and(|grants| !debal_lnd::bakery::can_bake(&grants))
+        grants.is_some_and(|grants| !debal_lightning::lnd::bakery::can_bake(&grants))
     }
 
     /// The usual search in lnd's directory would find an earlier baked macaroon first.

@@ -6,8 +6,8 @@
 use super::Sources;
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::table::{Kind, Knob};
+use debal_lightning::node::LightningKey;
 use debal_liquidity::{ChannelSettings, Settings};
-use debal_node::LightningKey;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::path::Path;

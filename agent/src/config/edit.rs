@@ -10,9 +10,9 @@ use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
 use super::{LiquidityConfig, RingName, SavedRing, rings, table, telling, value};
+use debal_lightning::node::LightningKey;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
-use debal_node::LightningKey;
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -148,7 +148,7 @@ impl SettingsFile {
         match read.value(key) {
             _ if key == "web.password" => None,
             None if key == BUDGET => Some(effects::daily_sat(&read).to_string()),
-            Some(Value::Text(text)) => Some(debal_lnd::redacted(text).to_string()),
+            Some(Value::Text(text)) => Some(debal_lightning::lnd::redacted(text).to_string()),
             value => value.map(literal),
         }
     }

@@ -3,10 +3,10 @@
 use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, ModelFiles, Ring};
-use debal_cycles::{CreditLimits, NodeKey};
-use debal_joint::Prior;
+use debal_lightning::node::LightningKey;
 use debal_liquidity::{Goal, Mode};
-use debal_node::LightningKey;
+use debal_protocol::cycles::{CreditLimits, NodeKey};
+use debal_rebalance::group::Prior;
 use debal_rebalance::ring::{ListedMember, MemberList};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(crate) fn is_node_address(text: &str) -> bool {
     let is_host = |(host, port): (&str, &str)| {
         !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
     };
-    text.len() <= debal_group::limits::ADDRESS_BYTES
+    text.len() <= debal_protocol::group::limits::ADDRESS_BYTES
         && text.bytes().all(|byte| byte.is_ascii_graphic())
         && text.rsplit_once(':').is_some_and(is_host)
 }
@@ -33,7 +33,7 @@ pub(crate) fn is_node_address(text: &str) -> bool {
 /// Reads a pasted text as the list of members in `key`.
 pub(crate) fn read_members(key: &str, text: &str) -> Result<MemberList, ConfigError> {
     MemberList::read(text).map_err(|failure| {
-        let cause = debal_lnd::redacted(&failure.message);
+        let cause = debal_lightning::lnd::redacted(&failure.message);
         ConfigError::Invalid(format!("{key} must list full node keys: {cause}"))
     })
 }
@@ -70,7 +70,7 @@ impl ListedNode {
         let mut nodes = list.members.iter().map(node).collect::<Result<Vec<_>, _>>()?;
         nodes.sort_by_key(|node| node.key);
 
-        let most = debal_group::limits::MEMBERS;
+        let most = debal_protocol::group::limits::MEMBERS;
         if nodes.len() == 1 || nodes.len() > most {
             return Err(invalid(format!("must have 2 to {most} keys, with this node's own")));
         }

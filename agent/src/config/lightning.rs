@@ -3,9 +3,9 @@
 use super::Baking;
 use super::raw::ConfigError;
 use super::reader::Reader;
-use debal_access::Access;
-use debal_access::selection::Selection;
-use debal_lnd::{Certificate, LndConfig, Macaroon};
+use debal_lightning::access::Access;
+use debal_lightning::access::selection::Selection;
+use debal_lightning::lnd::{Certificate, LndConfig, Macaroon};
 use std::path::PathBuf;
 
 /// How a Lightning node is reached.
@@ -70,7 +70,7 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     access.lightning_dir = path("lightning.lightning_dir");
     for key in ["lightning.cln_rpc", "lightning.lightning_dir"] {
         let written = read.text(key);
-        if debal_lnd::redacted(&written) != written {
+        if debal_lightning::lnd::redacted(&written) != written {
             let text = format!("{key} must be a path; an lndconnect URI belongs in lightning.grpc");
             return Err(ConfigError::Invalid(text));
         }

@@ -7,11 +7,11 @@ use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
 use super::{AgentConfig, FeeOptions, GOAL, OWN_NODES, Ring, Sources, rings};
-use debal_cycles::NodeKey;
+use debal_lightning::node::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
-use debal_node::LightningKey;
+use debal_protocol::cycles::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn node_keys(read: &Reader, key: &str) -> Result<Vec<[u8; 33]>, ConfigError> {
         Ok(LightningKey(key)) => Ok(key),
         Err(_) => Err(ConfigError::Invalid(format!(
             "{key} must list node keys of 66 hex digits, found {:?}",
-            debal_lnd::redacted(text)
+            debal_lightning::lnd::redacted(text)
         ))),
     };
     texts.iter().map(parse).collect()

@@ -2,11 +2,11 @@
 
 use super::reader::Reader;
 use super::{ConfigError, Sources};
-use debal_joint::Scoring;
 use debal_learn::gnn::balances::BalanceModel;
 use debal_learn::gnn::demand::DemandGnn;
 use debal_learn::model::{FILE_MAX_BYTES, ModelFile};
 use debal_learn::needs::NeedModel;
+use debal_rebalance::group::Scoring;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 

@@ -56,7 +56,7 @@ impl Reader {
         };
         // Earlier releases took `~` literally, and may have kept their data under that name.
         if written.starts_with("~") && !literal.exists() {
-            return debal_access::expand_home(&written);
+            return debal_lightning::access::expand_home(&written);
         }
         literal
     }
@@ -107,7 +107,7 @@ impl Reader {
             place,
             key: key.to_owned(),
             expected: expected.to_owned(),
-            found: format!("{:?}", debal_lnd::redacted(&self.text(key))),
+            found: format!("{:?}", debal_lightning::lnd::redacted(&self.text(key))),
         }
     }
 }

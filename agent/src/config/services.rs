@@ -2,7 +2,7 @@
 
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
-use debal_breaker::Breaker;
+use debal_lightning::breaker::Breaker;
 use debal_web::Secret;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -57,7 +57,7 @@ impl FeeOptions {
             breaker: breaker.map_err(|_| read.wrong(key, "host:port"))?,
             window_days: match read.is_set("fees.demand_days") {
                 true => read.whole32("fees.demand_days"),
-                false => debal_fees_learn::traffic::WINDOW_DAYS,
+                false => debal_fees::learn::traffic::WINDOW_DAYS,
             },
         })
     }

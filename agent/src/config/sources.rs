@@ -35,7 +35,7 @@ impl Sources {
 
         for flag in &self.flags {
             let (key, text) = flag.split_once('=').ok_or_else(|| {
-                let flag = debal_lnd::redacted(flag);
+                let flag = debal_lightning::lnd::redacted(flag);
                 ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
             })?;
             let is_named_ring = key != MEMBERS && RingName::of_key(key).is_some();
@@ -100,7 +100,7 @@ impl Sources {
         let line = |(key, (value, place)): (String, (Value, Place))| {
             let value = match value {
                 _ if key.ends_with("password") => "(not shown)".to_owned(),
-                Value::Text(text) => format!("{:?}", debal_lnd::redacted(&text)),
+                Value::Text(text) => format!("{:?}", debal_lightning::lnd::redacted(&text)),
                 Value::List(texts) => format!("{texts:?}"),
                 Value::Switch(on) => on.to_string(),
                 Value::Whole(number) => number.to_string(),

@@ -30,7 +30,9 @@ pub(super) fn parse(knob: &Knob, written: &str, place: Place) -> Result<Value, C
         },
         Kind::Share { .. } => share(knob, text),
     };
-    value.ok_or_else(|| raw::wrong(knob, place, format!("{:?}", debal_lnd::redacted(text))))
+    value.ok_or_else(|| {
+        raw::wrong(knob, place, format!("{:?}", debal_lightning::lnd::redacted(text)))
+    })
 }
 
 /// Spaces can be part of a secret, but nobody can type a line end into a login form.

@@ -15,8 +15,6 @@ mod watchdog;
 pub use crate::events::CycleReport;
 pub use crate::supervisor::TaskFailure;
 pub use builder::Builder;
-pub use debal_cycles::NodeKey;
-pub use debal_group::Invitation;
 #[doc(inline)]
 pub use debal_liquidity::Goal;
 #[doc(inline)]
@@ -24,6 +22,8 @@ pub use debal_liquidity::status::RingState;
 #[doc(inline)]
 pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use debal_liquidity::{Mode, Request};
+pub use debal_protocol::cycles::NodeKey;
+pub use debal_protocol::group::Invitation;
 pub use debal_types::ChannelId;
 pub use error::{Error, ErrorKind};
 pub use events::{Event, EventKind, Events};

@@ -3,8 +3,8 @@
 use super::{ChannelId, Daemon, NodeKey, Request, RingState};
 use crate::group::Membership;
 use crate::group::cycles::Handle;
+use debal_lightning::node::LightningKey;
 use debal_liquidity::status::{NetworkChannel, NetworkStatus, RingVerdict};
-use debal_node::LightningKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

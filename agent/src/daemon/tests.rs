@@ -2,9 +2,9 @@
 
 use super::{Builder, Daemon, ErrorKind, EventKind, Mode};
 use crate::supervisor::Task;
-use debal_cln_fake::{Fake, sample};
-use debal_lnd_lab::Lab;
 use debal_test_support::{needs, wait_for_async};
+use debal_tests::cln_fake::{Fake, sample};
+use debal_tests::lnd_lab::Lab;
 use debal_web::{Request, Socket, Source as _};
 use futures::future::join_all;
 use std::sync::{Arc, Mutex};
@@ -23,7 +23,7 @@ pub(crate) struct Operator {
 }
 
 fn free_address() -> String {
-    format!("127.0.0.1:{}", debal_ports::reserve().unwrap())
+    format!("127.0.0.1:{}", debal_lightning::ports::reserve().unwrap())
 }
 
 async fn receive_webhooks(listener: TcpListener, received: Arc<Mutex<String>>) {
@@ -121,7 +121,7 @@ async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_dae
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_panic_of_each_task_of_a_group_ends_the_daemon() {
     use Task::*;
-    let lab = Lab::start(&debal_lnd_lab::programs().unwrap());
+    let lab = Lab::start(&debal_tests::lnd_lab::programs().unwrap());
     let (directory, port) = lab.place(0);
     for task in [Planner, GroupSession, GroupMessages, GroupDialer, GroupMarker] {
         let operator = Operator::new().await;

@@ -15,7 +15,7 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
     let node = crate::node::cln_reader(socket);
     let info = match node.get_info().await {
         Ok(info) => info,
-        Err(error @ debal_cln::Error::TooOld { .. }) => {
+        Err(error @ debal_lightning::cln::Error::TooOld { .. }) => {
             let fix = "Upgrade Core Lightning";
             return vec![Finding::new(Check::Version, Severity::Error, error.to_string(), fix)];
         }
@@ -35,7 +35,7 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
     if doctor.needs.tasks().contains(&Task::Settle) {
         findings.push(match node.holders().await {
             Ok(()) => Finding::ok(Check::Permissions, "Both hold plugins are running"),
-            Err(error @ debal_cln::Error::Unavailable { .. }) => {
+            Err(error @ debal_lightning::cln::Error::Unavailable { .. }) => {
                 Finding::unreachable(&error, "Check that lightningd is running")
             }
             Err(error) => Finding::new(
@@ -69,7 +69,7 @@ fn early_deletion(retention_s: u64) -> Option<Finding> {
 
 /// lightningd 26.06 keeps a channel's `max_htlc` through a splice-out, and lnd rejects an update
 /// whose `max_htlc` exceeds the capacity.
-fn oversized_htlc(channel: &debal_cln::Channel, commands: &Commands) -> Option<Finding> {
+fn oversized_htlc(channel: &debal_lightning::cln::Channel, commands: &Commands) -> Option<Finding> {
     if channel.private || channel.our_policy.max_htlc_msat <= channel.capacity_msat {
         return None;
     }

@@ -2,9 +2,11 @@
 
 use super::{Check, Doctor, Finding, Probes, Severity, services, slots};
 use crate::node::{self, Requirements, Task};
-use debal_access::lnd_conf::{self, LndConf};
-use debal_lnd::{CertificateProblem, Error, Lnd, LndConfig, Macaroon, PlaceError, Prefer, Version};
-use debal_node::lnd::hold_expiry_delta;
+use debal_lightning::access::lnd_conf::{self, LndConf};
+use debal_lightning::lnd::{
+    CertificateProblem, Error, Lnd, LndConfig, Macaroon, PlaceError, Prefer, Version,
+};
+use debal_lightning::node::lnd::hold_expiry_delta;
 use debal_text::TextError;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -235,7 +237,7 @@ fn settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_lnd::Grant;
+    use debal_lightning::lnd::Grant;
 
     fn grants(words: &str) -> Vec<Grant> {
         let pairs = words.split(' ').filter_map(|word| word.split_once(':'));

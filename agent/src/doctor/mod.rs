@@ -13,7 +13,7 @@ pub(crate) use services::Probes;
 use crate::config::{AgentConfig, Baking, LiquidityConfig, NodeAccess, Ring};
 use crate::node::Requirements;
 use crate::store::DataDir;
-use debal_fees_history::FeeHistory;
+use debal_fees_manager::history::FeeHistory;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;

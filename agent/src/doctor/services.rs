@@ -2,8 +2,8 @@
 
 use super::{Check, Doctor, Finding, Severity};
 use crate::node::{self, Requirements, Task};
-use debal_lnd::LndConfig;
-use debal_lnd::services::{Availability, Service, ServiceProbe};
+use debal_lightning::lnd::LndConfig;
+use debal_lightning::lnd::services::{Availability, Service, ServiceProbe};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 

@@ -2,7 +2,7 @@
 
 use crate::clock;
 use debal_crypto::NodeId;
-use debal_cycles::NodeKey;
+use debal_protocol::cycles::NodeKey;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 

@@ -4,10 +4,10 @@ use super::report;
 use crate::store::DataDir;
 use debal_fees::worth::Demand;
 use debal_fees_manager::{ChannelRun, Outcome, Pass, Proposal};
-use debal_keeper::{ApprovalQueue, Mode};
 use debal_liquidity::status::todo::STAKE_DAYS;
 use debal_liquidity::status::{Change, FeeProposal, Proposed, Scid};
 use debal_liquidity::{FeeChange, FeeChangeState};
+use debal_rebalance::keeper::{ApprovalQueue, Mode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -201,9 +201,9 @@ fn sellable_msat(local_sat: u64, demand: Demand) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_fees_history::Policy;
-    use debal_keeper::book::OPEN_S;
-    use debal_keeper::{Book, Terms};
+    use debal_fees_manager::history::Policy;
+    use debal_rebalance::keeper::book::OPEN_S;
+    use debal_rebalance::keeper::{Book, Terms};
 
     fn open(directory: &Path, mode: Mode) -> Approvals {
         let terms = Terms {

@@ -2,7 +2,7 @@
 
 use crate::config::{FeeOptions, NodeAccess};
 use debal_fees::{Property, Rules};
-use debal_keeper::Mode;
+use debal_rebalance::keeper::Mode;
 
 const ROLLBACK: &[Property] = &[Property::EnableAutoRollback, Property::RollbackThreshold];
 const BREAKER: &[Property] = &[
@@ -61,7 +61,7 @@ fn warning(rules: &Rules, properties: &[Property], cause: &str) -> Option<String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_breaker::Breaker;
+    use debal_lightning::breaker::Breaker;
 
     fn warnings(text: &str, options: &FeeOptions, mode: Mode) -> Vec<String> {
         let mut read = |_: &str| Ok("[inner]\nstrategy = ignore_fees\ncb_mode = 1\n".to_owned());

@@ -5,7 +5,7 @@
 
 use crate::clock;
 use debal_fees::Needs;
-use debal_fees_history::{Change, ChangeId, FeeHistory, Policy};
+use debal_fees_manager::history::{Change, ChangeId, FeeHistory, Policy};
 use debal_fees_manager::{FeeNode, Manager, ManagerError, Outcome, Pace};
 use std::path::Path;
 

@@ -4,7 +4,7 @@
 //! address could point into this machine's own network. So the agent resolves names itself, and
 //! gives the node only public IP addresses and onion services.
 
-use debal_group::limits::ADDRESSES;
+use debal_protocol::group::limits::ADDRESSES;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 

@@ -4,11 +4,11 @@
 use super::addresses::AddressPolicy;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use debal_crypto::NodeId;
-use debal_cycles::NodeKey;
-use debal_group::limits::LINKS;
+use debal_lightning::node::LightningKey;
+use debal_lightning::node::peers::PeerLink;
 use debal_net::{LightningPeer, Multiaddr, NetHandle, PeerKey};
-use debal_node::LightningKey;
-use debal_node::peers::PeerLink;
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::group::limits::LINKS;
 use futures::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};

@@ -3,8 +3,8 @@
 use super::node::verify_certificate;
 use super::status::name_of;
 use debal_crypto::Digest;
-use debal_group::{Ballot, Group, MemberStatus};
 use debal_liquidity::status::{CertificateCheck, Claim, ElectionStatus};
+use debal_protocol::group::{Ballot, Group, MemberStatus};
 use std::sync::{Mutex, PoisonError};
 
 /// Builds the status. It verifies each epoch's election once, and each roster once: a roster's

@@ -4,10 +4,10 @@
 //! Other nodes get no response, so they neither learn that this one runs DEBAL nor cost it memory.
 
 use debal_crypto::Digest;
-use debal_cycles::NodeKey;
+use debal_lightning::node::LightningKey;
+use debal_lightning::node::peers::PeerLink;
 use debal_net::{LightningLink, LightningPeer, LightningTransport, Opening};
-use debal_node::LightningKey;
-use debal_node::peers::PeerLink;
+use debal_protocol::cycles::NodeKey;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;

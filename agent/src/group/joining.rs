@@ -5,8 +5,8 @@ use super::node::{Keys, Node, NodeError};
 use super::session::{Session, SessionHandle};
 use crate::error::ApiError;
 use debal_crypto::Digest;
-use debal_group::list::MemberList;
-use debal_group::{Group, Invitation, JoinRefusal, ReplacementRefusal, Standing};
+use debal_protocol::group::list::MemberList;
+use debal_protocol::group::{Group, Invitation, JoinRefusal, ReplacementRefusal, Standing};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -4,9 +4,9 @@ use super::direct::DirectLink;
 use crate::config::{ListedNode, RingName};
 use crate::events::{Feed, report};
 use debal_crypto::Digest;
-use debal_cycles::NodeKey;
 use debal_liquidity::status::{CycleStatus, RingVerdict};
 pub(crate) use debal_net::Topic;
+use debal_protocol::cycles::NodeKey;
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -62,7 +62,8 @@ impl MemberView {
 }
 
 /// A payload that a current member signed: a batch of messages, or an
-/// [`Extension`](debal_cycles::Extension) that this agent may not know. It may arrive twice.
+/// [`Extension`](debal_protocol::cycles::Extension) that this agent may not know. It may arrive
+/// twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Inbound {
     pub(crate) from: NodeKey,

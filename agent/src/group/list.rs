@@ -10,9 +10,9 @@ use super::node::{self, Node};
 use crate::clock::Clock;
 use crate::error::ApiError;
 use crate::supervisor::Task;
-use debal_cycles::NodeKey;
-use debal_group::MemberStatus;
-use debal_group::list::{
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::group::MemberStatus;
+use debal_protocol::group::list::{
     Absence, FORMING_MS, Formation, JoinFailure, ListEffect, Position, Situation,
 };
 use std::collections::BTreeSet;

@@ -5,8 +5,8 @@ use super::direct::{Contact, Contacts, DirectLink, Outbound, QUEUE, Subscription
 use super::link::Inbound;
 use crate::config::ListedNode;
 use debal_crypto::Digest;
-use debal_cycles::NodeKey;
-use debal_group::list::{MemberList, list_of};
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::group::list::{MemberList, list_of};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -152,7 +152,7 @@ impl Drop for ListLink {
 mod tests {
     use super::super::tests::{listed, node};
     use super::*;
-    use debal_group::list::{Formation, ListEffect, Situation};
+    use debal_protocol::group::list::{Formation, ListEffect, Situation};
 
     const LISTS: [&[u8]; 2] = [&[0, 1, 2], &[0, 1, 3]];
 

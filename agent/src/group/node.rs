@@ -5,11 +5,11 @@ use crate::clock;
 use crate::node::{Marker, MarkerError, NodeClient};
 use crate::store::DataDir;
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
-use debal_group::certificate::{self, CertificateError, VerifiedCertificate};
-use debal_group::{Crypto, Profile};
-use debal_node::peers::PeerLink;
-use debal_node::{KeyBinding, LightningKey};
-use debal_node::{LightningNode, MemberNode};
+use debal_lightning::node::peers::PeerLink;
+use debal_lightning::node::{KeyBinding, LightningKey};
+use debal_lightning::node::{LightningNode, MemberNode};
+use debal_protocol::group::certificate::{self, CertificateError, VerifiedCertificate};
+use debal_protocol::group::{Crypto, Profile};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use std::sync::Arc;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NodeError {
     #[error(transparent)]
-    Node(#[from] debal_node::Error),
+    Node(#[from] debal_lightning::node::Error),
     #[error(transparent)]
     Identity(#[from] debal_crypto::SeedFileError),
     #[error("the macaroon does not allow {missing}. {advice}")]
@@ -51,7 +51,7 @@ impl Node {
         let own = binding
             .signature
             .parse()
-            .map_err(|error| debal_node::Error::Refused(format!("{error}")))?;
+            .map_err(|error| debal_lightning::node::Error::Refused(format!("{error}")))?;
         let node = self.info.key.0.into();
         let signatures = (binding.node_signature, own);
         Ok(Profile::new(&keys.crypto(), group, node, signatures, clock::unix_ms()))
@@ -65,14 +65,17 @@ pub(super) async fn mark(settings: &Settings) -> Result<Option<Marker>, NodeErro
         Ok(marker) => Ok(Some(marker)),
         Err(MarkerError::Taken(other)) => Err(NodeError::Taken(other)),
         // An observer's macaroon cannot set the marker, and an observer offers nothing.
-        Err(MarkerError::Node(debal_node::Error::Forbidden { .. })) => Ok(None),
+        Err(MarkerError::Node(debal_lightning::node::Error::Forbidden { .. })) => Ok(None),
         Err(MarkerError::Node(error)) => Err(error.into()),
     }
 }
 
 /// Refuses a macaroon that lacks a permission which a member in this mode needs.
 pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
-    settings.node.check_files().map_err(|error| debal_node::Error::Refused(error.to_string()))?;
+    settings
+        .node
+        .check_files()
+        .map_err(|error| debal_lightning::node::Error::Refused(error.to_string()))?;
     // lnd itself validates a macaroon that cannot be read here.
     let Some(grants) = settings.node.grants() else { return Ok(()) };
     let requirements = settings.requirements();

@@ -1,8 +1,8 @@
 //! Has the Lightning node connect to another member's node.
 
 use super::addresses::AddressPolicy;
-use debal_node::LightningKey;
-use debal_node::peers::PeerLink;
+use debal_lightning::node::LightningKey;
+use debal_lightning::node::peers::PeerLink;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -47,7 +47,7 @@ impl NodeDialer {
         let lock = self.lock_of(key);
         let _only_dial = lock.lock().await;
         let mut in_graph = node.addresses_of(key).await.unwrap_or_default();
-        in_graph.truncate(debal_group::limits::ADDRESSES);
+        in_graph.truncate(debal_protocol::group::limits::ADDRESSES);
         let invited = known.invited.into_iter().map(|host| (host, policy.for_invitation()));
         let others = known.announced.into_iter().chain(in_graph).map(|host| (host, policy));
         let mut tried = Vec::new();
@@ -67,7 +67,7 @@ impl NodeDialer {
                 node_error = Some(match node.connect_to(key, &target).await {
                     Ok(()) => return Ok(()),
                     // A call that times out looks the same as an outage of our own node.
-                    Err(debal_node::Error::Unavailable(_)) => match node.peers().await {
+                    Err(debal_lightning::node::Error::Unavailable(_)) => match node.peers().await {
                         Ok(peers) if peers.contains_key(&key) => return Ok(()),
                         Ok(_) => format!("{target}: no connection in time"),
                         Err(error) => return Err(format!("your own node cannot dial: {error}")),

@@ -7,9 +7,9 @@ use crate::config::{
 use crate::liquidity::Context;
 use crate::node::{NodeClient, Requirements};
 use crate::supervisor::Supervisor;
-use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
 use debal_liquidity::Mode;
 use debal_net::Multiaddr;
+use debal_protocol::group::limits::{ADDRESS_BYTES, ADDRESSES};
 use std::path::PathBuf;
 use tokio::sync::watch;
 

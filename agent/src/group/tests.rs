@@ -14,10 +14,10 @@ use crate::events::Feed;
 use crate::store::DataDir;
 use async_trait::async_trait;
 use debal_crypto::{Identity, Signature};
-use debal_cycles::NodeKey;
-use debal_group::{Capabilities, Charter, Crypto, Group, Invitation, Profile};
-use debal_node::LightningKey;
-use debal_node::peers::{OnFrame, PeerLink};
+use debal_lightning::node::LightningKey;
+use debal_lightning::node::peers::{OnFrame, PeerLink};
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::group::{Capabilities, Charter, Crypto, Group, Invitation, Profile};
 use debal_test_support::wait_for_async;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -56,17 +56,23 @@ fn pair(one: u8, other: u8) -> [u8; 2] {
 
 #[async_trait]
 impl PeerLink for WiredNode {
-    async fn peers(&self) -> debal_node::Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
+    async fn peers(
+        &self,
+    ) -> debal_lightning::node::Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
         let wires = self.1.lock().unwrap();
         let peers = (0..=u8::MAX).filter(|other| wires.connected.contains(&pair(self.0, *other)));
         Ok(peers.map(|other| (LightningKey([other; 33]), None)).collect())
     }
 
-    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> debal_node::Result<()> {
+    async fn send_frame(
+        &self,
+        peer: LightningKey,
+        frame: &[u8],
+    ) -> debal_lightning::node::Result<()> {
         let mut wires = self.1.lock().unwrap();
         let to = peer.0[0];
         if !wires.connected.contains(&pair(self.0, to)) {
-            return Err(debal_node::Error::Refused("peer is not connected".into()));
+            return Err(debal_lightning::node::Error::Refused("peer is not connected".into()));
         }
         *wires.bytes_to.entry(to).or_default() += frame.len() + MESSAGE_OVERHEAD_BYTES;
         let frame = (Instant::now() + wires.delay, self.0, frame.to_vec());
@@ -74,7 +80,7 @@ impl PeerLink for WiredNode {
         Ok(())
     }
 
-    async fn receive_frames(&self, received: OnFrame<'_>) -> debal_node::Result<()> {
+    async fn receive_frames(&self, received: OnFrame<'_>) -> debal_lightning::node::Result<()> {
         let (sender, mut frames) = mpsc::unbounded_channel();
         self.1.lock().unwrap().subscriptions += 1;
         self.1.lock().unwrap().subscribers.insert(self.0, sender);
@@ -85,7 +91,7 @@ impl PeerLink for WiredNode {
         Ok(())
     }
 
-    async fn addresses_of(&self, _: LightningKey) -> debal_node::Result<Vec<String>> {
+    async fn addresses_of(&self, _: LightningKey) -> debal_lightning::node::Result<Vec<String>> {
         Ok(self
             .1
             .lock()
@@ -96,7 +102,7 @@ impl PeerLink for WiredNode {
             .collect())
     }
 
-    async fn connect_to(&self, node: LightningKey, _: &str) -> debal_node::Result<()> {
+    async fn connect_to(&self, node: LightningKey, _: &str) -> debal_lightning::node::Result<()> {
         let setup = {
             let mut wires = self.1.lock().unwrap();
             wires.dials += 1;
@@ -105,7 +111,7 @@ impl PeerLink for WiredNode {
         tokio::time::sleep(setup).await;
         let mut wires = self.1.lock().unwrap();
         if !wires.can_connect {
-            return Err(debal_node::Error::Refused("connection reset by peer".into()));
+            return Err(debal_lightning::node::Error::Refused("connection reset by peer".into()));
         }
         wires.connected.insert(pair(self.0, node.0[0]));
         Ok(())
@@ -462,8 +468,9 @@ async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
 }
 
 async fn knows_all_capabilities(member: &Member) {
-    let is_known =
-        |member: &debal_group::MemberStatus| member.capabilities == Some(Capabilities::supported());
+    let is_known = |member: &debal_protocol::group::MemberStatus| {
+        member.capabilities == Some(Capabilities::supported())
+    };
     let are_known = async || {
         member.session.call(move |session| session.group.members().iter().all(is_known)).await
             == Some(true)

@@ -1,8 +1,8 @@
 //! Finds the channels that have opened, closed or gone offline between two readings of the node.
 
-use debal_keeper::runner::Event;
 use debal_liquidity::thousands;
 use debal_rebalance::engine::node::Channel;
+use debal_rebalance::keeper::runner::Event;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

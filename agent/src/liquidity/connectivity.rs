@@ -1,7 +1,7 @@
 //! Notices that a running node has lost its peers, as when Tor fails.
 
-use debal_keeper::runner::Event;
 use debal_rebalance::engine::node::Channel;
+use debal_rebalance::keeper::runner::Event;
 use std::collections::BTreeMap;
 
 /// Peers reconnect within minutes of a restart.

@@ -1,6 +1,6 @@
 //! Notices that customers have begun to drain a channel. The demand model takes days to learn it.
 
-use debal_fees_history::ForwardRow;
+use debal_fees_manager::history::ForwardRow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The forwards of this time count: six epochs of the default length.

@@ -10,21 +10,21 @@ use super::warnings::Topic;
 use crate::books::failed_forwards::FailureCounts;
 use crate::config::FeeOptions;
 use crate::fees::{Approvals, Report, keys_not_in_force};
+use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::RefillCosts;
 use debal_fees::state::Node;
 use debal_fees::{Needs, NodeState, Options, Rules};
-use debal_fees_cli::read_rule_file;
-use debal_fees_history::{FeeHistory, ForwardRow, HistoryError, ManagerLock};
-use debal_fees_learn::traffic::NodeDemand;
+use debal_fees_manager::cli::read_rule_file;
+use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError, ManagerLock};
 use debal_fees_manager::{
     AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Outcome, Pace, Plan,
     Reading, RecentForwards,
 };
-use debal_keeper::Mode;
-use debal_keeper::pass::{Fees, OwnRecords};
-use debal_keeper::runner::SALES_DAYS;
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::payback::INCOME_DAYS;
+use debal_rebalance::keeper::Mode;
+use debal_rebalance::keeper::pass::{Fees, OwnRecords};
+use debal_rebalance::keeper::runner::SALES_DAYS;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -174,7 +174,7 @@ pub(crate) struct FeeRules<'a> {
     /// Becomes `forwards_read_s` once `forwards` are taken, which a failed pass does not do.
     forwards_pending_s: i64,
     sales_sat: BTreeMap<u64, u64>,
-    /// See [`debal_keeper::StateSource::income_msat`].
+    /// See [`debal_rebalance::keeper::StateSource::income_msat`].
     pub(super) income_msat: Option<u64>,
     recent: RecentForwards,
     /// Held while the agent may change fees.
@@ -222,7 +222,7 @@ impl<'a> FeeRules<'a> {
         std::mem::take(&mut self.forwards)
     }
 
-    /// See [`debal_keeper::StateSource::sales_sat`].
+    /// See [`debal_rebalance::keeper::StateSource::sales_sat`].
     pub(crate) fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
         std::mem::take(&mut self.sales_sat)
     }

@@ -1,8 +1,8 @@
 //! When each channel will be depleted or full, by the demand model or by a new drain.
 
 use super::drains::RecentForwards;
-use debal_fees_history::ForwardRow;
-use debal_fees_learn::traffic::{NodeDemand, Outlook, Passage};
+use debal_fees::learn::traffic::{NodeDemand, Outlook, Passage};
+use debal_fees_manager::history::ForwardRow;
 use debal_rebalance::engine::node::Channel;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,7 +190,7 @@ impl Forecasts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_fees_learn::traffic::{ChannelState, DemandModel, RecordedHistory};
+    use debal_fees::learn::traffic::{ChannelState, DemandModel, RecordedHistory};
 
     const NOW_S: i64 = 2 * 86_400;
 

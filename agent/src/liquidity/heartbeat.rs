@@ -5,7 +5,7 @@
 
 use super::LiquidityManager;
 use crate::error::ApiError;
-use debal_keeper::ApprovalQueue;
+use debal_rebalance::keeper::ApprovalQueue;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! The liquidity manager of the Lightning node, on a thread of its own.
 //!
-//! It connects [`debal_keeper`] with the node, the fee rules and the history. It sends circular
-//! payments itself, and reaches the groups' cycles through [`Cycles`]. Nothing here decides
-//! what a rebalance is worth.
+//! It connects [`debal_rebalance::keeper`] with the node, the fee rules and the history. It sends
+//! circular payments itself, and reaches the groups' cycles through [`Cycles`]. Nothing here
+//! decides what a rebalance is worth.
 
 mod announced_limits;
 mod changes;
@@ -55,11 +55,11 @@ use crate::store::Store;
 use crate::supervisor::{Supervisor, Task};
 use changes::ChannelChanges;
 use debal_fees_manager::FeeMetrics;
-use debal_keeper::announced_limits::LimitBasis;
-use debal_keeper::{ApprovalQueue, ChannelIds, Mode};
 use debal_liquidity::status::todo::PaymentFindings;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::Channel;
+use debal_rebalance::keeper::announced_limits::LimitBasis;
+use debal_rebalance::keeper::{ApprovalQueue, ChannelIds, Mode};
 use debal_types::ChannelId;
 use manual::Manual;
 use outage::Outage;

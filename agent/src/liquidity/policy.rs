@@ -2,8 +2,8 @@
 
 use crate::config::LiquidityConfig;
 use crate::events::{Feed, report};
-use debal_keeper::Advisor;
 use debal_learn::needs::{MODEL, NeedModel};
+use debal_rebalance::keeper::Advisor;
 
 /// The policy that the configuration names.
 pub(super) fn advisor(config: &LiquidityConfig, feed: &Feed) -> Advisor {

@@ -3,9 +3,9 @@
 use super::LiquidityManager;
 use crate::config::GroupConfig;
 use debal_fees::NodeState;
-use debal_keeper::GroupTerms;
-use debal_keeper::preview::{OfferPreview, ProspectiveGroup};
 use debal_liquidity::Mode;
+use debal_rebalance::keeper::GroupTerms;
+use debal_rebalance::keeper::preview::{OfferPreview, ProspectiveGroup};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

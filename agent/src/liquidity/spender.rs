@@ -4,7 +4,7 @@
 use super::Shared;
 use super::warnings::Topic;
 use crate::node::{Marker, MarkerError};
-use debal_keeper::KeeperError;
+use debal_rebalance::keeper::KeeperError;
 use std::time::{Duration, Instant};
 
 /// Each attempt to take the marker leaves a cancelled invoice on lnd, so the pause doubles.
@@ -43,7 +43,7 @@ impl Spender {
                 return Ok(false);
             }
             // Payments need the same permissions, and report their lack better.
-            Err(MarkerError::Node(debal_node::Error::Forbidden { .. })) => {}
+            Err(MarkerError::Node(debal_lightning::node::Error::Forbidden { .. })) => {}
             Err(MarkerError::Node(error)) => return Err(KeeperError::Node(error.to_string())),
         }
         self.refusal = None;

@@ -4,10 +4,10 @@ use super::warnings::Topic;
 use super::{LiquidityManager, now_s};
 use crate::config::NodeAccess;
 use crate::node::Cause;
-use debal_keeper::Mode;
 use debal_liquidity::Reason;
 use debal_liquidity::status::todo::Findings;
 use debal_liquidity::status::{ChannelStatus, Explanation, Forecast, Proposals, Status};
+use debal_rebalance::keeper::Mode;
 use debal_types::ChannelId;
 
 impl LiquidityManager {

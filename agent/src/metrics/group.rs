@@ -3,8 +3,8 @@
 use super::{Labels, Metrics, seconds, signed};
 use crate::clock;
 use crate::events::{Feed, FeedEvent};
-use debal_cycles::Event;
 use debal_liquidity::status::NetworkStatus;
+use debal_protocol::cycles::Event;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;

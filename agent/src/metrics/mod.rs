@@ -18,7 +18,7 @@ use prometheus_client::registry::{Registry, Unit};
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-pub use debal_metrics::serve;
+pub use debal_web::metrics::serve;
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -128,7 +128,7 @@ impl Gauges {
 impl Default for Metrics {
     fn default() -> Self {
         let metrics = Self {
-            registry: Mutex::new(debal_metrics::registry()),
+            registry: Mutex::new(debal_web::metrics::registry()),
             attempts: Labelled::default(),
             moved_msat: Counter::default(),
             fees_msat: Counter::default(),
@@ -225,7 +225,7 @@ impl Metrics {
     /// # Errors
     /// Never for the types registered here; the encoder's signature has one.
     pub fn text(&self) -> Result<String, std::fmt::Error> {
-        self.with_registry(|registry| debal_metrics::text(registry))
+        self.with_registry(|registry| debal_web::metrics::text(registry))
     }
 }
 

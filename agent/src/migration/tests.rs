@@ -33,7 +33,8 @@ struct Sample {
 impl Sample {
     fn unpack(name: &str) -> Self {
         let unpacked = tempfile::tempdir().unwrap();
-        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/migration/samples.tar.gz");
+        let archive =
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/agent/process/migration/samples.tar.gz");
         let mut tar = debal_test_support::command("tar", unpacked.path());
         assert!(tar.args(["--no-same-owner", "-xzf", archive]).status().unwrap().success());
 

@@ -3,9 +3,9 @@
 use super::probe::lnd_fault;
 use super::{Cause, Fault, NodeClient, Requirements, lnd_config};
 use crate::config::{Baking, ConfigError};
+use debal_lightning::lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
+use debal_lightning::node::permission::{Task, group_lnd_methods};
 use debal_liquidity::Mode;
-use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
-use debal_node::permission::{Task, group_lnd_methods};
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ pub(crate) enum BakeError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error(transparent)]
-    Node(#[from] debal_lnd::Error),
+    Node(#[from] debal_lightning::lnd::Error),
     #[error("cannot write {}: {source}", .path.display())]
     Write { path: PathBuf, source: std::io::Error },
 }
@@ -56,7 +56,8 @@ impl Requirements {
     fn baked_methods(&self) -> Vec<&'static str> {
         let of_tasks = self.tasks().into_iter().flat_map(Task::lnd_methods);
         let of_group = group_lnd_methods().filter(|_| self.joins_cycles());
-        let of_books = debal_lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
+        let of_books =
+            debal_lightning::lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
         let all: BTreeSet<_> =
             of_tasks.chain(of_group).map(|(name, _)| name).chain(of_books).collect();
         all.into_iter().collect()
@@ -66,7 +67,8 @@ impl Requirements {
 /// Bakes and stores a macaroon, and returns the number of methods that it allows.
 pub(crate) async fn bake(baking: &Baking, needs: &Requirements) -> Result<usize, BakeError> {
     let methods = needs.baked_methods();
-    let macaroon = debal_lnd::bakery::bake(lnd_config(&baking.admin_place())?, &methods).await?;
+    let macaroon =
+        debal_lightning::lnd::bakery::bake(lnd_config(&baking.admin_place())?, &methods).await?;
     let path = &baking.file;
     let store = || {
         debal_text::replace(path, &macaroon)?;
@@ -130,12 +132,12 @@ mod tests {
         use futures::FutureExt as _;
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("baked");
-        let place = debal_lnd::LndConfig {
+        let place = debal_lightning::lnd::LndConfig {
             directory: Some(directory.path().into()),
             grpc: Some("127.0.0.1:0".into()),
             ..Default::default()
         };
-        let own = debal_lnd::LndConfig { macaroon: Some(file.clone()), ..place.clone() };
+        let own = debal_lightning::lnd::LndConfig { macaroon: Some(file.clone()), ..place.clone() };
         let node = NodeClient::new(crate::config::NodeAccess::Lnd(own));
 
         let task = node.start_baking(Baking { place, file }, Requirements::default());

@@ -2,7 +2,7 @@
 
 use super::NodeClient;
 use crate::config::NodeAccess;
-use debal_cln::{Cln, Limits};
+use debal_lightning::cln::{Cln, Limits};
 use debal_types::ChannelId;
 
 /// BOLT 4's `temporary_channel_failure`.
@@ -34,7 +34,7 @@ impl NodeClient {
 
 impl FailedForwards {
     /// The failures since the last call.
-    pub(crate) async fn poll(&mut self) -> debal_cln::Result<Vec<RefusedForward>> {
+    pub(crate) async fn poll(&mut self) -> debal_lightning::cln::Result<Vec<RefusedForward>> {
         let mut last = match self.last {
             Some(last) => last,
             None => self.cln.refused_before(self.since_s).await?,

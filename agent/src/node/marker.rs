@@ -6,7 +6,7 @@
 
 use super::{NodeClient, vacate};
 use crate::supervisor::{Supervisor, Task};
-use debal_node::Occupied;
+use debal_lightning::node::Occupied;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 use tokio::sync::{Mutex, oneshot, watch};
@@ -20,7 +20,7 @@ pub(crate) enum MarkerError {
     #[error("another DEBAL agent ({0}) already uses this Lightning node")]
     Taken(String),
     #[error(transparent)]
-    Node(#[from] debal_node::Error),
+    Node(#[from] debal_lightning::node::Error),
 }
 
 /// The marker of a [`NodeClient`] and its clones.

@@ -16,24 +16,26 @@ pub(crate) use permissions::{MissingPermissions, Requirements};
 pub(crate) use probe::{Cause, Fault, Probe};
 pub(crate) use records::{Identity, REBATE_MEMO, RecordError, Records};
 
-pub(crate) use debal_node::permission::{self, Task};
+pub(crate) use debal_lightning::node::permission::{self, Task};
 
 use crate::config::{ConfigError, NodeAccess};
-use debal_access::Access;
-use debal_access::lnd_conf::{self, LndConf};
-use debal_access::selection::Selection;
-use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode};
-use debal_keeper::graph::GraphCache;
-use debal_ldk_client::LdkNode;
-use debal_lnd::payments::Payments;
-use debal_lnd::payments::rebates::Rebates;
-use debal_lnd::{ClosedChannel, Config, Grant, Lnd, LndConfig, PlaceError, Prefer, Transport};
-use debal_node::MemberNode;
-use debal_node::peers::PeerLink;
+use debal_lightning::access::Access;
+use debal_lightning::access::lnd_conf::{self, LndConf};
+use debal_lightning::access::selection::Selection;
+use debal_lightning::cln::{Cln, Limits};
+use debal_lightning::ldk::LdkNode;
+use debal_lightning::lnd::payments::Payments;
+use debal_lightning::lnd::payments::rebates::Rebates;
+use debal_lightning::lnd::{
+    ClosedChannel, Config, Grant, Lnd, LndConfig, PlaceError, Prefer, Transport,
+};
+use debal_lightning::node::MemberNode;
+use debal_lightning::node::peers::PeerLink;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::cln::ClnPayer;
 use debal_rebalance::engine::lnd::LndPayer;
+use debal_rebalance::keeper::graph::GraphCache;
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use ldk::{LdkFees, LdkPayer, LdkPeers, LdkRebates};
 use std::path::Path;
@@ -62,8 +64,8 @@ fn invalid(error: impl std::fmt::Display) -> ConfigError {
     ConfigError::Invalid(error.to_string())
 }
 
-fn refused(error: impl std::fmt::Display) -> debal_node::Error {
-    debal_node::Error::Refused(error.to_string())
+fn refused(error: impl std::fmt::Display) -> debal_lightning::node::Error {
+    debal_lightning::node::Error::Refused(error.to_string())
 }
 
 impl NodeClient {
@@ -139,28 +141,28 @@ impl NodeClient {
     }
 
     /// Signs with the node's key, marks the node as in use, and holds HTLCs.
-    pub(crate) fn signer(&self) -> Result<Arc<dyn MemberNode>, debal_node::Error> {
+    pub(crate) fn signer(&self) -> Result<Arc<dyn MemberNode>, debal_lightning::node::Error> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
                 let config = client_config(place).map_err(refused)?;
-                Arc::new(debal_node::LndNode::new(config).map_err(refused)?)
+                Arc::new(debal_lightning::node::LndNode::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => {
-                Arc::new(debal_node::ClnNode::new(socket.clone(), Limits::default()))
+                Arc::new(debal_lightning::node::ClnNode::new(socket.clone(), Limits::default()))
             }
             NodeAccess::Ldk { address, token } => Arc::new(LdkNode::at(address, token)?),
         })
     }
 
     /// Connects to peers and exchanges custom messages.
-    pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, debal_node::Error> {
+    pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, debal_lightning::node::Error> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
                 let config = client_config(place).map_err(refused)?;
-                Arc::new(debal_lnd::peers::Peers::new(config).map_err(refused)?)
+                Arc::new(debal_lightning::lnd::peers::Peers::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => {
-                Arc::new(debal_cln::peers::Peers::new(socket.clone(), Limits::default()))
+                Arc::new(debal_lightning::cln::peers::Peers::new(socket.clone(), Limits::default()))
             }
             NodeAccess::Ldk { address, token } if self.has_ldk_messages => {
                 Arc::new(LdkPeers(LdkNode::at(address, token)?))
@@ -181,7 +183,7 @@ impl NodeClient {
     pub(crate) async fn closed_channels(&self) -> Option<Vec<ClosedChannel>> {
         let NodeAccess::Lnd(place) = &self.access else { return Some(Vec::new()) };
         match lnd_reader(lnd_config(place).ok()?).ok()?.closed_channels().await {
-            Err(debal_lnd::Error::Denied { .. }) => Some(Vec::new()),
+            Err(debal_lightning::lnd::Error::Denied { .. }) => Some(Vec::new()),
             answer => answer.ok(),
         }
     }
@@ -202,7 +204,7 @@ impl NodeClient {
             Ok(memos)
         };
         match read.await {
-            Err(debal_lnd::Error::Denied { .. }) => Some(Vec::new()),
+            Err(debal_lightning::lnd::Error::Denied { .. }) => Some(Vec::new()),
             memos => memos.ok(),
         }
     }
@@ -271,17 +273,19 @@ pub(crate) async fn lnd_fees(place: &LndConfig) -> Result<LndNode, String> {
     LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
 }
 
-pub(crate) fn lnd_reader(config: Config) -> Result<Lnd, debal_lnd::Error> {
+pub(crate) fn lnd_reader(config: Config) -> Result<Lnd, debal_lightning::lnd::Error> {
     Lnd::new(config)
 }
 
-pub(crate) fn cln_reader(socket: &Path) -> debal_cln::payments::Payments {
-    debal_cln::payments::Payments::new(socket.to_owned(), Limits::default())
+pub(crate) fn cln_reader(socket: &Path) -> debal_lightning::cln::payments::Payments {
+    debal_lightning::cln::payments::Payments::new(socket.to_owned(), Limits::default())
 }
 
 /// The open channels of a Core Lightning node, with their policies.
-pub(crate) async fn cln_channels(socket: &Path) -> debal_cln::Result<Vec<debal_cln::Channel>> {
-    debal_cln::Cln::new(socket.to_owned(), Limits::default()).list_channels().await
+pub(crate) async fn cln_channels(
+    socket: &Path,
+) -> debal_lightning::cln::Result<Vec<debal_lightning::cln::Channel>> {
+    debal_lightning::cln::Cln::new(socket.to_owned(), Limits::default()).list_channels().await
 }
 
 /// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.

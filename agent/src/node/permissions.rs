@@ -6,9 +6,9 @@
 use super::NodeClient;
 use crate::config::{AgentConfig, LiquidityConfig};
 use crate::store::DataDir;
+use debal_lightning::lnd::Grant;
+use debal_lightning::node::permission::{Task, group_lnd_methods};
 use debal_liquidity::Mode;
-use debal_lnd::Grant;
-use debal_node::permission::{Task, group_lnd_methods};
 
 /// The parts of a configuration that need permissions.
 #[derive(Clone, Copy, Debug, Default)]
@@ -127,7 +127,7 @@ pub(crate) fn missing_lnd_methods(
     grants: &[Grant],
     unneeded: &[&str],
 ) -> Vec<&'static str> {
-    let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
+    let missing = needed.filter(|(name, _)| !debal_lightning::lnd::covers(grants, name));
     let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
     // Cleaning up, mission control and the list of invoices are optional.
     let optional = |name: &str| {

@@ -28,8 +28,8 @@ pub(crate) struct Fault {
 }
 
 enum Client {
-    Lnd(Box<debal_lnd::Lnd>),
-    Cln(Box<debal_cln::payments::Payments>),
+    Lnd(Box<debal_lightning::lnd::Lnd>),
+    Cln(Box<debal_lightning::cln::payments::Payments>),
 }
 
 /// A client that only queries the node's state.
@@ -80,8 +80,8 @@ impl Probe {
     }
 }
 
-pub(super) fn lnd_fault(error: debal_lnd::Error) -> Fault {
-    use debal_lnd::Error;
+pub(super) fn lnd_fault(error: debal_lightning::lnd::Error) -> Fault {
+    use debal_lightning::lnd::Error;
     let cause = match error {
         Error::Unavailable { .. } | Error::Starting { .. } => Cause::Unreachable,
         Error::Locked { .. } => Cause::Locked,
@@ -98,12 +98,12 @@ pub(super) fn lnd_fault(error: debal_lnd::Error) -> Fault {
     Fault { cause, text }
 }
 
-fn cln_fault(error: debal_cln::Error) -> Fault {
+fn cln_fault(error: debal_lightning::cln::Error) -> Fault {
     match error {
-        debal_cln::Error::Unavailable { reason } => {
+        debal_lightning::cln::Error::Unavailable { reason } => {
             Fault { cause: Cause::Unreachable, text: reason }
         }
-        debal_cln::Error::Denied { .. } => {
+        debal_lightning::cln::Error::Denied { .. } => {
             Fault { cause: Cause::Credentials, text: error.to_string() }
         }
         _ => Fault { cause: Cause::Other, text: error.to_string() },

@@ -2,16 +2,16 @@
 
 use super::{NodeClient, lnd_config, lnd_reader};
 use crate::config::{ConfigError, NodeAccess};
-use debal_cln::payments::around::Around;
-use debal_cln::{Cln, Limits};
+use debal_lightning::cln::payments::around::Around;
+use debal_lightning::cln::{Cln, Limits};
 
 /// The confirmation target of the nodes' own commands for opening and closing, in blocks.
 const TARGET_BLOCKS: u32 = 6;
 
 /// Reads channels, payments and on-chain fees.
 pub(crate) enum Records {
-    Lnd(debal_lnd::records::Records),
-    Cln(debal_cln::records::Records),
+    Lnd(debal_lightning::lnd::records::Records),
+    Cln(debal_lightning::cln::records::Records),
 }
 
 /// The node that [`Records`] reads.
@@ -39,9 +39,9 @@ pub(crate) enum RecordError {
     #[error("{0}")]
     Config(String),
     #[error(transparent)]
-    Lnd(debal_lnd::Error),
+    Lnd(debal_lightning::lnd::Error),
     #[error(transparent)]
-    Cln(debal_cln::Error),
+    Cln(debal_lightning::cln::Error),
 }
 
 impl RecordError {
@@ -56,10 +56,10 @@ impl From<ConfigError> for RecordError {
     }
 }
 
-impl From<debal_lnd::Error> for RecordError {
-    fn from(error: debal_lnd::Error) -> Self {
+impl From<debal_lightning::lnd::Error> for RecordError {
+    fn from(error: debal_lightning::lnd::Error) -> Self {
         match error {
-            debal_lnd::Error::Denied { method, reason, .. }
+            debal_lightning::lnd::Error::Denied { method, reason, .. }
                 if reason.contains("permission denied") =>
             {
                 Self::denied(method)
@@ -69,10 +69,10 @@ impl From<debal_lnd::Error> for RecordError {
     }
 }
 
-impl From<debal_cln::Error> for RecordError {
-    fn from(error: debal_cln::Error) -> Self {
+impl From<debal_lightning::cln::Error> for RecordError {
+    fn from(error: debal_lightning::cln::Error) -> Self {
         match error {
-            debal_cln::Error::Unimplemented { method } if method.starts_with("bkpr") => {
+            debal_lightning::cln::Error::Unimplemented { method } if method.starts_with("bkpr") => {
                 Self::NoBookkeeper
             }
             other => Self::Cln(other),
@@ -109,7 +109,7 @@ impl Records {
     /// The addresses that a command needs to reach a node. Core Lightning looks them up itself.
     pub(crate) async fn addresses(&self, node: &[u8; 33]) -> Vec<String> {
         let Self::Lnd(lnd) = self else { return Vec::new() };
-        lnd.announcement(&debal_lnd::NodeKey(*node)).await.unwrap_or_default().addresses
+        lnd.announcement(&debal_lightning::lnd::NodeKey(*node)).await.unwrap_or_default().addresses
     }
 }
 
@@ -117,10 +117,10 @@ impl NodeClient {
     pub(crate) fn records(&self) -> Result<Records, RecordError> {
         match &self.access {
             NodeAccess::Lnd(place) => {
-                Ok(Records::Lnd(debal_lnd::records::Records::new(lnd_config(place)?)?))
+                Ok(Records::Lnd(debal_lightning::lnd::records::Records::new(lnd_config(place)?)?))
             }
             NodeAccess::Cln { socket } => {
-                Ok(Records::Cln(debal_cln::records::Records::new(socket.clone())))
+                Ok(Records::Cln(debal_lightning::cln::records::Records::new(socket.clone())))
             }
             NodeAccess::Ldk { .. } => Err(RecordError::Unsupported),
         }
@@ -140,7 +140,9 @@ impl NodeClient {
     /// Refuses a method that lnd's macaroon lacks, so that lnd does not log each attempt.
     pub(crate) fn check_permission(&self, method: &'static str) -> Result<(), RecordError> {
         match self.grants() {
-            Some(grants) if !debal_lnd::covers(&grants, method) => Err(RecordError::denied(method)),
+            Some(grants) if !debal_lightning::lnd::covers(&grants, method) => {
+                Err(RecordError::denied(method))
+            }
             _ => Ok(()),
         }
     }
@@ -171,7 +173,8 @@ impl Records {
     /// Whether lnd's newest invoices or payments include a group's rebates.
     pub(crate) async fn has_rebates(&self) -> bool {
         let Self::Lnd(lnd) = self else { return false };
-        let newest = debal_lnd::records::ListQuery { is_reversed: true, ..Default::default() };
+        let newest =
+            debal_lightning::lnd::records::ListQuery { is_reversed: true, ..Default::default() };
 
         // A list that cannot be read is reported by the update of the books.
         let invoices = lnd.invoices(newest).await.map(|page| page.items).unwrap_or_default();
@@ -191,7 +194,7 @@ impl Records {
                 let all = cln.channels().await.unwrap_or_default();
                 let opening = all.iter().filter(|channel| channel.is_opening);
                 let keys = opening.filter_map(|channel| channel.peer.parse().ok());
-                keys.map(|debal_node::LightningKey(key)| key).collect()
+                keys.map(|debal_lightning::node::LightningKey(key)| key).collect()
             }
         }
     }

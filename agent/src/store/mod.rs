@@ -17,8 +17,8 @@ pub(crate) use writer::HistoryWriter;
 
 use debal_crypto::SeedFile;
 use debal_fees::announced::LimitRecord;
-use debal_fees_history::{FeeHistory, HistoryError};
-use debal_keeper::{Book, BookError};
+use debal_fees_manager::history::{FeeHistory, HistoryError};
+use debal_rebalance::keeper::{Book, BookError};
 use debal_store::{DirLock, History, LockError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;

@@ -5,8 +5,8 @@
 
 use super::{DataDir, manual};
 use debal_fees::ids::IdMap;
-use debal_fees_history::books::{Forwards, Tables};
-use debal_fees_history::{FeeHistory, ForwardRow};
+use debal_fees_manager::history::books::{Forwards, Tables};
+use debal_fees_manager::history::{FeeHistory, ForwardRow};
 use debal_rebalance::search::run::usual_state;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_store::{History, HistoryError};
@@ -35,7 +35,7 @@ pub(crate) enum ReadError {
     #[error(transparent)]
     History(HistoryError),
     #[error(transparent)]
-    Forwards(#[from] debal_fees_history::HistoryError),
+    Forwards(#[from] debal_fees_manager::history::HistoryError),
 }
 
 impl From<HistoryError> for ReadError {
@@ -345,7 +345,9 @@ fn node_forwards(directory: &Path) -> Result<Option<(FeeHistory, Range<u64>)>> {
     let path = DataDir::new(directory).fee_history();
     let history = match path.exists().then(|| FeeHistory::open_read_only(&path)) {
         // The agent is creating it.
-        None | Some(Err(debal_fees_history::HistoryError::Older { .. })) => return Ok(None),
+        None | Some(Err(debal_fees_manager::history::HistoryError::Older { .. })) => {
+            return Ok(None);
+        }
         Some(opened) => opened?,
     };
     let covered_ms = match history.oldest_forward_ns()?.zip(history.newest_forward_ns()?) {
@@ -401,7 +403,7 @@ pub(crate) fn signed(value: u64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_fees_history::Owner;
+    use debal_fees_manager::history::Owner;
 
     fn forward(day: u64) -> ForwardRow {
         ForwardRow {

@@ -1,9 +1,9 @@
 //! The members that the operator trusts, and the goal under which that was last decided.
 
 use super::DataDir;
-use debal_cycles::NodeKey;
+use debal_lightning::node::LightningKey;
 use debal_liquidity::Goal;
-use debal_node::LightningKey;
+use debal_protocol::cycles::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -7,7 +7,7 @@ use super::{DataDir, Store};
 use crate::events::{self, Entry, Feed};
 use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
-use debal_fees_history::FeeHistory;
+use debal_fees_manager::history::FeeHistory;
 use debal_store::History;
 use debal_store::history::{ChannelSampleRow, EventRow, HistoryError, HistoryRow};
 use std::ops::Range;
@@ -155,7 +155,7 @@ fn prune(store: &Store, keep_days: Option<u64>, now_ms: u64) -> Result<(), ReadE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_fees_history::ForwardRow;
+    use debal_fees_manager::history::ForwardRow;
 
     #[test]
     fn the_books_are_pruned_only_if_the_operator_sets_a_limit() {

@@ -1,11 +1,11 @@
-//! What an agent keeps on disk: an append-only journal (money), a directory lock, and SQLite
-//! history (for operators).
+//! An agent's files: an append-only journal, a directory lock and an SQLite history.
 //!
-//! The journal is the only file that matters for safety: a signature leaves the agent only after
-//! the record of it is durable here. History can be thrown away at any time. This crate treats
-//! records as opaque bytes: it must never know a message of the protocol, never open a socket,
-//! never write outside the one directory it was given, and never retry a write or flush that
-//! failed.
+//! Start with [`Journal`], the only file that guards funds: an effect leaves the agent only after
+//! its record is durable there. It runs on a `Storage`, which tests replace by [`SimDisk`] to
+//! simulate crashes. The [`history`] serves reports, and can be deleted at any time.
+//!
+//! Records are opaque bytes, so this crate knows nothing of the protocol. A write or flush that has
+//! failed is never retried, because the state of the file is unknown afterwards.
 //!
 //! ```
 //! use debal_store::{Journal, OpenOptions, SimDisk};

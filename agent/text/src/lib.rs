@@ -1,11 +1,11 @@
-//! Text that people bring: rule files, lists, states, graphs, balances, problems, configuration.
+//! Reads the text files that users bring, and their tables, numbers and amounts.
 //!
-//! The one place that turns a user's bytes into text. It reads what editors, spreadsheets and
-//! shells write: byte-order marks, UTF-16, any line end, gzip, tables with any separator, digits of
-//! other scripts. It must never guess: what has two readings, or none, is refused with its line,
-//! its cause and what to do. Nothing is unpacked or parsed before its size is bounded.
+//! Start with [`read`], which returns a file's text within a size limit. [`Table`] and [`amount`]
+//! then read it as people write it. Input with two readings is refused, and a [`TextError`] names
+//! the line, the cause and the remedy.
 //!
-//! It also has the two writers that programs share: [`csv`], and [`replace`] for state files.
+//! The crate also has the writers that the programs share: [`csv`], [`printable`] for other
+//! people's text, and [`replace`] for state files.
 
 pub mod amount;
 #[cfg(feature = "commands")]

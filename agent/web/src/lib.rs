@@ -1,8 +1,11 @@
-//! What an operator looks at: a page in the browser, the same in a terminal, and messages.
+//! The dashboard, `debal top`, notifications and the metrics endpoint.
 //!
-//! All of it comes from one [`Source`], which answers as the agent's control socket does. This
-//! crate knows no agent and no protocol, and must never decide anything about money: it shows what
-//! it is told, leaves out what it is not told, and passes on what an operator decided.
+//! Start with [`Web`], which serves the page. The page, the terminal view and the notifications all
+//! read one [`Source`], which has the interface of the agent's control socket. [`metrics`] serves
+//! Prometheus, for the agent and for the fee daemon.
+//!
+//! This crate depends on neither the agent nor the protocol, and decides nothing about funds. It
+//! shows what its source reports, and passes on the decisions of an operator who has a session.
 //!
 //! ```no_run
 //! use debal_web::{Setup, Socket, Web};
@@ -23,6 +26,7 @@
 mod access;
 mod admin;
 mod desk;
+pub mod metrics;
 mod money;
 mod number;
 mod request;

@@ -1,6 +1,10 @@
 //! The basic types of DEBAL: amounts, ids, time, bounded lists and the canonical encoding.
 //!
-//! Like the protocols built on it, this crate reads no clock and does no IO.
+//! Start with [`ChannelId`] and [`Now`]. [`codec`] is the only module that knows the byte format,
+//! and [`Bounded`] limits the length of a list while it is decoded.
+//!
+//! Like the protocol that is built on it, this crate reads no clock, does no IO, draws no random
+//! numbers, uses no floats and iterates no hash map. Every machine therefore gets the same result.
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::arithmetic_side_effects))]

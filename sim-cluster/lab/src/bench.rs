@@ -4,13 +4,13 @@
 //! error.
 
 use crate::alone::{forecasts, month, small, sparse};
+use crate::benchmarks::BenchError;
+use crate::benchmarks::experiment::Watch;
+use crate::benchmarks::report::{Column, Report, csv, json, jsons, page, plots, table};
+use crate::train::experiment::Experiment;
+use crate::train::{b11, b12};
 use clap::{ArgMatches, FromArgMatches as _, ValueEnum as _};
-use debal_bench::BenchError;
-use debal_bench::experiment::Watch;
-use debal_bench::report::{Column, Report, csv, json, jsons, page, plots, table};
 use debal_learn::needs::{self, NeedModel};
-use debal_train::experiment::Experiment;
-use debal_train::{b11, b12};
 use indicatif::{ProgressBar, ProgressStyle};
 use sim_cluster::cli::{AloneCommand, B9Node, B9Options, OutputOptions, SparseVariant};
 use sim_cluster::error::ClusterError;
@@ -133,16 +133,16 @@ pub fn earnings(options: &b11::Options, needs_model: Option<&Path>) -> Result<()
 
 /// B12, whose rows are methods on pieces of a graph.
 pub fn balancing(options: &b12::Options) -> Result<(), ClusterError> {
-    let report = counted(|watch| b12::run(options, &debal_bench::b12::RIVALS, watch))?;
+    let report = counted(|watch| b12::run(options, &crate::benchmarks::b12::RIVALS, watch))?;
     print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
 }
 
 /// Shows how many of its runs `work` has done.
 fn counted<T>(
-    work: impl FnOnce(&mut debal_train::Watch<'_>) -> Result<T, debal_train::Error>,
+    work: impl FnOnce(&mut crate::train::Watch<'_>) -> Result<T, crate::train::Error>,
 ) -> Result<T, ClusterError> {
     watched(|watch| {
-        let mut show = |progress: &debal_train::Progress| {
+        let mut show = |progress: &crate::train::Progress| {
             watch(&format!("run {} of {}: {}", progress.done + 1, progress.total, progress.note));
             true
         };

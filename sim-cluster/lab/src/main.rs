@@ -5,10 +5,12 @@
 
 mod alone;
 mod bench;
+mod benchmarks;
 mod tools;
+mod train;
 
+use crate::train::experiment;
 use clap::{Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use debal_train::experiment;
 use sim_cluster::cli::AloneCommand;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -52,9 +54,9 @@ enum Experiment {
     #[command(flatten)]
     Single(AloneCommand),
     /// What do members earn from customers in a month, alone and together?
-    B11(debal_train::b11::Options),
+    B11(crate::train::b11::Options),
     /// How well does a group with the goal `balance` balance a network?
-    B12(debal_train::b12::Options),
+    B12(crate::train::b12::Options),
 }
 
 impl Experiment {
@@ -75,7 +77,7 @@ fn main() -> ExitCode {
     match line.command {
         Command::Tool(tool) => tool.run(),
         Command::Learn { words } => {
-            debal_train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()
+            crate::train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()
         }
         Command::Bench { command, needs_model } => {
             let b9 = matches.subcommand().and_then(|(_, bench)| bench.subcommand_matches("b9"));

@@ -2,7 +2,12 @@
 //!
 //! Cargo builds a package's programs only for its integration tests. Without this one, the tests of
 //! `sim-cluster bench` would start a second build to get `debal-lab`.
-#![allow(clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+#[path = "../../../tests/released/commands.rs"]
+mod commands;
+#[path = "../../../tests/released/snapshot.rs"]
+mod snapshot;
 
 use std::process::Output;
 
@@ -95,4 +100,17 @@ fn b12_varies_the_forecast_and_the_price_of_an_arm() {
     assert!(htlcs("DEBAL, no forecast") < htlcs("DEBAL, counts alone"), "{report:#}");
     assert_ne!(htlcs("DEBAL, true demand"), htlcs("DEBAL, counts alone"));
     assert_eq!(bench(&["b12", "--prices", "uniform"]).status.code(), Some(2));
+}
+
+#[test]
+fn the_released_commands_and_flags_of_debal_learn_are_kept() {
+    let home = tempfile::tempdir().unwrap();
+    commands::check("debal-learn", &|arguments| {
+        let mut command = debal_test_support::command(env!("CARGO_BIN_EXE_debal-lab"), home.path());
+        let output = command.arg("learn").args(arguments).output().unwrap();
+        (
+            output.status.success(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
+    });
 }

@@ -23,7 +23,7 @@ fn every_planted_bug_of_cycles_harms_an_honest_member_within_500_seeds() {
 
 #[test]
 fn a_replaced_identity_that_votes_beside_its_successor_is_found_within_500_seeds() {
-    let mutant = debal_cycles::mutant::Mutant::ReplacedIdentityVotes;
+    let mutant = debal_protocol::cycles::mutant::Mutant::ReplacedIdentityVotes;
     let (seed, violation) = debal_simulator::groups::hunt(mutant, SEEDS, default_threads())
         .unwrap_or_else(|| panic!("not found"));
     assert!(violation.detail.contains("replaced a seat"), "seed {seed}: {violation:?}");

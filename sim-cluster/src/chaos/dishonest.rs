@@ -2,7 +2,7 @@
 
 use crate::error::ClusterError;
 use crate::launch::{NodeSpec, ProcessStarter, Running, Starter};
-use debal_cycles::{Cycle, CycleId, Message, NodeKey, Outcome, Plan, Refusal, Statement};
+use debal_protocol::cycles::{Cycle, CycleId, Message, NodeKey, Outcome, Plan, Refusal, Statement};
 use debal_types::Bounded;
 use std::collections::BTreeMap;
 use std::path::Path;

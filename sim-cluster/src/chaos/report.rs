@@ -2,7 +2,7 @@
 
 use crate::demand::Payment;
 use crate::run::ClusterAudit;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use serde::Serialize;
 use std::path::PathBuf;
 

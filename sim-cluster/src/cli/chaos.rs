@@ -14,7 +14,7 @@ use crate::group::Goal;
 use crate::launch::{ProcessStarter, Starter};
 use crate::report::number;
 use crate::run::Progress;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use serde::Serialize;
 use std::sync::Arc;
 

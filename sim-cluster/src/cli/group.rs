@@ -18,7 +18,7 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
     let Prepared { plan, settings, experiment, warnings } = command.prepare()?;
     warnings.iter().for_each(|warning| super::warn(warning));
     if plan.backend == Backend::Lnd {
-        debal_lnd_network::programs().map_err(|error| ClusterError::Usage(error.0))?;
+        debal_nodes::lnd::programs().map_err(|error| ClusterError::Usage(error.0))?;
     }
     let controls = Controls::default();
     let page = Page::of_group(&plan, &experiment, controls.faults.clone());

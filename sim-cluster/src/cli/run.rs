@@ -8,7 +8,7 @@ use crate::error::ClusterError;
 use crate::launch::Backend;
 use crate::report::{Report, SettingsReport};
 use crate::run::{Page, Progress, RunPlan};
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -5,7 +5,7 @@ use crate::error::{ClusterError, InputError};
 use crate::group::{default_count, draw_members};
 use crate::launch::Backend;
 use crate::report::number;
-use debal_topology::{Graph, Topology};
+use debal_plan::topology::{Graph, Topology};
 use std::collections::BTreeSet;
 
 /// Most agents one machine is asked to run.
@@ -22,8 +22,8 @@ const MIN_CAPACITY_SAT: u64 = 1_000;
 pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
     Backend::named(&options.backend)?;
     let Topology { graph: whole, first_sat, members } = match &options.topology {
-        Some(path) => debal_topology::load_topology(path)?,
-        None => debal_topology::embedded()?.into(),
+        Some(path) => debal_plan::topology::load_topology(path)?,
+        None => debal_plan::topology::embedded()?.into(),
     };
     for note in &whole.notes {
         super::warn(note);
@@ -60,7 +60,7 @@ pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
 /// Cuts a piece by seed. One without a circle has nothing to rebalance: then other seeds that
 /// follow from this one are tried, and the piece's source names the one that was taken.
 fn piece(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
-    let first = debal_topology::cut(whole, nodes, seed)?;
+    let first = debal_plan::topology::cut(whole, nodes, seed)?;
     let has_circle = |piece: &Graph| {
         let pairs = piece.channels.iter().map(|channel| {
             let [one, other] = channel.ends;
@@ -71,8 +71,8 @@ fn piece(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
     if nodes < 3 || has_circle(&first) {
         return Ok(first);
     }
-    let others =
-        (1..=TRIES).map(|more| debal_topology::cut(whole, nodes, seed.wrapping_add(more << 32)));
+    let others = (1..=TRIES)
+        .map(|more| debal_plan::topology::cut(whole, nodes, seed.wrapping_add(more << 32)));
     Ok(others.flatten().find(has_circle).unwrap_or(first))
 }
 

@@ -12,7 +12,7 @@ pub use amounts::Amounts;
 pub use pairs::Pattern;
 
 use crate::random;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use pairs::Pairs;
 use serde::{Deserialize, Serialize};
 
@@ -91,7 +91,7 @@ pub(crate) fn arrivals(per_second: f64, duration_ms: u64, seed: u64) -> impl Ite
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use debal_topology::embedded;
+    use debal_plan::topology::embedded;
 
     const OPTIONS: DemandOptions = DemandOptions {
         pattern: Pattern::Drift,

@@ -6,7 +6,7 @@
 
 use crate::random::{self, Weighted};
 use clap::ValueEnum;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use rand::Rng;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
@@ -130,7 +130,7 @@ fn distinct<const N: usize>(weights: &Weighted, nodes: usize, rng: &mut impl Rng
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use debal_topology::embedded;
+    use debal_plan::topology::embedded;
 
     /// Net payments of each node after `count` draws.
     fn net(dag_share: f64, pattern: Pattern, count: i32) -> Vec<i32> {
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_graph_too_small_for_triples_is_refused() {
-        let piece = debal_topology::cut(&embedded().unwrap(), 2, 1).unwrap();
+        let piece = debal_plan::topology::cut(&embedded().unwrap(), 2, 1).unwrap();
         assert!(Pairs::draw(&piece, Pattern::Drift, 0.0, 1).is_err());
         assert!(Pairs::draw(&piece, Pattern::Uniform, 0.0, 1).is_ok());
     }

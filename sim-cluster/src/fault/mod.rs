@@ -6,7 +6,7 @@ mod injector;
 pub(crate) use injector::Injector;
 
 use crate::error::ClusterError;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;

@@ -3,11 +3,11 @@
 use crate::control::ControlError;
 use crate::launch::{Agent, READ_LIMIT};
 use crate::nodes::{Hop, Htlc};
-use debal_cycles::Scorer;
-use debal_ldk_client::wire::routing::RouteHtlc;
+use debal_lightning::ldk::wire::routing::RouteHtlc;
 use debal_liquidity::status::{
     ElectionStatus, Explanation, GroupState, LimitStatus, RequestStatus, Scid,
 };
+use debal_protocol::cycles::Scorer;
 use debal_types::ChannelId;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -102,7 +102,7 @@ pub(crate) enum Outcome {
 pub(crate) struct LoanScore {
     /// Of the price of its HTLCs.
     pub(crate) percent: u32,
-    pub(crate) forecast: debal_cycles::demand::Forecaster,
+    pub(crate) forecast: debal_protocol::cycles::demand::Forecaster,
     /// The index in the route of the hop that gains most.
     pub(crate) best_hop: usize,
 }

@@ -2,7 +2,7 @@
 
 use super::Membership;
 use crate::launch::Agent;
-use debal_node::LightningKey;
+use debal_lightning::node::LightningKey;
 use std::sync::Arc;
 
 /// The name of the ring of `group.members`.

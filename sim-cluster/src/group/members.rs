@@ -1,7 +1,7 @@
 //! Selects the members among a network's nodes.
 
 use crate::random;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use rand::seq::SliceRandom as _;
 
 /// Two thirds of the nodes, and at least two.
@@ -31,7 +31,7 @@ mod tests {
 
     #[test]
     fn each_member_is_a_channel_peer_of_an_earlier_one() {
-        let graph = debal_topology::embedded().unwrap();
+        let graph = debal_plan::topology::embedded().unwrap();
         let peers = graph.neighbours(|_| true);
         for seed in 0..20 {
             let members = draw_members(&graph, default_count(12), seed);

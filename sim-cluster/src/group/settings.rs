@@ -6,7 +6,7 @@ use crate::run::experiment::{Arm, Experiment};
 use clap::ValueEnum;
 use debal::config::table::KNOBS;
 use debal::config::{AgentConfig, ConfigError, Sources};
-use debal_topology::{Channel, Graph};
+use debal_plan::topology::{Channel, Graph};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;

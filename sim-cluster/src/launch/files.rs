@@ -19,7 +19,8 @@ const MAX_SOCKET_PATH: usize = 103;
 /// # Errors
 /// The system has none.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>, ClusterError> {
-    debal_ports::reserve_many(count).map_err(|error| ClusterError::Failed(error.to_string()))
+    debal_lightning::ports::reserve_many(count)
+        .map_err(|error| ClusterError::Failed(error.to_string()))
 }
 
 /// Directories and identities for the agents of these nodes.

@@ -4,8 +4,8 @@
 //! here. What a topology announces and LDK has no word for is said in [`fee`].
 
 use crate::error::ClusterError;
-use debal_ldk_client::{Fee, LdkNetwork, NetworkError, NewChannel, Program};
-use debal_topology::{Channel, Graph, Policy};
+use debal_lightning::ldk::{Fee, LdkNetwork, NetworkError, NewChannel, Program};
+use debal_plan::topology::{Channel, Graph, Policy};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 

@@ -10,15 +10,15 @@ use crate::group::Links;
 use crate::launch::lightning::closed_or;
 use crate::run::{ClusterAudit, LightningFigures, PaymentResult, RunPlan};
 use async_trait::async_trait;
-use debal_ldk_client::wire::routing::{History, RouteHtlc};
-use debal_lnd::payments::{self, Outcome, PaymentAddress, PaymentHash, Payments, Route};
-use debal_lnd::{Config, LndConfig, NodeKey, Prefer};
-use debal_lnd_network::{
+use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
+use debal_lightning::lnd::payments::{self, Outcome, PaymentAddress, PaymentHash, Payments, Route};
+use debal_lightning::lnd::{Config, LndConfig, NodeKey, Prefer};
+use debal_lightning::node::LightningKey;
+use debal_nodes::lnd::{
     ForwardInterceptor, Ground, InterceptedForward, LndAudit, LndNetwork, NewChannel, Rest,
     commitment_msat, list, number, programs, text,
 };
-use debal_node::LightningKey;
-use debal_topology::{Channel, Graph, Policy};
+use debal_plan::topology::{Channel, Graph, Policy};
 use debal_types::ChannelId;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -329,7 +329,7 @@ pub(crate) fn macaroon(directory: &Path) -> PathBuf {
 
 pub(crate) fn new_channel(channel: &Channel, first_msat: u64) -> NewChannel {
     let Channel { ends, capacity_sat, policies, .. } = channel;
-    let policy = |policy: &Policy| debal_lnd_network::Policy {
+    let policy = |policy: &Policy| debal_nodes::lnd::Policy {
         base_msat: closed_or(policy),
         ppm: policy.ppm,
         cltv: policy.cltv,

@@ -4,7 +4,7 @@ use super::{Hop, Nodes, came_to_nothing, max_fee_msat, millis_since};
 use crate::demand::Payment;
 use crate::run::PaymentResult;
 use clap::ValueEnum;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};

@@ -249,14 +249,15 @@ fn mean_mib(bytes: &[u64]) -> f64 {
 
 fn detail(plan: &RunPlan, outcome: &RunOutcome) -> Detail {
     let nodes = plan.graph.nodes.iter().zip(plan.graph.node_capacities_sat()).enumerate();
-    let node = |(index, (node, capacity_sat)): (usize, (&debal_topology::Node, u64))| NodeDetail {
-        alias: node.alias.clone(),
-        pubkey: node.pubkey.clone(),
-        node: outcome.on.nodes.get(index).cloned().unwrap_or_default(),
-        capacity_sat,
-    };
+    let node =
+        |(index, (node, capacity_sat)): (usize, (&debal_plan::topology::Node, u64))| NodeDetail {
+            alias: node.alias.clone(),
+            pubkey: node.pubkey.clone(),
+            node: outcome.on.nodes.get(index).cloned().unwrap_or_default(),
+            capacity_sat,
+        };
     let at = |list: &[u64], index: usize| list.get(index).copied().unwrap_or(0);
-    let channel = |(index, channel): (usize, &debal_topology::Channel)| ChannelDetail {
+    let channel = |(index, channel): (usize, &debal_plan::topology::Channel)| ChannelDetail {
         channel: channel.id.to_string(),
         ends: channel.ends,
         capacity_msat: channel.capacity_msat(),

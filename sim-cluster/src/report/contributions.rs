@@ -9,8 +9,8 @@ use super::timeline::chance;
 use crate::group::{Goal, Outcome, RouteScorer};
 use crate::run::experiment::Arm;
 use crate::run::timeline::{CycleRecord, EpochRecord, LearnedNeed, Timeline};
-use debal_cycles::Scorer;
-use debal_cycles::demand::Forecaster;
+use debal_protocol::cycles::Scorer;
+use debal_protocol::cycles::demand::Forecaster;
 
 /// The run in which the policy and the estimator decide.
 const ECONOMY: &str = "`sim-cluster run --scenario economy`";

@@ -13,7 +13,7 @@ use crate::run::imbalance::Imbalance;
 use crate::run::timeline::Timeline;
 use crate::run::{PaymentResult, RunOutcome, RunPlan};
 use crate::scenario::Scenario;
-use debal_cycles::Scorer;
+use debal_protocol::cycles::Scorer;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

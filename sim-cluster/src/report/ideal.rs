@@ -5,7 +5,7 @@
 
 use crate::demand::Payment;
 use crate::run::PaymentResult;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use petgraph::algo::ford_fulkerson;
 use petgraph::graph::{DiGraph, NodeIndex};
 
@@ -51,7 +51,7 @@ pub(super) fn feasibility(
 }
 
 fn both_ends(graph: &Graph, first_msat: &[u64]) -> Vec<[u64; 2]> {
-    let both = |(channel, first): (&debal_topology::Channel, &u64)| {
+    let both = |(channel, first): (&debal_plan::topology::Channel, &u64)| {
         [*first, channel.capacity_msat().saturating_sub(*first)]
     };
     graph.channels.iter().zip(first_msat).map(both).collect()
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn payments_split_and_no_cycle_changes_what_arrives() {
-        let mut graph = debal_topology::embedded().unwrap();
+        let mut graph = debal_plan::topology::embedded().unwrap();
         graph.channels.truncate(3);
         for (channel, ends) in graph.channels.iter_mut().zip([[0, 1], [1, 2], [2, 0]]) {
             (channel.ends, channel.capacity_sat) = (ends, 100);

@@ -23,7 +23,7 @@ pub(crate) use data::{Report, SettingsReport};
 pub(crate) use table::number;
 
 use crate::error::{ClusterError, InputError};
-use debal_topology::read_bounded;
+use debal_plan::topology::read_bounded;
 use std::path::{Path, PathBuf};
 
 /// Name of the file for programs.

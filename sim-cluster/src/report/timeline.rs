@@ -5,9 +5,9 @@ use super::svg::escape;
 use super::table::{number, sat};
 use crate::group::Outcome;
 use crate::run::timeline::{CycleRecord, EpochRecord, RequestRecord, Rollback, Timeline};
-use debal_cycles::Scorer;
-use debal_cycles::demand::Forecaster;
 use debal_liquidity::status::ElectionStatus;
+use debal_protocol::cycles::Scorer;
+use debal_protocol::cycles::demand::Forecaster;
 use std::fmt::{Result, Write as _};
 
 pub(super) struct TimelineWriter<'a> {

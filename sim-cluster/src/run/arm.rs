@@ -14,7 +14,7 @@ use crate::fault::{FaultQueue, Injector};
 use crate::group::{self, Accounts, CycleRow, Outcome, RebalancingFigures, SettledCycle};
 use crate::measure;
 use crate::nodes::audit_at_rest;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;

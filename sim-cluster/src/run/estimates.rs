@@ -6,8 +6,8 @@ use crate::launch::READ_LIMIT;
 use crate::measure::ratio;
 use crate::scenario::{Scenario, economy};
 use debal_liquidity::status::Scid;
+use debal_plan::topology::Channel;
 use debal_rebalance::search::estimator::{BalanceEstimate, Prediction};
-use debal_topology::Channel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

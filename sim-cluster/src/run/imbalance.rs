@@ -2,8 +2,8 @@
 
 use crate::error::ClusterError;
 use crate::measure::ratio;
-use debal_planner::simplex::{self, Arc, Problem};
-use debal_topology::{Channel, Graph};
+use debal_plan::solver::simplex::{self, Arc, Problem};
+use debal_plan::topology::{Channel, Graph};
 use serde::{Deserialize, Serialize};
 
 /// The channels whose imbalance is measured.

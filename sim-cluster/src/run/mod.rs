@@ -28,7 +28,7 @@ pub use progress::{Live, Progress};
 
 use crate::demand::Payment;
 use crate::launch::Backend;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use std::path::PathBuf;
 
 /// Everything both arms share.

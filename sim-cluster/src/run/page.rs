@@ -15,7 +15,7 @@ use crate::launch::Agent;
 use crate::layout::{SIDE, layout, parallel_offsets};
 use crate::measure;
 use async_trait::async_trait;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use debal_web::{Answer, Refusal, Request, Socket, Source};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -3,9 +3,9 @@
 //! Comparing balances between arms would mostly measure chance: senders choose other routes in
 //! each arm, even where nothing is rebalanced.
 
-use debal_ldk_client::wire::routing::RouteHtlc;
-use debal_node::LightningKey;
-use debal_topology::Graph;
+use debal_lightning::ldk::wire::routing::RouteHtlc;
+use debal_lightning::node::LightningKey;
+use debal_plan::topology::Graph;
 use std::collections::BTreeMap;
 
 /// Every channel end as its node, its balance and the capacity, in msat.
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_payment_counts_once_and_only_up_to_half_the_capacity() {
-        let graph = debal_topology::embedded().unwrap();
+        let graph = debal_plan::topology::embedded().unwrap();
         let keys: Vec<_> = (0..12).map(|node| LightningKey([node; 33])).collect();
         let (channel, mut restored) = (&graph.channels[0], RestoredLiquidity::default());
         let (member, half_msat) = (channel.ends[0], channel.capacity_msat() / 2);

@@ -14,7 +14,7 @@ use crate::launch::lightning::start_lightning_scaled;
 use crate::launch::{Agent, Backend, Cluster, Signal};
 use crate::nodes::{Nodes, lnd};
 use crate::scenario;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use serde::Serialize;
 use std::cell::RefCell;
 use std::path::PathBuf;

@@ -4,14 +4,14 @@ use super::estimates::HiddenBalance;
 use crate::fault::Fault;
 use crate::group::{CycleRow, LoanScore, Outcome};
 use crate::nodes::{Balances, Hop};
-use debal_cycles::Scorer;
 use debal_liquidity::status::ElectionStatus;
+use debal_protocol::cycles::Scorer;
 use serde::{Deserialize, Serialize};
 
 /// A cluster that stays up forgets older epochs and their faults.
 const EPOCHS_KEPT: usize = 500;
 /// The planner multiplies a cycle's probability by this for each non-member on its route.
-const ONLINE: f64 = debal_cycles::Cycle::ONLINE_PPM as f64 / 1e6;
+const ONLINE: f64 = debal_protocol::cycles::Cycle::ONLINE_PPM as f64 / 1e6;
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Timeline {

@@ -10,7 +10,7 @@ use super::generated_channel;
 use crate::balances::StartingBalances;
 use crate::demand::{Amounts, Payment, arrivals};
 use crate::random;
-use debal_topology::{Channel, Graph, Node};
+use debal_plan::topology::{Channel, Graph, Node};
 use rand::Rng as _;
 use std::cmp::Ordering;
 use std::ops::{Range, RangeInclusive};

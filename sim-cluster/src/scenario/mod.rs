@@ -8,7 +8,7 @@ use crate::group::{Goal, Preset};
 use crate::nodes::Senders;
 use crate::run::experiment::Arm;
 use clap::ValueEnum;
-use debal_topology::{Channel, InboundFee, Policy};
+use debal_plan::topology::{Channel, InboundFee, Policy};
 use debal_types::ChannelId;
 use rand::Rng;
 use serde::{Deserialize, Serialize};

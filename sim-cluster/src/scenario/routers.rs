@@ -6,7 +6,7 @@
 use super::generated_channel;
 use crate::demand::Payment;
 use crate::random;
-use debal_topology::{Channel, Graph, Node};
+use debal_plan::topology::{Channel, Graph, Node};
 use rand::Rng;
 use rand::seq::SliceRandom as _;
 use std::ops::Range;

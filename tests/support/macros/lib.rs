@@ -50,7 +50,7 @@ fn parse(code: &str) -> TokenStream {
     code.parse().expect("generated code is valid")
 }
 
-/// Looks where `debal_lnd_network::programs` does.
+/// Looks where `debal_nodes::lnd::programs` does.
 fn has_lnd() -> bool {
     let path = |variable| var_os(variable).map(PathBuf::from);
     let cache = path("XDG_CACHE_HOME").or_else(|| Some(path("HOME")?.join(".cache")));

@@ -4,15 +4,15 @@
 
 use crate::approval::WAITS;
 use crate::error::{ManagerError, NodeError};
+use crate::history::{Bounds, ChangeId, ChangeState, Decided, Intent, Origin, Policy, RunId};
 use crate::limits::LimitRun;
 use crate::past_changes::PastChanges;
 use crate::policy::wanted;
 use crate::recover::{Found, resolve};
 use crate::{Manager, Reading, Target};
+use debal_fees::learn::DAY_S;
 use debal_fees::state::{Channel, Node, NodeState};
 use debal_fees::{Decision, ErrorKind, Evaluation, PolicyUpdate, Rules, Safety, Status, explain};
-use debal_fees_history::{Bounds, ChangeId, ChangeState, Decided, Intent, Origin, Policy, RunId};
-use debal_fees_learn::DAY_S;
 use serde::Serialize;
 
 /// What became of a channel in a run.

@@ -3,11 +3,11 @@
 
 use crate::announcer::largest_msat;
 use crate::error::{ManagerError, NodeError};
+use crate::history::{HistoryError, Intent};
 use crate::{Manager, Target};
 use debal_fees::announced::{LimitRecord, is_lowered, is_marked, marked_from};
 use debal_fees::state::{Channel, NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate};
-use debal_fees_history::{HistoryError, Intent};
 use std::collections::BTreeMap;
 
 /// The key of a channel's [`LimitRecord`], which neither a confirmation nor a splice changes.

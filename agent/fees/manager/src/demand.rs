@@ -1,17 +1,17 @@
 //! Feeds the demand model and the fee learner from the history.
 
 use crate::error::ManagerError;
+use crate::history::{FeeHistory, HistoryError};
 use crate::lineage::Lineage;
 use crate::{Manager, Reading};
-use debal_fees::learned::{EarlierAgent, LearnedFees, Memory, RateOrigin, RefillCosts};
-use debal_fees::{NodeState, Rules};
-use debal_fees_history::{FeeHistory, HistoryError};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::demand::Reign;
-use debal_fees_learn::span::Span;
-use debal_fees_learn::traffic::{
+use debal_fees::learn::DAY_S;
+use debal_fees::learn::demand::Reign;
+use debal_fees::learn::span::Span;
+use debal_fees::learn::traffic::{
     DemandModel, History, NodeDemand, RecordedHistory, Records, Transfer,
 };
+use debal_fees::learned::{EarlierAgent, LearnedFees, Memory, RateOrigin, RefillCosts};
+use debal_fees::{NodeState, Rules};
 use std::collections::BTreeSet;
 
 const SECOND_NS: i64 = 1_000_000_000;

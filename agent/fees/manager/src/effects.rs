@@ -1,9 +1,9 @@
 //! Reads from the history what the guard needs to estimate the effect of changes.
 
-use debal_fees_history::{Change, FeeHistory, HistoryError};
-use debal_fees_learn::WEEK_S;
-use debal_fees_learn::guard::{ChannelPast, NodePast, Watch};
-use debal_fees_learn::span::Span;
+use crate::history::{Change, FeeHistory, HistoryError};
+use debal_fees::learn::WEEK_S;
+use debal_fees::learn::guard::{ChannelPast, NodePast, Watch};
+use debal_fees::learn::span::Span;
 use std::collections::BTreeMap;
 
 /// The most changes that are read at once.

@@ -2,7 +2,7 @@
 //!
 //! Every variant says what is known about the channel: nothing sent, refused, or unknown.
 
-use debal_fees_history::HistoryError;
+use crate::history::HistoryError;
 
 /// A node's answer to one call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -5,10 +5,10 @@
 //! everything else goes on.
 
 use crate::error::{ManagerError, NodeError};
+use crate::history::{FailedForward, FeeHistory};
 use crate::{FeeNode, Manager};
-use debal_fees_history::{FailedForward, FeeHistory};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::span::Span;
+use debal_fees::learn::DAY_S;
+use debal_fees::learn::span::Span;
 use futures::StreamExt;
 use std::time::Duration;
 use tokio::sync::mpsc::{Receiver, Sender};

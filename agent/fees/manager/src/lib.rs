@@ -1,8 +1,13 @@
-//! From decisions to a node's channels and back: snapshot, apply, resolve, take back.
+//! Applies, records and reverts the fee decisions of `debal-fees`.
 //!
-//! Every change is written down before it is sent and ends exactly once: confirmed, refused or
-//! abandoned. It must never send what was not decided, never guess what became of a lost answer,
-//! and never touch a channel whose rule is in error.
+//! Start with [`Manager`]. It reads a node through [`FeeNode`], which lnd and Core Lightning
+//! implement, has the rules decide, and sends the changes. [`Announcer`] does the same for
+//! announced limits. [`history`] is the SQLite file of changes, forwards and books, and [`cli`] has
+//! the commands `debal fees` and `debal charge-lnd`.
+//!
+//! Every change is stored before it is sent, and ends exactly once: confirmed, refused or
+//! abandoned. A change whose response is lost is never sent again; the next reading of the node
+//! resolves it.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -11,11 +16,13 @@ mod apply;
 mod approval;
 mod behind;
 mod ceilings;
+pub mod cli;
 mod cln;
 mod demand;
 mod effects;
 mod error;
 mod failures;
+pub mod history;
 mod limits;
 mod lineage;
 mod lnd;
@@ -56,7 +63,7 @@ pub use sections::{SectionEffect, SectionReport, section_reports};
 pub use undo::hides_old_limit;
 pub use undo::{Candidate, Undone};
 
-use debal_fees_history::{FeeHistory, Part};
+use crate::history::{FeeHistory, Part};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -66,7 +73,7 @@ pub struct Manager<'a> {
     node: &'a dyn FeeNode,
     history: FeeHistory,
     pace: Pace,
-    breaker: Option<debal_breaker::Breaker>,
+    breaker: Option<debal_lightning::breaker::Breaker>,
     stop: Option<Arc<AtomicBool>>,
     /// The only changes that may be sent, where a person decides.
     approved: Option<Vec<Proposal>>,
@@ -128,7 +135,7 @@ impl<'a> Manager<'a> {
     /// # Errors
     /// [`ManagerError::History`].
     pub fn budget_left(&self, applied: &Applied, now_s: i64) -> Result<u64, ManagerError> {
-        let since_s = now_s.saturating_sub(debal_fees_learn::DAY_S);
+        let since_s = now_s.saturating_sub(debal_fees::learn::DAY_S);
         let mut left = 0;
         for channel in &applied.channels {
             let sent = self.history.moved_since(channel.chan_id, Part::Terms, since_s)?;

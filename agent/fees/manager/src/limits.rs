@@ -5,11 +5,11 @@
 
 use crate::apply::Outcome;
 use crate::error::ManagerError;
+use crate::history::{ChangeState, PeerLimit, RunId};
 use crate::{Manager, NodeError};
-use debal_breaker::{Breaker, Error, Limits};
 use debal_fees::BreakerChange;
 use debal_fees::state::{CircuitBreaker, Limit};
-use debal_fees_history::{ChangeState, PeerLimit, RunId};
+use debal_lightning::breaker::{Breaker, Error, Limits};
 use serde::Serialize;
 
 /// A peer's limit in a run.
@@ -26,7 +26,7 @@ pub struct LimitRun {
     pub outcome: Outcome,
 }
 
-const fn kept(limit: &debal_breaker::Limit) -> PeerLimit {
+const fn kept(limit: &debal_lightning::breaker::Limit) -> PeerLimit {
     PeerLimit {
         max_hourly_rate: limit.max_hourly_rate,
         max_pending: limit.max_pending,
@@ -34,7 +34,7 @@ const fn kept(limit: &debal_breaker::Limit) -> PeerLimit {
     }
 }
 
-fn seen_by_rules(limit: &debal_breaker::Limit) -> Limit {
+fn seen_by_rules(limit: &debal_lightning::breaker::Limit) -> Limit {
     Limit {
         max_hourly_rate: limit.max_hourly_rate.into(),
         max_pending: limit.max_pending.into(),
@@ -135,7 +135,7 @@ impl<'a> Manager<'a> {
             Some(limit) => {
                 let mode = i32::try_from(limit.mode).unwrap_or(-1);
                 let (max_hourly_rate, max_pending) = (limit.max_hourly_rate, limit.max_pending);
-                let limit = debal_breaker::Limit { max_hourly_rate, max_pending, mode };
+                let limit = debal_lightning::breaker::Limit { max_hourly_rate, max_pending, mode };
                 breaker.update_limit(peer, limit).await
             }
         };

@@ -3,9 +3,9 @@
 
 use crate::Manager;
 use crate::error::ManagerError;
+use crate::history::{FeeHistory, HistoryError};
 use debal_fees::ids::{Funding, IdMap, ListedChannel};
 use debal_fees::state::{Channel, NodeState};
-use debal_fees_history::{FeeHistory, HistoryError};
 use std::collections::BTreeMap;
 
 /// The [`IdMap`], indexed by the ids that the node lists.

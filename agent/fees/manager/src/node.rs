@@ -3,11 +3,11 @@
 //! It must stay small: whatever a node lacks is an error by name, never a silent nothing.
 
 use crate::error::NodeError;
+use crate::history::{FailedForward, ForwardRow};
 use async_trait::async_trait;
 use debal_fees::ids::Fundings;
 use debal_fees::state::{Channel, NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate, Status};
-use debal_fees_history::{FailedForward, ForwardRow};
 use futures::stream::BoxStream;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! Time in which the node was not seen running. It says nothing about demand.
 
 use crate::Manager;
+use crate::history::{HistoryError, SampleRow};
 use debal_fees::NodeState;
-use debal_fees_history::{HistoryError, SampleRow};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 

@@ -5,10 +5,10 @@
 
 use crate::Manager;
 use crate::apply::ChannelRun;
+use crate::history::{Change, Origin, Part};
 use crate::past_changes::{LastChange, PastChanges};
 use crate::policy::changed;
-use debal_fees_history::{Change, Origin, Part};
-use debal_fees_learn::DAY_S;
+use debal_fees::learn::DAY_S;
 
 /// How often a channel may change. Peers limit how much gossip they pass on: CLN takes about two
 /// updates a day.

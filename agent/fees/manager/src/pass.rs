@@ -4,13 +4,13 @@
 
 use crate::demand::learner_memory;
 use crate::error::ManagerError;
+use crate::history::RunEnd;
 use crate::past_changes::PastChanges;
 use crate::rollback::{Loss, Rollback};
 use crate::{Applied, ChannelRun, LimitRun, Manager, Outcome};
+use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::{self, Curves, LearnedFees, Memory, RefillCosts};
 use debal_fees::{Evaluation, Needs, NodeState, Property, Rules, Strategy, evaluate_advised};
-use debal_fees_history::RunEnd;
-use debal_fees_learn::traffic::NodeDemand;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

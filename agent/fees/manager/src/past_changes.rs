@@ -1,7 +1,7 @@
 //! The earlier changes of a channel on which a decision depends.
 
-use debal_fees_history::{Change, FeeHistory, HistoryError, Origin, Part};
-use debal_fees_learn::DAY_S;
+use crate::history::{Change, FeeHistory, HistoryError, Origin, Part};
+use debal_fees::learn::DAY_S;
 
 /// The last change of a channel's fees, or of its status.
 #[derive(Debug)]

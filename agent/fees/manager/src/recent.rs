@@ -3,9 +3,9 @@
 //! A large node has hundreds of thousands in a week. Each pass reads only the new ones from the
 //! history.
 
+use crate::history::{FeeHistory, ForwardRow, HistoryError};
+use debal_fees::learn::traffic::{DemandModel, WINDOW_DAYS};
 use debal_fees::state::Forward;
-use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
-use debal_fees_learn::traffic::{DemandModel, WINDOW_DAYS};
 
 /// A cache for [`crate::Manager::snapshot`]. It belongs to one history.
 #[derive(Debug, Default)]

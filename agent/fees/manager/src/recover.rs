@@ -5,8 +5,8 @@
 
 use crate::Manager;
 use crate::error::{ManagerError, NodeError};
+use crate::history::{Change, ChangeState, Policy};
 use crate::policy::changed;
-use debal_fees_history::{Change, ChangeState, Policy};
 use std::time::Duration;
 
 /// How often a channel is read back before a change counts as not in force.

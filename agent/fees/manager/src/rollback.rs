@@ -4,10 +4,10 @@
 
 use crate::approval::WAITS;
 use crate::error::ManagerError;
+use crate::history::Change;
 use crate::policy::changed;
 use crate::{ChannelRun, Manager, Outcome, Pass, Proposal};
-use debal_fees_history::Change;
-use debal_fees_learn::guard::{Verdict, Watch};
+use debal_fees::learn::guard::{Verdict, Watch};
 use std::collections::BTreeMap;
 
 /// A change that has reduced its channel's revenue.

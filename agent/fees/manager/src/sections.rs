@@ -1,11 +1,11 @@
 //! The changes that each section of the rules has made, and their effect on revenue.
 
 use crate::effects::{CHANGES_MAX, above_reserve, baseline_from_s, changed_s, node_past};
+use crate::history::{Change, ChangeId, FeeHistory, HistoryError, Origin};
 use crate::snapshot::reserve_msat;
 use debal_fees::NodeState;
-use debal_fees_history::{Change, ChangeId, FeeHistory, HistoryError, Origin};
-use debal_fees_learn::guard::{self, Effect, Watch};
-use debal_fees_learn::span::Span;
+use debal_fees::learn::guard::{self, Effect, Watch};
+use debal_fees::learn::span::Span;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

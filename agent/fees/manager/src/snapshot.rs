@@ -5,14 +5,14 @@
 
 use crate::Manager;
 use crate::error::{ManagerError, NodeError};
+use crate::history::{FailedForward, OpeningRow, Owner, Policy, SampleRow};
 use crate::node::Place;
 use crate::policy::{changed, opening};
 use crate::trials::tried;
 use debal_fees::Needs;
 use debal_fees::announced::is_marked;
+use debal_fees::learn::DAY_S;
 use debal_fees::state::{Channel, NodeState, Transaction};
-use debal_fees_history::{FailedForward, OpeningRow, Owner, Policy, SampleRow};
-use debal_fees_learn::DAY_S;
 use std::collections::BTreeMap;
 
 /// The rules may look back this far, seconds.

@@ -1,9 +1,9 @@
 //! What each rate that a channel has had earned, for `revenue_max` without learning.
 
+use crate::history::{FeeHistory, HistoryError, Policy};
+use debal_fees::learn::DAY_S;
+use debal_fees::learn::span::{Forward, Span, within};
 use debal_fees::state::{Channel, FeeTrial};
-use debal_fees_history::{FeeHistory, HistoryError, Policy};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::span::{Forward, Span, within};
 use std::collections::BTreeMap;
 
 /// Changes of a channel that its tried fees are read from.

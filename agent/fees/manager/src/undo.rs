@@ -6,14 +6,14 @@
 use crate::apply::Outcome;
 use crate::effects::{CHANGES_MAX, above_reserve, baseline_from_s, changed_s, node_past};
 use crate::error::ManagerError;
+use crate::history::{Change, ChangeId, Intent, Origin, Policy};
 use crate::policy::restoring;
 use crate::{Manager, Target};
 use debal_fees::Status;
 use debal_fees::announced::is_marked;
-use debal_fees_history::{Change, ChangeId, Intent, Origin, Policy};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::guard::{self, NodePast, Verdict, Watch};
-use debal_fees_learn::span::Span;
+use debal_fees::learn::DAY_S;
+use debal_fees::learn::guard::{self, NodePast, Verdict, Watch};
+use debal_fees::learn::span::Span;
 use serde::Serialize;
 use std::collections::BTreeSet;
 

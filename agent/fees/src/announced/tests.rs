@@ -3,7 +3,7 @@
 use super::updates::UPDATES_PER_DAY;
 use super::updates::count_within_a_day;
 use super::*;
-use debal_fees_learn::DAY_S;
+use crate::learn::DAY_S;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

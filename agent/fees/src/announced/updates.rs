@@ -1,7 +1,7 @@
 //! The recent updates of one direction, which decide whether and how the next one is sent.
 
 use super::steps::marks_msat;
-use debal_fees_learn::DAY_S;
+use crate::learn::DAY_S;
 use serde::{Deserialize, Serialize};
 
 /// The most updates of one direction in any 24 hours. Each is relayed to the whole network, and

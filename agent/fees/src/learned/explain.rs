@@ -1,10 +1,10 @@
 //! The learner's decisions in an operator's words.
 
 use crate::advice::SectionTerms;
+use crate::learn::pricing::{AnchorKind, RateCurve};
+use crate::learn::traffic::ChannelDemand;
 use crate::learning_start::LearningStart;
 use crate::scid;
-use debal_fees_learn::pricing::{AnchorKind, RateCurve};
-use debal_fees_learn::traffic::ChannelDemand;
 use std::fmt;
 use std::ops::RangeInclusive;
 

@@ -14,13 +14,13 @@ pub use resume::{EarlierAgent, ResumedStart};
 pub use start::{MarketStart, Memory, OperatorRate, RateOrigin, Start, needs_competitors};
 
 use crate::advice::{Advice, Adviser, Ask};
-use crate::rules::Rules;
-use crate::state::{Node, NodeState};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::pricing::{
+use crate::learn::DAY_S;
+use crate::learn::pricing::{
     Anchor, AnchorKind, AnchoredChannel, Peer, RateCurve, Tuning, rate_curves,
 };
-use debal_fees_learn::traffic::{ChannelDemand, NodeDemand};
+use crate::learn::traffic::{ChannelDemand, NodeDemand};
+use crate::rules::Rules;
+use crate::state::{Node, NodeState};
 use start::{Enrolled, enrolled, peer_starts};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -7,9 +7,9 @@
 //! starts are therefore stored, and the lower one needs evidence or the operator's answer.
 
 use super::{LearnedFees, Learning, LearningStart, Memory, PeerChannels, RateOrigin, explain};
+use crate::learn::DAY_S;
+use crate::learn::pricing::{AnchorKind, NotFinite, RateCurve};
 use crate::state::NodeState;
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::pricing::{AnchorKind, NotFinite, RateCurve};
 
 /// The learner makes no smaller change, so a smaller difference is not its work.
 const LEAST_RISE: f64 = 1.15;

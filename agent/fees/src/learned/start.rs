@@ -3,12 +3,12 @@
 use super::resume::{EarlierAgent, ResumedStart};
 use crate::advice::{Advice, Adviser, Ask, SectionTerms};
 use crate::evaluate::evaluate_advised;
+use crate::learn::DAY_S;
+use crate::learn::pricing::{Anchor, Tuning};
+use crate::learn::traffic::ChannelDemand;
 use crate::learning_start::LearningStart;
 use crate::rules::Rules;
 use crate::state::{Channel, Lack, Node, NodeState};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::pricing::{Anchor, Tuning};
-use debal_fees_learn::traffic::ChannelDemand;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 

@@ -7,11 +7,11 @@ mod reinstall;
 use super::*;
 use crate::demand::{channel_state, record_forward};
 use crate::evaluate_advised;
+use crate::learn::demand::Reign;
+use crate::learn::span::{Sample, Span};
+use crate::learn::traffic::{DemandModel, RecordedHistory, Transfer};
 use crate::rules::Options;
 use crate::state::Forward;
-use debal_fees_learn::demand::Reign;
-use debal_fees_learn::span::{Sample, Span};
-use debal_fees_learn::traffic::{DemandModel, RecordedHistory, Transfer};
 use serde_json::json;
 
 const SHIPPED: &str = include_str!("../../examples/learned.conf");

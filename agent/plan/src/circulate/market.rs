@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::io::Write;
 
-use debal_planner::circulation::{
+use crate::solver::circulation::{
     ChannelEnd, ChannelValue, MAX_RATE_PPM, ResidualArc, ValueRules, value_arcs,
 };
-use debal_topology::{Channel, Policy};
+use crate::topology::{Channel, Policy};
 
 use crate::args::{Circulate, Weigh};
 use crate::balances;
@@ -43,7 +43,7 @@ pub struct Market {
 impl Market {
     /// Reads the graph and draws or reads the balances.
     pub fn read(given: &Circulate, err: &mut dyn Write) -> Result<Market, Failure> {
-        let graph = debal_topology::load(&given.graph).map_err(Failure::from)?;
+        let graph = crate::topology::load(&given.graph).map_err(Failure::from)?;
         crate::tell_notes(&graph, err);
         let held = balances::of(&given.balances, given.seed, &graph, err)?;
         let all_channels = graph.channels.len();

@@ -10,12 +10,12 @@ mod show;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use debal_planner::circulation::{
+use crate::solver::circulation::{
     Circulation, Claim, ClaimedCycle, Move, ResidualArc, certify, check_claim, dual_bound,
     solve_watched,
 };
-use debal_planner::cycles::{Capped, Caps, Disjoint, plan_capped_from};
-use debal_planner::score::Score;
+use crate::solver::cycles::{Capped, Caps, Disjoint, plan_capped_from};
+use crate::solver::score::Score;
 
 use crate::Shown;
 use crate::args::{Circulate, Share};
@@ -114,7 +114,7 @@ fn claimed(arcs: &[ResidualArc], plan: &Capped) -> Vec<ClaimedCycle> {
         let arc = arcs[plan.directions.arcs(direction)[0] as usize];
         Move { label: arc.label, tail: arc.tail, head: arc.head }
     };
-    let claim = |cycle: &debal_planner::cycles::PlannedCycle| ClaimedCycle {
+    let claim = |cycle: &crate::solver::cycles::PlannedCycle| ClaimedCycle {
         moves: cycle.directions.iter().map(hop).collect(),
         amount_msat: cycle.amount_msat,
     };

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use debal_planner::circulation::{ResidualArc, end_worth, split_fees};
-use debal_planner::cycles::PlannedCycle;
-use debal_planner::document::Value;
+use crate::solver::circulation::{ResidualArc, end_worth, split_fees};
+use crate::solver::cycles::PlannedCycle;
+use crate::solver::document::Value;
 
 use super::Found;
 use super::market::Market;

@@ -9,9 +9,9 @@ mod why;
 
 use std::io::Write;
 
-use debal_planner::document::Value;
-use debal_planner::paths::{Graph, InboundFee, MAX_LABELS, Path, PathArc, PathError, Query};
-use debal_planner::score::uniform_prior_micronats;
+use crate::solver::document::Value;
+use crate::solver::paths::{Graph, InboundFee, MAX_LABELS, Path, PathArc, PathError, Query};
+use crate::solver::score::uniform_prior_micronats;
 
 use crate::args::Paths;
 use crate::failure::Failure;
@@ -20,7 +20,7 @@ use crate::{Shown, balances};
 /// A graph with the arcs that paths are made of: arc `2 * c` leads from the first end of channel
 /// `c` to the second, arc `2 * c + 1` back.
 struct Roads {
-    topology: debal_topology::Graph,
+    topology: crate::topology::Graph,
     graph: Graph,
     /// What each arc can send, where it is known, msat.
     known_msat: Vec<(u32, u64)>,
@@ -92,7 +92,7 @@ pub fn paths(given: &Paths, json: bool, err: &mut dyn Write) -> Result<Shown, Fa
 
 impl Roads {
     fn read(given: &Paths, err: &mut dyn std::io::Write) -> Result<Roads, Failure> {
-        let topology = debal_topology::load(&given.graph)?;
+        let topology = crate::topology::load(&given.graph)?;
         let from = names::node(&topology, "--from", &given.from)?;
         let to = names::node(&topology, "--to", &given.to)?;
         let mut known_msat = Vec::new();
@@ -111,7 +111,7 @@ impl Roads {
         let inbound = topology.channels.iter().flat_map(|channel| {
             // The node at the far end asks for what comes in.
             [1, 0].map(|end| {
-                let debal_topology::InboundFee { base_msat, ppm } = channel.inbound[end];
+                let crate::topology::InboundFee { base_msat, ppm } = channel.inbound[end];
                 InboundFee { base_msat, ppm }
             })
         });
@@ -127,14 +127,14 @@ impl Roads {
     /// the payment back over the channel that it came by: then only the fee moves.
     fn comes_straight_back(&self, path: &Path) -> bool {
         let arcs = self.graph.arcs();
-        let ends = |hop: &debal_planner::paths::PathHop| {
+        let ends = |hop: &crate::solver::paths::PathHop| {
             let arc = &arcs[hop.arc as usize];
             (arc.tail, arc.head)
         };
         path.hops.windows(2).any(|pair| ends(&pair[0]).0 == ends(&pair[1]).1)
     }
 
-    fn channel(&self, arc: u32) -> &debal_topology::Channel {
+    fn channel(&self, arc: u32) -> &crate::topology::Channel {
         &self.topology.channels[arc as usize / 2]
     }
 
@@ -227,7 +227,7 @@ impl Roads {
         let known = |arc: u32| self.known_msat.binary_search_by_key(&arc, |(arc, _)| *arc).is_ok();
         let blocks = path.hops.iter().map(|hop| u64::from(self.blocks(hop.arc))).sum();
         let guessed = path.hops.iter().filter(|hop| !known(hop.arc));
-        let doubt = |hop: &debal_planner::paths::PathHop| {
+        let doubt = |hop: &crate::solver::paths::PathHop| {
             let capacity_msat = self.graph.arcs()[hop.arc as usize].capacity_msat;
             uniform_prior_micronats(capacity_msat, hop.amount_msat).unwrap_or(u64::MAX)
         };
@@ -250,7 +250,7 @@ fn undominated(mut paths: Vec<Ranked>) -> Vec<Ranked> {
 }
 
 /// One direction of a channel.
-fn arc(channel: &debal_topology::Channel, end: usize) -> PathArc {
+fn arc(channel: &crate::topology::Channel, end: usize) -> PathArc {
     let policy = &channel.policies[end];
     PathArc {
         tail: channel.ends[end] as u32,
@@ -266,7 +266,7 @@ fn arc(channel: &debal_topology::Channel, end: usize) -> PathArc {
 
 /// The arc of a channel that the user names for an end of the path.
 fn outer(
-    topology: &debal_topology::Graph,
+    topology: &crate::topology::Graph,
     graph: &Graph,
     option: &'static str,
     given: Option<&str>,

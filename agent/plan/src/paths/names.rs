@@ -2,8 +2,8 @@
 //!
 //! It must never choose between two nodes that fit.
 
-use debal_planner::document::Value;
-use debal_topology::{Graph, Node};
+use crate::solver::document::Value;
+use crate::topology::{Graph, Node};
 
 use crate::failure::Failure;
 

@@ -2,7 +2,7 @@
 //!
 //! It must never round an amount, and never be wider than 80 columns for people.
 
-use debal_planner::document::Value;
+use crate::solver::document::Value;
 
 use super::{Found, Ranked, Roads};
 use crate::args::Paths;

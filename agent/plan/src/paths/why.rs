@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use debal_planner::document::Value;
-use debal_planner::paths::{PathArc, Query};
+use crate::solver::document::Value;
+use crate::solver::paths::{PathArc, Query};
 
 use super::Roads;
 use crate::failure::Failure;

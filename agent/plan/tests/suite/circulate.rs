@@ -5,11 +5,10 @@
 use std::path::PathBuf;
 
 use crate::command;
-use debal_planner::document::{Value, parse_json};
+use debal_plan::solver::document::{Value, parse_json};
 
 /// The 12-node piece that the project ships.
-const PIECE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../topology/data/ln-2026-02-03-0012.jsonl.gz");
+const PIECE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/ln-2026-02-03-0012.jsonl.gz");
 
 fn found(words: &[&str]) -> Value {
     let (code, out, err) = command(&[&["circulate", PIECE, "--json"], words].concat());
@@ -74,11 +73,11 @@ fn the_same_seed_gives_the_same_plan_and_another_another() {
 
 #[test]
 fn balances_of_a_file_are_used_and_channels_without_one_left_out() {
-    let graph = debal_topology::load(&PathBuf::from(PIECE)).unwrap();
+    let graph = debal_plan::topology::load(&PathBuf::from(PIECE)).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("balances.txt");
     let known = &graph.channels[..20];
-    let line = |channel: &debal_topology::Channel| format!("{} {}\n", channel.id, 1_000);
+    let line = |channel: &debal_plan::topology::Channel| format!("{} {}\n", channel.id, 1_000);
     let text: String = known.iter().map(line).collect();
     std::fs::write(&file, format!("# all at the far end\n{text}")).unwrap();
     let name = file.display().to_string();

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use crate::command;
-use debal_planner::document::{Value, parse_json};
+use debal_plan::solver::document::{Value, parse_json};
 
 const PROBLEM: &str = r#"{
   "network": {

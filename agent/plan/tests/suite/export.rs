@@ -3,9 +3,9 @@
 //! It must never use the exporter's types: it reads lines, as another program would.
 
 use crate::command;
-use debal_planner::document::{Value, parse_json};
-use debal_planner::exact::Decimal;
-use debal_planner::simplex::{self, Arc};
+use debal_plan::solver::document::{Value, parse_json};
+use debal_plan::solver::exact::Decimal;
+use debal_plan::solver::simplex::{self, Arc};
 
 /// The example of the README: charges, capacities, a minimum.
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/problem.json");

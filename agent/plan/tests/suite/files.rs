@@ -3,7 +3,7 @@
 //! It must never compare times.
 
 use crate::command;
-use debal_planner::document::{Value, parse_json};
+use debal_plan::solver::document::{Value, parse_json};
 
 /// A scratch folder that goes away at the end.
 struct Files(tempfile::TempDir);

@@ -2,9 +2,9 @@
 //!
 //! It must never panic, and no error may leave out where it is. The seed is printed on failure.
 
-use debal_planner::document::{Value, parse_json, parse_toml};
-use debal_planner::network::InputError;
-use debal_planner::plan::{PlanError, read_problem, solve};
+use debal_plan::solver::document::{Value, parse_json, parse_toml};
+use debal_plan::solver::network::InputError;
+use debal_plan::solver::plan::{PlanError, read_problem, solve};
 
 const JSON: &str = r#"{"mode":"cheapest","network":{"auto_intra":true,"nodes":[{"id":"@A"},
   {"id":"a","hub":"@A"},{"id":"b\u00e9","hub":"@A"}],"edges":[{"src":"a","dest":"b\u00e9",

@@ -8,6 +8,7 @@ mod export;
 mod files;
 mod hostile;
 mod paths;
+mod solver;
 mod vectors;
 
 /// Runs `debal plan`. Returns its exit code, standard output and standard error.

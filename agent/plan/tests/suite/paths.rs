@@ -3,11 +3,10 @@
 //! It must never compare times.
 
 use crate::command;
-use debal_planner::document::{Value, parse_json};
+use debal_plan::solver::document::{Value, parse_json};
 
 /// The 12-node piece that the project ships.
-const PIECE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../topology/data/ln-2026-02-03-0012.jsonl.gz");
+const PIECE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/ln-2026-02-03-0012.jsonl.gz");
 
 /// Alice, Bob, Carol and Dave; a cheap slow way over Bob, a dear quick one over Carol.
 const SMALL: &str = r#"{"nodes":[

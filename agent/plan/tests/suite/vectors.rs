@@ -6,7 +6,7 @@ use crate::command;
 
 #[test]
 fn every_public_vector_passes() {
-    let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/../planner/tests/vectors");
+    let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors");
     let (code, out, err) = command(&["vectors", vectors]);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
     assert!(out.ends_with("\n189 passed, 0 failed\n"), "{out}");

@@ -16,7 +16,7 @@ use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
 use crate::search::session::{Budget, Try};
 use crate::search::targets::{Aim, Ask, LEAST_SAT};
 use clap::{CommandFactory, Parser};
-use debal_access::selection::Selection;
+use debal_lightning::access::selection::Selection;
 use debal_liquidity::Settings;
 use debal_text::amount;
 use std::cell::RefCell;

@@ -5,15 +5,15 @@ use crate::engine::cln::ClnPayer;
 use crate::engine::lnd::LndPayer;
 use crate::failure::Failure;
 use crate::search::names::hex;
-use debal_access::candidate::Candidate;
-use debal_access::selection::Selection;
-use debal_lnd::Prefer;
-use debal_lnd::choice::choose;
-use debal_lnd::payments::Payments;
-use debal_lnd::services::{Availability, Service, ServiceProbe};
+use debal_lightning::access::candidate::Candidate;
+use debal_lightning::access::selection::Selection;
+use debal_lightning::lnd::Prefer;
+use debal_lightning::lnd::choice::choose;
+use debal_lightning::lnd::payments::Payments;
+use debal_lightning::lnd::services::{Availability, Service, ServiceProbe};
 use std::io::Write;
 
-pub use debal_access::Access;
+pub use debal_lightning::access::Access;
 
 /// Creates the lnd or Core Lightning client that `access` describes, without connecting yet.
 ///

@@ -21,9 +21,11 @@ use crate::engine::splice::{limit_replaced, uncovered_hop};
 use crate::engine::{ChannelId, NodeKey};
 use crate::search::graph::{Edge, Key, Policy};
 use async_trait::async_trait;
-use debal_cln::Limits;
-use debal_cln::payments::around::{Around, Course, HalfEdge, Hop};
-use debal_cln::payments::{ChannelReading, ChannelUpdate, HeldState, Holder, Leg, Payments};
+use debal_lightning::cln::Limits;
+use debal_lightning::cln::payments::around::{Around, Course, HalfEdge, Hop};
+use debal_lightning::cln::payments::{
+    ChannelReading, ChannelUpdate, HeldState, Holder, Leg, Payments,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -63,12 +65,11 @@ pub(crate) fn bytes<const N: usize>(hex: &str) -> Option<[u8; N]> {
     (hex.len() == N * 2).then_some(bytes)
 }
 
-impl From<debal_cln::Error> for PayerError {
-    fn from(error: debal_cln::Error) -> Self {
+impl From<debal_lightning::cln::Error> for PayerError {
+    fn from(error: debal_lightning::cln::Error) -> Self {
         match error {
-            debal_cln::Error::Ambiguous { .. } | debal_cln::Error::Unavailable { .. } => {
-                Self::no_response(error)
-            }
+            debal_lightning::cln::Error::Ambiguous { .. }
+            | debal_lightning::cln::Error::Unavailable { .. } => Self::no_response(error),
             error => Self::rejected(error),
         }
     }
@@ -88,7 +89,7 @@ fn classify_failure(
     SendResult::Failed { at, why }
 }
 
-fn policy(policy: &debal_cln::Policy, active: bool) -> Policy {
+fn policy(policy: &debal_lightning::cln::Policy, active: bool) -> Policy {
     Policy {
         base_msat: policy.base_fee_msat,
         ppm: u64::from(policy.fee_rate_ppm),
@@ -361,7 +362,7 @@ impl Payer for ClnPayer {
         let secret = hex(&payment.secret);
         match self.around.send_labelled(&hops, &hash, &secret, label.as_deref()).await {
             Ok(Course::Failed { at, code }) => return Ok(classify_failure(at, &code, None, last)),
-            Ok(_) | Err(debal_cln::Error::Ambiguous { .. }) => {}
+            Ok(_) | Err(debal_lightning::cln::Error::Ambiguous { .. }) => {}
             Err(error) => return Err(PayerError::rejected(error)),
         }
         let mut missed = 0;

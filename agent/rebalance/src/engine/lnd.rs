@@ -13,7 +13,7 @@ use crate::engine::payer::{
 use crate::engine::{ChannelId, NodeKey};
 use crate::search::graph::{Edge, Policy};
 use async_trait::async_trait;
-use debal_lnd::payments::{
+use debal_lightning::lnd::payments::{
     self as lnd, Aliases, HeldHtlc, HoldInvoice, Hop, InvoiceState, OpenChannel, Outcome,
     PairResult, PaymentAddress, PaymentState, Payments, Route, RouteFailure,
 };
@@ -121,18 +121,17 @@ impl LndPayer {
     }
 }
 
-impl From<debal_lnd::Error> for PayerError {
-    fn from(error: debal_lnd::Error) -> Self {
+impl From<debal_lightning::lnd::Error> for PayerError {
+    fn from(error: debal_lightning::lnd::Error) -> Self {
         match error {
-            debal_lnd::Error::Ambiguous { .. } | debal_lnd::Error::Unavailable { .. } => {
-                Self::no_response(error)
-            }
+            debal_lightning::lnd::Error::Ambiguous { .. }
+            | debal_lightning::lnd::Error::Unavailable { .. } => Self::no_response(error),
             error => Self::rejected(error),
         }
     }
 }
 
-fn policy(policy: &debal_lnd::Policy) -> Policy {
+fn policy(policy: &debal_lightning::lnd::Policy) -> Policy {
     Policy {
         base_msat: policy.base_fee_msat,
         ppm: policy.fee_rate_ppm,
@@ -149,13 +148,16 @@ fn policy(policy: &debal_lnd::Policy) -> Policy {
 /// default value from then on.
 async fn unless_refused<T: Default>(
     allowed: &AtomicBool,
-    call: impl Future<Output = debal_lnd::Result<T>>,
+    call: impl Future<Output = debal_lightning::lnd::Result<T>>,
 ) -> Result<T> {
     if !allowed.load(Ordering::Relaxed) {
         return Ok(T::default());
     }
     match call.await {
-        Err(debal_lnd::Error::Denied { .. } | debal_lnd::Error::Unimplemented { .. }) => {
+        Err(
+            debal_lightning::lnd::Error::Denied { .. }
+            | debal_lightning::lnd::Error::Unimplemented { .. },
+        ) => {
             allowed.store(false, Ordering::Relaxed);
             Ok(T::default())
         }
@@ -174,12 +176,15 @@ fn complete(edge: &mut Edge, open: &OpenChannel) {
     }
 }
 
-fn convert_edges(edges: &[debal_lnd::Edge], channels: &[(OpenChannel, Aliases)]) -> Vec<Edge> {
+fn convert_edges(
+    edges: &[debal_lightning::lnd::Edge],
+    channels: &[(OpenChannel, Aliases)],
+) -> Vec<Edge> {
     let own = channels
         .iter()
         .flat_map(|(open, aliases)| own_ids(open, aliases).into_iter().map(move |id| (id, open)));
     let own: BTreeMap<u64, &OpenChannel> = own.collect();
-    let edge = |raw: &debal_lnd::Edge| {
+    let edge = |raw: &debal_lightning::lnd::Edge| {
         let policies = [&raw.policy1, &raw.policy2].map(Option::as_ref);
         // A neutrino node does not know capacities; the largest HTLC is a lower bound.
         let largest = policies.iter().flatten().map(|policy| policy.max_htlc_msat / 1_000);
@@ -275,7 +280,7 @@ impl Payer for LndPayer {
     }
 
     async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
-        let read = |edge: &debal_lnd::Edge| ChannelAliases {
+        let read = |edge: &debal_lightning::lnd::Edge| ChannelAliases {
             id: edge.channel_id,
             ids: Vec::new(),
             point: Some(edge.point.to_string()),
@@ -307,7 +312,9 @@ impl Payer for LndPayer {
         let read = async {
             let mut edges = self.lnd.edges_of(&self.lnd.get_info().await?.node).await?;
             for node in nodes {
-                edges.extend(self.lnd.edges_of(&debal_lnd::NodeKey((*node).into())).await?);
+                edges.extend(
+                    self.lnd.edges_of(&debal_lightning::lnd::NodeKey((*node).into())).await?,
+                );
             }
             let announced: BTreeSet<u64> = edges.iter().map(|edge| edge.channel_id).collect();
             for (open, _) in own.iter().filter(|(open, _)| !announced.contains(&open.public_id())) {
@@ -349,7 +356,7 @@ impl Payer for LndPayer {
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let hop = |hop: &crate::search::graph::Hop| Hop {
             channel: hop.id,
-            to: debal_lnd::NodeKey(hop.to),
+            to: debal_lightning::lnd::NodeKey(hop.to),
             amount_msat: hop.amount_msat,
             expiry: payment.height.saturating_add(hop.delta),
         };
@@ -363,7 +370,7 @@ impl Payer for LndPayer {
         match self.lnd.send_to_route(lnd::PaymentHash(payment.hash), &route).await {
             Ok(Outcome::Paid { .. }) => Ok(SendResult::Paid),
             Ok(Outcome::Failed(failure)) => Ok(classify_failure(&failure)),
-            Ok(Outcome::Known) | Err(debal_lnd::Error::Ambiguous { .. }) => {
+            Ok(Outcome::Known) | Err(debal_lightning::lnd::Error::Ambiguous { .. }) => {
                 self.track_to_completion(lnd::PaymentHash(payment.hash)).await
             }
             Err(error) => Err(PayerError::rejected(error)),

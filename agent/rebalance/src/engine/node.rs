@@ -251,14 +251,14 @@ impl From<super::PayerError> for Error {
     }
 }
 
-impl From<debal_lnd::Error> for Error {
-    fn from(error: debal_lnd::Error) -> Self {
+impl From<debal_lightning::lnd::Error> for Error {
+    fn from(error: debal_lightning::lnd::Error) -> Self {
         super::PayerError::from(error).into()
     }
 }
 
-impl From<debal_cln::Error> for Error {
-    fn from(error: debal_cln::Error) -> Self {
+impl From<debal_lightning::cln::Error> for Error {
+    fn from(error: debal_lightning::cln::Error) -> Self {
         super::PayerError::from(error).into()
     }
 }

@@ -166,7 +166,7 @@ pub enum PayerError {
         "nothing was paid: Core Lightning needs the hold plugins to verify a payment's incoming \
          channel. {0}. --dry-run works without them"
     )]
-    NoHoldPlugins(debal_cln::Error),
+    NoHoldPlugins(debal_lightning::cln::Error),
     /// The node already knows the payment hash.
     #[error("the payment hash was already used")]
     DuplicateHash,

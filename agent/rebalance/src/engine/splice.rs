@@ -2,7 +2,7 @@
 
 use super::node::Channel;
 use crate::search::graph::{Edge, Hop, Key};
-use debal_cln::payments::splice::SpliceEffect;
+use debal_lightning::cln::payments::splice::SpliceEffect;
 use debal_liquidity::status::PendingSplice;
 use std::collections::BTreeMap;
 

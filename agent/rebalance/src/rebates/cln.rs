@@ -8,9 +8,9 @@ use crate::engine::cln::{bytes, hex};
 use crate::engine::node::{Error, Result};
 use crate::search::graph::Hop;
 use async_trait::async_trait;
-use debal_cln::Limits;
-use debal_cln::payments::around;
-use debal_cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
+use debal_lightning::cln::Limits;
+use debal_lightning::cln::payments::around;
+use debal_lightning::cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
 use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ fn state(invoice: Option<&Invoice>) -> InvoiceState {
 #[async_trait]
 impl RebateNode for ClnRebates {
     async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
-        let read = |forward: debal_cln::Forward| {
+        let read = |forward: debal_lightning::cln::Forward| {
             Forward::new(
                 (forward.channel_in, forward.amount_in_msat),
                 (forward.channel_out, forward.amount_out_msat),
@@ -64,7 +64,7 @@ impl RebateNode for ClnRebates {
 
     async fn private_channels(&self) -> Result<Vec<PrivateChannel>> {
         let aliases = self.cln.local_aliases().await?;
-        let read = |channel: debal_cln::Channel| {
+        let read = |channel: debal_lightning::cln::Channel| {
             Some(PrivateChannel {
                 id: channel.channel_id,
                 peer: bytes(&channel.peer)?,
@@ -151,12 +151,12 @@ impl RebateNode for ClnRebates {
         }
 
         let paid = self.cln.pay(invoice, max_fee_msat, MAX_CLTV_DELTA, RETRY_S).await;
-        if matches!(paid, Err(debal_cln::Error::Refused { .. })) {
+        if matches!(paid, Err(debal_lightning::cln::Error::Refused { .. })) {
             tokio::time::sleep(LATE_PARTS).await;
         }
         match (self.payment_state(hash).await?, paid) {
             (state @ (PaymentState::Pending | PaymentState::Succeeded { .. }), _) => Ok(state),
-            (_, Err(debal_cln::Error::Refused { reason, .. })) => {
+            (_, Err(debal_lightning::cln::Error::Refused { reason, .. })) => {
                 Ok(PaymentState::Failed { reason })
             }
             (_, Err(error)) => Err(error.into()),

@@ -8,8 +8,8 @@ use crate::engine::lnd::own_ids;
 use crate::engine::node::{Error, Result};
 use crate::search::graph::Hop;
 use async_trait::async_trait;
-use debal_lnd::payments::rebates::Rebates;
-use debal_lnd::payments::{self as lnd, Payment, PaymentHash, Preimage};
+use debal_lightning::lnd::payments::rebates::Rebates;
+use debal_lightning::lnd::payments::{self as lnd, Payment, PaymentHash, Preimage};
 use futures::StreamExt as _;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +62,7 @@ impl RebateNode for LndRebates {
             public_ids.extend(ids.map(|id| (id, open.public_id())));
         }
         let id = |id: u64| public_ids.get(&id).copied().unwrap_or(id);
-        let read = |forward: debal_lnd::Forward| {
+        let read = |forward: debal_lightning::lnd::Forward| {
             Forward::new(
                 (id(forward.channel_in), forward.amount_in_msat),
                 (id(forward.channel_out), forward.amount_out_msat),
@@ -107,7 +107,7 @@ impl RebateNode for LndRebates {
 
         let hop = |hop: &Hop| lnd::Hop {
             channel: hop.id,
-            to: debal_lnd::NodeKey(hop.to),
+            to: debal_lightning::lnd::NodeKey(hop.to),
             amount_msat: hop.amount_msat,
             expiry: height.saturating_add(hop.delta),
         };

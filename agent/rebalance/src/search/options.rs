@@ -55,7 +55,7 @@ pub struct Options {
     /// Gives up the source channel of a stuck payment, because the caller has others to try first.
     pub drops_stuck_source: bool,
     /// The stuck cycles that the node has opened. Their routes are avoided like the journal's.
-    pub stuck_cycles: Vec<debal_cycles::Attempt>,
+    pub stuck_cycles: Vec<debal_protocol::cycles::Attempt>,
     /// The hops that are excluded from routes, as pairs of sending and receiving node.
     pub avoided_hops: Vec<[crate::search::graph::Key; 2]>,
     /// By channel: the most that the run sends over it, fees included.

@@ -6,7 +6,7 @@
 
 use super::graph::{Hop, Key, Map};
 use crate::engine::cln::{bytes, hex};
-use debal_cycles::Attempt;
+use debal_protocol::cycles::Attempt;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,8 @@
 //! Circular payments on a scripted Core Lightning with the real holding programs inside.
 
 use crate::rebalance;
-use debal_cln_fake::{
-    BETWEEN, Fake, Fault, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
-};
 use debal_hold::Program;
-use debal_node::permission::{Task, create_rune};
+use debal_lightning::node::permission::{Task, create_rune};
 use debal_rebalance::engine::Outcome;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::cln::ClnPayer;
@@ -15,6 +12,9 @@ use debal_rebalance::search::graph::Map;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
 use debal_rebalance::search::targets::{Aim, Ask};
+use debal_tests::cln_fake::{
+    BETWEEN, Fake, Fault, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
+};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 

@@ -3,13 +3,14 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod core_lightning;
+mod keeper;
 mod network;
 mod real_ring;
 mod splices;
 mod suggest;
 
 use clap::CommandFactory as _;
-use debal_access::selection::{Inputs, Precedence, select};
+use debal_lightning::access::selection::{Inputs, Precedence, select};
 use debal_liquidity::Settings;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::failure::Failure;
@@ -51,7 +52,11 @@ async fn rebalance(
 fn run_command(is_ring: bool, words: &[String]) -> (u8, String) {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let selected = |matches: &clap::ArgMatches, precedence| {
-        select(&Inputs::new(debal_access::options::given(matches), None), precedence, || None)
+        select(
+            &Inputs::new(debal_lightning::access::options::given(matches), None),
+            precedence,
+            || None,
+        )
     };
 
     let code = if is_ring {

@@ -4,11 +4,11 @@
 //! the second.
 
 use crate::core_lightning::{Lab, pay_around};
-use debal_cln_fake::{BETWEEN, Fault, PEERS, chan_id};
 use debal_rebalance::engine::Outcome;
 use debal_rebalance::engine::node::FailureReason;
 use debal_rebalance::rebates::{ClnRebates, PaymentState, RebateNode};
 use debal_rebalance::search::run::Terms;
+use debal_tests::cln_fake::{BETWEEN, Fault, PEERS, chan_id};
 use serde_json::json;
 
 const SOURCE: usize = 0;

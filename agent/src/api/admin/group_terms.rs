@@ -5,8 +5,8 @@ use crate::api::find_invitation;
 use crate::api::history::Result;
 use crate::config::GroupConfig;
 use crate::group;
-use debal_keeper::preview::OfferPreview;
 use debal_liquidity::{Mode, fee_text, thousands};
+use debal_rebalance::keeper::preview::OfferPreview;
 use debal_web::words::plain;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -30,7 +30,7 @@ impl Admin {
     /// Checks that a group could be joined or created, and adds the terms. It changes nothing.
     pub(crate) async fn check_group(&self, name: Option<&str>, pasted: Option<&str>) -> Result {
         let parsed = pasted.map(find_invitation).transpose()?;
-        let invitation = parsed.as_ref().map(debal_group::Invitation::encode);
+        let invitation = parsed.as_ref().map(debal_protocol::group::Invitation::encode);
         let mut answer = self.group.answer_in(name, group::Request::Check { invitation }).await?;
         let config = self.manager.group_config();
         let preview = self.manager.offer_preview().await;

@@ -5,7 +5,7 @@ use crate::api::history::{Result, blocking};
 use crate::config::{Changes, NewList, PlacementError, RingName, read_members};
 use crate::error::ApiError;
 use crate::group::{RingChange, RingState};
-use debal_cycles::NodeKey;
+use debal_protocol::cycles::NodeKey;
 use debal_rebalance::ring::AcceptedQuote;
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -135,7 +135,7 @@ fn a_purchase_stands_beside_the_last_recent_price_for_its_peer() {
 #[test]
 fn a_rings_week_has_only_its_own_channels_and_rebates() {
     let node = Node::new();
-    let [partner, stranger] = [[2; 33], [3; 33]].map(debal_cycles::NodeKey::from);
+    let [partner, stranger] = [[2; 33], [3; 33]].map(debal_protocol::cycles::NodeKey::from);
     let peer = ChannelPeerRow::new(TARGET.to_owned(), partner.to_string(), "ada".to_owned(), 0);
     node.history.insert(&peer).unwrap();
     node.moved(MoveKind::Cycle, 3, TARGET, 70_000);

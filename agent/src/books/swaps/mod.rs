@@ -9,8 +9,8 @@ mod tests;
 
 use super::DAY_S;
 use crate::store::reader::signed;
-use debal_fees_history::HistoryError;
-use debal_fees_history::books::{EntryKind, SwapStep, SwapTransaction, Tables};
+use debal_fees_manager::history::HistoryError;
+use debal_fees_manager::history::books::{EntryKind, SwapStep, SwapTransaction, Tables};
 use debal_liquidity::capacity::Direction;
 use std::collections::BTreeMap;
 

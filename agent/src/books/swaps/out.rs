@@ -3,7 +3,7 @@
 
 use super::{LONGEST_S, Outcome, Swap, is_proceeds};
 use crate::store::reader::signed;
-use debal_fees_history::books::{PaymentState, ProviderPayment, SwapTransaction};
+use debal_fees_manager::history::books::{PaymentState, ProviderPayment, SwapTransaction};
 use debal_liquidity::capacity::Direction;
 use std::collections::BTreeSet;
 

@@ -1,9 +1,9 @@
 //! Swaps as lnd records them, and records that only look like them.
 
 use super::*;
-use debal_fees_history::FeeHistory;
-use debal_fees_history::books::PaymentState::{self, Failed, Pending, Settled};
-use debal_fees_history::books::{Entry, List, ListedRecord, ProviderPayment};
+use debal_fees_manager::history::FeeHistory;
+use debal_fees_manager::history::books::PaymentState::{self, Failed, Pending, Settled};
+use debal_fees_manager::history::books::{Entry, List, ListedRecord, ProviderPayment};
 
 struct Node {
     history: FeeHistory,

@@ -10,11 +10,11 @@ use super::{
 };
 use crate::books::{COSTS_FROM, DAY_S, FORWARDS_FROM, Part};
 use crate::store::reader::signed;
-use debal_cln::Error;
-use debal_cln::records::{ChannelRecord, Event, MoveList, Records, Tag};
 use debal_fees::ids::ListedChannel;
-use debal_fees_history::books::{Entry, EntryKind, Forwards};
-use debal_node::LightningKey;
+use debal_fees_manager::history::books::{Entry, EntryKind, Forwards};
+use debal_lightning::cln::Error;
+use debal_lightning::cln::records::{ChannelRecord, Event, MoveList, Records, Tag};
+use debal_lightning::node::LightningKey;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

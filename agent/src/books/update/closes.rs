@@ -1,7 +1,7 @@
 //! Our part of a closing fee that lnd does not record, from the channel's last balance.
 
-use debal_fees_history::books::ChannelRow;
-use debal_lnd::records::{ClosedRecord, Fee};
+use debal_fees_manager::history::books::ChannelRow;
+use debal_lightning::lnd::records::{ClosedRecord, Fee};
 
 /// Both outputs of a close are rounded down to a sat.
 const ROUNDING_MSAT: u128 = 2_000;
@@ -74,7 +74,7 @@ mod tests {
     const FEE: Fee = Fee::EitherSide { msat: 7_720_000 };
 
     fn closed(is_opener: bool, settled_sat: u64) -> ClosedRecord {
-        let peer = debal_lnd::NodeKey([2; 33]);
+        let peer = debal_lightning::lnd::NodeKey([2; 33]);
         let capacity_sat = 1_000_000;
         ClosedRecord {
             id: 1,

@@ -4,8 +4,8 @@ use super::{Result, Update};
 use crate::books::{AGENT_FROM, DAY_S};
 use crate::store::DataDir;
 use crate::store::reader::signed;
-use debal_fees_history::books::Forwards;
-use debal_fees_history::{FeeHistory, ForwardRow};
+use debal_fees_manager::history::books::Forwards;
+use debal_fees_manager::history::{FeeHistory, ForwardRow};
 use debal_fees_manager::{FeeNode, NodeError, Place};
 
 pub(super) const SECOND_NS: i64 = 1_000_000_000;

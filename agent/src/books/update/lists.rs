@@ -2,8 +2,8 @@
 
 use super::Result;
 use crate::books::DAY_S;
-use debal_fees_history::books::{Cursor, List, ListedRecord, Tables};
-use debal_lnd::records::{ListQuery, Selection};
+use debal_fees_manager::history::books::{Cursor, List, ListedRecord, Tables};
+use debal_lightning::lnd::records::{ListQuery, Selection};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -197,8 +197,8 @@ impl<S: ListSource> ListReader<'_, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_fees_history::FeeHistory;
-    use debal_fees_history::books::{Entry, EntryKind};
+    use debal_fees_manager::history::FeeHistory;
+    use debal_fees_manager::history::books::{Entry, EntryKind};
     use std::cell::Cell;
 
     /// A list that numbers its records as lnd does with SQLite.

@@ -5,9 +5,9 @@ use super::swaps::store_transactions;
 use super::{Channels, OpenChannel, Result, Update, Updated, funding_height};
 use crate::books::{DAY_S, Part};
 use debal_fees::ids::IdMap;
-use debal_fees_history::books::{Entry, EntryKind, Forwards, List, Tables};
-use debal_lnd::onchain::Purpose;
-use debal_lnd::records::{Chain, Fee, Records};
+use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, List, Tables};
+use debal_lightning::lnd::onchain::Purpose;
+use debal_lightning::lnd::records::{Chain, Fee, Records};
 use std::collections::BTreeMap;
 
 /// The mark of the second at which the stored forwards were checked for sales of assets.
@@ -194,7 +194,7 @@ fn store_fees(tables: Tables<'_>, fees: Vec<Entry>, ids: &IdMap) -> Result {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_fees_history::FeeHistory;
+    use debal_fees_manager::history::FeeHistory;
 
     #[test]
     fn a_fee_gains_a_purpose_and_never_loses_it() {

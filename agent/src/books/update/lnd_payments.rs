@@ -5,8 +5,8 @@ use super::swaps::Providers;
 use super::{InFlight, Result, Unsettled, Update};
 use crate::books::DAY_S;
 use crate::store::reader::signed;
-use debal_fees_history::books::{Cursor, Entry, EntryKind, List, ListedRecord};
-use debal_lnd::records::{
+use debal_fees_manager::history::books::{Cursor, Entry, EntryKind, List, ListedRecord};
+use debal_lightning::lnd::records::{
     LIST_INVOICES, LIST_PAYMENTS, ListQuery, OpenRecord, Payment, Receipt, Records, Settled,
 };
 use debal_rebalance::engine::lnd::INVOICE_MEMO;

@@ -22,9 +22,9 @@ use crate::store::reader::{ReadError, signed};
 use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
 use debal_fees::ids::IdMap;
-use debal_fees_history::books::{ChannelRow, Tables};
-use debal_fees_history::{FeeHistory, ForwardRow, HistoryError, Owner};
 use debal_fees_manager::NodeError;
+use debal_fees_manager::history::books::{ChannelRow, Tables};
+use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError, Owner};
 use debal_rebalance::search::graph::Key;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -69,14 +69,14 @@ impl UpdateError {
     }
 }
 
-impl From<debal_lnd::Error> for UpdateError {
-    fn from(error: debal_lnd::Error) -> Self {
+impl From<debal_lightning::lnd::Error> for UpdateError {
+    fn from(error: debal_lightning::lnd::Error) -> Self {
         Self::Records(error.into())
     }
 }
 
-impl From<debal_cln::Error> for UpdateError {
-    fn from(error: debal_cln::Error) -> Self {
+impl From<debal_lightning::cln::Error> for UpdateError {
+    fn from(error: debal_lightning::cln::Error) -> Self {
         Self::Records(error.into())
     }
 }

@@ -3,10 +3,10 @@
 use super::{Result, Update};
 use crate::books::Part;
 use crate::node::Records;
-use debal_cln::records::PendingPayment;
-use debal_fees_history::books::List;
+use debal_fees_manager::history::books::List;
+use debal_lightning::cln::records::PendingPayment;
+use debal_lightning::lnd::records::Held;
 use debal_liquidity::payback::TRIAL_S;
-use debal_lnd::records::Held;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A pending payment to another node.
@@ -49,7 +49,7 @@ impl Update<'_> {
     }
 
     /// They only reduce a remedy, so a failure must not hide the settled payments from the pass.
-    async fn cln_unsettled(&self, cln: &debal_cln::records::Records) -> Unsettled {
+    async fn cln_unsettled(&self, cln: &debal_lightning::cln::records::Records) -> Unsettled {
         let pending = cln.pending_payments(&self.identity.key).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "the payments in flight were not read");
             BTreeMap::new()

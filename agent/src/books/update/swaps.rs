@@ -1,10 +1,12 @@
 //! Picks the records of swaps from lnd's payments and transactions.
 
 use super::{Result, Update};
-use debal_fees_history::books::{PaymentState, ProviderPayment, SwapStep, SwapTransaction, Tables};
+use debal_fees_manager::history::books::{
+    PaymentState, ProviderPayment, SwapStep, SwapTransaction, Tables,
+};
+use debal_lightning::lnd::NodeKey;
+use debal_lightning::lnd::records::{LIST_TRANSACTIONS, LabelledTransaction, Payment, Records};
 use debal_liquidity::capacity::LOOP_KEY;
-use debal_lnd::NodeKey;
-use debal_lnd::records::{LIST_TRANSACTIONS, LabelledTransaction, Payment, Records};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -43,7 +45,7 @@ impl Providers {
     }
 
     pub(super) fn recognise(&self, payment: &Payment, now_s: u64) -> Option<ProviderPayment> {
-        let signer = || debal_node::invoice::payee(&payment.invoice).map(NodeKey);
+        let signer = || debal_lightning::node::invoice::payee(&payment.invoice).map(NodeKey);
         let provider = self.keys.get(&payment.payee.or_else(signer)?.to_string())?.clone();
 
         let htlcs = payment.htlcs.iter();

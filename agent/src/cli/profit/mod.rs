@@ -11,7 +11,7 @@ use crate::books::returns::{ChannelReturn, Returns};
 use crate::books::totals::{Statement, Totals};
 use crate::books::{Books, DAY_MS, LateStart, Part};
 use crate::clock;
-use debal_access::options::Options;
+use debal_lightning::access::options::Options;
 use debal_types::ChannelId;
 use serde_json::Value;
 use std::collections::BTreeMap;

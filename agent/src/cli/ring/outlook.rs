@@ -6,10 +6,10 @@ use crate::cli::agent_node::running_node;
 use crate::config::RingName;
 use crate::daemon::configured_node;
 use crate::store::StoredKey;
-use debal_access::selection::{Inputs, Precedence, Source, select};
-use debal_cycles::NodeKey;
+use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
 use debal_liquidity::status::partner_message;
 use debal_liquidity::{Thresholds, thousands};
+use debal_protocol::cycles::NodeKey;
 use debal_rebalance::engine::node::Channel;
 use debal_rebalance::ring::{ListedMember, RingQuote, RingSnapshot, read_ring};
 use debal_rebalance::search::names::hex;
@@ -25,10 +25,11 @@ pub(super) struct Outlook {
 
 /// Reads the agent's own node. Any other on this machine may be another member.
 fn read_snapshot(host: &Host, members: &[ListedMember]) -> Option<RingSnapshot> {
-    let configured =
-        || debal_access::options::of_agent(&configured_node(&host.config).ok()?.options()?);
+    let configured = || {
+        debal_lightning::access::options::of_agent(&configured_node(&host.config).ok()?.options()?)
+    };
     let access = running_node(&host.target).or_else(configured)?;
-    let inputs = Inputs::new(debal_access::Access::default(), Some(Source::NamedAgent));
+    let inputs = Inputs::new(debal_lightning::access::Access::default(), Some(Source::NamedAgent));
     let selection = select(&inputs, Precedence::RING, || Some(access));
     if selection.source != Source::NamedAgent {
         return None;

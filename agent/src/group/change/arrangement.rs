@@ -3,8 +3,8 @@
 use crate::config::{Overlap, Ring};
 use crate::group::list_link::member_list;
 use crate::store::{StoredGroup, StoredKey, StoredRing};
-use debal_group::Group;
 use debal_liquidity::status::INVITED_GROUP;
+use debal_protocol::group::Group;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 

@@ -14,9 +14,9 @@ use super::list_link::member_list;
 use super::status::read_group;
 use crate::config::{Changes, ConfigError, GOAL, Ring, SavedRing};
 use crate::store::{DataDir, StoredGroup, StoredKey, Trusted};
-use debal_cycles::NodeKey;
-use debal_group::Group;
 use debal_liquidity::Goal;
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::group::Group;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 

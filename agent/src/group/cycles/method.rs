@@ -6,10 +6,10 @@ use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::liquidity::Cycles;
 use async_trait::async_trait;
 use debal_fees_manager::FeeNode;
-use debal_keeper::graph::PlanningGroup;
-use debal_keeper::{GroupOffers, GroupTerms};
 use debal_liquidity::{Proposal, Reason, Spent};
 use debal_rebalance::engine::node::Graph;
+use debal_rebalance::keeper::graph::PlanningGroup;
+use debal_rebalance::keeper::{GroupOffers, GroupTerms};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Forwarded cycles of the node's groups: [`debal_cycles`] connected to the node, the journal, the
-//! planner and the other members.
+//! Forwarded cycles of the node's groups: [`debal_protocol::cycles`] connected to the node, the
+//! journal, the planner and the other members.
 //!
 //! - `driver` gives the state machines their inputs, and executes their actions and effects. It
 //!   calls the policy, and reports to the status only through `driver/reports.rs`.
@@ -36,7 +36,7 @@ pub use driver::intercept_messages;
 use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::GroupLinks;
 use crate::liquidity::Context;
-use debal_keeper::ApprovalQueue;
+use debal_rebalance::keeper::ApprovalQueue;
 use driver::{Driver, Journal, Reports};
 use groups::NodeGroups;
 use policy::CyclePolicy;

@@ -7,9 +7,9 @@ use crate::error::ApiError;
 use crate::group::joining::RosterCheck;
 use crate::group::list_link::member_list;
 use crate::group::membership::{Membership, Reservation};
-use debal_group::Invitation;
-use debal_group::list::MemberList;
 use debal_liquidity::status::INVITED_GROUP;
+use debal_protocol::group::Invitation;
+use debal_protocol::group::list::MemberList;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -4,10 +4,10 @@ use super::roll_call::{PROBE, RollCallMessage};
 use super::{Observed, Session};
 use crate::group::link::{Inbound, Outbound};
 use debal_crypto::NodeId;
-use debal_cycles::{Capability, Extension as _};
-use debal_group::{Effect, MemberStatus, Verdict};
 use debal_net::limits::STREAM_DEADLINE;
 use debal_net::{NetEvent, PeerKey, SendFailure, Topic};
+use debal_protocol::cycles::{Capability, Extension as _};
+use debal_protocol::group::{Effect, MemberStatus, Verdict};
 use std::time::Instant;
 
 /// Whether a member's release responds to a roll call, so that its silence means something.

@@ -19,9 +19,9 @@ use crate::clock::Clock;
 use crate::store::StateFile;
 use crate::supervisor::{Supervisor, Task};
 use debal_crypto::NodeId;
-use debal_cycles::NodeKey;
-use debal_group::{Group, Invitation, MemberStatus, Standing};
 use debal_net::{NetEvent, NetHandle, PeerKey};
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::group::{Group, Invitation, MemberStatus, Standing};
 use roll_call::RollCall;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -228,7 +228,9 @@ impl Session {
             |text: &String| text.starts_with("/ip4/127.") || text.starts_with("/ip6/::1/");
         let listening = self.net.addresses().into_iter().map(|address| address.to_string());
         let listening = listening.filter(|text| self.transport.loopback || !is_local(text));
-        let room = debal_group::limits::ADDRESSES.saturating_sub(self.node_addresses.len()).max(2);
+        let room = debal_protocol::group::limits::ADDRESSES
+            .saturating_sub(self.node_addresses.len())
+            .max(2);
         listening.take(room).chain(self.node_addresses.iter().cloned()).collect()
     }
 
@@ -285,6 +287,6 @@ impl Session {
     }
 
     pub(super) fn is_dialling(&self, node: NodeKey) -> bool {
-        self.link.direct.node_dialer.is_dialling(debal_node::LightningKey(node.into()))
+        self.link.direct.node_dialer.is_dialling(debal_lightning::node::LightningKey(node.into()))
     }
 }

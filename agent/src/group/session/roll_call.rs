@@ -4,7 +4,7 @@
 //! other. One that loses a neighbour calls it by gossip, and every member judges the response.
 
 use debal_crypto::NodeId;
-use debal_cycles::{Capability, Extension};
+use debal_protocol::cycles::{Capability, Extension};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

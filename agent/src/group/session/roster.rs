@@ -6,8 +6,8 @@ use crate::group::frames::Presence;
 use crate::group::link::{GroupView, MemberView};
 use crate::group::node_dial::KnownAddresses;
 use crate::group::status::name_of;
-use debal_group::MemberStatus;
 use debal_net::PeerKey;
+use debal_protocol::group::MemberStatus;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

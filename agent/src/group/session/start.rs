@@ -13,9 +13,9 @@ use crate::group::node::Keys;
 use crate::group::settings::TransportSettings;
 use crate::store::StateFile;
 use crate::supervisor::{Supervisor, Task};
-use debal_group::{Group, Invitation};
+use debal_lightning::node::peers::PeerLink;
 use debal_net::{NetConfig, NetError, NetLimits, TopicLimits};
-use debal_node::peers::PeerLink;
+use debal_protocol::group::{Group, Invitation};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -62,7 +62,8 @@ impl Session {
 
         let mut tasks = JoinSet::new();
         let (peers, peers_receiver) = watch::channel(Vec::new());
-        let (recipients, recipients_receiver) = mpsc::channel(debal_group::limits::MEMBERS);
+        let (recipients, recipients_receiver) =
+            mpsc::channel(debal_protocol::group::limits::MEMBERS);
         let epoch = Duration::from_millis(group.charter().epoch_ms);
         let own_addresses = [transport.announce.as_slice(), &parts.node_addresses].concat();
         let address_policy = AddressPolicy::new(transport.is_local_group, &own_addresses);

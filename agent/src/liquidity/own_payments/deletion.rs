@@ -2,11 +2,11 @@
 
 use super::traffic::SETTLED_AFTER_S;
 use crate::node::{NodeClient, RecordError, Records};
-use debal_fees_history::HistoryError;
-use debal_fees_history::books::Tables;
-use debal_keeper::pass::Deletion;
-use debal_lnd::records::{LIST_PAYMENTS, ListQuery};
+use debal_fees_manager::history::HistoryError;
+use debal_fees_manager::history::books::Tables;
+use debal_lightning::lnd::records::{LIST_PAYMENTS, ListQuery};
 use debal_rebalance::engine::lnd::INVOICE_MEMO;
+use debal_rebalance::keeper::pass::Deletion;
 
 /// Whether the node still lists a payment from before this time. The bookkeeper of Core Lightning
 /// keeps those that were deleted.

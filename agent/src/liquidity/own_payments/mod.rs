@@ -15,16 +15,16 @@ use crate::books::Books;
 use crate::books::update::{Unsettled, Update, UpdateError};
 use crate::node::RecordError;
 use crate::store::reader::ReadError;
-use debal_fees_history::FeeHistory;
-use debal_fees_history::books::Tables;
-use debal_fees_learn::traffic::NodeDemand;
-use debal_keeper::pass::OwnRecords;
+use debal_fees::learn::traffic::NodeDemand;
+use debal_fees_manager::history::FeeHistory;
+use debal_fees_manager::history::books::Tables;
+use debal_lightning::lnd::payments::PaymentHash;
+use debal_lightning::lnd::records::Held;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::{ByDirection, NodeCapacity, Opening, OwnFlows, Role};
 use debal_liquidity::payback::{Scope, TRIAL_S};
-use debal_lnd::payments::PaymentHash;
-use debal_lnd::records::Held;
 use debal_rebalance::engine::node::OpenHtlc;
+use debal_rebalance::keeper::pass::OwnRecords;
 use debal_types::ChannelId;
 use openings::Openings;
 use std::sync::Arc;
@@ -61,8 +61,8 @@ impl Unread {
         let Self::Failed(UpdateError::Records(error)) = self else { return false };
         matches!(
             error,
-            RecordError::Lnd(debal_lnd::Error::Unavailable { .. })
-                | RecordError::Cln(debal_cln::Error::Unavailable { .. })
+            RecordError::Lnd(debal_lightning::lnd::Error::Unavailable { .. })
+                | RecordError::Cln(debal_lightning::cln::Error::Unavailable { .. })
         )
     }
 
@@ -73,7 +73,7 @@ impl Unread {
             Self::Failed(
                 UpdateError::Bookkeeper(_)
                     | UpdateError::Records(RecordError::Lnd(
-                        debal_lnd::Error::Unimplemented { .. }
+                        debal_lightning::lnd::Error::Unimplemented { .. }
                     ))
             )
         )

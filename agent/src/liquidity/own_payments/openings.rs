@@ -1,8 +1,8 @@
 //! Reads the channels that are opening, which reduce the remedy of a capacity warning.
 
 use crate::node::{NodeClient, RecordError, Records};
+use debal_lightning::lnd::records::PENDING_CHANNELS;
 use debal_liquidity::capacity::Opening;
-use debal_lnd::records::PENDING_CHANNELS;
 
 #[derive(Default)]
 pub(super) struct Openings {

@@ -2,9 +2,9 @@
 
 use crate::liquidity::Shared;
 use crate::node::Records;
-use debal_fees_history::books::Tables;
-use debal_fees_history::{FeeHistory, HistoryError};
-use debal_lnd::records::{ListQuery, Payment};
+use debal_fees_manager::history::books::Tables;
+use debal_fees_manager::history::{FeeHistory, HistoryError};
+use debal_lightning::lnd::records::{ListQuery, Payment};
 
 /// The mark of the second at which a payment was first found.
 const HAS_PAID: &str = "limits_has_paid_s";

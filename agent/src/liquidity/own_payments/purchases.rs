@@ -2,12 +2,12 @@
 
 use crate::node::{NodeClient, Records};
 use debal_fees::state::Forward;
-use debal_fees_history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
-use debal_fees_history::{FeeHistory, HistoryError};
-use debal_keeper::ApprovalQueue;
-use debal_keeper::pass::{OwnRecords, SentHtlc};
+use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
+use debal_fees_manager::history::{FeeHistory, HistoryError};
+use debal_lightning::node::LightningKey;
 use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};
-use debal_node::LightningKey;
+use debal_rebalance::keeper::ApprovalQueue;
+use debal_rebalance::keeper::pass::{OwnRecords, SentHtlc};
 use debal_rebalance::search::graph::Key;
 
 const DAY_S: u64 = 86_400;

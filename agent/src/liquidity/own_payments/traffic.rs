@@ -1,12 +1,12 @@
 //! Feeds the demand model with the own payments and receipts in the books.
 
 use super::rhythm::Rhythm;
-use debal_fees_history::HistoryError;
-use debal_fees_history::books::{EntryKind, Tables};
-use debal_fees_learn::traffic::{OwnDemand, OwnPayment, OwnTally};
-use debal_keeper::ChannelIds;
+use debal_fees::learn::traffic::{OwnDemand, OwnPayment, OwnTally};
+use debal_fees_manager::history::HistoryError;
+use debal_fees_manager::history::books::{EntryKind, Tables};
 use debal_liquidity::Policy;
 use debal_liquidity::capacity::{Answer, ByDirection, Direction, Role};
+use debal_rebalance::keeper::ChannelIds;
 use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;
@@ -206,8 +206,8 @@ fn visit_payments(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_fees_history::FeeHistory;
-    use debal_fees_history::books::Entry;
+    use debal_fees_manager::history::FeeHistory;
+    use debal_fees_manager::history::books::Entry;
 
     #[test]
     fn each_payment_counts_once_and_rebalances_and_rebates_do_not() {

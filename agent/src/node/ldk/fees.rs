@@ -8,10 +8,10 @@ use debal_fees::state::{
     Channel, Constraints, Funds, Lack, Node, NodeState, PendingHtlc, Policy, Switches,
 };
 use debal_fees::{Needs, PolicyUpdate, Status};
-use debal_fees_history::{FailedForward, ForwardRow, INSUFFICIENT_BALANCE};
+use debal_fees_manager::history::{FailedForward, ForwardRow, INSUFFICIENT_BALANCE};
 use debal_fees_manager::{Failures, FeeNode, NodeError, Settlements, Target};
-use debal_ldk_client::wire::routing::{self, ChannelDetails, ChannelPolicy, SettledForward};
-use debal_ldk_client::{CallError, LdkNode};
+use debal_lightning::ldk::wire::routing::{self, ChannelDetails, ChannelPolicy, SettledForward};
+use debal_lightning::ldk::{CallError, LdkNode};
 use debal_types::ChannelId;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeMap;

@@ -10,7 +10,7 @@ pub(super) use payer::LdkPayer;
 pub(super) use peers::LdkPeers;
 pub(super) use rebates::LdkRebates;
 
-use debal_ldk_client::CallError;
+use debal_lightning::ldk::CallError;
 use debal_rebalance::engine::node::Error;
 use std::time::Duration;
 

@@ -4,12 +4,12 @@
 use super::{Backoff, call_error};
 use async_trait::async_trait;
 use debal_crypto::{LockHash, Secret};
-use debal_ldk_client::wire::routing::{
+use debal_lightning::ldk::wire::routing::{
     ChannelDetails, ChannelPolicy, FailureCause, GraphEdge, RouteFailure, RouteHtlc,
 };
-use debal_ldk_client::{CallError, LdkNode};
-use debal_ldk_client::{Hold, Incoming, LegState, Outgoing};
-use debal_node::LightningKey;
+use debal_lightning::ldk::{CallError, LdkNode};
+use debal_lightning::ldk::{Hold, Incoming, LegState, Outgoing};
+use debal_lightning::node::LightningKey;
 use debal_rebalance::engine::NodeKey;
 use debal_rebalance::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
@@ -67,9 +67,9 @@ impl LdkPayer {
     }
 }
 
-fn port_error(error: debal_node::Error) -> PayerError {
+fn port_error(error: debal_lightning::node::Error) -> PayerError {
     match error {
-        debal_node::Error::Unavailable(_) => PayerError::no_response(error.to_string()),
+        debal_lightning::node::Error::Unavailable(_) => PayerError::no_response(error.to_string()),
         error => PayerError::rejected(error.to_string()),
     }
 }

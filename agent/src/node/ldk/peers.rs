@@ -1,10 +1,10 @@
 //! Custom messages to the peers that a cluster has connected. The node dials no others.
 
 use async_trait::async_trait;
-use debal_ldk_client::wire::peers::Frame;
-use debal_ldk_client::{CallError, LdkNode};
-use debal_node::peers::{OnFrame, PeerLink};
-use debal_node::{Error, LightningKey, Result};
+use debal_lightning::ldk::wire::peers::Frame;
+use debal_lightning::ldk::{CallError, LdkNode};
+use debal_lightning::node::peers::{OnFrame, PeerLink};
+use debal_lightning::node::{Error, LightningKey, Result};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 

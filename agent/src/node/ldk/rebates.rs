@@ -3,8 +3,8 @@
 use super::{Backoff, call_error};
 use async_trait::async_trait;
 use debal_crypto::{LockHash, Secret};
-use debal_ldk_client::LdkNode;
-use debal_ldk_client::wire::routing::{InvoiceStatus, PaymentStatus, SettledForward};
+use debal_lightning::ldk::LdkNode;
+use debal_lightning::ldk::wire::routing::{InvoiceStatus, PaymentStatus, SettledForward};
 use debal_rebalance::engine::node::Result;
 use debal_rebalance::rebates::{
     DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, RETRY_S, RebateNode,

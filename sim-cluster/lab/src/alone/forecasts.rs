@@ -4,14 +4,14 @@
 
 use super::node::{OwnChannel, RoutingNode};
 use super::{DAY_S, broken, column, exactly, ratio, with_interval};
+use crate::benchmarks::BenchError;
+use crate::benchmarks::figures::Figure;
+use crate::benchmarks::report::Column;
+use crate::train::keeper::TERMS;
 use debal::Forecasts;
-use debal_bench::BenchError;
-use debal_bench::figures::Figure;
-use debal_bench::report::Column;
-use debal_keeper::runner::Last;
-use debal_keeper::{ApprovalQueue, Book, Keeper, StateSource as _};
 use debal_rebalance::engine::Payer as _;
-use debal_train::keeper::TERMS;
+use debal_rebalance::keeper::runner::Last;
+use debal_rebalance::keeper::{ApprovalQueue, Book, Keeper, StateSource as _};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! Every method begins with the same balances and knows nothing of an earlier one.
 
 use super::broken;
-use debal_bench::BenchError;
+use crate::benchmarks::BenchError;
 use debal_rebalance::engine::Outcome;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::journal::Journal;

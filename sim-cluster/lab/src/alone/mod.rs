@@ -16,9 +16,9 @@ mod tests;
 mod tools;
 mod traffic;
 
-use debal_bench::BenchError;
-use debal_bench::figures::Figure;
-use debal_bench::report::{Column, Row};
+use crate::benchmarks::BenchError;
+use crate::benchmarks::figures::Figure;
+use crate::benchmarks::report::{Column, Row};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;

@@ -5,12 +5,12 @@ use super::forecasts::{self, ForecastLog};
 use super::run::{Agent, Fees, Run, Schedule, simulate};
 use super::traffic::{KINDS, Kind, Steady};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
-use debal_bench::BenchError;
-use debal_bench::experiment::Watch;
-use debal_bench::report::{Column, Report, Row};
+use crate::benchmarks::BenchError;
+use crate::benchmarks::experiment::Watch;
+use crate::benchmarks::report::{Column, Report, Row};
+use crate::train::experiment::Experiment;
+use crate::train::keeper::FIXED_FEES;
 use debal_learn::needs::NeedModel;
-use debal_train::experiment::Experiment;
-use debal_train::keeper::FIXED_FEES;
 use std::ops::RangeInclusive;
 
 const HISTORY_DAYS: u64 = 7;

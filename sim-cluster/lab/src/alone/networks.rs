@@ -1,6 +1,6 @@
 //! Networks of 13 nodes: copies of those on which real tools were measured, and more like them.
 
-use debal_bench::BenchError;
+use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{Line, read};
 use rand::Rng;
 use rand::seq::IndexedRandom;

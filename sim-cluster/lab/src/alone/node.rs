@@ -2,19 +2,19 @@
 
 use super::job::NOW_S;
 use super::{DAY_S, broken, networks};
+use crate::benchmarks::BenchError;
+use crate::train::fees::{self, FeeHistory, FeeManager};
+use crate::train::keeper::{TERMS, node_state};
 use async_trait::async_trait;
-use debal_bench::BenchError;
+use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::RefillCosts;
 use debal_fees::state::{FailedForward, Forward};
 use debal_fees::{NodeState, Rules};
-use debal_fees_learn::traffic::NodeDemand;
-use debal_keeper::StateSource;
-use debal_keeper::pass::{FeePolicies, Fees};
 use debal_liquidity::payback::INCOME_DAYS;
 use debal_rebalance::engine::simulated::{Line, Network};
+use debal_rebalance::keeper::StateSource;
+use debal_rebalance::keeper::pass::{FeePolicies, Fees};
 use debal_rebalance::search::graph::Policy;
-use debal_train::fees::{self, FeeHistory, FeeManager};
-use debal_train::keeper::{TERMS, node_state};
 use rand::Rng;
 use std::sync::Arc;
 

@@ -5,9 +5,9 @@ use super::job::{Job, Reached, read};
 use super::networks::{drawn, shipped};
 use super::tools::Tool;
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
-use debal_bench::BenchError;
-use debal_bench::experiment::Watch;
-use debal_bench::report::{Column, Report, Row};
+use crate::benchmarks::BenchError;
+use crate::benchmarks::experiment::Watch;
+use crate::benchmarks::report::{Column, Report, Row};
 use debal_rebalance::engine::simulated::{Best, Line, Network, Sender, best};
 
 /// Network, fee limit, and the HTLCs that the real tools sent there on lnd 0.20.1, one run each, in

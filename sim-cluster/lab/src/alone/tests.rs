@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used)]
 
 use super::{forecasts, month, small, sparse};
-use debal_bench::report::{Report, table};
+use crate::benchmarks::report::{Report, table};
+use crate::train::experiment::Experiment;
 use debal_learn::needs::{self, NeedModel};
-use debal_train::experiment::Experiment;
 use sim_cluster::cli::SparseVariant;
 
 fn figure(report: &Report, method: &str, metric: &str) -> f64 {

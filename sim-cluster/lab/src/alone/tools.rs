@@ -4,7 +4,7 @@
 //! They must never be made worse than the real tools: B7 holds each against its measured row.
 
 use super::job::{Job, Reached};
-use debal_bench::BenchError;
+use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{Request, Sender, Sent};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};

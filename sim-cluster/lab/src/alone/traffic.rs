@@ -3,8 +3,8 @@
 use super::node::{Htlc, RoutingNode};
 use super::run::Customers;
 use super::{DAY_S, HOUR_S, networks};
-use debal_bench::BenchError;
-use debal_train::keeper::FIXED_FEES;
+use crate::benchmarks::BenchError;
+use crate::train::keeper::FIXED_FEES;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::{exponential, normal, stream};

@@ -5,12 +5,12 @@ pub mod table;
 
 // The planner is measured on the instances of its own tests and benches. It draws no random
 // numbers, so its library cannot export their generators.
-#[path = "../../../../agent/planner/benches/common/flow_families.rs"]
+#[path = "../../../../agent/plan/benches/common/flow_families.rs"]
 mod flow_families;
-#[path = "../../../../agent/planner/tests/oracles/graphs.rs"]
+#[path = "../../../../agent/plan/tests/suite/solver/graphs.rs"]
 mod graphs;
 
-use debal_topology::InputError;
+use debal_plan::topology::InputError;
 use sim_cluster::error::ClusterError;
 use std::process::ExitCode;
 

@@ -2,7 +2,7 @@
 //!
 //! It must never be wider than 80 columns in text.
 
-use debal_planner::document::Value;
+use debal_plan::solver::document::Value;
 
 use std::io::Write;
 

@@ -23,20 +23,20 @@ pub(super) struct Suite<M: 'static> {
     planted: bool,
 }
 
-pub(super) const FORWARDED: Suite<debal_cycles::mutant::Mutant> = Suite {
+pub(super) const FORWARDED: Suite<debal_protocol::cycles::mutant::Mutant> = Suite {
     flag: "--settlement forwarded",
     run: forwarded::run,
     hunt: forwarded::hunt,
     mutants: forwarded::ALL_MUTANTS,
-    planted: debal_cycles::mutant::COMPILED,
+    planted: debal_protocol::cycles::mutant::COMPILED,
 };
 
-pub(super) const GROUPS: Suite<debal_cycles::mutant::Mutant> = Suite {
+pub(super) const GROUPS: Suite<debal_protocol::cycles::mutant::Mutant> = Suite {
     flag: "--groups",
     run: groups::run,
     hunt: groups::hunt,
     mutants: groups::MUTANTS,
-    planted: debal_cycles::mutant::COMPILED,
+    planted: debal_protocol::cycles::mutant::COMPILED,
 };
 
 /// `simulate --group-traffic`.

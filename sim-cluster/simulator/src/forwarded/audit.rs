@@ -3,8 +3,8 @@
 use super::Violation;
 use super::market::{ASK_PPM, BID_PPM, Side, channel};
 use super::world::{BUDGET_MSAT, DAY_MS, MEMBERS, START_MS, World, index, key, limits};
-use debal_cycles::limits::{BASE_FEES_PER_MEMBER_MSAT, START_WITHIN_MS};
-use debal_cycles::{AmountTag, Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
+use debal_protocol::cycles::limits::{BASE_FEES_PER_MEMBER_MSAT, START_WITHIN_MS};
+use debal_protocol::cycles::{AmountTag, Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The epochs of a run in which an opener that never pays may hold a member's offers: the first,

@@ -3,7 +3,7 @@
 use super::market::{ASK_PPM, Side, channel};
 use super::world::{MEMBERS, World, key};
 use crate::streams::happens;
-use debal_cycles::{Cycle, Forward, Hop, Party, Scorer};
+use debal_protocol::cycles::{Cycle, Forward, Hop, Party, Scorer};
 use debal_types::ChannelId;
 use rand::Rng;
 

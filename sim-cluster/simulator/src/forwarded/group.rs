@@ -4,8 +4,8 @@
 use super::world::{MEMBERS, START_MS, World, key};
 use crate::suite::FastSuite;
 use debal_crypto::{NodeId, Signature, Suite};
-use debal_cycles::participant::{GroupReading, Participant, Payload};
-use debal_group::{Charter, Crypto, Effect, Group, Profile, Standing};
+use debal_protocol::cycles::participant::{GroupReading, Participant, Payload};
+use debal_protocol::group::{Charter, Crypto, Effect, Group, Profile, Standing};
 use debal_types::Now;
 use std::sync::Arc;
 

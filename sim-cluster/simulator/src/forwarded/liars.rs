@@ -4,7 +4,9 @@ use super::group::Seat;
 use super::market::{Side, channel, peer};
 use super::world::{World, index, key};
 use crate::streams::happens;
-use debal_cycles::{Attempt, Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement};
+use debal_protocol::cycles::{
+    Attempt, Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement,
+};
 use debal_types::Bounded;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -114,7 +116,7 @@ impl World {
         };
         self.tell(opener, what);
         if what.ends_with("bills") {
-            let refused = debal_cycles::Refusal::Unavailable;
+            let refused = debal_protocol::cycles::Refusal::Unavailable;
             self.send(
                 Seat { member: opener, group: 0 },
                 None,

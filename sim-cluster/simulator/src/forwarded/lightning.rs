@@ -4,8 +4,8 @@ use super::loans::CAPACITY_SAT;
 use super::market::{Side, channel, peer};
 use super::world::{World, index, key};
 use crate::streams::happens;
-use debal_cycles::limits::{ARRIVE_WITHIN_MS, INVOICE_EXPIRY_S};
-use debal_cycles::{
+use debal_protocol::cycles::limits::{ARRIVE_WITHIN_MS, INVOICE_EXPIRY_S};
+use debal_protocol::cycles::{
     ChannelState, Cycle, CycleId, Forward, Hop, HopFailure, Input, InvoiceTerms, NodeKey,
     NodeState, Outcome, PaymentHash, Statement, Task,
 };

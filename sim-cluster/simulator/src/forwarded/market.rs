@@ -7,8 +7,8 @@ use super::liars::Cheat;
 use super::loans::circle;
 use super::world::{World, index, key};
 use crate::streams::happens;
-use debal_cycles::participant::{CheckedRoutes, Terms};
-use debal_cycles::{
+use debal_protocol::cycles::participant::{CheckedRoutes, Terms};
+use debal_protocol::cycles::{
     Cycle, Hop, NodeKey, Offer, Offers, OwnCycle, Party, Plan, PlanRequest, Scorer, Summary, Tier,
 };
 use debal_types::ChannelId;

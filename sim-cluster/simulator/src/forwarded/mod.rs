@@ -23,7 +23,7 @@ mod rings;
 mod world;
 
 pub use crate::outcome::{Outcome, Violation};
-use debal_cycles::mutant::Mutant;
+use debal_protocol::cycles::mutant::Mutant;
 use world::World;
 
 /// The planted bugs, by name.
@@ -74,9 +74,9 @@ pub fn run_rings(seed: u64, planted: Option<Mutant>) -> Outcome {
 }
 
 fn with_bug(planted: Option<Mutant>, run: impl FnOnce() -> Option<Outcome>) -> Outcome {
-    debal_cycles::mutant::plant(planted);
+    debal_protocol::cycles::mutant::plant(planted);
     let outcome = run();
-    debal_cycles::mutant::plant(None);
+    debal_protocol::cycles::mutant::plant(None);
 
     outcome.unwrap_or_else(|| {
         let violation = Violation { rule: "stuck", detail: "no group was founded".to_owned() };

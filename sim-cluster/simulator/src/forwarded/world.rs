@@ -9,8 +9,8 @@ use super::lightning::{Lightning, Node};
 use super::loans::Loans;
 use super::rings::Rings;
 use crate::streams::{happens, stream};
-use debal_cycles::participant::Payload;
-use debal_cycles::{
+use debal_protocol::cycles::participant::Payload;
+use debal_protocol::cycles::{
     Conditions, CreditLimits, CycleId, Effect, Event, Input, Member, Message, NodeKey, Record,
 };
 use debal_types::Now;
@@ -93,15 +93,15 @@ pub(super) struct World {
     pub(super) truth: GroundTruth,
     pub(super) outcome: Outcome,
     /// Every cycle that was planned.
-    pub(super) cycles: BTreeMap<CycleId, debal_cycles::Cycle>,
+    pub(super) cycles: BTreeMap<CycleId, debal_protocol::cycles::Cycle>,
     /// The leader that planned each.
     pub(super) authors: BTreeMap<CycleId, Seat>,
     pub(super) customers: Vec<Customer>,
     /// The cycles that have a customer's amounts.
-    pub(super) copies: Vec<debal_cycles::Cycle>,
+    pub(super) copies: Vec<debal_protocol::cycles::Cycle>,
     pub(super) crumbs: Vec<Crumb>,
     /// By creditor and debtor.
-    pub(super) held_back: BTreeMap<(usize, usize), debal_cycles::Statement>,
+    pub(super) held_back: BTreeMap<(usize, usize), debal_protocol::cycles::Statement>,
     /// By time of arrival and order of sending.
     in_transit: BTreeMap<(u64, u64), Packet>,
     sent: u64,
@@ -369,9 +369,11 @@ impl World {
 
     fn note(&mut self, member: usize, event: &Event) {
         let what = match event {
-            Event::Reported(_, cycle, outcome @ debal_cycles::Outcome::Refused { .. })
-                if cycle.parties[0].node == key(member) =>
-            {
+            Event::Reported(
+                _,
+                cycle,
+                outcome @ debal_protocol::cycles::Outcome::Refused { .. },
+            ) if cycle.parties[0].node == key(member) => {
                 return self.narrate(member, &format!("reports {outcome:?}"));
             }
             Event::Suspended(_) if self.is_honest() => "member suspended in an honest group",

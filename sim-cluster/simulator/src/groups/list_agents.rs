@@ -2,8 +2,10 @@
 
 use super::nodes_of;
 use super::world::{EPOCH_MS, World, node};
-use debal_group::list::{Formation, JoinFailure, ListEffect, MemberList, Position, Situation};
-use debal_group::{Group, NodeKey, Standing};
+use debal_protocol::group::list::{
+    Formation, JoinFailure, ListEffect, MemberList, Position, Situation,
+};
+use debal_protocol::group::{Group, NodeKey, Standing};
 use rand::Rng;
 use std::collections::BTreeSet;
 

@@ -4,7 +4,7 @@
 use super::list_agents::Agents;
 use super::world::{EPOCH_MS, World, node};
 use super::{nodes_of, recover};
-use debal_group::list::{Absence, FORMING_MS, Position};
+use debal_protocol::group::list::{Absence, FORMING_MS, Position};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeSet;

@@ -13,8 +13,8 @@ mod world;
 
 use crate::outcome::{Outcome, Violation};
 use crate::streams::stream;
-use debal_cycles::mutant::Mutant;
-use debal_group::{Capability, Group, NodeKey, Standing};
+use debal_protocol::cycles::mutant::Mutant;
+use debal_protocol::group::{Capability, Group, NodeKey, Standing};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeSet;
@@ -59,7 +59,7 @@ pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Vio
 /// Runs each scenario on a group of 4 to 12 members.
 #[must_use]
 pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
-    debal_cycles::mutant::plant(planted);
+    debal_protocol::cycles::mutant::plant(planted);
 
     let mut outcome = Outcome::default();
     for (rule, setup, scenario) in SCENARIOS {
@@ -74,7 +74,7 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
         }
     }
 
-    debal_cycles::mutant::plant(None);
+    debal_protocol::cycles::mutant::plant(None);
     outcome
 }
 

@@ -3,7 +3,7 @@
 
 use super::world::{EPOCH_MS, World};
 use super::{nodes_of, recover};
-use debal_group::{NodeKey, Standing};
+use debal_protocol::group::{NodeKey, Standing};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeSet;

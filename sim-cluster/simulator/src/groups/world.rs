@@ -5,8 +5,8 @@
 
 use crate::suite::FastSuite;
 use debal_crypto::{Digest, NodeId, Signature, Suite};
-use debal_group::limits::LINKS;
-use debal_group::{
+use debal_protocol::group::limits::LINKS;
+use debal_protocol::group::{
     Capabilities, Charter, Crypto, Effect, Group, Invitation, NodeKey, Profile, Standing, Verdict,
     certificate,
 };

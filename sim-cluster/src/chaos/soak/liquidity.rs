@@ -1,7 +1,7 @@
 //! The balances between each pair of nodes, and the cycles through them.
 
 use crate::measure::ratio;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use std::collections::BTreeMap;
 
 /// The search for cycles ends after this many routes, which only a large network has.
@@ -96,7 +96,7 @@ impl Liquidity {
                 let is_new = route.iter().all(|earlier| earlier.from != hop.to);
                 if hop.to == first.from && route.len() > 1 {
                     cycles.push(longer());
-                } else if is_new && route.len() + 1 < debal_cycles::limits::HOPS {
+                } else if is_new && route.len() + 1 < debal_protocol::cycles::limits::HOPS {
                     routes.push(longer());
                 }
             }

@@ -28,7 +28,7 @@ use crate::run::{ClusterAudit, Progress};
 use audit::screens::Screen;
 use audit::{Audit, Finding, Rule, Tested};
 use calendar::{Agenda, Step};
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use operators::Operators;
 use records::{Day, Ending, Mark, Recorder};
 use serde::Serialize;

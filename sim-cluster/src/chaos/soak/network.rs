@@ -2,7 +2,7 @@
 
 use crate::group::Lists;
 use crate::random;
-use debal_topology::{Channel, Graph, InboundFee, Node, Policy};
+use debal_plan::topology::{Channel, Graph, InboundFee, Node, Policy};
 use debal_types::ChannelId;
 use rand::Rng;
 

@@ -10,9 +10,9 @@ use crate::group::{self, CycleRow, Membership, Outcome};
 use crate::launch::Agent;
 use crate::launch::lightning::failed;
 use crate::nodes::Nodes as _;
-use debal_ldk_client::wire::routing::{History, RouteHtlc, SettledForward};
-use debal_ldk_client::{LdkNetwork, NetworkError};
-use debal_topology::Graph;
+use debal_lightning::ldk::wire::routing::{History, RouteHtlc, SettledForward};
+use debal_lightning::ldk::{LdkNetwork, NetworkError};
+use debal_plan::topology::Graph;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -322,7 +322,7 @@ fn take_forwards(forwards: &mut Vec<(Direction, SettledForward)>, rebalance: &Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_node::LightningKey;
+    use debal_lightning::node::LightningKey;
     use debal_types::ChannelId;
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::liquidity::{Direction, Liquidity};
 use crate::demand::Payment;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use rand::Rng;
 use rand::seq::IndexedRandom as _;
 

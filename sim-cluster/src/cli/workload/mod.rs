@@ -7,8 +7,8 @@ use crate::demand::{self, Amounts, DemandOptions, Payment};
 use crate::error::ClusterError;
 use crate::report::SettingsReport;
 use clap::{Args, ValueEnum};
+use debal_plan::topology::{Graph, NodeNames};
 use debal_text::RowNotes;
-use debal_topology::{Graph, NodeNames};
 
 /// Ends the name of a replayed trace in a report.
 const REPLAYED: &str = ", replayed";

@@ -35,7 +35,7 @@ fn schedule(line: &str, text: &str) -> Outcome {
     }
     let Invocation::Group(command) = parse(words).unwrap() else { panic!("{line}") };
 
-    let graph = debal_topology::load(command.run.network.topology.as_ref().unwrap()).unwrap();
+    let graph = debal_plan::topology::load(command.run.network.topology.as_ref().unwrap()).unwrap();
     let mut messages = String::new();
     let builder = WorkloadBuilder::new(&command.run, command.run.workload, &graph);
     if let Err(error) = builder.build(|warning| messages += &warning) {

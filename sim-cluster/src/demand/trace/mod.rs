@@ -6,8 +6,8 @@ mod time;
 use self::amount::AmountColumn;
 use self::time::TimeColumn;
 use crate::error::InputError;
+use debal_plan::topology::{NodeNames, read_bounded, unpack};
 use debal_text::{CheckedRow, Header, Row, RowNotes, Table};
-use debal_topology::{NodeNames, read_bounded, unpack};
 use std::path::Path;
 
 /// Largest trace file, in bytes.

@@ -9,15 +9,15 @@ pub(crate) use reading::largest_msat;
 
 use crate::ceilings::record_key;
 use crate::error::{ManagerError, NodeError};
+use crate::history::{FeeHistory, HistoryError, Owner};
 use crate::policy::restoring;
 use crate::{FeeNode, Target};
 use debal_fees::Needs;
 use debal_fees::announced::{
     FALL_INTERVAL_S, Limit, LimitRecord, Liquidity, Reason, Rounding, is_lowered, next_limit,
 };
+use debal_fees::learn::DAY_S;
 use debal_fees::state::{Channel, Policy};
-use debal_fees_history::{FeeHistory, HistoryError, Owner};
-use debal_fees_learn::DAY_S;
 use reading::{Reading, settled_msat, spendable_by_peer};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

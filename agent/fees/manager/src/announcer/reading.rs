@@ -1,9 +1,9 @@
 //! A channel in one reading of the node: its settled balance, and whose limit it has.
 
 use super::Treatment;
+use crate::history::{FeeHistory, HistoryError};
 use debal_fees::announced::{LimitRecord, is_marked, is_unmarked_step};
 use debal_fees::state::{Channel, Node, Policy};
-use debal_fees_history::{FeeHistory, HistoryError};
 use std::collections::BTreeMap;
 
 /// More than the anchors and the rounding by which lnd's figures miss a channel's capacity.

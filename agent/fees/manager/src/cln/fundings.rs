@@ -1,8 +1,8 @@
 //! The funding outputs that a Core Lightning node's channels have had.
 
-use debal_cln::records::{Event, Records, Tag};
-use debal_cln::{Cln, Error, Result};
 use debal_fees::ids::{Funding, Fundings};
+use debal_lightning::cln::records::{Event, Records, Tag};
+use debal_lightning::cln::{Cln, Error, Result};
 use std::collections::BTreeMap;
 
 pub(super) async fn read(cln: &Cln) -> Result<Fundings> {

@@ -4,9 +4,9 @@
 //! forwards: a pass must never make it list a whole week again.
 
 use super::signed;
-use debal_cln::{Channel, Cln};
 use debal_fees::announced::is_marked;
 use debal_fees::state::FailedForward;
+use debal_lightning::cln::{Channel, Cln};
 use std::collections::{BTreeMap, VecDeque};
 
 /// BOLT 4's temporary_channel_failure: what the node says for want of balance, but also for an
@@ -68,7 +68,7 @@ impl Missed {
         channels: &[Channel],
         window_s: i64,
         now_s: i64,
-    ) -> debal_cln::Result<Vec<FailedForward>> {
+    ) -> debal_lightning::cln::Result<Vec<FailedForward>> {
         let from_s = now_s.saturating_sub(window_s).max(0);
         if window_s > self.window_s {
             let last = cln.refused_before(from_s.unsigned_abs()).await?;
@@ -81,7 +81,7 @@ impl Missed {
         };
         let observed: BTreeMap<u64, Observed> = channels.iter().map(observe).collect();
         // The failure happened between the two readings. An id that neither has is a former one.
-        let lacked_balance = |forward: &&debal_cln::Forward| {
+        let lacked_balance = |forward: &&debal_lightning::cln::Forward| {
             let readings = [&self.observed, &observed].map(|all| all.get(&forward.channel_out));
             let mut known = readings.into_iter().flatten().peekable();
             forward.fail_code == Some(NO_BALANCE)

@@ -7,17 +7,17 @@ pub(crate) mod fundings;
 mod missed;
 
 use crate::error::NodeError;
+use crate::history::ForwardRow;
 use crate::node::{FeeNode, Page, Place, Target};
 use async_trait::async_trait;
-use debal_cln::ListedChannels;
-use debal_cln::{Cln, Error, ForwardStatus, HalfChannel, Identity, Version};
 use debal_fees::ids::Fundings;
 use debal_fees::state::{
     Alternative, Channel, Constraints, FailedForward, Funds, Lack, Node, NodeState, Peer,
     PendingHtlc, Policy, Switches,
 };
 use debal_fees::{Needs, PolicyUpdate, Status};
-use debal_fees_history::ForwardRow;
+use debal_lightning::cln::ListedChannels;
+use debal_lightning::cln::{Cln, Error, ForwardStatus, HalfChannel, Identity, Version};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -40,7 +40,7 @@ pub struct ClnNode {
     permanent_ids: Mutex<BTreeMap<u64, String>>,
     splicing: Mutex<BTreeSet<u64>>,
     /// Each channel's policy as it was last read. A write removes it.
-    policies: Mutex<BTreeMap<u64, debal_cln::Policy>>,
+    policies: Mutex<BTreeMap<u64, debal_lightning::cln::Policy>>,
     may_have_splices: AtomicBool,
     remarks: Mutex<Vec<String>>,
     missed: tokio::sync::Mutex<missed::Missed>,
@@ -66,7 +66,7 @@ impl ClnNode {
         })
     }
 
-    fn remember_policies(&self, channels: &[debal_cln::Channel]) {
+    fn remember_policies(&self, channels: &[debal_lightning::cln::Channel]) {
         let policies = channels.iter().map(|channel| (channel.channel_id, channel.our_policy));
         *self.policies.lock().unwrap_or_else(PoisonError::into_inner) = policies.collect();
     }
@@ -76,7 +76,7 @@ impl ClnNode {
     async fn of_one<T>(
         &self,
         what: &str,
-        answer: debal_cln::Result<T>,
+        answer: debal_lightning::cln::Result<T>,
     ) -> Result<Option<T>, NodeError> {
         let error = match answer.map_err(NodeError::from) {
             Ok(found) => return Ok(Some(found)),
@@ -98,7 +98,7 @@ impl ClnNode {
     async fn node(
         &self,
         identity: Identity,
-        channels: &[debal_cln::Channel],
+        channels: &[debal_lightning::cln::Channel],
         needs: &Needs,
         now_s: i64,
     ) -> Result<Node, NodeError> {
@@ -130,7 +130,7 @@ impl ClnNode {
 
     async fn peers(
         &self,
-        channels: &[debal_cln::Channel],
+        channels: &[debal_lightning::cln::Channel],
         needs: &Needs,
     ) -> Result<BTreeMap<String, Peer>, NodeError> {
         let mut peers = BTreeMap::new();
@@ -172,7 +172,7 @@ impl ClnNode {
 
     async fn failed(
         &self,
-        channels: &[debal_cln::Channel],
+        channels: &[debal_lightning::cln::Channel],
         needs: &Needs,
         now_s: i64,
     ) -> Result<Vec<FailedForward>, NodeError> {
@@ -184,7 +184,7 @@ impl ClnNode {
 
     async fn channel(
         &self,
-        channel: &debal_cln::Channel,
+        channel: &debal_lightning::cln::Channel,
         version: Version,
         needs: &Needs,
     ) -> Result<Channel, NodeError> {
@@ -221,7 +221,7 @@ impl ClnNode {
     }
 }
 
-fn policy(policy: &debal_cln::Policy) -> Policy {
+fn policy(policy: &debal_lightning::cln::Policy) -> Policy {
     Policy {
         base_fee_msat: signed(policy.base_fee_msat),
         fee_ppm: i64::from(policy.fee_rate_ppm),
@@ -234,7 +234,7 @@ fn policy(policy: &debal_cln::Policy) -> Policy {
 
 /// Amounts as rules count them: HTLCs under way apart from the balance of their sender. Our share
 /// of the node's answer holds the commitment fee already, so none is added.
-fn funds(channel: &debal_cln::Channel) -> Funds {
+fn funds(channel: &debal_lightning::cln::Channel) -> Funds {
     let under_way = |incoming: bool| -> u64 {
         let htlcs = channel.pending.iter().filter(|htlc| htlc.incoming == incoming);
         htlcs.fold(0, |sum: u64, htlc| sum.saturating_add(htlc.amount_msat))
@@ -262,7 +262,7 @@ fn signed(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-fn row(forward: &debal_cln::Forward) -> ForwardRow {
+fn row(forward: &debal_lightning::cln::Forward) -> ForwardRow {
     ForwardRow {
         timestamp_ns: signed(forward.at_ns),
         channel_in: forward.channel_in,
@@ -400,7 +400,7 @@ impl FeeNode for ClnNode {
         let present =
             self.policies.lock().unwrap_or_else(PoisonError::into_inner).remove(&target.chan_id);
 
-        let update = debal_cln::PolicyUpdate {
+        let update = debal_lightning::cln::PolicyUpdate {
             channel_id: target.chan_id,
             base_fee_msat: u32::try_from(update.base_fee_msat)
                 .map_err(|_| range("base_fee_msat"))?,

@@ -1,9 +1,9 @@
 //! lnd's types and errors as the fee manager's.
 
 use crate::error::NodeError;
+use crate::history::{FailedForward, ForwardRow};
 use debal_fees::state::{Constraints, Funds, PendingHtlc, Policy};
-use debal_fees_history::{FailedForward, ForwardRow};
-use debal_lnd::{Error, HtlcEvent, HtlcEventKind, HtlcKind, HtlcLimits, Version};
+use debal_lightning::lnd::{Error, HtlcEvent, HtlcEventKind, HtlcKind, HtlcLimits, Version};
 
 /// LND's failure details for insufficient balance and oversized HTLCs. Forwards that fail on fee or
 /// expiry are not liquidity failures, and have none of these.
@@ -11,7 +11,7 @@ const MISSED: [&str; 3] = ["INSUFFICIENT_BALANCE", "HTLC_ADD_FAILED", "HTLC_EXCE
 
 /// The id by which the graph has a channel. A public channel that was used before it was confirmed
 /// moves to its real id then; a private one keeps its alias.
-pub(super) fn graph_id(channel: &debal_lnd::Channel) -> u64 {
+pub(super) fn graph_id(channel: &debal_lightning::lnd::Channel) -> u64 {
     channel.confirmed_id.filter(|_| !channel.private).unwrap_or(channel.channel_id)
 }
 
@@ -22,7 +22,7 @@ pub(super) fn time_lock_range(version: Version) -> (i64, i64) {
     (least, if bounded { 2_016 } else { 65_535 })
 }
 
-pub(super) fn policy(policy: &debal_lnd::Policy) -> Policy {
+pub(super) fn policy(policy: &debal_lightning::lnd::Policy) -> Policy {
     Policy {
         base_fee_msat: signed(policy.base_fee_msat),
         fee_ppm: signed(policy.fee_rate_ppm),
@@ -35,7 +35,7 @@ pub(super) fn policy(policy: &debal_lnd::Policy) -> Policy {
     }
 }
 
-pub(super) fn funds(channel: &debal_lnd::Channel) -> Funds {
+pub(super) fn funds(channel: &debal_lightning::lnd::Channel) -> Funds {
     let pending = channel.pending.iter().map(|htlc| PendingHtlc {
         incoming: htlc.incoming,
         amount_sat: signed(htlc.amount_sat),
@@ -63,7 +63,7 @@ pub(super) fn signed(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-pub(super) fn row(forward: &debal_lnd::Forward) -> ForwardRow {
+pub(super) fn row(forward: &debal_lightning::lnd::Forward) -> ForwardRow {
     ForwardRow {
         timestamp_ns: signed(forward.settled_ns),
         channel_in: forward.channel_in,

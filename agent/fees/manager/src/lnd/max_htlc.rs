@@ -4,7 +4,7 @@ use super::convert::cut;
 use crate::error::NodeError;
 use crate::node::{Settlements, Target};
 use debal_fees::state::Policy;
-use debal_lnd::{HtlcEvent, HtlcEventKind, Lnd, PolicyUpdate};
+use debal_lightning::lnd::{HtlcEvent, HtlcEventKind, Lnd, PolicyUpdate};
 use futures::{StreamExt, TryStreamExt, future};
 
 /// lnd's event `Settled` precedes the commitment that credits the balance, and `Final` follows it.

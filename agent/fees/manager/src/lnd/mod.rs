@@ -8,6 +8,7 @@ mod max_htlc;
 
 use crate::behind::Behind;
 use crate::error::NodeError;
+use crate::history::ForwardRow;
 use crate::node::{Failures, FeeNode, Page, Place, Settlements, Target};
 use async_trait::async_trait;
 use convert::{
@@ -17,8 +18,7 @@ use convert::{
 use debal_fees::scid;
 use debal_fees::state::{Alternative, Channel, Node, NodeState, Peer, Policy, Switches};
 use debal_fees::{Needs, PolicyUpdate, Status};
-use debal_fees_history::ForwardRow;
-use debal_lnd::{
+use debal_lightning::lnd::{
     Edge, Error, Feature, HistoryQuery, Identity, InboundFee, Lnd, NodeKey, StatusAction, Version,
 };
 use futures::StreamExt;
@@ -113,7 +113,7 @@ impl LndNode {
     async fn of_one<T>(
         &self,
         what: &str,
-        answer: debal_lnd::Result<T>,
+        answer: debal_lightning::lnd::Result<T>,
     ) -> Result<Option<T>, NodeError> {
         let error = match answer {
             Ok(found) => return Ok(Some(found)),
@@ -192,7 +192,10 @@ impl LndNode {
 
     /// Our announced channels by id, in one call. lnd leaves out private, unconfirmed and zombie
     /// channels; those, and all of them if the call fails, are requested one by one.
-    async fn announced_edges(&self, listed: &[debal_lnd::Channel]) -> BTreeMap<u64, Edge> {
+    async fn announced_edges(
+        &self,
+        listed: &[debal_lightning::lnd::Channel],
+    ) -> BTreeMap<u64, Edge> {
         if listed.iter().filter(|channel| !channel.private).count() <= FEW_CHANNELS {
             return BTreeMap::new();
         }
@@ -201,7 +204,10 @@ impl LndNode {
     }
 
     /// The graph's word on a channel, and whether the graph has lost it.
-    async fn edge(&self, channel: &debal_lnd::Channel) -> Result<(Option<Edge>, bool), NodeError> {
+    async fn edge(
+        &self,
+        channel: &debal_lightning::lnd::Channel,
+    ) -> Result<(Option<Edge>, bool), NodeError> {
         let answer = self.lnd.get_chan_info(graph_id(channel)).await;
         // A "zombie" is known, and cannot be put back.
         let is_lost =
@@ -235,7 +241,7 @@ impl LndNode {
         others.filter_map(of).collect()
     }
 
-    fn channel(&self, channel: &debal_lnd::Channel, edge: Option<&Edge>) -> Channel {
+    fn channel(&self, channel: &debal_lightning::lnd::Channel, edge: Option<&Edge>) -> Channel {
         let ours = edge.and_then(|edge| edge.policy_of(&self.own));
         Channel {
             chan_id: channel.channel_id,
@@ -259,7 +265,10 @@ impl LndNode {
     }
 
     /// The forwards, without a fee for those that have sold Taproot Assets.
-    async fn rows(&self, forwards: &[debal_lnd::Forward]) -> Result<Vec<ForwardRow>, NodeError> {
+    async fn rows(
+        &self,
+        forwards: &[debal_lightning::lnd::Forward],
+    ) -> Result<Vec<ForwardRow>, NodeError> {
         let mut rows: Vec<ForwardRow> = forwards.iter().map(row).collect();
         // Such a sale has a tiny outgoing HTLC, so other nodes are hardly ever queried.
         let suspects = rows.iter().filter(|row| row.fee_msat > row.out_msat / 10);
@@ -289,7 +298,7 @@ impl LndNode {
             return Ok(known);
         }
         let listed = self.lnd.list_channels().await?;
-        let of = |channel: &debal_lnd::Channel| {
+        let of = |channel: &debal_lightning::lnd::Channel| {
             (channel.channel_id, Listed { graph_id: graph_id(channel), is_lost: false })
         };
         let mut seen = self.seen();
@@ -323,7 +332,7 @@ impl FeeNode for LndNode {
             }
         }
         {
-            let named = |channel: &debal_lnd::Channel| {
+            let named = |channel: &debal_lightning::lnd::Channel| {
                 Some((channel.peer.to_string(), channel.peer_alias.clone()?))
             };
             let mut seen = self.seen();
@@ -402,7 +411,7 @@ impl FeeNode for LndNode {
                 .map_err(|_| range("inbound_fee_ppm"))?,
         };
         let smallest = update.min_htlc_msat.map(u64::try_from).transpose();
-        let update = debal_lnd::PolicyUpdate {
+        let update = debal_lightning::lnd::PolicyUpdate {
             point: target.point.parse().map_err(|_| range("the channel point"))?,
             base_fee_msat: u32::try_from(update.base_fee_msat)
                 .map_err(|_| range("base_fee_msat"))?,
@@ -470,7 +479,9 @@ impl FeeNode for LndNode {
 
     fn remarks(&self) -> Vec<String> {
         let switches = self.lnd.take_switches().into_iter();
-        let said = |s: debal_lnd::Switch| format!("{} failed ({}), now {}", s.from, s.reason, s.to);
+        let said = |s: debal_lightning::lnd::Switch| {
+            format!("{} failed ({}), now {}", s.from, s.reason, s.to)
+        };
         let passed_over = std::mem::take(&mut self.seen().remarks);
         switches.map(said).chain(passed_over).collect()
     }

@@ -4,13 +4,13 @@
 //! Time is given, not read; the only waits are for the node.
 
 use crate::{compiled, outcomes};
-use debal_cln::{Cln, Limits};
-use debal_cln_fake::{Door, Fake, Fault, PEERS, chan_id, sample};
 use debal_fees::state::{Lack, NodeState};
 use debal_fees::{Needs, Options, Severity, lint};
-use debal_fees_history::{FeeHistory, Origin};
+use debal_fees_manager::history::{FeeHistory, Origin};
 use debal_fees_manager::{Applied, ClnNode, FeeNode, Manager, ManagerError, Outcome, Pace};
+use debal_lightning::cln::{Cln, Limits};
 use debal_test_support::wait_for_async;
+use debal_tests::cln_fake::{Door, Fake, Fault, PEERS, chan_id, sample};
 use std::time::Duration;
 
 const NOW_S: i64 = 1_720_000_000;
@@ -257,10 +257,10 @@ async fn a_rollback_restores_the_whole_policy() {
 
 #[tokio::test]
 async fn limits_at_the_circuit_breaker_change_as_fees_do() {
-    use debal_breaker_fake::{Fake as Service, Fault as Broken};
+    use debal_tests::breaker_fake::{Fake as Service, Fault as Broken};
     let world = World::new().await;
-    let service = Service::start(debal_cln_fake::OWN_KEY).await;
-    let breaker = || Some(debal_breaker::Breaker::new(&service.address()).unwrap());
+    let service = Service::start(debal_tests::cln_fake::OWN_KEY).await;
+    let breaker = || Some(debal_lightning::breaker::Breaker::new(&service.address()).unwrap());
     let apply = async |rules: &str, dry_run: bool, now_s: i64| {
         let mut manager = world.manager().with_breaker(breaker());
         manager.apply(&compiled(rules), "digest", dry_run, now_s).await
@@ -296,7 +296,7 @@ async fn limits_at_the_circuit_breaker_change_as_fees_do() {
     assert_eq!(apply(clear, false, NOW_S + 300).await.unwrap().resolved, 1);
     assert_eq!(world.manager().history().open_limit_changes().unwrap(), []);
     let stranger = Service::start("02ff").await;
-    let other = debal_breaker::Breaker::new(&stranger.address()).unwrap();
+    let other = debal_lightning::breaker::Breaker::new(&stranger.address()).unwrap();
     let mut manager = world.manager().with_breaker(Some(other));
     let error = manager.apply(&compiled(clear), "digest", false, NOW_S).await.unwrap_err();
     assert!(error.to_string().contains("attached to 02ff, not to this node"), "{error}");

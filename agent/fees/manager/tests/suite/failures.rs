@@ -3,13 +3,13 @@
 //! Time is given, not read; the only waits are for the node.
 
 use crate::{compiled, connected};
-use debal_fees_history::FeeHistory;
-use debal_fees_learn::span::Span;
+use debal_fees::learn::span::Span;
+use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{Heard, Listener, Manager, Outcome, Pace, listen};
-use debal_lnd_fake::proto::routerrpc::{
+use debal_tests::lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
-use debal_lnd_fake::{Fake, Fault, Sample, chan_id, sample};
+use debal_tests::lnd_fake::{Fake, Fault, Sample, chan_id, sample};
 use std::time::Duration;
 use tokio::sync::mpsc;
 

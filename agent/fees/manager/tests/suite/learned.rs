@@ -4,13 +4,13 @@
 //! Time is given, not read. Money must only move as the scripted payers move it.
 
 use crate::{compiled, connected};
-use debal_fees_history::{ChangeState, FeeHistory, Origin};
-use debal_fees_learn::DAY_S;
-use debal_fees_learn::market::{Earned, Kind, Market, View};
+use debal_fees::learn::DAY_S;
+use debal_fees::learn::market::{Earned, Kind, Market, View};
+use debal_fees_manager::history::{ChangeState, FeeHistory, Origin};
 use debal_fees_manager::{ChannelRun, LndNode, Manager, Outcome, Pace};
-use debal_lnd_fake::proto::lnrpc::ForwardingEvent;
-use debal_lnd_fake::{Fake, Sample, chan_id, sample};
 use debal_test_support::wait_for_async;
+use debal_tests::lnd_fake::proto::lnrpc::ForwardingEvent;
+use debal_tests::lnd_fake::{Fake, Sample, chan_id, sample};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -233,7 +233,7 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_answer_does_not_ch
     };
     assert!(due.learned && due.new.fee_ppm != 200, "{due:?}");
     // The process dies with the update sent and no answer: the change stays open on disk.
-    world.fake.fail(UPDATE, 1, debal_lnd_fake::Fault::Hang);
+    world.fake.fail(UPDATE, 1, debal_tests::lnd_fake::Fault::Hang);
     let updates = world.fake.count(UPDATE);
     let is_sent = async || world.fake.count(UPDATE) > updates;
     tokio::select! {

@@ -5,10 +5,10 @@
 
 use crate::{compiled, connected, outcomes};
 use debal_fees::Needs;
-use debal_fees_history::{ChangeState, FeeHistory, Intent, Origin, Policy};
-use debal_fees_learn::span::Span;
+use debal_fees::learn::span::Span;
+use debal_fees_manager::history::{ChangeState, FeeHistory, Intent, Origin, Policy};
 use debal_fees_manager::{Applied, LndNode, Manager, Outcome, Pace};
-use debal_lnd_fake::{Fake, Fault, Sample, Wallet, chan_id, sample};
+use debal_tests::lnd_fake::{Fake, Fault, Sample, Wallet, chan_id, sample};
 
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
 const NOW_S: i64 = 1_720_000_000;
@@ -289,7 +289,7 @@ async fn records_from_a_clock_that_was_ahead_hold_up_no_change_and_hide_no_forwa
 async fn the_price_of_taproot_assets_is_no_fee() {
     use debal_fees_manager::FeeNode as _;
     let world = World::new().await;
-    let forward = |chan_id_out| debal_lnd_fake::proto::lnrpc::ForwardingEvent {
+    let forward = |chan_id_out| debal_tests::lnd_fake::proto::lnrpc::ForwardingEvent {
         timestamp: NOW_S.unsigned_abs(),
         timestamp_ns: NOW_S.unsigned_abs() * 1_000_000_000,
         chan_id_in: chan_id(0),

@@ -5,6 +5,7 @@
 mod announced;
 mod cln;
 mod failures;
+mod history;
 mod learned;
 mod lnd;
 mod switch;
@@ -12,8 +13,8 @@ mod upsets;
 
 use debal_fees::{Options, Rules};
 use debal_fees_manager::{Applied, LndNode, Outcome};
-use debal_lnd::{Certificate, Config, Lnd, Macaroon, Prefer};
-use debal_lnd_fake::Fake;
+use debal_lightning::lnd::{Certificate, Config, Lnd, Macaroon, Prefer};
+use debal_tests::lnd_fake::Fake;
 
 async fn connected(fake: &Fake) -> LndNode {
     let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();

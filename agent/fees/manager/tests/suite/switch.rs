@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use debal_fees::state::{NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate, Status};
-use debal_fees_history::{Change, ChangeState, FeeHistory, ForwardRow, Intent, Origin};
+use debal_fees_manager::history::{Change, ChangeState, FeeHistory, ForwardRow, Intent, Origin};
 use debal_fees_manager::{FeeNode, Manager, NodeError, Outcome, Pace, Target, recorded};
 use std::sync::Mutex;
 

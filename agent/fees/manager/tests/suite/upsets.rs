@@ -3,9 +3,9 @@
 //! None of it may set a wrong fee or end a pass.
 
 use crate::{compiled, connected, outcomes};
-use debal_fees_history::{FeeHistory, Intent, Origin, Owner, Part, Policy};
+use debal_fees_manager::history::{FeeHistory, Intent, Origin, Owner, Part, Policy};
 use debal_fees_manager::{Applied, FeeNode, LndNode, Manager, Outcome, Pace, Proposal};
-use debal_lnd_fake::{Fake, Fault, Node, Sample, chan_id, sample};
+use debal_tests::lnd_fake::{Fake, Fault, Node, Sample, chan_id, sample};
 use std::time::Duration;
 
 const NOW_S: i64 = 1_720_000_000;
@@ -170,7 +170,7 @@ async fn what_no_rule_asks_for_is_never_why_a_fee_is_refused() {
     let change = world.history().confirmed(chan_id(0), 1).unwrap().remove(0);
     let mut manager = Manager::new(&world.node, world.history(), Pace::MANUAL);
     manager.snapshot(NOW_S + 99, &debal_fees::Needs::default()).await.unwrap();
-    let point = debal_lnd_fake::channel_point(0);
+    let point = debal_tests::lnd_fake::channel_point(0);
     let undone = manager.undo(&change, &point, "why not", NOW_S + 99).await.unwrap();
     assert_eq!(undone.outcome, Outcome::Changed);
 }
@@ -210,7 +210,7 @@ async fn one_history_serves_one_node() {
     let world = World::new(|_| {}).await;
     world.apply(RULES, NOW_S).await;
     let other = Fake::start(Node {
-        key: debal_lnd_fake::PEERS[1].to_owned(),
+        key: debal_tests::lnd_fake::PEERS[1].to_owned(),
         alias: "away".to_owned(),
         channels: Vec::new(),
         ..sample(&Sample::default())
@@ -300,7 +300,7 @@ async fn the_policies_of_many_channels_come_from_one_call() {
         for index in 3..10 {
             let mut open = node.channel(chan_id(0)).clone();
             open.channel.chan_id = chan_id(index);
-            open.channel.channel_point = debal_lnd_fake::channel_point(index);
+            open.channel.channel_point = debal_tests::lnd_fake::channel_point(index);
             node.channels.push(open);
         }
         node.policy(chan_id(9)).fee_rate_milli_msat = 909;

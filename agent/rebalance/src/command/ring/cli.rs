@@ -14,7 +14,7 @@ use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::graph::Key;
 use clap::{Parser, Subcommand};
-use debal_access::selection::Selection;
+use debal_lightning::access::selection::Selection;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;

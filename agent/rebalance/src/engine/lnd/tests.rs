@@ -6,10 +6,10 @@ use crate::search::options::Options;
 use crate::search::report::Report;
 use crate::search::run::{Terms, execute_ask, unix_s};
 use crate::search::targets::{Aim, Ask};
-use debal_lnd::payments::{HoldInvoice, PaymentHash, Payments, allow_list};
-use debal_lnd::{Certificate, Config, Macaroon, Prefer};
-use debal_lnd_fake::proto::lnrpc::{Failure, FailureCode};
-use debal_lnd_fake::{Fake, OWN_KEY, Sample, chan_id, channel_point, pair};
+use debal_lightning::lnd::payments::{HoldInvoice, PaymentHash, Payments, allow_list};
+use debal_lightning::lnd::{Certificate, Config, Macaroon, Prefer};
+use debal_tests::lnd_fake::proto::lnrpc::{Failure, FailureCode};
+use debal_tests::lnd_fake::{Fake, OWN_KEY, Sample, chan_id, channel_point, pair};
 
 async fn node(version: &'static str) -> Fake {
     let [ours, _] = pair(&Sample { version, ..Sample::default() });

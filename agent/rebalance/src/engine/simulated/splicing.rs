@@ -2,7 +2,7 @@
 
 use super::{Inner, Network, World};
 use crate::engine::node::Payment;
-use debal_cln::payments::splice::{PendingFunding, SpliceEffect};
+use debal_lightning::cln::payments::splice::{PendingFunding, SpliceEffect};
 
 /// A splice that stays pending. Negative amounts are spliced out.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,14 +2,14 @@
 
 use super::{NETWORK, wait};
 use crate::rebalance;
-use debal_lnd::payments::{Payments, allow_list};
-use debal_lnd::{Config, Prefer};
-use debal_lnd_lab::{Lab, programs};
+use debal_lightning::lnd::payments::{Payments, allow_list};
+use debal_lightning::lnd::{Config, Prefer};
 use debal_rebalance::engine::lnd::LndPayer;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
 use debal_rebalance::search::targets::{Aim, Ask};
 use debal_test_support::needs;
+use debal_tests::lnd_lab::{Lab, programs};
 use serde_json::Value;
 use std::sync::PoisonError;
 

@@ -3,12 +3,12 @@
 mod mission_control;
 mod rebate;
 
-use debal_lnd::payments::rebates::{self, Rebates};
-use debal_lnd::peers::{self, Peers};
-use debal_lnd::{Config, Prefer};
-use debal_lnd_lab::{CAPACITY_SAT, Lab, programs};
+use debal_lightning::lnd::payments::rebates::{self, Rebates};
+use debal_lightning::lnd::peers::{self, Peers};
+use debal_lightning::lnd::{Config, Prefer};
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use debal_test_support::{needs, wait_for};
+use debal_tests::lnd_lab::{CAPACITY_SAT, Lab, programs};
 use serde_json::Value;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

@@ -6,8 +6,8 @@
 use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, payments};
 use crate::books::update::UpdateError;
 use crate::books::{DAY_S, Part};
-use debal_cln::Error;
-use debal_cln::records::{ChannelRecord, Event, EventQuery, Records, Tag};
+use debal_lightning::cln::Error;
+use debal_lightning::cln::records::{ChannelRecord, Event, EventQuery, Records, Tag};
 use std::collections::BTreeSet;
 
 /// July 2022, before the bookkeeper's first release.
@@ -113,7 +113,7 @@ impl Update<'_> {
         cln: &Records,
         income: &Income,
         changing: &[&ChannelRecord],
-    ) -> debal_cln::Result<Vec<Event>> {
+    ) -> debal_lightning::cln::Result<Vec<Event>> {
         let is_on_chain = |event: &Event| {
             matches!(event.tag, Tag::OnchainFee | Tag::ChannelOpen | Tag::ChannelClose)
         };

@@ -2,9 +2,9 @@
 
 use super::{Channels, Node, Result, Update, WALLET, entry};
 use crate::store::reader::signed;
-use debal_cln::records::{ChannelRecord, Event, Tag};
-use debal_fees_history::books::{Entry, EntryKind};
 use debal_fees_manager::fundings_in;
+use debal_fees_manager::history::books::{Entry, EntryKind};
+use debal_lightning::cln::records::{ChannelRecord, Event, Tag};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Update<'_> {

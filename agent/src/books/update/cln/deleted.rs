@@ -7,10 +7,10 @@ use super::{Node, Result, Update};
 use crate::books::DAY_S;
 use crate::books::update::forwards::{Pages, SECOND_NS};
 use crate::store::reader::{HistoryReader, ReadError, signed};
-use debal_cln::records::{Event, Tag};
-use debal_fees_history::ForwardRow;
-use debal_fees_history::books::Forwards;
 use debal_fees_manager::NodeError;
+use debal_fees_manager::history::ForwardRow;
+use debal_fees_manager::history::books::Forwards;
+use debal_lightning::cln::records::{Event, Tag};
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 

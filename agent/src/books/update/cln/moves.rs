@@ -2,7 +2,7 @@
 
 use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, chain, payments};
 use crate::books::Part;
-use debal_cln::records::{Event, EventQuery, MoveList, Records, Tag};
+use debal_lightning::cln::records::{Event, EventQuery, MoveList, Records, Tag};
 use std::collections::BTreeSet;
 
 /// The mark of the second up to which payments were read from the bookkeeper.

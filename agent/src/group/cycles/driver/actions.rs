@@ -10,17 +10,19 @@ use super::reports::Route;
 use super::service::{Result, Service};
 use super::{interceptor, spans};
 use crate::group::link::{Inbound, Topic};
-use debal_cycles::demand::{Demand, PlanScores};
-use debal_cycles::limits::CONSENT_WAIT_MS;
-use debal_cycles::participant::{Action, CheckedRoutes, Participant, PassReading, Payload};
-use debal_cycles::refresh::spacing_ms;
-use debal_cycles::{
+use debal_protocol::cycles::demand::{Demand, PlanScores};
+use debal_protocol::cycles::limits::CONSENT_WAIT_MS;
+use debal_protocol::cycles::participant::{
+    Action, CheckedRoutes, Participant, PassReading, Payload,
+};
+use debal_protocol::cycles::refresh::spacing_ms;
+use debal_protocol::cycles::{
     AmountTag, CycleId, GroupId, Member, Message, NodeKey, NodeState, Observation, Plan,
     PlanRequest,
 };
-use debal_joint::Planner;
 use debal_rebalance::engine::Preimage;
 use debal_rebalance::engine::pay::Order;
+use debal_rebalance::group::Planner;
 use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_rebalance::search::graph::Hop;
 use debal_types::{ChannelId, Now};

@@ -5,7 +5,7 @@ use super::outbox::{Outbox, is_billing};
 use super::refusals::Call;
 use super::service::{Done, Result, Service};
 use crate::clock;
-use debal_cycles::{
+use debal_protocol::cycles::{
     CycleId, Effect, Event, FeePolicy, GroupId, HopFailure, Input, Message, NodeKey, Outcome,
     PaymentHash, Refusal,
 };
@@ -76,9 +76,9 @@ impl Service<'_> {
         self.paying.insert(id, order.preimage.hash());
 
         let policy = self.policy.approvals.policy();
-        let label = (self.policy.state().member.in_flight())
-            .find(|attempt| attempt.id == id)
-            .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());
+        let label = (self.policy.state().member.in_flight()).find(|attempt| attempt.id == id).map(
+            |attempt| debal_rebalance::keeper::payback::cycle_mark(attempt, &policy).to_string(),
+        );
 
         let node = self.node;
         let graph = self.graph;
@@ -165,7 +165,7 @@ fn outcome(ended: engine::Outcome, me: NodeKey) -> Outcome {
         engine::Outcome::Paid(_) => Outcome::Committed,
         engine::Outcome::Hangs => Outcome::Stuck,
         engine::Outcome::Failed { why, .. } if why == FailureReason::unreadable() => {
-            debal_joint::UNREADABLE_FAILURE
+            debal_rebalance::group::UNREADABLE_FAILURE
         }
         // Its plain report would be taken for an unreadable failure.
         engine::Outcome::Failed { at: 0, why: FailureReason::Policy(None) } => UNKNOWN_FAILURE,

@@ -1,6 +1,6 @@
 //! The journal of consents, payments and rebates. It outlives membership of any one group.
 
-use debal_cycles::{CreditLimits, Member, NodeKey, Record};
+use debal_protocol::cycles::{CreditLimits, Member, NodeKey, Record};
 use debal_store::{JournalError, OpenOptions, RealDisk};
 use debal_types::Reject;
 use std::fs::DirBuilder;

@@ -31,7 +31,7 @@ use super::policy::CyclePolicy;
 use crate::config::ConfigError;
 use crate::liquidity::Context;
 use crate::supervisor::Task;
-use debal_cycles::Input;
+use debal_protocol::cycles::Input;
 use debal_rebalance::engine::node::Graph;
 use rebate_channels::RebateChannels;
 use std::sync::Arc;

@@ -5,8 +5,8 @@ use super::rebate_channels::RebateChannels;
 use super::refusals::{Call, Refusals};
 use crate::clock;
 use crate::group::cycles::policy::OwnChannel;
-use debal_cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
-use debal_cycles::{
+use debal_protocol::cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
+use debal_protocol::cycles::{
     ChannelState, CycleId, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState, Outcome,
     PaymentHash, Statement, Task,
 };
@@ -218,7 +218,7 @@ impl Lightning<'_> {
 
         for _ in 0..PRIVATE_ROUTES {
             let [debtor, creditor] = [info.key, terms.payee].map(NodeKey::from);
-            let route = debal_joint::rebate_route(
+            let route = debal_rebalance::group::rebate_route(
                 &edges,
                 debtor,
                 creditor,

@@ -5,7 +5,7 @@ use super::node::CheckedStatement;
 use super::service::{Done, Result, Service};
 use super::spans;
 use crate::clock;
-use debal_cycles::{Input, NodeKey, NodeState, Statement, Task};
+use debal_protocol::cycles::{Input, NodeKey, NodeState, Statement, Task};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;

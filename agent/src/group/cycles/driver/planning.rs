@@ -6,10 +6,12 @@
 use super::reports::Route;
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
-use debal_cycles::lending::Lending;
-use debal_cycles::{Attempt, Cycle, NodeKey, Outcome, PlanRequest, RefusedChannels, Summary};
-use debal_joint::{Calibration, EmptyPlan, IndexedGraph, Limit, Planner, PrivateGraph};
+use debal_protocol::cycles::lending::Lending;
+use debal_protocol::cycles::{
+    Attempt, Cycle, NodeKey, Outcome, PlanRequest, RefusedChannels, Summary,
+};
 use debal_rebalance::engine::node::Graph;
+use debal_rebalance::group::{Calibration, EmptyPlan, IndexedGraph, Limit, Planner, PrivateGraph};
 use debal_rebalance::search::graph::{Edge, Hop};
 use debal_types::ChannelId;
 use futures::stream::{self, StreamExt};

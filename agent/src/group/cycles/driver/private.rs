@@ -4,7 +4,7 @@ use super::group_service::GroupService;
 use super::service::{Done, Service};
 use crate::clock;
 use crate::group::cycles::policy::OwnChannel;
-use debal_joint::PrivateGraph;
+use debal_rebalance::group::PrivateGraph;
 
 /// Our private channels as one group's service has read them.
 #[derive(Default)]

@@ -2,8 +2,8 @@
 //!
 //! They are stored, because a debt outlives the agreement, the membership and the process.
 
-use debal_cycles::private::AgreedChannel;
-use debal_joint::PrivateGraph;
+use debal_protocol::cycles::private::AgreedChannel;
+use debal_rebalance::group::PrivateGraph;
 use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -81,7 +81,7 @@ impl RebateChannels {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_cycles::private::private_name;
+    use debal_protocol::cycles::private::private_name;
 
     #[test]
     fn a_channel_outlasts_its_agreement_and_a_restart_by_ninety_days() {

@@ -19,10 +19,12 @@ use crate::group::cycles::policy::{CyclePolicy, OwnChannel};
 use crate::group::link::{GroupSlot, Inbound};
 use crate::node::NodeClient;
 use crate::supervisor::{self, Supervisor};
-use debal_cycles::{CycleId, GroupId, Input, Message, NodeKey, NodeState, PaymentHash, Task};
-use debal_joint::Planner;
-use debal_keeper::graph::GraphCache;
+use debal_protocol::cycles::{
+    CycleId, GroupId, Input, Message, NodeKey, NodeState, PaymentHash, Task,
+};
 use debal_rebalance::engine::Payer;
+use debal_rebalance::group::Planner;
+use debal_rebalance::keeper::graph::GraphCache;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::BTreeMap;
@@ -202,7 +204,7 @@ impl<'a> Service<'a> {
     /// Keeps the node's own payments off the routes of the stuck cycles that it has opened.
     fn share_stuck_cycles(&self) {
         let mut cycles = self.policy.state().member.stuck_cycles(clock::unix_ms());
-        cycles.retain(debal_cycles::Attempt::is_opener);
+        cycles.retain(debal_protocol::cycles::Attempt::is_opener);
         self.policy.approvals.set_stuck_cycles(cycles);
     }
 

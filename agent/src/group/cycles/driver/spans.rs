@@ -4,7 +4,7 @@
 //! parent, because the work for one group often ends a cycle of another group or epoch.
 
 use super::service::Service;
-use debal_cycles::{CycleId, GroupId, PaymentHash};
+use debal_protocol::cycles::{CycleId, GroupId, PaymentHash};
 use tracing::Span;
 use tracing::field::display;
 

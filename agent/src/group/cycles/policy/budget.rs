@@ -3,9 +3,9 @@
 use super::{CyclePolicy, State};
 use crate::clock;
 use crate::group::cycles::{DAY_MS, HOUR_MS};
-use debal_cycles::{Conditions, GroupId, Input, Member, Step};
-use debal_keeper::payback;
 use debal_liquidity::{Book, Method, Policy, Spent};
+use debal_protocol::cycles::{Conditions, GroupId, Input, Member, Step};
+use debal_rebalance::keeper::payback;
 use std::collections::BTreeSet;
 
 impl CyclePolicy {
@@ -43,7 +43,7 @@ impl CyclePolicy {
         };
         self.approvals.book(|book| {
             let mut state = self.state();
-            let mirror = |book: &mut debal_keeper::Book, state: &State| {
+            let mirror = |book: &mut debal_rebalance::keeper::Book, state: &State| {
                 let spent = spent(&state.member, now_ms);
                 // A book that cannot be written allows nothing.
                 book.update(|book| {

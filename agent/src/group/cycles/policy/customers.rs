@@ -3,12 +3,12 @@
 
 use super::CyclePolicy;
 use async_trait::async_trait;
-use debal_cycles::{Effect, Event, Forward};
 use debal_fees::ids::Fundings;
 use debal_fees::state::{Channel, Policy};
 use debal_fees::{Needs, NodeState, PolicyUpdate, Status};
-use debal_fees_history::ForwardRow;
+use debal_fees_manager::history::ForwardRow;
 use debal_fees_manager::{Failures, FeeNode, NodeError, Page, Place, Target};
+use debal_protocol::cycles::{Effect, Event, Forward};
 use debal_types::ChannelId;
 use futures::{TryStreamExt as _, future};
 use std::collections::VecDeque;

@@ -1,9 +1,9 @@
 //! One group's participant, and what this node has published to that group.
 
 use crate::group::link::GroupView;
-use debal_cycles::Summary;
-use debal_cycles::lending::Lending;
-use debal_cycles::participant::{Latest, Participant, SharedChannels};
+use debal_protocol::cycles::Summary;
+use debal_protocol::cycles::lending::Lending;
+use debal_protocol::cycles::participant::{Latest, Participant, SharedChannels};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 

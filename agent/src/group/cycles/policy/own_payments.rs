@@ -2,9 +2,9 @@
 
 use super::CyclePolicy;
 use crate::group::cycles::groups::JoinedGroup;
-use debal_cycles::{Attempt, NodeKey};
 use debal_liquidity::Method;
 use debal_liquidity::{Proposal, Reason};
+use debal_protocol::cycles::{Attempt, NodeKey};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

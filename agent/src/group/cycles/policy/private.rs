@@ -3,9 +3,9 @@
 use super::CyclePolicy;
 use crate::group::assignment::Access;
 use crate::group::cycles::groups::JoinedGroup;
-use debal_cycles::private::{Description, Forwarding, PrivateView, private_name};
-use debal_cycles::{FeePolicy, NodeKey};
 use debal_liquidity::{Goal, Mode};
+use debal_protocol::cycles::private::{Description, Forwarding, PrivateView, private_name};
+use debal_protocol::cycles::{FeePolicy, NodeKey};
 use debal_rebalance::rebates::PrivateChannel;
 use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::ChannelId;

@@ -2,8 +2,8 @@
 
 use super::CyclePolicy;
 use crate::clock;
-use debal_cycles::{Balance, NodeKey};
 use debal_liquidity::Mode;
+use debal_protocol::cycles::{Balance, NodeKey};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -51,7 +51,7 @@ impl CyclePolicy {
     }
 
     /// The open rebates, by member.
-    pub(crate) fn balances(&self) -> Vec<debal_cycles::Balance> {
+    pub(crate) fn balances(&self) -> Vec<debal_protocol::cycles::Balance> {
         self.state().member.balances(clock::unix_ms())
     }
 

@@ -6,8 +6,8 @@
 use super::CyclePolicy;
 use crate::group::cycles::groups::List;
 use crate::group::link::GroupLink;
-use debal_cycles::NodeKey;
 use debal_liquidity::{Goal, Method, Origin, Policy, Proposal};
+use debal_protocol::cycles::NodeKey;
 use debal_rebalance::engine::node::Channel;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::{CyclePolicy, Offering};
 use crate::group::cycles::groups::JoinedGroup;
-use debal_cycles::{GroupId, Member, NodeKey, Offer};
+use debal_protocol::cycles::{GroupId, Member, NodeKey, Offer};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,9 +2,9 @@
 //! and the cycles since.
 
 use crate::group::cycles::groups::JoinedGroup;
-use debal_cycles::lending::{Band, Lending, Loan};
-use debal_cycles::{Cycle, NodeKey, Summary};
 use debal_liquidity::status::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
+use debal_protocol::cycles::lending::{Band, Lending, Loan};
+use debal_protocol::cycles::{Cycle, NodeKey, Summary};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
@@ -393,7 +393,7 @@ fn imbalance(pairs: &Pairs, published: &[Link], unix_ms: u64) -> ImbalanceSample
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_cycles::{ChannelSummary, Hop, Party, Scorer};
+    use debal_protocol::cycles::{ChannelSummary, Hop, Party, Scorer};
     use debal_types::Bounded;
 
     fn key(member: u64) -> NodeKey {

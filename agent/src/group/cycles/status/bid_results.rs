@@ -1,8 +1,8 @@
 //! Describes the results of this node's bids in an epoch.
 
 use crate::group::cycles::policy::BidResult;
-use debal_cycles::Member;
 use debal_liquidity::thousands;
+use debal_protocol::cycles::Member;
 use serde_json::{Value, json};
 
 fn text(result: &BidResult, has_later_cycle: bool) -> String {

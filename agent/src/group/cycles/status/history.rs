@@ -8,7 +8,7 @@ use crate::clock;
 use crate::group::cycles::DAY_MS;
 use crate::store::HistoryWriter;
 use crate::store::reader::REBATES;
-use debal_cycles::{Attempt, Event, Member};
+use debal_protocol::cycles::{Attempt, Event, Member};
 use debal_store::history::{EventRow, MoveKind, MoveRow};
 use std::collections::BTreeSet;
 

@@ -4,10 +4,10 @@ use super::log_entry::{Entry, Role, Route, SHORT_ID, Stage};
 use super::sentences::{member_name, name, rebate_news, sat, suspended};
 use crate::clock;
 use crate::group::link::GroupView;
-use debal_cycles::demand::PlanScores;
-use debal_cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
 use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
+use debal_protocol::cycles::demand::PlanScores;
+use debal_protocol::cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const ENTRIES: usize = 2_000;
@@ -328,7 +328,7 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_cycles::{Cycle, Hop, HopFailure, Party, Scorer};
+    use debal_protocol::cycles::{Cycle, Hop, HopFailure, Party, Scorer};
     use debal_types::ChannelId;
 
     const ME: [u8; 33] = [2; 33];
@@ -344,7 +344,8 @@ mod tests {
 
     #[test]
     fn a_cycle_that_fails_without_our_consent_is_counted_and_not_stored() {
-        let refused = Outcome::Refused { node: ME.into(), reason: debal_cycles::Refusal::Price };
+        let refused =
+            Outcome::Refused { node: ME.into(), reason: debal_protocol::cycles::Refusal::Price };
         let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Offline };
         for outcome in [refused, failed, Outcome::Stuck] {
             let (mut log, id) = log_of_one_cycle();
@@ -356,7 +357,8 @@ mod tests {
     #[test]
     fn a_refused_cycle_that_is_not_stored_is_named_by_its_id() {
         let (mut log, id) = log_of_one_cycle();
-        let refused = Outcome::Refused { node: ME.into(), reason: debal_cycles::Refusal::Price };
+        let refused =
+            Outcome::Refused { node: ME.into(), reason: debal_protocol::cycles::Refusal::Price };
         log.reported(id, refused, false, &|_| None);
 
         let setback = log.last_setback(debal_crypto::Digest([1; 32]), 0).unwrap();

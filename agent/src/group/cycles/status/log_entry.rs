@@ -3,9 +3,9 @@
 use super::sentences::{name, sat};
 use crate::clock;
 use crate::events::CycleReport;
-use debal_cycles::demand::{CycleScore, Forecaster};
-use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
-use debal_joint::HopSource;
+use debal_protocol::cycles::demand::{CycleScore, Forecaster};
+use debal_protocol::cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
+use debal_rebalance::group::HopSource;
 use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +42,7 @@ pub(super) struct Sender {
 
 /// The hops of a cycle. Without `route`, only the parties are named.
 fn senders(cycle: &Cycle, route: Option<&Route>) -> Vec<Sender> {
-    let sender = |(index, hop): (usize, &debal_cycles::Hop)| {
+    let sender = |(index, hop): (usize, &debal_protocol::cycles::Hop)| {
         let party = cycle.parties.iter().find(|party| usize::from(party.hop) == index);
         let named = route.and_then(|route| route.senders.get(index));
         let node = named.map(|(key, _)| *key).or(party.map(|party| party.node));
@@ -269,7 +269,9 @@ impl Entry {
     }
 
     pub(crate) fn failure(&self, hop: u8, failure: HopFailure) -> String {
-        if debal_joint::UNREADABLE_FAILURE == (debal_cycles::Outcome::RolledBack { hop, failure }) {
+        if debal_rebalance::group::UNREADABLE_FAILURE
+            == (debal_protocol::cycles::Outcome::RolledBack { hop, failure })
+        {
             return "an unknown node on the route sent an unreadable failure".to_owned();
         }
 

@@ -2,7 +2,7 @@
 
 use super::shortages::has_loop;
 use crate::store::DataDir;
-use debal_cycles::NodeKey;
+use debal_protocol::cycles::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -5,9 +5,9 @@ use crate::events::{report, report_cycle};
 use crate::group::cycles::groups::JoinedGroup;
 use crate::group::cycles::policy::OwnChannel;
 use crate::group::link::GroupView;
-use debal_cycles::demand::PlanScores;
-use debal_cycles::{CycleId, Event, GroupId, Plan};
-use debal_joint::Calibration;
+use debal_protocol::cycles::demand::PlanScores;
+use debal_protocol::cycles::{CycleId, Event, GroupId, Plan};
+use debal_rebalance::group::Calibration;
 use std::collections::BTreeMap;
 
 impl Status {

@@ -3,11 +3,11 @@
 use super::Status;
 use super::sentences::member_name;
 use crate::group::link::GroupSlot;
-use debal_cycles::ChannelSummary;
-use debal_cycles::demand::{Demand, ForwardCount};
-use debal_cycles::lending::{Lending, Loan};
-use debal_cycles::limits::BUCKETS;
-use debal_cycles::participation::{OpenRequest, Participation};
+use debal_protocol::cycles::ChannelSummary;
+use debal_protocol::cycles::demand::{Demand, ForwardCount};
+use debal_protocol::cycles::lending::{Lending, Loan};
+use debal_protocol::cycles::limits::BUCKETS;
+use debal_protocol::cycles::participation::{OpenRequest, Participation};
 use serde_json::{Value, json};
 
 fn loan_rows(lending: &Lending) -> Vec<Value> {
@@ -38,7 +38,7 @@ fn participation_rows(participation: Participation) -> Value {
     json!({ "opens_only": participation.opens_only(), "requests": requests })
 }
 
-fn observation_row(observation: &debal_cycles::Observation) -> Value {
+fn observation_row(observation: &debal_protocol::cycles::Observation) -> Value {
     let mut row = json!(observation);
     row["channel"] = json!(observation.channel.to_string());
     row

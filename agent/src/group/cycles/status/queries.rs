@@ -9,11 +9,11 @@ use crate::group::alerts::PROBLEM;
 use crate::group::cycles::groups::{JoinedGroup, List};
 use crate::group::cycles::policy::{Pause, approval_id};
 use crate::group::link::GroupSlot;
-use debal_cycles::{Balance, Suspension};
 use debal_liquidity::Goal;
 use debal_liquidity::status::{
     CycleStatus, EstimatorScores, MemberTrust, NetworkStatus, UnverifiedRebate,
 };
+use debal_protocol::cycles::{Balance, Suspension};
 use serde_json::{Value, json};
 
 fn sum(balances: &[Balance], of: impl Fn(&Balance) -> u64) -> u64 {
@@ -26,7 +26,7 @@ fn trust_line(members: &[MemberTrust]) -> Option<String> {
     (others > 0).then(|| format!("Goal: balance; {trusted} of {others} other members trusted"))
 }
 
-const fn scores(calibration: debal_joint::Calibration) -> EstimatorScores {
+const fn scores(calibration: debal_rebalance::group::Calibration) -> EstimatorScores {
     EstimatorScores {
         results: calibration.results,
         model_loss: Some(calibration.model_loss),

@@ -1,10 +1,10 @@
 //! Names, and the sentences about plans, private channels, suspensions and rebates.
 
 use crate::group::link::GroupView;
-use debal_cycles::private::Obstacle;
-use debal_cycles::{Event, NodeKey, PartyRole, Suspension};
-use debal_joint::{EmptyPlan, Limit};
 use debal_liquidity::thousands;
+use debal_protocol::cycles::private::Obstacle;
+use debal_protocol::cycles::{Event, NodeKey, PartyRole, Suspension};
+use debal_rebalance::group::{EmptyPlan, Limit};
 use debal_web::words;
 use std::collections::BTreeSet;
 

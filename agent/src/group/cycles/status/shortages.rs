@@ -1,9 +1,9 @@
 //! The shortages of a ring's channels, and what is known of the others.
 
 use super::balance_map::{NetworkMap, SharedBalance, pair};
-use debal_cycles::NodeKey;
-use debal_keeper::Terms;
 use debal_liquidity::{ChannelState, Policy, Request};
+use debal_protocol::cycles::NodeKey;
+use debal_rebalance::keeper::Terms;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

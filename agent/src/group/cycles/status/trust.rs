@@ -7,9 +7,9 @@ use crate::group::cycles::policy::{Standing, TrustChange};
 use crate::group::link::MemberView;
 use crate::group::status::list;
 use crate::store::StoredKey;
-use debal_cycles::NodeKey;
 use debal_liquidity::Goal;
 use debal_liquidity::status::MemberTrust;
+use debal_protocol::cycles::NodeKey;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -4,8 +4,8 @@
 //! ends only by a newer figure or with its channel, and never because its figure has aged.
 
 use super::shortages::{RingBalances, Shortage};
-use debal_cycles::NodeKey;
 use debal_liquidity::status::RingCause;
+use debal_protocol::cycles::NodeKey;
 use std::time::{Duration, Instant};
 
 /// The time for a correction or a reconnection. It exceeds the minute of rule G33.

@@ -3,8 +3,8 @@
 use super::member::Peer::{self, Bob, Carol, Dave, Shop, Sink};
 use super::member::{Published, member_list};
 use Limit::*;
-use debal_cycles::ChannelSummary;
-use debal_cycles::lending::Loan;
+use debal_protocol::cycles::ChannelSummary;
+use debal_protocol::cycles::lending::Loan;
 
 /// A bound on a published value. Amounts are maxima in sat, unless the name says otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +84,8 @@ impl Published {
             Cycle(sat) => summary.max_amount_sat <= sat,
             CyclesPerPlan(cycles) => {
                 self.is_refresh
-                    || self.cycle_limit == debal_cycles::CycleLimit::new(summary.epoch, cycles)
+                    || self.cycle_limit
+                        == debal_protocol::cycles::CycleLimit::new(summary.epoch, cycles)
             }
             MemberCredit(sat) => {
                 summary.credit.as_ref().is_none_or(|credit| credit.per_member_sat <= sat)

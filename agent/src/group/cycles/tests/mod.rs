@@ -7,7 +7,7 @@ mod sequences;
 mod trust;
 
 use crate::config::{SettingsFile, Sources, channels, table};
-use debal_cln_fake::{Fake, Fault};
+use debal_tests::cln_fake::{Fake, Fault};
 use futures::future::join_all;
 use limits::{Limit, Row, WITHOUT_LIMIT, rows};
 use member::{Agent, Group, Peer, member_list, start_node};

@@ -5,12 +5,12 @@ use super::*;
 use crate::group::assignment::Access;
 use crate::group::link::{Inbound, LinkEnd};
 use debal_crypto::Digest;
-use debal_cycles::lending::{Lending, PartialLoans};
-use debal_cycles::{Extension as _, Message, RefusedChannels, Summary};
-use debal_joint::EmptyPlan;
 use debal_liquidity::Origin;
 use debal_liquidity::payback::{Bought, CyclePurchase};
 use debal_liquidity::status::RingCause;
+use debal_protocol::cycles::lending::{Lending, PartialLoans};
+use debal_protocol::cycles::{Extension as _, Message, RefusedChannels, Summary};
+use debal_rebalance::group::EmptyPlan;
 use debal_types::ChannelId;
 use std::time::{Duration, Instant};
 

@@ -5,9 +5,9 @@ use crate::alone::job::NOW_S;
 use crate::alone::node::RoutingNode;
 use crate::alone::run::Customers as _;
 use crate::alone::{DAY_S, HOUR_S};
-use debal_bench::BenchError;
-use debal_train::b11::{FeeRates, RivalNode};
-use debal_train::keeper::FIXED_FEES;
+use crate::benchmarks::BenchError;
+use crate::train::b11::{FeeRates, RivalNode};
+use crate::train::keeper::FIXED_FEES;
 
 /// The result of a rival's arm.
 pub struct Earnings {

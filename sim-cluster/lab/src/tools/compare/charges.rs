@@ -5,9 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use debal_planner::charge::{ChargeProblem, solve};
-use debal_planner::document::parse_json;
-use debal_planner::plan::{Mode, Problem, charge_problem, read_problem};
+use debal_plan::solver::charge::{ChargeProblem, solve};
+use debal_plan::solver::document::parse_json;
+use debal_plan::solver::plan::{Mode, Problem, charge_problem, read_problem};
 
 use super::peers::{Answer, Peers, write_charged};
 use super::{Failure, Options, instances};

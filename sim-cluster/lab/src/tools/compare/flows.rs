@@ -3,7 +3,7 @@
 //! It must never time reading or writing an instance; solvers take turns, so that what else runs on
 //! the machine hits all alike.
 
-use debal_planner::simplex::{Pricing, Problem, Solver, solve};
+use debal_plan::solver::simplex::{Pricing, Problem, Solver, solve};
 
 use super::peers::{Peers, write_flow};
 use super::{Failure, Options, clock, flow_families};

@@ -3,10 +3,10 @@
 //! It must never read a file or depend on anything but its arguments, so that anyone measures the
 //! same thing.
 
-use debal_planner::document::Value;
-use debal_planner::network::{Link, NetworkDefinition, Place};
-use debal_planner::plan::{Mode, Problem as PlanProblem};
-use debal_planner::simplex::{Arc, Problem, SolveError, solve};
+use debal_plan::solver::document::Value;
+use debal_plan::solver::network::{Link, NetworkDefinition, Place};
+use debal_plan::solver::plan::{Mode, Problem as PlanProblem};
+use debal_plan::solver::simplex::{Arc, Problem, SolveError, solve};
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -125,10 +125,10 @@ fn place(id: String, hub: Option<usize>) -> Place {
 }
 
 /// `digits` with the last `places` of them behind the point.
-fn decimal(digits: u64, places: u32) -> Result<debal_planner::exact::Decimal, Failure> {
+fn decimal(digits: u64, places: u32) -> Result<debal_plan::solver::exact::Decimal, Failure> {
     let whole = 10u64.pow(places);
     let text = format!("{}.{:0>2$}", digits / whole, digits % whole, places.max(1) as usize);
-    debal_planner::exact::Decimal::parse(&text).ok_or_else(|| text.into())
+    debal_plan::solver::exact::Decimal::parse(&text).ok_or_else(|| text.into())
 }
 
 /// A case of the vectors as a problem file: without what only graders read.

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use debal_planner::charge::ChargeProblem;
-use debal_planner::simplex::Problem;
+use debal_plan::solver::charge::ChargeProblem;
+use debal_plan::solver::simplex::Problem;
 
 use super::Failure;
 

@@ -3,7 +3,7 @@
 //! It must never time the change itself apart from the solution it leads to: what `set_cost` and
 //! `set_capacity` take is part of the warm time.
 
-use debal_planner::simplex::{Arc, Solution, SolveError, Solver, solve};
+use debal_plan::solver::simplex::{Arc, Solution, SolveError, Solver, solve};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

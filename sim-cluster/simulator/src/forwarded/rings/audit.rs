@@ -3,8 +3,8 @@
 use super::manager::BAND;
 use crate::forwarded::group::Seat;
 use crate::forwarded::world::{MEMBERS, World, key};
-use debal_cycles::participant::Payload;
-use debal_cycles::{Attempt, CycleId, Message};
+use debal_protocol::cycles::participant::Payload;
+use debal_protocol::cycles::{Attempt, CycleId, Message};
 use debal_types::codec;
 use serde::Serialize;
 use std::collections::BTreeSet;

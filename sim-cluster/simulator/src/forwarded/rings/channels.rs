@@ -2,8 +2,8 @@
 
 use crate::forwarded::world::{World, index, key};
 use crate::streams::happens;
-use debal_cycles::private::private_name;
-use debal_cycles::{ChannelState, Cycle, CycleId, HopFailure, Outcome};
+use debal_protocol::cycles::private::private_name;
+use debal_protocol::cycles::{ChannelState, Cycle, CycleId, HopFailure, Outcome};
 use debal_types::ChannelId;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;

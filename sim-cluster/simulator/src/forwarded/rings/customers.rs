@@ -3,7 +3,7 @@
 use super::channels::{Channels, Transfer, around};
 use crate::forwarded::world::World;
 use crate::streams::happens;
-use debal_cycles::Forward;
+use debal_protocol::cycles::Forward;
 use rand::Rng;
 
 /// Per mille, of each ring and tick.

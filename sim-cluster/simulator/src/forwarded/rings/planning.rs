@@ -3,11 +3,11 @@
 use super::channels::{CAPACITY_SAT, Channel, Channels};
 use crate::forwarded::group::Seat;
 use crate::forwarded::world::{World, key};
-use debal_cycles::participant::{CheckedRoutes, Participant, Update};
-use debal_cycles::private::{AgreedChannel, Forwarding};
-use debal_cycles::{Cycle, FeePolicy, Plan, PlanRequest};
-use debal_joint::{Planner, PrivateGraph};
+use debal_protocol::cycles::participant::{CheckedRoutes, Participant, Update};
+use debal_protocol::cycles::private::{AgreedChannel, Forwarding};
+use debal_protocol::cycles::{Cycle, FeePolicy, Plan, PlanRequest};
 use debal_rebalance::engine::node::Graph;
+use debal_rebalance::group::{Planner, PrivateGraph};
 use rand::Rng;
 
 /// The terms of either end.

@@ -12,7 +12,7 @@ use super::records::{Day, Ending, Party, Rebalance};
 use crate::group::Goal;
 use crate::report::number;
 use crate::run::ClusterAudit;
-use debal_topology::Graph;
+use debal_plan::topology::Graph;
 use serde::Serialize;
 use std::fmt;
 

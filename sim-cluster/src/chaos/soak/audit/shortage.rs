@@ -8,7 +8,7 @@ use crate::chaos::soak::liquidity::{Direction, Liquidity};
 use crate::chaos::soak::records::Day;
 use crate::group::Goal;
 use crate::measure::ratio;
-use debal_topology::Policy;
+use debal_plan::topology::Policy;
 
 /// `rebalancing.min_payment_sat`.
 const MIN_AMOUNT_MSAT: u64 = 50_000_000;

@@ -19,7 +19,7 @@ fn graph() -> Graph {
     add_non_member(&mut graph, &mut Vec::new(), &MEMBERS, 1);
     for channel in &mut graph.channels {
         channel.capacity_sat = 2_000_000;
-        channel.policies = channel.policies.map(|policy| debal_topology::Policy {
+        channel.policies = channel.policies.map(|policy| debal_plan::topology::Policy {
             base_msat: 0,
             ppm: 100,
             ..policy

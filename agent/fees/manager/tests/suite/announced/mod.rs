@@ -2,16 +2,16 @@
 
 mod sequences;
 
-use debal_cln::{Cln, Limits};
 use debal_fees::announced::{Reason, Rounding};
 use debal_fees::{Needs, Options, Rules};
-use debal_fees_history::FeeHistory;
+use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{
     Announcer, Applied, ChannelLimit, ClnNode, FeeNode, Following, Manager, Outcome, Pace,
     Treatment,
 };
-use debal_lnd_fake::proto::lnrpc::Htlc;
-use debal_lnd_fake::{Fake, Fault, chan_id, lopsided};
+use debal_lightning::cln::{Cln, Limits};
+use debal_tests::lnd_fake::proto::lnrpc::Htlc;
+use debal_tests::lnd_fake::{Fake, Fault, chan_id, lopsided};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ const LND_CEILING_MSAT: u64 = 4_950_000_000;
 
 enum Node {
     Lnd(Fake),
-    Cln(debal_cln_fake::Fake),
+    Cln(debal_tests::cln_fake::Fake),
 }
 
 /// A node whose channel 2 is depleted, with 50,000 sat to spend.
@@ -42,10 +42,10 @@ impl World {
     }
 
     fn cln() -> Self {
-        let mut node = debal_cln_fake::sample();
+        let mut node = debal_tests::cln_fake::sample();
         node.channel(2).to_us_msat = 60_000_000;
         node.channel(2).connected = true;
-        let node = Node::Cln(debal_cln_fake::Fake::start(node));
+        let node = Node::Cln(debal_tests::cln_fake::Fake::start(node));
         Self { node, directory: tempfile::tempdir().unwrap() }
     }
 

@@ -5,8 +5,8 @@
 use super::{LND_CEILING_MSAT, NOW_S, Node, UPDATE, World};
 use debal_fees::announced::{Rounding, is_marked};
 use debal_fees_manager::{Announcer, ChannelLimit, Following, Treatment};
-use debal_lnd_fake::proto::lnrpc::Htlc;
-use debal_lnd_fake::{Fake, Fault, chan_id};
+use debal_tests::lnd_fake::proto::lnrpc::Htlc;
+use debal_tests::lnd_fake::{Fake, Fault, chan_id};
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

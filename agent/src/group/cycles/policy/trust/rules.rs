@@ -3,8 +3,8 @@
 use crate::group::link::MemberView;
 use crate::store::{GroupTrust, StoredKey, Trusted};
 use debal_crypto::Digest;
-use debal_cycles::{GroupId, NodeKey};
 use debal_liquidity::Goal;
+use debal_protocol::cycles::{GroupId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The occasion on which the agent finds a goal.

@@ -1,0 +1,224 @@
+//! Commands that speak with a node: apply, charge-lnd, snapshot.
+//!
+//! They must never send what the manager has not written down.
+
+use crate::cli::access::{breaker, connect, failed, history, now_s, question};
+use crate::cli::args::{Common, DialectName, NodeOptions};
+use crate::cli::evaluate::{options, passed_over};
+use crate::cli::failure::Failure;
+use crate::cli::show::Reader;
+use crate::cli::{Shown, read, show};
+use crate::{Manager, ManagerError, Pace, Run};
+use debal_fees::learned::RefillCosts;
+use debal_fees::{Needs, NodeHistory, NodeState, Rules};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use std::path::Path;
+
+/// A rule file and the name of its content.
+pub struct RuleFile {
+    /// The rules.
+    pub rules: Rules,
+    /// SHA-256 of the file, hex.
+    pub digest: String,
+}
+
+/// Reads and compiles the rule file of a command line.
+pub(crate) fn rule_file(
+    common: &Common,
+    dialect: Option<DialectName>,
+) -> Result<RuleFile, Failure> {
+    let path = common.config.as_ref();
+    let path = path.ok_or_else(|| Failure::of(2, "usage", "-c RULES is missing".to_owned()))?;
+    rule_file_at(path, dialect)
+}
+
+/// Reads and compiles a rule file with the files it names, for a program around this one.
+///
+/// # Errors
+/// What is wrong, with file and line.
+pub fn read_rule_file(path: &Path) -> Result<RuleFile, String> {
+    rule_file_at(path, None).map_err(|failure| failure.message)
+}
+
+fn rule_file_at(path: &Path, dialect: Option<DialectName>) -> Result<RuleFile, Failure> {
+    let shown = path.display().to_string();
+    let text = read::rules(path)?
+        .ok_or_else(|| Failure::invalid("config_missing", format!("{shown} does not exist")))?;
+    compile(path, &text, dialect)
+}
+
+/// [`read_rule_file`] for a file as it would be after an edit.
+///
+/// # Errors
+/// The fault, with file and line.
+pub fn compile_rule_file(path: &Path, text: &str) -> Result<RuleFile, String> {
+    compile(path, text, None).map_err(|failure| failure.message)
+}
+
+pub fn compile(path: &Path, text: &str, dialect: Option<DialectName>) -> Result<RuleFile, Failure> {
+    let mut files = read::named(path);
+    let rules = Rules::compile(text, &path.display().to_string(), &mut files, options(dialect))
+        .map_err(|fault| Failure::invalid("config_syntax", fault.to_string()))?;
+    let digest = Sha256::digest(text.as_bytes());
+    let digest = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    Ok(RuleFile { rules, digest })
+}
+
+/// What was learned may rest on so much of the past, seconds.
+pub(crate) const LEARNED_S: i64 = 130 * 86_400;
+
+/// Runs a future to its end.
+pub fn block<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| {
+        Failure::of(1, "failed", format!("cannot start the async runtime: {error}"))
+    })?;
+    runtime.block_on(work)
+}
+
+/// A manager's error as a failure.
+pub fn stopped(error: &ManagerError) -> Failure {
+    match error {
+        ManagerError::Node(error) => failed(error),
+        ManagerError::OtherNode { .. } => Failure::of(1, "circuitbreaker", error.to_string()),
+        ManagerError::History(error) => Failure::of(1, "history", error.to_string()),
+    }
+}
+
+/// `apply`.
+pub fn apply(
+    access: &NodeOptions,
+    common: &Common,
+    dry_run: bool,
+    dialect: Option<DialectName>,
+) -> Result<Shown, Failure> {
+    apply_for(access, common, (dry_run, dialect), Reader::Person)
+}
+
+fn apply_for(
+    access: &NodeOptions,
+    common: &Common,
+    (dry_run, dialect): (bool, Option<DialectName>),
+    reader: Reader,
+) -> Result<Shown, Failure> {
+    let file = rule_file(common, dialect)?;
+    let (_writer, history) = match dry_run {
+        true => (None, question(&access.memory, since_s(&file.rules))?),
+        false => history(&access.memory).map(|(writer, history)| (Some(writer), history))?,
+    };
+    block(async {
+        let (node, mut notes) = connect(access).await?;
+        if reader == Reader::Mail && common.verbose == 0 {
+            // Nobody wants to read about the macaroon after each run.
+            notes.clear();
+        }
+        notes += &passed_over(&file.rules);
+        let breaker = breaker(access, &mut notes)?;
+        let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
+        let run = manager.run(&file.rules, &file.digest, dry_run, now_s()).await;
+        let Run { mut applied, mut advice, .. } = run.map_err(|error| stopped(&error))?;
+        if reader == Reader::Mail && common.verbose == 0 {
+            advice.clear();
+        }
+        applied.remarks.extend(node.remarks());
+        notes += &show::passed_over(&applied);
+        let text = if common.json {
+            applied.remarks.extend(advice);
+            format!("{}\n", json!(applied))
+        } else {
+            let advice: String = advice.iter().map(|line| format!("{line}\n")).collect();
+            advice + &show::applied(&applied, common.verbose, reader)
+        };
+        let code = u8::from(!applied.is_complete());
+        Ok(Shown { text, notes, code })
+    })
+}
+
+/// From which second on a question about rules needs to know what went through.
+fn since_s(rules: &Rules) -> i64 {
+    let needed_s = rules.needs().forwards_s;
+    match (rules.learns(), needed_s) {
+        (true, _) => now_s().saturating_sub(needed_s.max(LEARNED_S)),
+        (false, 0) => i64::MAX,
+        (false, needed_s) => now_s().saturating_sub(needed_s),
+    }
+}
+
+/// A reading of the node.
+pub struct Reading {
+    pub state: NodeState,
+    pub history: NodeHistory,
+    pub notes: String,
+}
+
+/// The node as rules see it: what the given rules look at, or everything.
+pub fn state(
+    access: &NodeOptions,
+    common: &Common,
+    dialect: Option<DialectName>,
+) -> Result<Reading, Failure> {
+    let file = common.config.as_ref().map(|_| rule_file(common, dialect)).transpose()?;
+    let (needs, since_s) = match &file {
+        Some(RuleFile { rules, .. }) => (rules.needs(), since_s(rules)),
+        None => (Needs::everything(), now_s().saturating_sub(LEARNED_S)),
+    };
+    let history = question(&access.memory, since_s)?;
+    block(async {
+        let (node, mut notes) = connect(access).await?;
+        let breaker = breaker(access, &mut notes)?;
+        let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
+        let now_s = now_s();
+        let mut learned = None;
+        let mut state = match file.filter(|file| file.rules.learns()) {
+            Some(RuleFile { rules, .. }) => {
+                let reading = manager
+                    .read_for_preview(&rules, now_s)
+                    .await
+                    .map_err(|error| stopped(&error))?;
+                learned = reading.learn(&rules, &reading.state, &RefillCosts::new());
+                reading.state
+            }
+            None => manager.snapshot(now_s, &needs).await.map_err(|error| stopped(&error))?,
+        };
+        manager.add_trials(&mut state, now_s).map_err(|error| stopped(&error))?;
+        node.remarks().iter().for_each(|remark| notes += &format!("{remark}\n"));
+        let history = NodeHistory { ids: manager.channel_ids().clone(), learned };
+        Ok(Reading { state, history, notes })
+    })
+}
+
+/// `snapshot`.
+pub fn snapshot(
+    access: &NodeOptions,
+    common: &Common,
+    output: Option<&Path>,
+) -> Result<Shown, Failure> {
+    let Reading { state, notes, .. } = state(access, common, None)?;
+    let channels = state.channels.len();
+    let text = format!("{}\n", json!(state));
+    let Some(path) = output else { return Ok(Shown { text, notes, code: 0 }) };
+    std::fs::write(path, text)
+        .map_err(|error| Failure::of(1, "failed", format!("{}: {error}", path.display())))?;
+    let text = format!("{channels} channels recorded in {}\n", path.display());
+    Ok(Shown { text, notes, code: 0 })
+}
+
+/// `charge-lnd`: its flags, its language, its exit codes (0 ran, 1 did not).
+pub fn charge_lnd(
+    access: &NodeOptions,
+    common: &Common,
+    (dry_run, check): (bool, bool),
+) -> Result<Shown, Failure> {
+    let ran = |failure: Failure| Failure { code: failure.code.min(1), ..failure };
+    let dialect = Some(DialectName::ChargeLnd);
+    if check {
+        let file = rule_file(common, dialect).map_err(ran)?;
+        let text =
+            format!("{}: the syntax is valid; run `lint` for a full check\n", file.rules.file());
+        return Ok(Shown { text, notes: String::new(), code: 0 });
+    }
+    let shown = apply_for(access, common, (dry_run, dialect), Reader::Mail).map_err(ran)?;
+    // Refused updates are reported and are no failure there.
+    Ok(Shown { code: 0, ..shown })
+}

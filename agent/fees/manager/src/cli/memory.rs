@@ -1,0 +1,196 @@
+//! Commands that read the history alone: status and report.
+//!
+//! They must work while a daemon writes, and never need the node.
+
+use crate::cli::Shown;
+use crate::cli::access::now_s;
+use crate::cli::args::{Form, Memory};
+use crate::cli::failure::Failure;
+use crate::history::{Earning, FeeHistory};
+use crate::section_reports;
+use comfy_table::{Cell, CellAlignment, Table, presets};
+use debal_fees::learn::DAY_S;
+use debal_fees::scid;
+use debal_text::csv::Field;
+use serde_json::json;
+use std::path::Path;
+
+/// Changes that `status` shows.
+const CHANGES: u32 = 20;
+
+/// Opens a history for reading.
+pub fn open(memory: &Memory) -> Result<FeeHistory, Failure> {
+    FeeHistory::open_read_only(&memory.history).map_err(|error| {
+        Failure::of(1, "history", format!("{error}; `debal fees apply` creates it"))
+    })
+}
+
+/// A history's error as a failure.
+pub fn failed(error: &crate::history::HistoryError) -> Failure {
+    Failure::of(1, "history", error.to_string())
+}
+
+/// The format that a file's name asks for.
+pub(crate) fn form_of(path: Option<&Path>) -> Option<Form> {
+    match path?.extension()?.to_str()? {
+        "json" => Some(Form::Json),
+        "csv" => Some(Form::Csv),
+        _ => None,
+    }
+}
+
+/// A table of 80 columns.
+pub fn table(heads: &[&str]) -> Table {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING);
+    table.set_width(80).set_header(heads);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table
+}
+
+/// A cell with its text at the right.
+pub fn right(text: impl ToString) -> Cell {
+    Cell::new(text).set_alignment(CellAlignment::Right)
+}
+
+/// `status`.
+pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
+    let history = open(memory)?;
+    let now_s = now_s();
+    let today = now_s.div_euclid(DAY_S) + 1;
+    let open = history.open_changes().map_err(|error| failed(&error))?;
+    let recent = history.confirmed_since(now_s - 7 * DAY_S, CHANGES);
+    let recent = recent.map_err(|error| failed(&error))?;
+    let refused = history.refused_since(now_s - 7 * DAY_S, CHANGES);
+    let refused = refused.map_err(|error| failed(&error))?;
+    let earned = |days: i64| -> Result<i64, Failure> {
+        let rows = history.earnings(today - days, today).map_err(|error| failed(&error))?;
+        Ok(rows.iter().map(|row| row.fee_msat).sum())
+    };
+    let sums = [earned(1)?, earned(7)?, earned(30)?];
+    let (lost, heard) = failures(&history, now_s).map_err(|error| failed(&error))?;
+    if as_json {
+        let [day, week, month] = sums;
+        let earned = json!({"day_msat": day, "week_msat": week, "month_msat": month});
+        let lost = json!({"forwards_7d": lost, "heard_percent": heard});
+        let value = json!({
+            "open_changes": open,
+            "changes_7d": recent,
+            "refused_7d": refused,
+            "earned": earned,
+            "failed": lost,
+            "read_unix_s": history.state_kept_s().map_err(|error| failed(&error))?,
+        });
+        return Ok(Shown { text: format!("{value}\n"), notes: String::new(), code: 0 });
+    }
+    let [day, week, month] = sums.map(|msat| msat / 1_000);
+    let mut text =
+        format!("earned        {day} sat today, {week} sat in 7 days, {month} sat in 30 days\n");
+    text += &age(&history, now_s)?;
+    for change in &refused {
+        let channel = scid::show(change.channel);
+        text += &format!("refused       {} ppm for {channel}\n", change.new.fee_ppm);
+    }
+    text += &format!("open changes  {}", open.len());
+    text +=
+        if open.is_empty() { "\n" } else { ": the next run checks whether they were applied\n" };
+    text += &format!("failed        {lost} forwards in 7 days (monitored {heard} % of the time)\n");
+    if recent.is_empty() {
+        text += "\nNo fee changed in the last 7 days.\n";
+        return Ok(Shown { text, notes: String::new(), code: 0 });
+    }
+    let mut rows = table(&["channel", "hours ago", "by", "ppm", "inbound ppm"]);
+    for change in &recent {
+        let hours = (now_s - change.ended_s.unwrap_or(now_s)) / 3_600;
+        let (old, new) = (&change.old, &change.new);
+        rows.add_row(vec![
+            Cell::new(scid::show(change.channel)),
+            right(hours),
+            Cell::new(change.origin.name()),
+            Cell::new(match (old.fee_ppm == new.fee_ppm, old.disabled, new.disabled) {
+                (true, false, true) => "disabled".to_owned(),
+                (true, true, false) => "enabled".to_owned(),
+                _ => format!("{} -> {}", old.fee_ppm, new.fee_ppm),
+            }),
+            Cell::new(format!("{} -> {}", old.inbound_fee_ppm, new.inbound_fee_ppm)),
+        ]);
+    }
+    text += &format!("\nLatest changes in the last 7 days:\n{rows}\n");
+    Ok(Shown { text, notes: String::new(), code: 0 })
+}
+
+/// A line on the age of the figures, because they come from the last run's copy of the forwards.
+fn age(history: &FeeHistory, now_s: i64) -> Result<String, Failure> {
+    let read_s = history.state_kept_s().map_err(|error| failed(&error))?;
+    let line = |read_s: i64| {
+        let minutes = now_s.saturating_sub(read_s) / 60;
+        format!(
+            "as of         the last run, {minutes} min ago; `debal profit` reads the node now\n"
+        )
+    };
+    Ok(read_s.map(line).unwrap_or_default())
+}
+
+/// Forwards that failed in the last seven days, and how much of them somebody listened, percent.
+fn failures(history: &FeeHistory, now_s: i64) -> Result<(i64, i64), crate::history::HistoryError> {
+    let since_s = now_s - 7 * DAY_S;
+    let heard: i64 = history.watched_since(since_s)?.iter().map(|span| span.length_s()).sum();
+    let failed = history.failed_from(since_s.div_euclid(DAY_S) + 1)?;
+    Ok((failed, 100 * heard.min(7 * DAY_S) / (7 * DAY_S)))
+}
+
+/// `report`.
+pub fn report(
+    memory: &Memory,
+    days: u32,
+    form: Form,
+    output: Option<&Path>,
+) -> Result<Shown, Failure> {
+    let history = open(memory)?;
+    let end = now_s().div_euclid(DAY_S) + 1;
+    let earned = history.earnings(end - i64::from(days), end).map_err(|error| failed(&error))?;
+    let since_s = (end - i64::from(days)) * DAY_S;
+    let sections = || section_reports(&history, since_s).map_err(|error| failed(&error));
+    let text = match form {
+        Form::Json => {
+            format!("{}\n", json!({"days": days, "channels": earned, "sections": sections()?}))
+        }
+        Form::Csv => csv(&earned),
+        Form::Table => columns(&earned, days) + &crate::cli::sections::text(&sections()?),
+    };
+    let Some(path) = output else { return Ok(Shown { text, notes: String::new(), code: 0 }) };
+    std::fs::write(path, text)
+        .map_err(|error| Failure::of(1, "failed", format!("{}: {error}", path.display())))?;
+    let text = format!("{} channels reported in {}\n", earned.len(), path.display());
+    Ok(Shown { text, notes: String::new(), code: 0 })
+}
+
+fn csv(earned: &[Earning]) -> String {
+    let header = ["channel", "scid", "out_count", "out_msat", "fee_msat", "in_count", "in_msat"];
+    let row = |row: &Earning| {
+        let ids = [Field::Number(row.channel.to_string()), Field::Text(scid::show(row.channel))];
+        let sums = [row.out_count, row.out_msat, row.fee_msat, row.in_count, row.in_msat];
+        ids.into_iter().chain(sums.map(|sum| Field::Number(sum.to_string()))).collect()
+    };
+    debal_text::csv::write(&header, earned.iter().map(row))
+}
+
+fn columns(earned: &[Earning], days: u32) -> String {
+    let mut rows = table(&["channel", "out", "out sat", "earned sat", "ppm", "in", "in sat"]);
+    for row in earned {
+        let ppm = row.fee_msat.saturating_mul(1_000_000).checked_div(row.out_msat);
+        rows.add_row(vec![
+            Cell::new(scid::show(row.channel)),
+            right(row.out_count),
+            right(row.out_msat / 1_000),
+            right(row.fee_msat / 1_000),
+            right(ppm.map_or_else(|| "-".to_owned(), |ppm| ppm.to_string())),
+            right(row.in_count),
+            right(row.in_msat / 1_000),
+        ]);
+    }
+    let sum: i64 = earned.iter().map(|row| row.fee_msat).sum();
+    format!("{rows}\n\n{} sat in {days} days over {} channels\n", sum / 1_000, earned.len())
+}

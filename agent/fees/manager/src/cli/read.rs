@@ -1,0 +1,60 @@
+//! Reading files, whatever they were saved with.
+//!
+//! It must never read more than the bound of what it reads.
+
+use std::path::{Path, PathBuf};
+
+use debal_fees::limits::{LIST_FILE_MAX_BYTES, RULE_FILE_MAX_BYTES, STATE_MAX_BYTES};
+use debal_fees::{NodeState, StateError};
+use debal_text::TextError;
+
+use crate::cli::failure::Failure;
+
+fn text(path: &Path, max_bytes: usize) -> Result<String, TextError> {
+    debal_text::read(path, u64::try_from(max_bytes).unwrap_or(u64::MAX))
+}
+
+/// A recorded node.
+pub fn state(path: &Path) -> Result<NodeState, Failure> {
+    let shown = path.display();
+    let text = text(path, STATE_MAX_BYTES)
+        .map_err(|reason| Failure::invalid("unreadable", format!("{shown}: {reason}")))?;
+    if text.trim().is_empty() {
+        return Err(Failure::invalid("invalid_state", format!("{shown}: the file is empty")));
+    }
+    let is_syntax =
+        |error: &StateError| matches!(error, StateError::Json(error) if !error.is_data());
+    debal_text::json(&text, NodeState::from_json, is_syntax).map_err(|refused| {
+        let stopped = match &refused.error {
+            StateError::Json(error) => error.line(),
+            _ => 0,
+        };
+        let why = match refused.cause(stopped) {
+            Some((line, cause)) => format!("invalid state file: line {line}: {cause}"),
+            None => refused.error.to_string(),
+        };
+        let fix = "create one with `debal fees snapshot`";
+        Failure::invalid("invalid_state", format!("{shown}: {why}; {fix}"))
+    })
+}
+
+/// A rule file; nothing if there is none.
+pub fn rules(path: &Path) -> Result<Option<String>, Failure> {
+    if !path.exists() {
+        return Ok(None);
+    }
+    let read = text(path, RULE_FILE_MAX_BYTES);
+    let shown = path.display();
+    read.map(Some).map_err(|why| Failure::invalid("unreadable", format!("{shown}: {why}")))
+}
+
+/// Reads the files that a rule file names: from the working directory, as charge-lnd does, or else
+/// from beside the rule file.
+pub fn named(rules: &Path) -> impl FnMut(&str) -> Result<String, String> {
+    let beside: PathBuf = rules.parent().map(Path::to_path_buf).unwrap_or_default();
+    move |name| {
+        let here = PathBuf::from(name);
+        let path = if here.exists() { here } else { beside.join(name) };
+        text(&path, LIST_FILE_MAX_BYTES).map_err(|error| error.to_string())
+    }
+}

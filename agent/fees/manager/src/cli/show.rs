@@ -1,0 +1,276 @@
+//! Runs and verdicts for people, at 80 columns.
+//!
+//! It must never colour what does not go to a terminal, or where NO_COLOR is set.
+
+use crate::history::{Change, PeerLimit, Policy};
+use crate::{Applied, Candidate, ChannelRun, LimitRun, Outcome, Undone};
+use debal_fees::learn::guard::Verdict;
+use debal_fees::scid;
+use std::io::IsTerminal;
+
+/// Whether standard output takes colours.
+fn coloured() -> bool {
+    std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()
+}
+
+fn paint(code: &str, text: &str) -> String {
+    if coloured() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
+}
+
+/// Who reads what a run prints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reader {
+    /// Whoever typed the command.
+    Person,
+    /// Whoever gets cron's mail, which is sent if anything is printed.
+    Mail,
+}
+
+/// Every channel that changed or could not, and a last line that counts. Channels that the rules
+/// left alone are told by [`passed_over`].
+pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
+    let mut text = String::new();
+    let told = |channel: &&ChannelRun| match &channel.outcome {
+        _ if verbose > 0 => true,
+        Outcome::Unchanged => reader == Reader::Person && !channel.unsupported.is_empty(),
+        Outcome::HeldBack(_) => reader == Reader::Person,
+        Outcome::Error(_) => false,
+        _ => true,
+    };
+    for channel in applied.channels.iter().filter(told) {
+        let name = channel.alias.as_ref().map(|alias| format!("{alias}|")).unwrap_or_default();
+        text += &format!("{:<14} [{name}{}]\n", scid::show(channel.chan_id), channel.peer);
+        let name = channel.section.as_deref().unwrap_or("no section");
+        let strategy = channel.strategy.as_deref().unwrap_or("-");
+        text += &format!("  {:<25}{name} ({strategy})\n", "policy:");
+        text += &difference(&channel.old, &channel.new);
+        text += &format!("  {:<25}{}\n", "result:", words(&channel.outcome));
+        for what in &channel.unsupported {
+            text += &format!("  {:<25}{}\n", "not applied:", paint("33", what));
+        }
+        // A note may explain why a stated inbound fee is not the one that is set.
+        let is_shown = |note: &&String| verbose > 0 || channel.learned || note.contains("inbound");
+        for note in channel.notes.iter().filter(is_shown) {
+            text += &wrapped("    ", note);
+        }
+    }
+    for limit in &applied.limits {
+        text += &format!("peer           [{}]\n", limit.peer);
+        let (old, new) = (limit_words(limit.old), limit_words(limit.new));
+        text += &format!("  {:<25}{old} -> {}\n", "circuit breaker:", paint("1", &new));
+        text += &format!("  {:<25}{}\n", "result:", words(&limit.outcome));
+    }
+    for fault in &applied.faults {
+        text += &format!("nothing was sent: {fault}\n");
+    }
+    if let Some(why) = &applied.stopped {
+        text += &format!("stopped: {why}\n");
+    }
+    if reader == Reader::Mail && text.is_empty() && verbose == 0 {
+        return text;
+    }
+    text + &one_line(applied)
+}
+
+/// What a run passed over, each reason once: channels that the rules left alone, and what the node
+/// did not tell.
+pub fn passed_over(applied: &Applied) -> String {
+    let mut reasons: Vec<(&str, Vec<u64>)> = Vec::new();
+    for channel in &applied.channels {
+        let Outcome::Error(why) = &channel.outcome else { continue };
+        match reasons.iter_mut().find(|(known, _)| known == why) {
+            Some((_, channels)) => channels.push(channel.chan_id),
+            None => reasons.push((why, vec![channel.chan_id])),
+        }
+    }
+    let mut text = String::new();
+    for (why, channels) in reasons {
+        let named: Vec<String> = channels.iter().take(3).map(|id| scid::show(*id)).collect();
+        let more = channels.len().saturating_sub(named.len());
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        text += &format!("{}{more} skipped: {why}\n", named.join(", "));
+    }
+    applied.remarks.iter().fold(text, |text, remark| text + remark + "\n")
+}
+
+/// The one reason behind some outcomes, in a few words; nothing where there are several.
+fn reason(applied: &Applied, of: fn(&Outcome) -> Option<&str>) -> String {
+    let mut reasons = applied.channels.iter().filter_map(|channel| of(&channel.outcome));
+    let Some(first) = reasons.next() else { return String::new() };
+    if reasons.all(|reason| reason == first) { format!(": {first}") } else { String::new() }
+}
+
+/// Why a channel waits, without the minutes.
+fn held(outcome: &Outcome) -> Option<&str> {
+    let Outcome::HeldBack(why) = outcome else { return None };
+    Some(match why {
+        why if why.starts_with("it changed recently") => "changed less than 4 h ago",
+        why if why.starts_with("it was reverted") => "reverted recently",
+        _ => "daily change limit reached",
+    })
+}
+
+/// Why a channel was left alone.
+fn alone(outcome: &Outcome) -> Option<&str> {
+    match outcome {
+        Outcome::Error(why) => Some(why),
+        _ => None,
+    }
+}
+
+/// A text at 80 columns, each line behind an indent.
+pub fn wrapped(indent: &str, text: &str) -> String {
+    debal_text::wrapped(&format!("{indent}{text}"), indent.len())
+}
+
+/// One line on a run.
+pub(crate) fn one_line(applied: &Applied) -> String {
+    let count = |is: fn(&Outcome) -> bool| {
+        applied.channels.iter().filter(|channel| is(&channel.outcome)).count()
+    };
+    let mut text = format!("{} channels", applied.channels.len());
+    let mut add = |count: usize, what: &str| {
+        if count > 0 {
+            text += &format!(", {count} {what}");
+        }
+    };
+    add(count(|o| *o == Outcome::Changed), "changed");
+    add(count(|o| *o == Outcome::WouldChange), "would change (dry run)");
+    add(
+        count(|o| matches!(o, Outcome::HeldBack(_))),
+        &format!("deferred{}", reason(applied, held)),
+    );
+    add(count(|o| matches!(o, Outcome::Refused(_) | Outcome::NotInForce(_))), "refused");
+    add(count(|o| matches!(o, Outcome::Error(_))), &format!("skipped{}", reason(applied, alone)));
+    add(count(|o| *o == Outcome::NotReached), "not processed");
+    let limits = applied.limits.iter();
+    let done = |limit: &&LimitRun| matches!(limit.outcome, Outcome::Changed | Outcome::WouldChange);
+    add(limits.clone().filter(done).count(), "peer limits");
+    add(limits.filter(|limit| !done(limit)).count(), "peer limits not changed");
+    let left_out = applied.channels.iter().filter(|channel| !channel.unsupported.is_empty());
+    add(left_out.count(), "with settings that this node does not support");
+    add(applied.foreign.len(), "changed outside DEBAL");
+    add(applied.resolved, "resolved from an earlier run");
+    text + "\n"
+}
+
+fn limit_words(limit: Option<PeerLimit>) -> String {
+    let Some(limit) = limit else { return "default".to_owned() };
+    let mode = usize::try_from(limit.mode).ok();
+    let modes = ["fail", "queue", "queue peer-initiated", "block"];
+    let mode = mode.and_then(|mode| modes.get(mode)).unwrap_or(&"unknown mode");
+    format!("{} per hour, {} pending, {mode}", limit.max_hourly_rate, limit.max_pending)
+}
+
+fn words(outcome: &Outcome) -> String {
+    match outcome {
+        Outcome::Unchanged => "unchanged".to_owned(),
+        Outcome::WouldChange => paint("33", "would change"),
+        Outcome::Changed => paint("32", "changed"),
+        Outcome::Refused(why) => paint("31", &format!("rejected: {why}")),
+        Outcome::NotInForce(why) => paint("31", &format!("not applied: {why}")),
+        Outcome::Error(why) => paint("31", &format!("skipped: {why}")),
+        Outcome::HeldBack(why) => paint("33", &format!("deferred: {why}")),
+        Outcome::NotReached => "not processed".to_owned(),
+    }
+}
+
+fn difference(old: &Policy, new: &Policy) -> String {
+    let rows = [
+        ("base_fee_msat", old.base_fee_msat, new.base_fee_msat),
+        ("fee_ppm", old.fee_ppm, new.fee_ppm),
+        ("inbound_base_fee_msat", old.inbound_base_fee_msat, new.inbound_base_fee_msat),
+        ("inbound_fee_ppm", old.inbound_fee_ppm, new.inbound_fee_ppm),
+        ("time_lock_delta", old.time_lock_delta, new.time_lock_delta),
+        ("min_htlc_msat", old.min_htlc_msat, new.min_htlc_msat),
+        ("max_htlc_msat", old.max_htlc_msat, new.max_htlc_msat),
+    ];
+    let moved = rows.into_iter().filter(|(_, old, new)| old != new);
+    let line = |(name, old, new): (&str, i64, i64)| {
+        format!("  {:<25}{old} -> {}\n", format!("{name}:"), paint("1", &new.to_string()))
+    };
+    let mut text: String = moved.map(line).collect();
+    if old.disabled != new.disabled {
+        let word = if new.disabled { "disabled" } else { "enabled" };
+        text += &format!("  {:<25}{}\n", "channel status:", paint("1", word));
+    }
+    text
+}
+
+fn unknown_limit_note(change: &Change) -> &'static str {
+    let note = "  the old max_htlc was an announced limit; reverting sets the channel's maximum\n";
+    if crate::hides_old_limit(change) { note } else { "" }
+}
+
+/// The changes of the last run, and what was taken back.
+pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) -> String {
+    let Some(first) = found.first() else {
+        return "nothing to revert: no channel's latest change was made by a run\n".to_owned();
+    };
+    let minutes = now_s.saturating_sub(first.decided_s).div_euclid(60);
+    let mut text = format!("the last run that changed something, {minutes} min ago:\n");
+    for change in found {
+        text += &format!("{}\n", scid::show(change.channel));
+        text += &difference(&change.old, &change.new);
+        text += unknown_limit_note(change);
+        let done = undone.iter().find(|one| one.change == change.id);
+        if let Some(done) = done {
+            let word = match &done.outcome {
+                Outcome::Changed => paint("32", "reverted"),
+                outcome => words(outcome),
+            };
+            text += &format!("  {:<25}{word}\n", "result:");
+        }
+    }
+    if !execute {
+        text += &format!("{} to revert: run again with --execute\n", found.len());
+    }
+    text
+}
+
+/// Verdicts, and what was taken back.
+pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String {
+    if judged.is_empty() {
+        return "no fee change is being monitored\n".to_owned();
+    }
+    let mut text = String::new();
+    let mut due = 0;
+    for Candidate { change, verdict } in judged {
+        let (old, new) = (change.old.fee_ppm, change.new.fee_ppm);
+        text += &format!("{:<14} {old} -> {new} ppm: ", scid::show(change.channel));
+        text += &match verdict {
+            Verdict::Wait { usable_s, wanted_s } => {
+                format!("wait: {} of {} usable hours\n", usable_s / 3_600, wanted_s / 3_600)
+            }
+            Verdict::NoBaseline { forwards } => {
+                format!("no baseline: {forwards} forwards on the same days of earlier weeks\n")
+            }
+            Verdict::Watching(f) | Verdict::Keep(f) | Verdict::RollBack(f) => {
+                let word = match verdict {
+                    Verdict::RollBack(_) => "revert",
+                    Verdict::Keep(_) => "keep",
+                    _ => "watching",
+                };
+                due += usize::from(matches!(verdict, Verdict::RollBack(_)));
+                let sat = |msat: f64| msat / 1_000.0;
+                format!(
+                    "{word}: {:.1} sat per day, expected {:.1} ({:+.0} %, {:.1} deviations)\n",
+                    sat(f.after_msat_per_day),
+                    sat(f.expected_msat_per_day),
+                    -100.0 * f.drop,
+                    f.deviations
+                )
+            }
+        };
+        if matches!(verdict, Verdict::RollBack(_)) {
+            text += unknown_limit_note(change);
+        }
+    }
+    for one in undone {
+        text += &format!("{:<14} {}\n", scid::show(one.chan_id), words(&one.outcome));
+    }
+    if !execute && due > 0 {
+        text += &format!("{due} to revert: run again with --execute\n");
+    }
+    text
+}

@@ -1,0 +1,122 @@
+//! The records of announced limits, and the periods in which each was lowered.
+//!
+//! Earlier releases ignore these tables, so they need no version of the schema.
+
+use crate::history::channel_ids::{has_table, visit};
+use crate::history::rows::id;
+use crate::history::{FeeHistory, HistoryError, Policy};
+use debal_fees::announced::{LimitRecord, is_marked};
+use debal_fees::learn::DAY_S;
+use debal_fees::learn::span::Span;
+use rusqlite::types::Type;
+use rusqlite::{Error, Row, params};
+use std::collections::BTreeMap;
+
+/// A record's key is the funding output, or on a node that splices, the id that a splice keeps.
+pub(crate) const TABLES: &str = "
+CREATE TABLE IF NOT EXISTS announced_limits (key TEXT PRIMARY KEY, record TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS lowered_periods (
+    channel INTEGER NOT NULL,
+    from_s  INTEGER NOT NULL,
+    to_s    INTEGER,
+    PRIMARY KEY (channel, from_s)
+) WITHOUT ROWID;
+";
+/// No demand model reads older periods.
+const PERIODS_KEPT_S: i64 = 366 * DAY_S;
+/// So many of a channel's changes are searched for the one that set its limit.
+const CHANGES_SEARCHED: u32 = 10_000;
+
+impl FeeHistory {
+    /// The records of announced limits, by key.
+    pub fn limit_records(&self) -> Result<BTreeMap<String, LimitRecord>, HistoryError> {
+        let mut records = BTreeMap::new();
+        self.wrap(visit(&self.connection, "announced_limits", "key", |row| {
+            let record = serde_json::from_str(&row.get::<_, String>("record")?)
+                .map_err(|error| Error::FromSqlConversionFailure(1, Type::Text, error.into()))?;
+            records.insert(row.get("key")?, record);
+            Ok(())
+        }))?;
+        Ok(records)
+    }
+
+    /// Replaces a record, and begins or ends its lowered period.
+    pub fn store_limit_record(
+        &self,
+        key: &str,
+        record: &LimitRecord,
+        now_s: i64,
+    ) -> Result<(), HistoryError> {
+        let channel = id(record.channel);
+        let store = || {
+            let text = serde_json::to_string(record)
+                .map_err(|error| Error::ToSqlConversionFailure(error.into()))?;
+            let transaction = self.connection.unchecked_transaction()?;
+
+            // After a splice, the period goes on under the new id.
+            let end = "UPDATE lowered_periods SET to_s = ?2 WHERE to_s IS NULL AND channel IN \
+                       (SELECT json_extract(record, '$.channel') FROM announced_limits \
+                       WHERE key = ?1) AND NOT (?3 AND channel = ?4)";
+            transaction.execute(end, params![key, now_s, record.is_lowered(), channel])?;
+            let begin = "INSERT OR REPLACE INTO lowered_periods SELECT ?1, ?2, NULL WHERE ?3 AND \
+                         NOT EXISTS (SELECT 1 FROM lowered_periods \
+                         WHERE channel = ?1 AND to_s IS NULL)";
+            transaction.execute(begin, params![channel, now_s, record.is_lowered()])?;
+            let prune = "DELETE FROM lowered_periods WHERE channel = ?1 AND to_s < ?2";
+            transaction.execute(prune, [channel, now_s.saturating_sub(PERIODS_KEPT_S)])?;
+
+            let replace = "INSERT OR REPLACE INTO announced_limits VALUES (?1, ?2)";
+            transaction.execute(replace, [key, &text])?;
+            transaction.commit()
+        };
+        self.wrap(store())
+    }
+
+    /// The limit in a channel's last recorded policy, if it can be the ceiling of a lowered one.
+    pub fn last_ceiling_msat(
+        &self,
+        channel: u64,
+        lowered_msat: u64,
+    ) -> Result<Option<u64>, HistoryError> {
+        let policy = match self.confirmed(channel, 1)?.pop() {
+            Some(change) => Some(change.new),
+            None => self.seen_first(channel)?.map(|(_, policy)| policy),
+        };
+        let limit_msat = policy.map(|policy| policy.max_htlc_msat.unsigned_abs());
+        Ok(limit_msat.filter(|msat| *msat > lowered_msat && !is_marked(*msat)))
+    }
+
+    /// Whether a recorded change has set a channel's limit to this amount.
+    pub fn has_set_limit(&self, channel: u64, msat: u64) -> Result<bool, HistoryError> {
+        let changes = self.confirmed(channel, CHANGES_SEARCHED)?;
+        let mut limits = changes.iter().map(|change| [change.old, change.new]);
+        let has_limit = |policy: Policy| policy.max_htlc_msat.unsigned_abs() == msat;
+        Ok(limits.any(|policies| policies.map(has_limit) == [false, true]))
+    }
+
+    /// Deletes the record of a closed channel.
+    pub fn delete_limit_record(&self, key: &str) -> Result<(), HistoryError> {
+        let sql = "DELETE FROM announced_limits WHERE key = ?1";
+        self.wrap(self.connection.execute(sql, [key])).map(drop)
+    }
+
+    /// The periods since `from_s` in which a channel's limit was lowered, oldest first. One that
+    /// has not ended lasts for ever.
+    pub fn lowered_periods(&self, channel: u64, from_s: i64) -> Result<Vec<Span>, HistoryError> {
+        // A history that is only read may be of an earlier release.
+        if !self.wrap(has_table(&self.connection, "lowered_periods"))? {
+            return Ok(Vec::new());
+        }
+
+        let sql = "SELECT from_s, to_s FROM lowered_periods \
+                   WHERE channel = ?1 AND (to_s IS NULL OR to_s > ?2) ORDER BY from_s";
+        let read = |row: &Row<'_>| {
+            let to_s: Option<i64> = row.get(1)?;
+            Ok(Span { from_s: row.get(0)?, to_s: to_s.unwrap_or(i64::MAX) })
+        };
+        let all = || {
+            self.connection.prepare_cached(sql)?.query_map([id(channel), from_s], read)?.collect()
+        };
+        self.wrap(all())
+    }
+}

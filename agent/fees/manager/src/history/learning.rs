@@ -1,0 +1,202 @@
+//! What the fee learner remembers of each channel, and the ids that a channel has had.
+//!
+//! Earlier releases ignore these tables, so they need no version of the schema.
+
+use crate::history::rows::id;
+use crate::history::{FeeHistory, HistoryError};
+use debal_fees::learn::pricing::Anchor;
+use debal_fees::learned::{MarketStart, OperatorRate, RateOrigin, ResumedStart, Start};
+use rusqlite::{OptionalExtension, Row, params};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) const TABLES: &str = "
+CREATE TABLE IF NOT EXISTS learning_starts (
+    channel         INTEGER PRIMARY KEY,
+    fee_ppm         INTEGER NOT NULL,
+    local_share_ppm INTEGER NOT NULL,
+    is_estimated    INTEGER NOT NULL,
+    configured_ppm  INTEGER,
+    at_s            INTEGER NOT NULL
+);
+CREATE TABLE IF NOT EXISTS learning_peers (
+    channel  INTEGER PRIMARY KEY,
+    peer     TEXT NOT NULL,
+    closed_s INTEGER
+);
+CREATE TABLE IF NOT EXISTS market_starts (
+    channel     INTEGER PRIMARY KEY,
+    market_ppm  INTEGER NOT NULL,
+    market_at_s INTEGER NOT NULL
+);
+-- Release 0.1.4 replaces a start without deleting this row, so it names the start's rate too.
+CREATE TABLE IF NOT EXISTS resumed_starts (
+    channel       INTEGER PRIMARY KEY,
+    fee_ppm       INTEGER NOT NULL,
+    resumed_ppm   INTEGER NOT NULL,
+    was_automated INTEGER NOT NULL
+);
+";
+
+/// The start of a closed channel passes to the next one with its peer for this long.
+const INHERITED_S: i64 = 90 * debal_fees::learn::DAY_S;
+
+impl FeeHistory {
+    /// Records the peer of each `open` channel, and the time since which the others are closed.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn note_peers(&self, open: &BTreeMap<u64, &str>, now_s: i64) -> Result<(), HistoryError> {
+        let update = || {
+            let sql = "SELECT channel FROM learning_peers WHERE closed_s IS NULL";
+            let read = |row: &Row<'_>| row.get(0).map(i64::cast_unsigned);
+            let known: rusqlite::Result<BTreeSet<u64>> =
+                self.connection.prepare_cached(sql)?.query_map([], read)?.collect();
+            let known = known?;
+            if known.iter().eq(open.keys()) {
+                return Ok(());
+            }
+
+            let transaction = self.connection.unchecked_transaction()?;
+            for channel in known.iter().filter(|channel| !open.contains_key(channel)) {
+                let sql = "UPDATE learning_peers SET closed_s = ?2 WHERE channel = ?1";
+                transaction.execute(sql, params![id(*channel), now_s])?;
+            }
+            for (channel, peer) in open.iter().filter(|(channel, _)| !known.contains(channel)) {
+                let sql = "INSERT OR REPLACE INTO learning_peers VALUES (?1, ?2, NULL)";
+                transaction.execute(sql, params![id(*channel), peer])?;
+            }
+            transaction.commit()
+        };
+        self.wrap(update())
+    }
+
+    /// The peer of each channel that is open, or has closed recently.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn recent_peers(&self, now_s: i64) -> Result<BTreeMap<u64, String>, HistoryError> {
+        let sql =
+            "SELECT channel, peer FROM learning_peers WHERE closed_s IS NULL OR closed_s > ?1";
+        let read = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
+        let since_s = now_s.saturating_sub(INHERITED_S);
+        let all = || self.connection.prepare_cached(sql)?.query_map([since_s], read)?.collect();
+        self.wrap(all())
+    }
+
+    /// Where each channel's learning began.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn learning_starts(&self) -> Result<BTreeMap<u64, Start>, HistoryError> {
+        let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s, \
+                   market_ppm, market_at_s, resumed_ppm, was_automated \
+                   FROM learning_starts LEFT JOIN market_starts USING (channel) \
+                   LEFT JOIN resumed_starts USING (channel, fee_ppm)";
+        let read = |row: &Row<'_>| {
+            let start = Start {
+                anchor: Anchor { fee_ppm: row.get(1)?, local_share_ppm: row.get(2)? },
+                is_estimated: row.get(3)?,
+                configured_ppm: row.get(4)?,
+                at_s: row.get(5)?,
+                market: match row.get(6)? {
+                    Some(fee_ppm) => Some(MarketStart { fee_ppm, at_s: row.get(7)? }),
+                    None => None,
+                },
+                resumed: match row.get(8)? {
+                    Some(fee_ppm) => Some(ResumedStart { fee_ppm, was_automated: row.get(9)? }),
+                    None => None,
+                },
+            };
+            Ok((row.get::<_, i64>(0)?.cast_unsigned(), start))
+        };
+        let all = || self.connection.prepare_cached(sql)?.query_map([], read)?.collect();
+        self.wrap(all())
+    }
+
+    /// Replaces the starts of some channels.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn keep_learning_starts(
+        &mut self,
+        starts: &BTreeMap<u64, Start>,
+    ) -> Result<(), HistoryError> {
+        if starts.is_empty() {
+            return Ok(());
+        }
+        let sql = "INSERT OR REPLACE INTO learning_starts VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
+        let kept = (|| {
+            let transaction = self.connection.transaction()?;
+            for (channel, start) in starts {
+                transaction.prepare_cached(sql)?.execute(params![
+                    id(*channel),
+                    start.anchor.fee_ppm,
+                    start.anchor.local_share_ppm,
+                    start.is_estimated,
+                    start.configured_ppm,
+                    start.at_s,
+                ])?;
+                match start.market {
+                    Some(MarketStart { fee_ppm, at_s }) => transaction
+                        .prepare_cached("INSERT OR REPLACE INTO market_starts VALUES (?1, ?2, ?3)")?
+                        .execute(params![id(*channel), fee_ppm, at_s])?,
+                    None => transaction
+                        .prepare_cached("DELETE FROM market_starts WHERE channel = ?1")?
+                        .execute([id(*channel)])?,
+                };
+                match start.resumed {
+                    Some(ResumedStart { fee_ppm, was_automated }) => transaction
+                        .prepare_cached(
+                            "INSERT OR REPLACE INTO resumed_starts VALUES (?1, ?2, ?3, ?4)",
+                        )?
+                        .execute(params![
+                            id(*channel),
+                            start.anchor.fee_ppm,
+                            fee_ppm,
+                            was_automated
+                        ])?,
+                    None => transaction
+                        .prepare_cached("DELETE FROM resumed_starts WHERE channel = ?1")?
+                        .execute([id(*channel)])?,
+                };
+            }
+            transaction.commit()
+        })();
+        self.wrap(kept)
+    }
+
+    /// A channel's last rate that was neither learned nor rolled back.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn operator_rate(&self, channel: u64) -> Result<Option<OperatorRate>, HistoryError> {
+        let sql = "SELECT new_fee_ppm, ended_s, origin = 'foreign' FROM changes WHERE channel = ?1 \
+                   AND state = 'confirmed' AND origin IN ('rules', 'foreign') \
+                   AND new_fee_ppm != old_fee_ppm AND NOT EXISTS (SELECT 1 FROM changes AS undo \
+                   WHERE undo.undoes = changes.change_id AND undo.state = 'confirmed') \
+                   ORDER BY change_id DESC LIMIT 1";
+        let rate = |ppm: i64| u32::try_from(ppm.max(0)).unwrap_or(u32::MAX);
+        let read = |row: &Row<'_>| {
+            let origin = if row.get(2)? { RateOrigin::Foreign } else { RateOrigin::Rule };
+            Ok(OperatorRate { fee_ppm: rate(row.get(0)?), origin, at_s: row.get(1)? })
+        };
+        let last =
+            || self.connection.prepare_cached(sql)?.query_row([id(channel)], read).optional();
+        if let Some(rate) = self.wrap(last())? {
+            return Ok(Some(rate));
+        }
+        Ok(self.seen_first(channel)?.map(|(at_s, policy)| OperatorRate {
+            fee_ppm: rate(policy.fee_ppm),
+            origin: RateOrigin::Initial,
+            at_s,
+        }))
+    }
+
+    /// A start from a clock that was ahead would outrank every later rate of the operator's.
+    pub(crate) fn limit_start_times(&self, now_s: i64) -> Result<(), HistoryError> {
+        let sql = "UPDATE learning_starts SET at_s = ?1 WHERE at_s > ?1";
+        self.wrap(self.connection.execute(sql, [now_s]))?;
+        let sql = "UPDATE market_starts SET market_at_s = ?1 WHERE market_at_s > ?1";
+        self.wrap(self.connection.execute(sql, [now_s])).map(drop)
+    }
+}

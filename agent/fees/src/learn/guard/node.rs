@@ -1,0 +1,120 @@
+//! The rest of the node: how far its revenue has moved, or may have moved, without a fee change.
+
+use super::{Total, days};
+use crate::learn::span::{Forward, Span};
+use crate::learn::{DAY_S, WEEK_S};
+use std::collections::BTreeMap;
+
+/// Unchanged channels make a trend only if the period would have had this many equal bursts.
+/// With fewer, chance alone moves it by more than a quarter.
+const TREND_BURSTS: f64 = 16.0;
+/// A trend beyond this, either way, is cut: it is more likely an accident of few large forwards.
+const TREND_MAX: f64 = 5.0;
+/// Bounds the work for a forward with a wrong time.
+const DAYS_MAX: usize = 4_000;
+
+/// One channel's sales, and the events that affected them.
+#[derive(Debug, Clone, Default)]
+pub struct ChannelPast {
+    /// Its outgoing forwards, ascending by time.
+    pub forwards: Vec<Forward>,
+    /// When it opened, closed or changed its policy, in Unix seconds.
+    pub changes_s: Vec<i64>,
+}
+
+/// The sales of all channels. One reading serves every change.
+#[derive(Debug, Clone)]
+pub struct NodePast {
+    channels: BTreeMap<u64, ChannelPast>,
+    /// The first forward.
+    first_s: Option<i64>,
+    /// The totals of each 24 hours from then on.
+    daily: Vec<Total>,
+}
+
+/// The factor by which a channel's revenue would have moved without its change.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Trend {
+    pub(super) factor: f64,
+    /// Its variance, relative to its square.
+    pub(super) variance: f64,
+}
+
+impl NodePast {
+    /// Sums the channels' days.
+    #[must_use]
+    pub fn new(channels: BTreeMap<u64, ChannelPast>) -> Self {
+        let firsts = channels.values().filter_map(|channel| channel.forwards.first());
+        let lasts = channels.values().filter_map(|channel| channel.forwards.last());
+        let first_s = firsts.map(|forward| forward.at_s).min();
+        let last_s = lasts.map(|forward| forward.at_s).max();
+
+        let day_total = |from_s: i64| {
+            let day = [Span { from_s, to_s: from_s.saturating_add(DAY_S) }];
+            channels.values().map(|channel| Total::of(&channel.forwards, &day)).sum()
+        };
+        let recorded_s = first_s.unwrap_or(0)..=last_s.unwrap_or(0);
+        let daily = recorded_s.step_by(DAY_S as usize).take(DAYS_MAX).map(day_total).collect();
+        Self { channels, first_s, daily }
+    }
+
+    /// The time of the first forward, in Unix seconds.
+    #[must_use]
+    pub const fn first_s(&self) -> Option<i64> {
+        self.first_s
+    }
+
+    pub(super) fn forwards_of(&self, channel: u64) -> &[Forward] {
+        self.channels.get(&channel).map_or(&[], |channel| &channel.forwards)
+    }
+
+    /// The trend for a change of `channel`. Other changed channels would hide a loss that they
+    /// share, so only unchanged ones count.
+    pub(super) fn trend(&self, channel: u64, baseline: &[Span], after: Span) -> Trend {
+        let from_s = baseline.iter().map(|span| span.from_s).min().unwrap_or(after.from_s);
+        let compared = Span { from_s, to_s: after.to_s };
+        let unchanged = self.channels.iter().filter(|(id, other)| {
+            **id != channel && !other.changes_s.iter().any(|at_s| compared.holds(*at_s))
+        });
+        let total = |spans: &[Span]| -> Total {
+            unchanged.clone().map(|(_, other)| Total::of(&other.forwards, spans)).sum()
+        };
+
+        let before = total(baseline);
+        let windows =
+            days(baseline.iter().map(|span| span.length_s()).sum()) / days(after.length_s());
+        let equal_bursts = before.fees_msat.powi(2) / before.squares.max(1.0) / windows;
+        if equal_bursts < TREND_BURSTS {
+            let variance = self.variation(baseline, after) * (1.0 + 1.0 / windows);
+            return Trend { factor: 1.0, variance };
+        }
+
+        let factor = windows * total(&[after]).fees_msat / before.fees_msat;
+        let factor = factor.clamp(1.0 / TREND_MAX, TREND_MAX);
+        Trend { factor, variance: (1.0 / factor + 1.0 / windows) / equal_bursts }
+    }
+
+    /// The relative variance of the node's revenue in a period like `after`, beyond the chance
+    /// of single payments. It compares all earlier periods that lie as far apart as the baseline's.
+    fn variation(&self, baseline: &[Span], after: Span) -> f64 {
+        let whole_days = |seconds: i64| usize::try_from(seconds / DAY_S).unwrap_or(0);
+        let past_days = whole_days(after.from_s.saturating_sub(self.first_s.unwrap_or(i64::MAX)));
+        let past = self.daily.get(..past_days).unwrap_or(&self.daily);
+        let periods: Vec<Total> = past
+            .windows(whole_days(after.length_s()).max(1))
+            .map(|period| period.iter().copied().sum())
+            .collect();
+
+        let mut excess = 0.0;
+        let mut scale = 0.0;
+        let shifts_s = baseline.iter().map(|span| after.from_s.saturating_sub(span.from_s));
+        for shift_s in shifts_s.chain([WEEK_S]) {
+            for (earlier, later) in periods.iter().zip(periods.iter().skip(whole_days(shift_s))) {
+                let difference = later.fees_msat - earlier.fees_msat;
+                excess += difference.powi(2) - earlier.squares - later.squares;
+                scale += (earlier.fees_msat + later.fees_msat).powi(2) / 2.0;
+            }
+        }
+        (excess / scale.max(1.0)).max(0.0)
+    }
+}

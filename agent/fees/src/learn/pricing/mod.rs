@@ -1,0 +1,181 @@
+//! The learned rate of a peer's channels: a curve over their balance, and how far evidence has
+//! moved it.
+//!
+//! The curve begins at the operator's rate or at a market rate. Selling out raises it. The
+//! posterior over demand curves then pulls it towards the rate that earns most, as far as there are
+//! forwards. Failed forwards are free to cause, so they are no input.
+
+mod curve;
+mod evidence;
+#[cfg(test)]
+mod tests;
+mod tuning;
+
+pub use curve::RateCurve;
+pub use tuning::Tuning;
+
+use crate::learn::traffic::{ChannelDemand, NodeDemand};
+use curve::Markdown;
+use evidence::{Evidence, Pool};
+
+/// The share of the inflow that offsets the recent outflow at any balance.
+const INFLOW_SHARE: f64 = 0.65;
+/// The start of a channel that has its node's default rate, at half of its capacity.
+const USUAL_PPM: f64 = 330.0;
+/// The exponent with which the competitors' rate moves an estimated start.
+const COMPETITORS_WEIGHT: f64 = 0.3;
+/// A quiet weekend starts no markdown. After it, each halving takes this long again, and this many
+/// more missed bursts.
+const MARKDOWN_DAYS: f64 = 2.0;
+const MARKDOWN_BURSTS: f64 = 4.0;
+
+/// The point through which a channel's curve passes before any evidence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Anchor {
+    /// The operator's rate.
+    pub fee_ppm: u32,
+    /// The local balance, in millionths of the capacity.
+    pub local_share_ppm: u32,
+}
+
+impl Anchor {
+    /// The operator's rate at a balance.
+    #[must_use]
+    pub fn new(fee_ppm: u32, local_sat: u64, capacity_sat: u64) -> Self {
+        let share = (local_sat as f64 / capacity_sat.max(1) as f64).min(1.0);
+        Self { fee_ppm, local_share_ppm: (1e6 * share) as u32 }
+    }
+
+    /// A rate at half of the capacity.
+    #[must_use]
+    pub const fn at_half(fee_ppm: u32) -> Self {
+        Self { fee_ppm, local_share_ppm: 500_000 }
+    }
+
+    /// For a channel whose rate nobody has chosen.
+    #[must_use]
+    pub fn for_default_rate(competitors_ppm: Option<u32>) -> Self {
+        Self::estimated(USUAL_PPM, competitors_ppm)
+    }
+
+    /// `competitors_ppm` is the typical rate of other nodes towards the peer. Anyone can announce
+    /// such rates, so their effect is small.
+    #[must_use]
+    pub fn estimated(usual_ppm: f64, competitors_ppm: Option<u32>) -> Self {
+        let ratio = competitors_ppm.map_or(1.0, |ppm| (f64::from(ppm.min(5_000)) + 100.0) / 400.0);
+        Self::at_half((usual_ppm * ratio.powf(COMPETITORS_WEIGHT)) as u32)
+    }
+}
+
+/// The source of an [`Anchor`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AnchorKind {
+    /// The operator has chosen the rate.
+    Operator,
+    /// An estimate replaces the node's default.
+    Usual,
+    /// The operator has chosen market rates, which have a steeper curve.
+    Market,
+}
+
+/// A peer has no curve, because one of its figures is infinite or not a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotFinite;
+
+/// One of a peer's channels.
+#[derive(Clone, Copy, Debug)]
+pub struct AnchoredChannel<'a> {
+    /// Its demand.
+    pub demand: &'a ChannelDemand,
+    /// Where its curve began.
+    pub anchor: Anchor,
+}
+
+/// The channels with one peer. Senders and the node use them interchangeably, so they have one
+/// rate.
+#[derive(Clone, Debug)]
+pub struct Peer<'a> {
+    /// At least one.
+    pub channels: Vec<AnchoredChannel<'a>>,
+    /// The source of their anchors.
+    pub anchor_kind: AnchorKind,
+    /// The lowest rate that the rules allow.
+    pub min_ppm: u32,
+    /// The rate that rebalancing into these channels has recently cost.
+    pub replacement_ppm: Option<u32>,
+}
+
+impl Peer<'_> {
+    fn sum(&self, of: impl Fn(&ChannelDemand) -> f64) -> f64 {
+        self.channels.iter().map(|channel| of(channel.demand)).sum()
+    }
+
+    /// The evidence that takes a rate below the operator's. On a quiet node a wrong cut stays for
+    /// months, and on a busy one the next days correct it.
+    fn bursts_for_cut(&self, node: &NodeDemand, tuning: &Tuning) -> f64 {
+        if self.anchor_kind != AnchorKind::Operator {
+            return 0.0;
+        }
+        tuning.cut_bursts * (tuning.quiet_bursts_per_day / node.typical_bursts).min(1.0).powi(2)
+    }
+
+    /// The posterior assumes steady demand, so old sales at a high rate would keep that rate for
+    /// months after their customers have left.
+    fn markdown(&self, node: &NodeDemand, tuning: &Tuning) -> Markdown {
+        let missed_bursts = self.sum(|demand| demand.silence.missed_bursts);
+        // Customers that have moved to a parallel channel are not lost.
+        let days = self.channels.iter().map(|channel| channel.demand.silence.days).reduce(f64::min);
+        let by_bursts = (missed_bursts - tuning.lost_bursts) / MARKDOWN_BURSTS;
+        let by_time = days.unwrap_or(0.0) / MARKDOWN_DAYS - 1.0;
+        let spare_bursts = missed_bursts - self.bursts_for_cut(node, tuning);
+        Markdown {
+            halvings: by_bursts.min(by_time).max(0.0),
+            lowest_share: tuning.deepest_cut(spare_bursts).max(0.5),
+        }
+    }
+
+    fn curve(&self, node: &NodeDemand, tuning: &Tuning) -> RateCurve {
+        let capacity_sat = self.sum(|demand| demand.state.capacity_sat as f64).max(1.0);
+        let anchor_sat = self.channels.iter().map(|channel| {
+            channel.demand.state.capacity_sat as f64 * f64::from(channel.anchor.local_share_ppm)
+        });
+        // lnd's senders price a hop at the highest rate of its channels.
+        let anchor_ppm = self.channels.iter().map(|channel| channel.anchor.fee_ppm).max();
+        let inflow_sat = self.sum(|demand| demand.recent.in_sat);
+        let outflow_sat =
+            self.sum(|demand| demand.recent.scarce_out_sat) - INFLOW_SHARE * inflow_sat;
+        let is_market = self.anchor_kind == AnchorKind::Market;
+        RateCurve {
+            anchor_ppm: f64::from(anchor_ppm.unwrap_or(0).max(self.min_ppm).max(1)),
+            learned_factor: 1.0,
+            local_sat: self.sum(|demand| demand.state.local_sat as f64),
+            anchor_sat: anchor_sat.sum::<f64>() / 1e6,
+            capacity_sat,
+            forwards: self.sum(|demand| demand.forwards.into()) as u32,
+            replacement_ppm: self.replacement_ppm.unwrap_or(0),
+            slope: if is_market { tuning.market_slope } else { tuning.slope },
+            falling_share: if is_market { 1.0 } else { tuning.falling_share },
+            sell_out: (tuning.sell_out_gain * outflow_sat / capacity_sat)
+                .min(tuning.sell_out_max)
+                .max(0.0),
+            returned_share: (inflow_sat / self.sum(|demand| demand.recent.out_sat).max(1.0))
+                .min(1.0),
+            markdown: self.markdown(node, tuning),
+        }
+    }
+}
+
+/// The curves of a node's peers, in their order. A peer without one does not affect the others.
+#[must_use]
+pub fn rate_curves(
+    peers: &[Peer<'_>],
+    node: &NodeDemand,
+    tuning: &Tuning,
+) -> Vec<Result<RateCurve, NotFinite>> {
+    let evidence: Vec<_> = peers.iter().map(|peer| Evidence::new(peer, node, tuning)).collect();
+    let pool = Pool::new(evidence.iter().flatten());
+    let sum = |of: fn(&ChannelDemand) -> f64| peers.iter().map(|peer| peer.sum(of)).sum::<f64>();
+    let fees = sum(|demand| demand.sold_sat as f64 * demand.paid_ppm.unwrap_or(0) as f64);
+    let credit_ppm = tuning.inflow_credit * fees / sum(|demand| demand.sold_sat as f64).max(1.0);
+    evidence.into_iter().map(|own| own?.learn(&pool, credit_ppm, tuning)).collect()
+}

@@ -1,0 +1,242 @@
+//! The node's own payments and receipts.
+//!
+//! They use liquidity as forwards do, but earn nothing. They therefore stand beside a channel's
+//! forwards, where no price reads them.
+
+use super::flow::is_same_burst;
+use crate::learn::DAY_S;
+use std::collections::BTreeMap;
+use std::f64::consts::LN_2;
+
+/// A rate is the higher of two means with these half-lives. It follows a rise within days, and
+/// outlasts a week in which a full node could receive nothing.
+const LONG_HALF_LIFE_DAYS: f64 = 30.0;
+const SHORT_HALF_LIFE_DAYS: f64 = 3.0;
+/// As with forwards, one burst is expected to recur at most once in this time.
+const BURST_DAYS: f64 = 7.0;
+
+/// A settled payment to or from another node.
+#[derive(Clone, Debug, Default)]
+pub struct OwnPayment {
+    /// Unix seconds.
+    pub at_s: i64,
+    /// Whether the node has received it.
+    pub is_receipt: bool,
+    /// Its amount in each channel.
+    pub parts_msat: BTreeMap<u64, u64>,
+}
+
+impl OwnPayment {
+    /// The sum of its parts.
+    #[must_use]
+    pub fn amount_msat(&self) -> u64 {
+        self.parts_msat.values().copied().fold(0, u64::saturating_add)
+    }
+}
+
+/// The expected payments in one direction.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct OwnFlow {
+    /// The mean amount.
+    pub sat_per_day: f64,
+    /// The same over the long half-life alone, which one payment changes little.
+    pub steady_sat_per_day: f64,
+    /// The amount of the payment that a random sat was part of.
+    pub payment_sat: f64,
+    /// The past amount, with a half-life of 30 days.
+    pub volume_sat: f64,
+    /// The number of payments that it rests on.
+    pub payments: u64,
+}
+
+impl OwnFlow {
+    /// The amount of some days, plus one standard deviation.
+    #[must_use]
+    pub fn needed_sat(&self, days: f64) -> f64 {
+        let mean_sat = self.sat_per_day * days;
+        mean_sat + (mean_sat * self.payment_sat).sqrt()
+    }
+}
+
+/// The own payments and receipts of a channel, or of the node.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct OwnDemand {
+    /// Payments to other nodes.
+    pub sent: OwnFlow,
+    /// Payments from other nodes.
+    pub received: OwnFlow,
+}
+
+impl OwnDemand {
+    /// Whether any are expected.
+    #[must_use]
+    pub fn has_traffic(&self) -> bool {
+        self.sent.sat_per_day > 0.0 || self.received.sat_per_day > 0.0
+    }
+}
+
+fn days(from_s: i64, to_s: i64) -> f64 {
+    to_s.saturating_sub(from_s).max(0) as f64 / DAY_S as f64
+}
+
+/// The sums of one direction. The largest payment counts only as much as the second largest, so
+/// that a single swap or transfer is no demand.
+#[derive(Clone, Copy, Debug, Default)]
+struct Stream {
+    until_s: i64,
+    long_sat: f64,
+    long_squares: f64,
+    short_sat: f64,
+    largest_sat: f64,
+    second_sat: f64,
+    payments: u64,
+    bursts: f64,
+    burst_began_s: Option<i64>,
+}
+
+impl Stream {
+    fn fade(&mut self, to_s: i64) {
+        let days = days(self.until_s, to_s);
+        let kept = (-days / LONG_HALF_LIFE_DAYS).exp2();
+        self.long_sat *= kept;
+        self.long_squares *= kept;
+        self.short_sat *= (-days / SHORT_HALF_LIFE_DAYS).exp2();
+        self.until_s = self.until_s.max(to_s);
+    }
+
+    fn add(&mut self, at_s: i64, amount_msat: u64) {
+        self.fade(at_s);
+        let amount_sat = amount_msat as f64 / 1e3;
+        let counted_sat = amount_sat.min(self.largest_sat);
+        // The part of the largest payment that this one bears out.
+        let added_sat = counted_sat + (counted_sat - self.second_sat).max(0.0);
+        self.second_sat = self.second_sat.max(counted_sat);
+        self.largest_sat = self.largest_sat.max(amount_sat);
+        self.long_sat += added_sat;
+        self.long_squares += added_sat * counted_sat;
+        self.short_sat += added_sat;
+        self.payments += 1;
+        if !self.burst_began_s.is_some_and(|began_s| is_same_burst(began_s, at_s)) {
+            self.burst_began_s = Some(at_s);
+            self.bursts += 1.0;
+        }
+    }
+
+    fn estimate(mut self, first_s: i64, now_s: i64) -> OwnFlow {
+        self.fade(now_s);
+        let observed_days = days(first_s, now_s).max(1.0);
+        let mean = |sum_sat: f64, half_life_days: f64| {
+            sum_sat * LN_2 / half_life_days / (1.0 - (-observed_days / half_life_days).exp2())
+        };
+        let long = mean(self.long_sat, LONG_HALF_LIFE_DAYS);
+        let short = mean(self.short_sat, SHORT_HALF_LIFE_DAYS);
+        let most = self.long_sat * self.bursts / BURST_DAYS;
+        OwnFlow {
+            sat_per_day: long.max(short).min(most),
+            steady_sat_per_day: long.min(most),
+            payment_sat: self.long_squares / self.long_sat.max(1.0),
+            volume_sat: self.long_sat,
+            payments: self.payments,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Streams {
+    sent: Stream,
+    received: Stream,
+}
+
+impl Streams {
+    fn add(&mut self, payment: &OwnPayment, amount_msat: u64) {
+        let stream = if payment.is_receipt { &mut self.received } else { &mut self.sent };
+        stream.add(payment.at_s, amount_msat);
+    }
+}
+
+/// The sums of a node's own payments. Their size does not depend on the number of payments.
+#[derive(Clone, Debug, Default)]
+pub struct OwnTally {
+    first_s: Option<i64>,
+    node: Streams,
+    channels: BTreeMap<u64, Streams>,
+}
+
+impl OwnTally {
+    /// Adds the next payment in the order of time.
+    pub fn add(&mut self, payment: &OwnPayment) {
+        self.first_s.get_or_insert(payment.at_s);
+        self.node.add(payment, payment.amount_msat());
+        for (channel, amount_msat) in &payment.parts_msat {
+            self.channels.entry(*channel).or_default().add(payment, *amount_msat);
+        }
+    }
+
+    fn estimate(&self, streams: &Streams, now_s: i64) -> OwnDemand {
+        let first_s = self.first_s.unwrap_or(now_s);
+        OwnDemand {
+            sent: streams.sent.estimate(first_s, now_s),
+            received: streams.received.estimate(first_s, now_s),
+        }
+    }
+
+    /// Leaves only the receipts.
+    pub fn forget_sent(&mut self) {
+        for streams in self.channels.values_mut().chain([&mut self.node]) {
+            streams.sent = Stream::default();
+        }
+    }
+
+    /// The estimate for all channels together.
+    #[must_use]
+    pub fn of_node(&self, now_s: i64) -> OwnDemand {
+        self.estimate(&self.node, now_s)
+    }
+
+    pub(super) fn of_channel(&self, id: u64, now_s: i64) -> Option<OwnDemand> {
+        Some(self.estimate(self.channels.get(&id)?, now_s))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::learn::traffic::{ChannelState, DemandModel, RecordedHistory};
+
+    /// One payment every two hours, over channel 1.
+    fn tally(amounts_sat: &[u64]) -> OwnTally {
+        let mut tally = OwnTally::default();
+        for (index, sat) in (0..).zip(amounts_sat) {
+            let parts_msat = [(1, sat * 1_000)].into();
+            tally.add(&OwnPayment { at_s: index * 7_200, is_receipt: false, parts_msat });
+        }
+        tally
+    }
+
+    #[test]
+    fn a_steady_flow_is_its_own_rate_and_one_large_payment_adds_nothing() {
+        let mut amounts_sat = [10_000; 120];
+        let steady = tally(&amounts_sat).of_node(10 * DAY_S).sent;
+        assert!((steady.sat_per_day / 120_000.0 - 1.0).abs() < 0.02, "{steady:?}");
+        amounts_sat[110] = 50_000_000;
+        assert_eq!(tally(&amounts_sat).of_node(10 * DAY_S).sent, steady);
+        assert!(!tally(&[50_000_000]).of_node(0).has_traffic());
+        assert_eq!(tally(&[]).of_node(0), OwnDemand::default());
+    }
+
+    #[test]
+    fn own_payments_deplete_a_channel_and_leave_its_forwards_alone() {
+        let channels = [ChannelState::new(1, 4_000_000, 300_000)];
+        let Ok(forwards) =
+            DemandModel::default().estimate(&channels, &RecordedHistory::default(), DAY_S);
+        let mut demand = forwards.clone();
+        demand.add_own_payments(&tally(&[200_000; 12]), DAY_S);
+        let channel = demand.channel(1).unwrap();
+        let median_s = demand.outlook(channel, 260_000, 3_600_000).depletion.quantile_s(0.5);
+        assert!(
+            median_s.is_some_and(|time_s| (3_600..6 * 3_600).contains(&time_s)),
+            "{median_s:?}"
+        );
+        assert_eq!(channel.outgoing, forwards.channel(1).unwrap().outgoing);
+    }
+}

@@ -1,0 +1,434 @@
+//! Replays a channel's records in the order of time, and sums up what the model needs of them.
+
+use super::flow::{Flow, TELLING_SAT, is_same_burst};
+use super::{ChannelState, Records};
+use crate::learn::DAY_S;
+use crate::learn::span::{Sample, Span};
+use std::collections::BTreeMap;
+use std::f64::consts::LN_2;
+
+/// Fee rates are grouped into classes that differ by this factor, from 1 ppm up.
+const CLASS_FACTOR: f64 = 1.15;
+pub(crate) const RATE_CLASSES: usize = 76;
+/// The half-life of what a fee rate has sold.
+const TRIAL_HALF_LIFE_DAYS: f64 = 28.0;
+/// The half-life of failed forwards.
+const FAILURE_HALF_LIFE_DAYS: f64 = 5.0;
+/// In the rate that customers have paid, a sale fades with later sales of this share of the
+/// capacity. If it faded with time, one tiny payment could set that rate after a pause.
+const PAID_MEMORY_SHARE: f64 = 0.5;
+/// The half-life of a sale in the net outflow, in days in stock.
+const OUTFLOW_HALF_LIFE_DAYS: f64 = 6.0;
+const COMMITMENT_SAT: f64 = 10_000.0;
+/// In that outflow, a sale counts more the less there was to sell: by this power of the capacity
+/// over the stock plus [`SCANT_SAT`]. A channel that sells whatever arrives is sold out too.
+const SCARCE_SALE_POWER: f64 = 0.6;
+const SCANT_SAT: f64 = 300_000.0;
+const LONG_AGO_S: i64 = 14 * DAY_S;
+/// Retries within this time are one payment.
+const RETRY_S: i64 = 60;
+
+pub(crate) fn class_ppm(class: usize) -> f64 {
+    CLASS_FACTOR.powf(class as f64)
+}
+
+fn rate_class(fee_ppm: u32) -> usize {
+    let class = f64::from(fee_ppm.max(1)).ln() / CLASS_FACTOR.ln();
+    (class.round() as usize).min(RATE_CLASSES - 1)
+}
+
+fn kept_after(days: f64, half_life_days: f64) -> f64 {
+    (-days * LN_2 / half_life_days).exp()
+}
+
+/// What one class of fee rates has sold.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct RateTrial {
+    /// Days in stock.
+    pub(crate) days: f64,
+    pub(crate) payments: f64,
+}
+
+/// The faded amounts of a channel's last days in stock.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct RecentFlow {
+    pub(crate) in_sat: f64,
+    pub(crate) out_sat: f64,
+    /// The outflow, weighted by [`SCARCE_SALE_POWER`].
+    pub(crate) scarce_out_sat: f64,
+}
+
+/// The time in stock without a sale. A burst halves it, so that one customer who comes back at a
+/// lower rate does not restore the higher one.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Silence {
+    pub(crate) days: f64,
+    /// The bursts that the channel's own past predicted for that time.
+    pub(crate) missed_bursts: f64,
+}
+
+/// The payments that a lack of balance has cost.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Shortage {
+    /// The time out of stock in which failures would have been seen.
+    pub(super) days: f64,
+    /// The time out of stock under a lowered limit, in which senders did not try.
+    pub(super) unobserved_days: f64,
+    pub(super) bursts: f64,
+    burst_began_s: Option<i64>,
+    last_s: Option<i64>,
+}
+
+/// Sums over the whole window, which do not fade.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Totals {
+    pub(super) forwards: u32,
+    pub(super) fees_sat: f64,
+    pub(super) failed_sat: f64,
+    pub(super) failed_squares: f64,
+    pub(super) stocked_days: f64,
+    /// From the first to the last sale that was more than dust.
+    pub(super) sales: Option<Span>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Tally {
+    window_from_s: i64,
+    /// Earlier records are included.
+    until_s: i64,
+    local_sat: f64,
+    is_usable: bool,
+    rate_class: Option<usize>,
+    /// Until the first observed rate, fees show what the rate was, up to this class.
+    unobserved_class: Option<usize>,
+    pub(super) outgoing: Flow,
+    pub(super) incoming: Flow,
+    pub(super) shortage: Shortage,
+    pub(super) totals: Totals,
+    /// By class. They are weighted by `trial_weight`, which grows, so that none has to fade.
+    trials: BTreeMap<usize, RateTrial>,
+    trial_weight: f64,
+    pub(super) paid_sat: f64,
+    pub(super) paid_fees_sat: f64,
+    pub(super) recent: RecentFlow,
+    pub(super) silence: Silence,
+}
+
+/// The order of the variants is that of events in the same second.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Event {
+    Rate {
+        fee_ppm: u32,
+    },
+    Incoming {
+        amount_msat: u64,
+    },
+    Outgoing {
+        amount_msat: u64,
+        fee_msat: u64,
+    },
+    /// With the next observed balance, if there is one.
+    Failed {
+        amount_msat: u64,
+        later_local_msat: Option<u64>,
+    },
+    Balance {
+        local_msat: u64,
+        is_usable: bool,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct TimedEvent {
+    at_s: i64,
+    event: Event,
+}
+
+fn sat(msat: u64) -> f64 {
+    msat as f64 / 1e3
+}
+
+fn events(records: &Records, period: Span) -> Vec<TimedEvent> {
+    let mut events = Vec::new();
+    let mut add = |at_s: i64, event: Event| {
+        if period.holds(at_s) {
+            events.push(TimedEvent { at_s, event });
+        }
+    };
+    for rate in &records.rates {
+        add(rate.span.from_s, Event::Rate { fee_ppm: rate.fee_ppm });
+    }
+    for forward in &records.incoming {
+        add(forward.at_s, Event::Incoming { amount_msat: forward.amount_msat });
+    }
+    for forward in &records.outgoing {
+        let event =
+            Event::Outgoing { amount_msat: forward.amount_msat, fee_msat: forward.fee_msat };
+        add(forward.at_s, event);
+    }
+    for failure in &records.failed {
+        let later = records.samples.partition_point(|sample| sample.at_s < failure.at_s);
+        let later_local_msat = records.samples.get(later).map(|sample| sample.outbound_msat);
+        add(failure.at_s, Event::Failed { amount_msat: failure.amount_msat, later_local_msat });
+    }
+    for sample in &records.samples {
+        let event = Event::Balance { local_msat: sample.outbound_msat, is_usable: sample.active };
+        add(sample.at_s, event);
+    }
+    events.sort();
+    events
+}
+
+/// Adds the balances before the first observed one, by undoing the forwards.
+///
+/// Rebalances are unknown. They make an earlier balance look higher than it was, which counts more
+/// time as in stock and so understates demand.
+pub(super) fn infer_balances(records: &mut Records, channel: &ChannelState, period: Span) {
+    let present = Sample {
+        at_s: period.to_s,
+        outbound_msat: channel.local_sat.saturating_mul(1_000),
+        active: true,
+    };
+    let first = records.samples.first().copied().unwrap_or(present);
+    if first.at_s <= period.from_s {
+        return;
+    }
+    let capacity_msat = channel.capacity_sat.saturating_mul(1_000);
+    let mut local_msat = first.outbound_msat;
+    let mut inferred = Vec::new();
+    let before = Span { from_s: period.from_s, to_s: first.at_s.saturating_add(1) };
+    for second in events(records, before).chunk_by(|a, b| a.at_s == b.at_s).rev() {
+        if let Some(TimedEvent { at_s, .. }) = second.first().filter(|one| one.at_s < first.at_s) {
+            inferred.push(Sample { at_s: *at_s, outbound_msat: local_msat, active: true });
+        }
+        for TimedEvent { event, .. } in second.iter().rev() {
+            local_msat = match *event {
+                Event::Incoming { amount_msat } => local_msat.saturating_sub(amount_msat),
+                Event::Outgoing { amount_msat, .. } => local_msat.saturating_add(amount_msat),
+                _ => local_msat,
+            }
+            .min(capacity_msat);
+        }
+    }
+    let at_s = period.from_s.saturating_sub(1);
+    inferred.push(Sample { at_s, outbound_msat: local_msat, active: true });
+    inferred.reverse();
+    records.samples.splice(..0, inferred);
+}
+
+impl Tally {
+    /// An empty tally, at the channel's opening or at `oldest_s`, whichever is later.
+    pub(super) fn new(
+        channel: &ChannelState,
+        records: &Records,
+        oldest_s: i64,
+        now_s: i64,
+    ) -> Self {
+        // The opening is only estimated from a block height.
+        let first_s = [
+            channel.opened_s.or(Some(oldest_s)),
+            records.outgoing.first().map(|forward| forward.at_s),
+            records.incoming.first().map(|forward| forward.at_s),
+            records.failed.first().map(|failure| failure.at_s),
+        ];
+        let from_s = first_s.into_iter().flatten().fold(now_s, i64::min).max(oldest_s);
+        let sample = records.samples.iter().rfind(|sample| sample.at_s < from_s);
+        let sample = sample.or(records.samples.first());
+        let rate = records.rates.iter().rfind(|rate| rate.span.from_s < from_s);
+        let class = rate.or(records.rates.first()).map(|rate| rate_class(rate.fee_ppm));
+        Self {
+            window_from_s: oldest_s,
+            until_s: from_s,
+            local_sat: sample.map_or(0.0, |sample| sat(sample.outbound_msat)),
+            is_usable: sample.is_none_or(|sample| sample.active),
+            rate_class: class,
+            unobserved_class: class.filter(|_| rate.is_none()),
+            outgoing: Flow::default(),
+            incoming: Flow::default(),
+            shortage: Shortage::default(),
+            totals: Totals::default(),
+            trials: BTreeMap::new(),
+            trial_weight: 1.0,
+            paid_sat: 0.0,
+            paid_fees_sat: 0.0,
+            recent: RecentFlow::default(),
+            silence: Silence::default(),
+        }
+    }
+
+    pub(super) const fn until_s(&self) -> i64 {
+        self.until_s
+    }
+
+    /// See [`super::ChannelDemand::sold_once_long_ago`].
+    pub(super) fn sold_once_long_ago(&self) -> bool {
+        self.totals.sales.is_some_and(|sales| {
+            sales.to_s - sales.from_s <= DAY_S && self.until_s - sales.to_s >= LONG_AGO_S
+        })
+    }
+
+    pub(super) const fn window_from_s(&self) -> i64 {
+        self.window_from_s
+    }
+
+    pub(super) fn trials(&self) -> BTreeMap<usize, RateTrial> {
+        let faded = |trial: &RateTrial| RateTrial {
+            days: trial.days / self.trial_weight,
+            payments: trial.payments / self.trial_weight,
+        };
+        self.trials.iter().map(|(class, trial)| (*class, faded(trial))).collect()
+    }
+
+    /// Includes the records before `to_s`.
+    pub(super) fn extend(
+        &mut self,
+        channel: &ChannelState,
+        records: &Records,
+        failures_from_s: i64,
+        to_s: i64,
+    ) {
+        for TimedEvent { at_s, event } in events(records, Span { from_s: self.until_s, to_s }) {
+            self.wait_until(channel, &records.lowered, failures_from_s, at_s);
+            self.apply(channel, event);
+        }
+        self.wait_until(channel, &records.lowered, failures_from_s, to_s);
+    }
+
+    fn spendable_sat(&self, channel: &ChannelState) -> f64 {
+        self.local_sat - channel.reserve_sat as f64
+    }
+
+    fn wait_until(
+        &mut self,
+        channel: &ChannelState,
+        lowered: &[Span],
+        failures_from_s: i64,
+        to_s: i64,
+    ) {
+        while self.until_s < to_s {
+            let step_s = to_s.saturating_sub(self.until_s).min(DAY_S);
+            let days = step_s as f64 / DAY_S as f64;
+            let usable = f64::from(self.is_usable);
+            let served = usable * self.outgoing.served_share(self.spendable_sat(channel));
+            let room_sat =
+                (channel.capacity_sat as f64 - channel.reserve_sat as f64) - self.local_sat;
+            self.outgoing.wait(days, served);
+            self.incoming.wait(days, usable * self.incoming.served_share(room_sat));
+            self.totals.stocked_days += served * days;
+            self.silence.days += served * days;
+            self.silence.missed_bursts +=
+                served * days * self.outgoing.telling_bursts / (self.outgoing.days + 1.0);
+
+            let kept = kept_after(days, FAILURE_HALF_LIFE_DAYS);
+            self.shortage.bursts *= kept;
+            self.shortage.days *= kept;
+            self.shortage.unobserved_days *= kept;
+            let step = Span { from_s: self.until_s, to_s: self.until_s.saturating_add(step_s) };
+            let lowered_days = step.covered_s(lowered) as f64 / DAY_S as f64;
+            self.shortage.unobserved_days += (usable - served) * lowered_days;
+            if self.until_s >= failures_from_s {
+                self.shortage.days += (usable - served) * (days - lowered_days);
+            }
+
+            let weight = self.trial_weight / kept_after(days, TRIAL_HALF_LIFE_DAYS);
+            if let Some(class) = self.rate_class.filter(|_| served > 0.0) {
+                let weighted_days = (weight - self.trial_weight) * TRIAL_HALF_LIFE_DAYS / LN_2;
+                self.trials.entry(class).or_default().days += served * weighted_days;
+            }
+            self.trial_weight = weight;
+
+            let kept = kept_after(served * days, OUTFLOW_HALF_LIFE_DAYS);
+            self.recent.in_sat *= kept;
+            self.recent.out_sat *= kept;
+            self.recent.scarce_out_sat *= kept;
+            self.until_s = self.until_s.saturating_add(step_s);
+        }
+    }
+
+    fn apply(&mut self, channel: &ChannelState, event: Event) {
+        match event {
+            Event::Rate { fee_ppm } => {
+                self.rate_class = Some(rate_class(fee_ppm));
+                self.unobserved_class = None;
+            }
+            Event::Incoming { amount_msat } => {
+                let amount_sat = sat(amount_msat);
+                self.incoming.add(self.until_s, amount_sat);
+                self.recent.in_sat += amount_sat;
+                self.local_sat = (self.local_sat + amount_sat).min(channel.capacity_sat as f64);
+                self.is_usable = true;
+            }
+            Event::Outgoing { amount_msat, fee_msat } => {
+                self.sell(channel, sat(amount_msat), sat(fee_msat));
+            }
+            // A node also refuses HTLCs when its slots are taken. Its own payments may have lowered
+            // the balance since the last sample.
+            Event::Failed { amount_msat, later_local_msat } => {
+                let amount_sat = sat(amount_msat);
+                let could_fit = amount_sat <= channel.capacity_sat as f64;
+                let later_sat = later_local_msat.map_or(channel.local_sat as f64, sat);
+                let lowest_sat = self.local_sat.min(later_sat) - channel.reserve_sat as f64;
+                // Fees and anchors of the commitment hold back more than the reserve.
+                let is_lacking = amount_sat + COMMITMENT_SAT > lowest_sat;
+                if self.is_usable && could_fit && is_lacking {
+                    self.miss(amount_sat);
+                }
+            }
+            Event::Balance { local_msat, is_usable } => {
+                self.local_sat = sat(local_msat);
+                self.is_usable = is_usable;
+            }
+        }
+    }
+
+    fn sell(&mut self, channel: &ChannelState, amount_sat: f64, fee_sat: f64) {
+        let bursts_before = self.outgoing.telling_bursts;
+        self.outgoing.add(self.until_s, amount_sat);
+        let kept = (bursts_before - self.outgoing.telling_bursts).exp2();
+        self.silence.days *= kept;
+        self.silence.missed_bursts *= kept;
+        self.totals.forwards = self.totals.forwards.saturating_add(1);
+        self.totals.fees_sat += fee_sat;
+        if amount_sat >= TELLING_SAT {
+            let now = Span { from_s: self.until_s, to_s: self.until_s };
+            self.totals.sales.get_or_insert(now).to_s = self.until_s;
+        }
+        let kept = (-amount_sat / (PAID_MEMORY_SHARE * channel.capacity_sat.max(1) as f64)).exp();
+        self.paid_sat = kept * self.paid_sat + amount_sat;
+        self.paid_fees_sat = kept * self.paid_fees_sat + fee_sat;
+        let stock_sat = self.spendable_sat(channel).max(amount_sat) + SCANT_SAT;
+        let scarcity = (channel.capacity_sat as f64 / stock_sat).max(1.0);
+        self.recent.out_sat += amount_sat;
+        self.recent.scarce_out_sat += amount_sat * scarcity.powf(SCARCE_SALE_POWER);
+        // The fee of a smaller forward is mostly its base fee.
+        if let Some(highest) = self.unobserved_class.filter(|_| amount_sat >= TELLING_SAT) {
+            self.rate_class = Some(rate_class((1e6 * fee_sat / amount_sat) as u32).min(highest));
+        }
+        if let Some(class) = self.rate_class {
+            let weight = self.trial_weight * self.outgoing.evidence(amount_sat);
+            self.trials.entry(class).or_default().payments += weight;
+        }
+        // A forward proves that the channel works. One above the known balance also proves a
+        // rebalance, after which the channel is taken to have stock for another such payment.
+        self.is_usable = true;
+        self.local_sat = if amount_sat <= self.local_sat {
+            self.local_sat - amount_sat
+        } else {
+            channel.reserve_sat as f64 + amount_sat
+        };
+    }
+
+    fn miss(&mut self, amount_sat: f64) {
+        let at_s = self.until_s;
+        let Shortage { bursts, burst_began_s, last_s, .. } = &mut self.shortage;
+        if !burst_began_s.is_some_and(|began_s| is_same_burst(began_s, at_s)) {
+            *burst_began_s = Some(at_s);
+            *bursts += 1.0;
+        }
+        if last_s.is_none_or(|last_s| at_s.saturating_sub(last_s) >= RETRY_S) {
+            *last_s = Some(at_s);
+            self.totals.failed_sat += amount_sat;
+            self.totals.failed_squares += amount_sat * amount_sat;
+        }
+    }
+}

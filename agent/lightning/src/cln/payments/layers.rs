@@ -1,0 +1,60 @@
+//! The answer of `askrene-listlayers`.
+
+use crate::cln::number::{Msat, channel_number};
+use serde::Deserialize;
+
+/// What a payment found about the balance of one direction of a channel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Constraint {
+    /// The channel.
+    pub channel_id: u64,
+    /// Whether the direction leads to the smaller key.
+    pub back: bool,
+    /// It could send this much.
+    pub minimum_msat: Option<u64>,
+    /// It could send no more than this.
+    pub maximum_msat: Option<u64>,
+    /// Unix seconds.
+    pub at_s: u64,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Layers {
+    layers: Vec<Layer>,
+}
+
+#[derive(Deserialize)]
+struct Layer {
+    #[serde(default)]
+    constraints: Vec<Entry>,
+}
+
+/// Core Lightning 24.08 names the channel in another way, but no payment fills its layers.
+#[derive(Deserialize)]
+struct Entry {
+    short_channel_id_dir: Option<String>,
+    timestamp: Option<u64>,
+    minimum_msat: Option<Msat>,
+    maximum_msat: Option<Msat>,
+}
+
+impl Entry {
+    fn constraint(&self) -> Option<Constraint> {
+        let (channel, direction) = self.short_channel_id_dir.as_ref()?.split_once('/')?;
+        Some(Constraint {
+            channel_id: channel_number(channel)?,
+            back: ["0", "1"].contains(&direction).then_some(direction == "1")?,
+            minimum_msat: self.minimum_msat.map(|msat| msat.0),
+            maximum_msat: self.maximum_msat.map(|msat| msat.0),
+            at_s: self.timestamp?,
+        })
+    }
+}
+
+impl Layers {
+    /// Entries that make no sense are left out.
+    pub(super) fn constraints(&self) -> Vec<Constraint> {
+        let entries = self.layers.iter().flat_map(|layer| &layer.constraints);
+        entries.filter_map(Entry::constraint).collect()
+    }
+}

@@ -1,0 +1,34 @@
+//! The calls of [`crate::ldk::wire::peers`].
+
+use crate::ldk::CallError;
+use crate::ldk::call::read_line;
+use crate::ldk::node::{LIMIT, LdkNode};
+use crate::ldk::wire::peers::{Frame, PeerRequest};
+use crate::node::LightningKey;
+use serde_json::json;
+use tokio::io::AsyncWriteExt as _;
+
+impl LdkNode {
+    /// The peers to which the node has a connection.
+    pub async fn connected_peers(&self) -> Result<Vec<LightningKey>, CallError> {
+        self.0.ask(&PeerRequest::ConnectedPeers {}, LIMIT).await
+    }
+
+    /// Fails unless the peer is connected.
+    pub async fn send_frame(&self, frame: Frame) -> Result<(), CallError> {
+        self.0.ask(&PeerRequest::SendFrame(frame), LIMIT).await
+    }
+
+    /// Passes on the incoming frames in order, until the node stops or would have to skip one.
+    pub async fn receive_frames(&self, mut received: impl FnMut(Frame)) -> Result<(), CallError> {
+        let lost = || CallError::Lost(self.0.address());
+        let request = format!("{}\n", json!(PeerRequest::SubscribeFrames {}));
+        let mut connection = self.0.connect().await?;
+        connection.get_mut().write_all(request.as_bytes()).await.map_err(|_| lost())?;
+
+        while let Some(line) = read_line(&mut connection).await {
+            received(serde_json::from_slice(&line).map_err(|_| lost())?);
+        }
+        Ok(())
+    }
+}

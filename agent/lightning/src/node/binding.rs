@@ -1,0 +1,171 @@
+//! A Lightning key bound to a member's identity: each key has signed the other.
+//!
+//! One signature alone proves nothing: a member could claim somebody else's node, or a node's owner
+//! somebody else's place in the network.
+
+use crate::node::LightningKey;
+use debal_crypto::signature::{self, SignatureError};
+use debal_crypto::{Digest, NodeId, Signature};
+use debal_crypto::{Domain, Identity};
+use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
+use secp256k1::{Message, Secp256k1};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+/// What lnd, Core Lightning and LDK put before a text that they sign for people.
+const PREFIX: &[u8] = b"Lightning Signed Message:";
+/// The alphabet in which they print the signature.
+const ZBASE32: &[u8; 32] = b"ybndrfg8ejkmcpqxot1uwisza345h769";
+
+/// Whose node a Lightning key is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeyBinding {
+    /// The node's key.
+    pub key: LightningKey,
+    /// The node's signature of [`KeyBinding::text`], as its `signmessage` prints it.
+    pub node_signature: String,
+    /// The identity's signature over the node's key and the network.
+    pub signature: String,
+}
+
+/// Why a binding is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BindingError {
+    /// The node's signature cannot be read.
+    #[error("node_signature is not a valid Lightning node signature")]
+    Unreadable,
+    /// Another node signed, or another text.
+    #[error("the Lightning node {key} has not signed for this member and group")]
+    OtherNode {
+        /// The node it should be.
+        key: LightningKey,
+    },
+    /// The identity's signature is wrong.
+    #[error("the member has not signed the Lightning key: {0}")]
+    Identity(SignatureError),
+    /// The identity's signature is no hex of 64 bytes.
+    #[error("signature: {0}")]
+    Hex(String),
+}
+
+impl KeyBinding {
+    /// What the Lightning node signs: its owner can read it.
+    #[must_use]
+    pub fn text(node: &NodeId, network: &Digest) -> String {
+        format!("DEBAL member {node} of network {network}")
+    }
+
+    /// Binds `key`, whose node has signed [`KeyBinding::text`], to `identity`.
+    #[must_use]
+    pub fn new(
+        identity: &Identity,
+        network: &Digest,
+        key: LightningKey,
+        node_signature: String,
+    ) -> Self {
+        let signature = identity.sign(Domain::LightningKey, &signed_bytes(&key, network));
+        Self { key, node_signature, signature: signature.to_string() }
+    }
+
+    /// Checks both signatures.
+    ///
+    /// # Errors
+    /// [`BindingError`] says which one is wrong.
+    pub fn verify(&self, node: &NodeId, network: &Digest) -> Result<(), BindingError> {
+        let signer = signer(&Self::text(node, network), &self.node_signature);
+        if signer.ok_or(BindingError::Unreadable)? != self.key {
+            return Err(BindingError::OtherNode { key: self.key });
+        }
+        let signature: Signature =
+            self.signature.parse().map_err(|error| BindingError::Hex(format!("{error}")))?;
+        let bytes = signed_bytes(&self.key, network);
+        signature::verify(node, Domain::LightningKey, &bytes, &signature)
+            .map_err(BindingError::Identity)
+    }
+}
+
+fn signed_bytes(key: &LightningKey, network: &Digest) -> Vec<u8> {
+    [key.0.as_slice(), &network.0].concat()
+}
+
+/// The Lightning key that signed `text`.
+fn signer(text: &str, signature: &str) -> Option<LightningKey> {
+    let bytes = from_zbase32(signature)?;
+    let (head, compact) = bytes.split_first()?;
+    // 27, and 4 for a compressed key: every node's is.
+    let id = RecoveryId::from_i32(i32::from(*head).checked_sub(31)?).ok()?;
+    let signature = RecoverableSignature::from_compact(compact, id).ok()?;
+    let once = Sha256::digest([PREFIX, text.as_bytes()].concat());
+    let message = Message::from_digest(Sha256::digest(once).into());
+    let key = Secp256k1::verification_only().recover_ecdsa(&message, &signature).ok()?;
+    Some(LightningKey(key.serialize()))
+}
+
+/// The 65 bytes of a printed signature; `None` if it is anything else.
+fn from_zbase32(text: &str) -> Option<[u8; 65]> {
+    let (mut bytes, mut filled) = ([0; 65], 0_usize);
+    let (mut bits, mut pending) = (0_u32, 0_u32);
+    for letter in text.trim().bytes() {
+        let value = ZBASE32.iter().position(|known| known.eq_ignore_ascii_case(&letter))?;
+        bits = (bits << 5) | u32::try_from(value).ok()?;
+        pending += 5;
+        if pending >= 8 {
+            pending -= 8;
+            *bytes.get_mut(filled)? = u8::try_from((bits >> pending) & 0xff).ok()?;
+            filled += 1;
+            bits &= (1 << pending) - 1;
+        }
+    }
+    (filled == 65 && bits == 0).then_some(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use secp256k1::SecretKey;
+
+    /// As a node does it.
+    fn sign(secret: [u8; 32], text: &str) -> (LightningKey, String) {
+        let (curve, secret) = (Secp256k1::new(), SecretKey::from_slice(&secret).unwrap());
+        let once = Sha256::digest([PREFIX, text.as_bytes()].concat());
+        let message = Message::from_digest(Sha256::digest(once).into());
+        let (id, compact) = curve.sign_ecdsa_recoverable(&message, &secret).serialize_compact();
+        let bytes = [&[31 + u8::try_from(id.to_i32()).unwrap()], compact.as_slice()].concat();
+        let (mut printed, mut bits, mut pending) = (String::new(), 0_u32, 0);
+        for byte in bytes {
+            (bits, pending) = ((bits << 8) | u32::from(byte), pending + 8);
+            while pending >= 5 {
+                pending -= 5;
+                printed.push(char::from(ZBASE32[(bits >> pending) as usize & 31]));
+            }
+            bits &= (1 << pending) - 1;
+        }
+        (LightningKey(secret.public_key(&curve).serialize()), printed)
+    }
+
+    #[test]
+    fn both_keys_sign_for_one_member_and_one_network() {
+        let identity = Identity::from_seed(&[5; 32]).unwrap();
+        let (node, network) = (identity.node(), Digest([7; 32]));
+        let (key, signed) = sign([9; 32], &KeyBinding::text(&node, &network));
+        let binding = KeyBinding::new(&identity, &network, key, signed.clone());
+        assert_eq!(binding.verify(&node, &network), Ok(()));
+        assert_eq!(
+            binding.verify(&node, &Digest([8; 32])),
+            Err(BindingError::OtherNode { key }),
+            "signed for another network"
+        );
+        let thief = Identity::from_seed(&[6; 32]).unwrap();
+        let stolen = KeyBinding::new(&thief, &network, key, signed);
+        assert_eq!(stolen.verify(&thief.node(), &network), Err(BindingError::OtherNode { key }));
+        assert!(matches!(stolen.verify(&node, &network), Err(BindingError::Identity(_))));
+    }
+
+    #[test]
+    fn what_no_node_printed_shows_no_key() {
+        assert_eq!(signer("text", "yyy"), None);
+        assert_eq!(signer("text", &"y".repeat(104)), None);
+        assert_eq!(signer("text", "no zbase32, and with a l"), None);
+    }
+}

@@ -1,0 +1,16 @@
+//! Networks as petgraph graphs, in which node `i` is node index `i`.
+
+use petgraph::graph::DiGraph;
+
+use crate::solver::network::{Link, Network};
+
+/// All places, and the edges that `keep` chooses; the weight of an edge is its number.
+pub(crate) fn subgraph(network: &Network, keep: impl Fn(u32, &Link) -> bool) -> DiGraph<(), u32> {
+    let mut graph = DiGraph::new();
+    for _ in network.places() {
+        graph.add_node(());
+    }
+    let kept = (0u32..).zip(network.edges()).filter(|(number, edge)| keep(*number, &edge.link));
+    graph.extend_with_edges(kept.map(|(number, edge)| (edge.tail, edge.head, number)));
+    graph
+}

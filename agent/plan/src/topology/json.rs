@@ -1,0 +1,296 @@
+//! Graphs as one JSON document: what lnd, Core Lightning, ln-service, SimLN and networkx print,
+//! alone or inside of another object.
+//!
+//! It must never take one format for another: what it knows and cannot use is refused by its name,
+//! with the command that prints what is wanted.
+
+use crate::topology::describegraph::{EdgeItem, NodeItem};
+use crate::topology::listchannels::ChannelItem;
+use crate::topology::{
+    GraphBuilder, InputError, Topology, describegraph, listchannels, node_link, simln,
+};
+use serde::de::{
+    Deserialize, DeserializeOwned, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
+use std::fmt;
+
+/// What is found in a document under the names that graphs use.
+#[derive(Default)]
+pub(crate) struct Document {
+    pub nodes: Option<Vec<NodeItem>>,
+    edges: Option<Vec<EdgeItem>>,
+    channels: Option<Vec<ChannelItem>>,
+    sim_network: Option<Vec<simln::ChannelItem>>,
+    /// Neighbours by node, as lntopo writes them.
+    adjacency: bool,
+}
+
+impl<'de> Deserialize<'de> for Document {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Members)
+    }
+}
+
+struct Members;
+
+impl<'de> Visitor<'de> for Members {
+    type Value = Document;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a graph: an object with nodes and edges, or with channels")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Document, A::Error> {
+        let mut found = Document::default();
+        while let Some(key) = map.next_key::<String>()? {
+            match key.as_str() {
+                "nodes" => found.nodes = Some(map.next_value()?),
+                "edges" | "links" => found.edges = Some(map.next_value()?),
+                "channels" => found.channels = Some(map.next_value()?),
+                "sim_network" => found.sim_network = Some(map.next_value()?),
+                "adjacency" => {
+                    map.next_value::<IgnoredAny>()?;
+                    found.adjacency = true;
+                }
+                _ => {
+                    let Wrapped(inner) = map.next_value()?;
+                    if inner.as_ref().is_some_and(Document::is_graph) {
+                        if found.is_graph() {
+                            return Err(A::Error::custom("the file has a second graph"));
+                        }
+                        found = inner.unwrap_or_default();
+                    }
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+impl Document {
+    fn is_graph(&self) -> bool {
+        self.edges.is_some() || self.channels.is_some() || self.sim_network.is_some()
+    }
+}
+
+/// Any value; a graph if it is an object that holds one.
+struct Wrapped(Option<Document>);
+
+impl<'de> Deserialize<'de> for Wrapped {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Inside)
+    }
+}
+
+struct Inside;
+
+impl<'de> Visitor<'de> for Inside {
+    type Value = Wrapped;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("any value")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Wrapped, A::Error> {
+        Members.visit_map(map).map(|document| Wrapped(Some(document)))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Wrapped, A::Error> {
+        while list.next_element::<IgnoredAny>()?.is_some() {}
+        Ok(Wrapped(None))
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Wrapped, E> {
+        Ok(Wrapped(None))
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<Wrapped, E> {
+        Ok(Wrapped(None))
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<Wrapped, E> {
+        Ok(Wrapped(None))
+    }
+
+    fn visit_f64<E>(self, _: f64) -> Result<Wrapped, E> {
+        Ok(Wrapped(None))
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<Wrapped, E> {
+        Ok(Wrapped(None))
+    }
+
+    fn visit_unit<E>(self) -> Result<Wrapped, E> {
+        Ok(Wrapped(None))
+    }
+}
+
+/// Deserializes a whole file. An error names line and field, and ends with `fix`.
+pub(crate) fn deserialize<T: DeserializeOwned>(
+    file: &str,
+    text: &str,
+    fix: &str,
+) -> Result<T, InputError> {
+    let strict = |text: &str| {
+        let mut json = serde_json::Deserializer::from_str(text);
+        let document: T = serde_path_to_error::deserialize(&mut json)
+            .map_err(|error| (error.path().to_string(), error.into_inner()))?;
+        json.end().map_err(|error| (".".to_owned(), error))?;
+        Ok(document)
+    };
+    debal_text::json(text, strict, |(_, error)| !error.is_data()).map_err(|refused| {
+        let (path, error) = &refused.error;
+        let field = if path == "." { String::new() } else { format!(", field {path}") };
+        let (line, problem) = match refused.cause(error.line()) {
+            Some((line, cause)) => (line, cause.to_owned()),
+            None if error.is_eof() => (error.line(), format!("the file is truncated ({error})")),
+            None => (error.line(), error.to_string()),
+        };
+        InputError::new(file, format!("line {line}{field}"), problem, fix)
+    })
+}
+
+/// Parses a whole file.
+///
+/// # Errors
+/// [`InputError`] with line or entry and field.
+pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
+    let fix = "use the complete output of `lncli describegraph` or `lightning-cli listchannels`";
+    // A search of the text also recognises a document that is damaged.
+    let has = |key: &str| text.contains(&format!("\"{key}\""));
+    let document: Document = match deserialize(file, text, fix) {
+        Ok(document) => document,
+        Err(error) if has("sim_network") => {
+            return Err(InputError { fix: simln::FIX.to_owned(), ..error });
+        }
+        Err(_) if has("lightning") && has("bitcoin") && has("implementation") => {
+            let fix = "start the network, and save the output of `lncli describegraph`";
+            return Err(InputError::new(file, "the file", "Polar's exports are not read", fix));
+        }
+        Err(_) if has("source") && has("target") && !has("node1_policy") => {
+            return node_link::parse(file, text);
+        }
+        Err(error) => return Err(error),
+    };
+
+    let builder = GraphBuilder::new(file);
+    let nodes = document.nodes.unwrap_or_default();
+    if let Some(edges) = document.edges {
+        return describegraph::build(builder, nodes, edges, file).map(Topology::from);
+    }
+    if let Some(channels) = document.channels {
+        return listchannels::build(builder, nodes, channels, file).map(Topology::from);
+    }
+    if let Some(channels) = document.sim_network {
+        return simln::build(builder, &channels, file);
+    }
+
+    let usable = "use the output of `lncli describegraph` or `lightning-cli listchannels`";
+    let (problem, fix) = if document.adjacency {
+        let problem = "this is an adjacency list (lntopo, networkx adjacency data)";
+        (problem, "give its edges a capacity, and save it with networkx.node_link_data")
+    } else if nodes.is_empty() {
+        ("this is not a graph: it has neither edges nor channels", usable)
+    } else {
+        ("the file has nodes but no channels", usable)
+    };
+    Err(builder.refuse("the file", problem, fix))
+}
+
+/// A 64-bit number, or one written as a string, `msat` behind it or not.
+pub(crate) struct Amount(pub u64);
+
+impl<'de> Deserialize<'de> for Amount {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Digits)
+    }
+}
+
+struct Digits;
+
+impl Visitor<'_> for Digits {
+    type Value = Amount;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a whole number")
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Amount, E> {
+        Ok(Amount(number))
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Amount, E> {
+        u64::try_from(number).map(Amount).map_err(|_| E::custom(format!("{number} is negative")))
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Amount, E> {
+        // Up to 2^53 every whole number is a double of its own.
+        let exact = number.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&number);
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
+        let whole = exact.then_some(Amount(number as u64));
+        whole.ok_or_else(|| E::custom(format!("{number} is not a whole number")))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Amount, E> {
+        let digits = text.strip_suffix("msat").unwrap_or(text);
+        debal_text::whole(digits).map(Amount).map_err(E::custom)
+    }
+}
+
+/// Reads an [`Amount`] as its number.
+pub(crate) fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    Amount::deserialize(deserializer).map(|amount| amount.0)
+}
+
+/// Reads a figure of a policy that has so many bits in gossip. Where lnd prints one below zero,
+/// others see its bits: a price that nobody pays, and no reason to refuse the whole graph.
+pub(crate) fn announced<'de, D: Deserializer<'de>, const BITS: u32>(
+    deserializer: D,
+) -> Result<u64, D::Error> {
+    let value = serde_json::Value::deserialize(deserializer)?;
+    match value.as_i64().or_else(|| value.as_str()?.parse().ok()) {
+        Some(below @ ..0) => Ok(below.cast_unsigned() & (u64::MAX >> (64 - BITS))),
+        _ => number(value).map_err(D::Error::custom),
+    }
+}
+
+/// Reads an [`Amount`] that may be missing, null or 0.
+pub(crate) fn optional<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<u64>, D::Error> {
+    let amount = Option::<Amount>::deserialize(deserializer)?;
+    Ok(amount.map(|amount| amount.0).filter(|amount| *amount > 0))
+}
+
+/// Reads a number that may be below zero, as such or as a string.
+pub(crate) fn signed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error> {
+    deserializer.deserialize_any(Signed)
+}
+
+struct Signed;
+
+impl Visitor<'_> for Signed {
+    type Value = i32;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a 32-bit whole number")
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<i32, E> {
+        i32::try_from(number).map_err(|_| E::custom(format!("{number} does not fit in 32 bits")))
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<i32, E> {
+        i32::try_from(number).map_err(|_| E::custom(format!("{number} does not fit in 32 bits")))
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<i32, E> {
+        #[allow(clippy::cast_possible_truncation)]
+        let whole = (number.fract() == 0.0).then_some(number as i64);
+        self.visit_i64(whole.ok_or_else(|| E::custom(format!("{number} is not a whole number")))?)
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<i32, E> {
+        text.trim().parse().map_err(|_| E::custom(format!("{text:?} is not a whole number")))
+    }
+}

@@ -1,0 +1,193 @@
+//! Finds a topology's bytes, unpacks them within bounds and tells its format by its content.
+//!
+//! Nothing is parsed before its size is bounded, and a file's name decides nothing.
+
+use crate::topology::InputError;
+use crate::topology::{Graph, Topology, json, lngraph, table};
+use std::path::Path;
+
+/// Largest content, plain or after unpacking, in bytes.
+const MAX_CONTENT_BYTES: u64 = 512 << 20;
+
+/// The piece the project ships; `agent/plan/data/NOTICE` says where it is from.
+static EMBEDDED: &[u8] = include_bytes!("../../data/ln-2026-02-03-0012.jsonl.gz");
+
+/// The shipped 12-node piece of the mainnet graph of 2026-02-03.
+///
+/// # Errors
+/// None in a tested build: the file is part of the program.
+pub fn embedded() -> Result<Graph, InputError> {
+    let name = "ln-2026-02-03-0012 (shipped)";
+    Ok(parse(name, &unpack(name, EMBEDDED)?)?.graph)
+}
+
+/// Reads a topology file, gzip or plain: lngraph, a table of channels, or the JSON of lnd, Core
+/// Lightning, ln-service, SimLN or networkx.
+///
+/// # Errors
+/// [`InputError`] with file, place and fix for whatever is wrong with it.
+pub fn load(path: &Path) -> Result<Graph, InputError> {
+    Ok(load_topology(path)?.graph)
+}
+
+/// The same with a table's balances and members.
+///
+/// # Errors
+/// As for [`load`].
+pub fn load_topology(path: &Path) -> Result<Topology, InputError> {
+    let name = path.display().to_string();
+    let text = debal_text::read(path, MAX_CONTENT_BYTES);
+    parse(&name, &text.map_err(|error| InputError::of_text(&name, error))?)
+}
+
+/// Reads a file of at most `limit` bytes.
+///
+/// # Errors
+/// A file that is missing, unreadable or larger.
+pub fn read_bounded(path: &Path, limit: u64) -> Result<Vec<u8>, InputError> {
+    let name = path.display().to_string();
+    debal_text::bytes(path, limit).map_err(|error| InputError::of_text(&name, error))
+}
+
+/// The text in some bytes, plain or gzip, in any encoding that says what it is.
+///
+/// # Errors
+/// Damaged or truncated gzip, content above the limit, no text.
+pub fn unpack(name: &str, bytes: &[u8]) -> Result<String, InputError> {
+    let text = debal_text::decode(bytes.to_vec(), MAX_CONTENT_BYTES);
+    text.map_err(|error| InputError::of_text(name, error))
+}
+
+/// Tells the format by the content and parses it.
+fn parse(name: &str, text: &str) -> Result<Topology, InputError> {
+    let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+    if lngraph::recognises(first) {
+        return lngraph::parse(name, text).map(Topology::from);
+    }
+    if first.trim_start().starts_with(['{', '/']) {
+        return json::parse(name, text);
+    }
+    if let Some(topology) = table::parse(name, text)? {
+        return Ok(topology);
+    }
+    if let Some(error) = needs_conversion(name, text.trim_start()) {
+        return Err(error);
+    }
+    let problem = format!("this is not a graph{}", what_else(text.trim_start()));
+    let fix = "use lngraph (JSON lines), the output of `lncli describegraph` or of \
+               `lightning-cli listchannels`, or a table with the columns node1, node2 and \
+               capacity_sat, plain or gzip";
+    Err(InputError::new(name, "line 1", problem, fix))
+}
+
+/// Says how to convert a graph in a format that has no reader.
+fn needs_conversion(name: &str, text: &str) -> Option<InputError> {
+    let first = text.lines().find(|line| !line.is_empty() && !line.starts_with('#'))?.trim_end();
+    let networkx = |reader: &str| {
+        format!(
+            "convert it with NetworkX: nx.to_pandas_edgelist(nx.{reader}(FILE)).to_csv(\"edges.csv\")"
+        )
+    };
+
+    let (format, fix) = if first.starts_with('<') {
+        ("XML (GraphML, GEXF) or a web page", networkx("read_graphml"))
+    } else if ["graph", "digraph", "Creator"].iter().any(|start| first.starts_with(start)) {
+        ("GML or DOT", networkx("read_gml"))
+    } else if first.contains(" {'") {
+        ("a NetworkX edge list", networkx("read_edgelist"))
+    } else if first == "---" || (first.ends_with(':') && !first.contains(' ')) {
+        ("YAML", "start the network, and save the output of `lncli describegraph`".to_owned())
+    } else if first.starts_with(char::is_numeric) {
+        ("a table without a header", "add a first line such as node1,node2,capacity_sat".to_owned())
+    } else {
+        return None;
+    };
+    let problem = format!("this is not a graph that can be read: it is {format}");
+    Some(InputError::new(name, "line 1", problem, fix))
+}
+
+/// What a text is that is in no known format, where that can be told.
+fn what_else(text: &str) -> &'static str {
+    if text.is_empty() {
+        ": the file is empty"
+    } else if text.starts_with('[') && text.contains("\"shortChannelId\"") {
+        " that can be read: it is Eclair's channel list"
+    } else if text.starts_with("[lncli]") {
+        ": it is an lncli error message"
+    } else if text.starts_with('[') {
+        ": it is a JSON array without the enclosing object"
+    } else if text.lines().take(5).any(|line| line.starts_with('{')) {
+        ": a prompt or a message precedes the JSON, remove it"
+    } else {
+        ""
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
+mod tests {
+    use super::*;
+
+    fn refused(bytes: &[u8]) -> String {
+        unpack("file", bytes).and_then(|text| parse("file", &text)).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn the_shipped_piece_is_twelve_nodes_with_twenty_one_channels() {
+        let graph = embedded().unwrap();
+        assert_eq!((graph.nodes.len(), graph.channels.len()), (12, 21));
+        assert_eq!(graph.median_capacity_sat(), 2_000_000);
+        assert!(graph.channels.iter().all(crate::topology::Channel::enabled_both_ways));
+    }
+
+    #[test]
+    fn a_plain_file_may_be_as_large_as_a_packed_one_unpacks_to() {
+        let name = format!("debal-topology-{}.json", std::process::id());
+        let path = std::env::temp_dir().join(name);
+        // Sparse, and refused by its first bytes: only the size limit is exercised.
+        std::fs::write(&path, "%PDF").unwrap();
+        std::fs::File::options().write(true).open(&path).unwrap().set_len(129 << 20).unwrap();
+        let refused = load(&path).unwrap_err().to_string();
+        std::fs::remove_file(&path).unwrap();
+        assert!(refused.contains("a PDF"), "{refused}");
+    }
+
+    #[test]
+    fn truncated_and_damaged_gzip_are_named() {
+        let half = &EMBEDDED[..EMBEDDED.len() / 2];
+        assert_eq!(
+            refused(half),
+            "file, the file: the gzip data is truncated; copy the file again"
+        );
+        let mut damaged = EMBEDDED.to_vec();
+        let middle = damaged.len() / 2;
+        damaged[middle] ^= 0xff;
+        let message = refused(&damaged);
+        assert!(message.contains("gzip data is") || message.contains("UTF-8"), "{message}");
+    }
+
+    #[test]
+    fn a_format_without_a_reader_is_refused_with_its_conversion() {
+        for (text, advice) in [
+            ("<?xml version='1.0'?>\n<graphml>", "nx.read_graphml"),
+            ("graph [\n  edge [\n    source 0\n    target 1", "nx.read_gml"),
+            ("0 1 {'capacity': 5}", "nx.read_edgelist"),
+            ("nodes:\n  - name: tank", "YAML; start the network"),
+            ("0 1 50000", "add a first line"),
+            (r#"{"nodes": {"bitcoin": [], "lightning": [{"implementation": "LND"}]}}"#, "Polar"),
+        ] {
+            let message = refused(text.as_bytes());
+            assert!(message.contains(advice), "{message}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_graph_is_refused_with_the_formats_named() {
+        for bytes in [&b""[..], b"hello", b"[1]", b"amount_sat\n5\n", &[0xff, 0xfe]] {
+            assert!(refused(bytes).contains("this is not a graph"), "{}", refused(bytes));
+        }
+        assert!(refused(b"{}").contains("describegraph"), "{}", refused(b"{}"));
+        assert!(refused(b"$ lncli describegraph\n{}").contains("precedes the JSON"));
+        assert!(refused(&[b'a', 0xe9]).contains("UTF-8"));
+    }
+}

@@ -1,0 +1,235 @@
+//! The sets of members that lend to each other (L3), and their loans as offers.
+
+use crate::group::network::Network;
+use debal_protocol::cycles::lending::{Lending, Loan};
+use debal_protocol::cycles::{ChannelSummary, NodeKey, PlanRequest, Summary, Tier, Tiers};
+use debal_types::Bounded;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Each circle costs the leader a search of the graph.
+const CIRCLES: usize = 8;
+
+/// Members that all trust each other.
+#[derive(Clone)]
+pub(crate) struct Circle<'a> {
+    pub(crate) members: BTreeMap<NodeKey, &'a Lending>,
+}
+
+/// The pairs of which one lends on a channel with the other, in both orders.
+pub(crate) fn peers<'a>(
+    lending: impl Iterator<Item = (NodeKey, &'a Lending)>,
+    network: &Network,
+) -> BTreeSet<(NodeKey, NodeKey)> {
+    let mut peers = BTreeSet::new();
+    for (member, own) in lending {
+        for peer in own.loans().iter().filter_map(|loan| network.peer(member, loan.channel)) {
+            peers.extend([(member, peer), (peer, member)]);
+        }
+    }
+    peers
+}
+
+/// The members that would lend in one leader's plan.
+struct Candidates {
+    /// The candidates, in the order in which circles take them.
+    order: Vec<NodeKey>,
+    /// Each member's partners, which are the members that it trusts and that trust it.
+    partners: BTreeMap<NodeKey, BTreeSet<NodeKey>>,
+    peers: BTreeSet<(NodeKey, NodeKey)>,
+}
+
+impl Candidates {
+    fn new(lending: &BTreeMap<NodeKey, Lending>, leader: NodeKey, network: &Network) -> Self {
+        let willing = || {
+            let all = lending.iter().map(|(member, own)| (*member, own));
+            all.filter(|(member, own)| *member == leader || own.trusts(leader))
+        };
+        let mut partners: BTreeMap<NodeKey, BTreeSet<NodeKey>> = BTreeMap::new();
+        for (member, own) in willing() {
+            let mutual = willing().filter(|(other, theirs)| {
+                *other != member && own.trusts(*other) && theirs.trusts(member)
+            });
+            partners.insert(member, mutual.map(|(other, _)| other).collect());
+        }
+
+        // A newcomer that only some have confirmed must not split an established circle. Guests
+        // can give each other any number of partners, but none of the leader's.
+        let anchors = partners.get(&leader).cloned().unwrap_or_default();
+        let mut order: Vec<NodeKey> = partners.keys().copied().collect();
+        order.sort_by_cached_key(|member| {
+            let own = &partners[member];
+            Reverse((*member == leader, own.intersection(&anchors).count(), own.len()))
+        });
+        Self { order, partners, peers: peers(willing(), network) }
+    }
+
+    /// The partners of `member` that have a channel with it.
+    fn neighbours(&self, member: NodeKey) -> impl Iterator<Item = NodeKey> {
+        self.order.iter().copied().filter(move |other| {
+            self.partners[&member].contains(other) && self.peers.contains(&(member, *other))
+        })
+    }
+
+    /// Adds partners to `seeds` while there are any. Peers come first, since they close cycles.
+    fn grow(&self, seeds: &[NodeKey]) -> BTreeSet<NodeKey> {
+        let mut members = BTreeSet::new();
+        let mut remaining = self.order.clone();
+        let mut near = BTreeSet::new();
+        let mut seeds = seeds.iter().copied();
+
+        while let Some(member) = seeds.next().or_else(|| {
+            let peer = remaining.iter().find(|other| near.contains(*other));
+            peer.or(remaining.first()).copied()
+        }) {
+            members.insert(member);
+            remaining.retain(|other| self.partners[&member].contains(other));
+            near.extend(self.neighbours(member));
+        }
+        members
+    }
+}
+
+impl<'a> Circle<'a> {
+    /// The circles around the requests, those of the leader and its partners first.
+    pub(crate) fn all(
+        lending: &'a BTreeMap<NodeKey, Lending>,
+        leader: NodeKey,
+        network: &Network,
+    ) -> Vec<Self> {
+        let candidates = Candidates::new(lending, leader, network);
+        let mut circles: Vec<Self> = Vec::new();
+
+        for requester in candidates.order.iter().filter(|member| lending[member].has_request()) {
+            let pairs = candidates.neighbours(*requester).map(|peer| vec![*requester, peer]);
+            for seeds in pairs.chain([vec![*requester]]) {
+                let is_covered = |circle: &Self| circle.contains_all(seeds.iter().copied());
+                if circles.len() == CIRCLES || circles.iter().any(is_covered) {
+                    continue;
+                }
+
+                let members = candidates.grow(&seeds).into_iter();
+                let circle = Self { members: members.map(|key| (key, &lending[&key])).collect() };
+                circles.extend((circle.members.len() > 1).then_some(circle));
+            }
+        }
+        circles
+    }
+
+    /// All these lenders, whether or not they trust each other.
+    pub(crate) fn of(lending: &'a BTreeMap<NodeKey, Lending>) -> Self {
+        Self { members: lending.iter().map(|(member, own)| (*member, own)).collect() }
+    }
+
+    pub(crate) fn contains_all(&self, mut members: impl Iterator<Item = NodeKey>) -> bool {
+        members.all(|member| self.members.contains_key(&member))
+    }
+
+    /// The members' summaries with their loans in place of their offers. Only the bids stay.
+    pub(crate) fn offers(
+        &self,
+        summaries: &BTreeMap<NodeKey, Summary>,
+    ) -> BTreeMap<NodeKey, Summary> {
+        let mut offers = BTreeMap::new();
+        for (member, lending) in &self.members {
+            let Some(mut summary) = summaries.get(member).cloned() else { continue };
+            let channels = summary.channels.iter().map(|channel| with_loan(channel, lending));
+            summary.channels = Bounded::first_of(channels);
+            offers.insert(*member, summary);
+        }
+        offers
+    }
+}
+
+fn with_loan(channel: &ChannelSummary, lending: &Lending) -> ChannelSummary {
+    let loan = lending.loans().iter().find(|loan| loan.channel == channel.channel);
+    let send_sat = loan.map_or(0, |loan| loan.send_sat);
+    let receive_sat = loan.map_or(0, |loan| loan.receive_sat);
+
+    let bids = channel.receive.iter().copied().take_while(|tier| tier.price_ppm > 0);
+    let receive: Tiers = bids.chain([Tier::new(receive_sat, 0, false)]).collect();
+
+    let mut offered = channel.clone();
+    offered.receive = receive.limited(receive_sat);
+    offered.send = [Tier::new(send_sat, 0, false)].into_iter().collect();
+    offered
+}
+
+/// For explanations: the loans as they would be if each member matched those of its peers.
+pub(crate) fn completed(
+    lending: &BTreeMap<NodeKey, Lending>,
+    network: &Network,
+) -> BTreeMap<NodeKey, Lending> {
+    with_loans(&Circle::of(lending), network, |loan| loan)
+}
+
+/// For explanations: a circle's part of `request` as it would be if the group's other members lent
+/// as much as their peers, at any amount.
+pub(crate) fn with_bystanders(
+    request: &PlanRequest,
+    circle: &Circle<'_>,
+    network: &Network,
+) -> Option<PlanRequest> {
+    let model = circle.members.keys().find_map(|member| request.offers.get(member))?;
+    let no_loans = Lending::new(0, true, &BTreeSet::new(), []);
+    let mut group: Circle<'_> = circle.clone();
+    for member in &request.members {
+        group.members.entry(*member).or_insert(&no_loans);
+    }
+
+    let mut wider = request.clone();
+    wider.lending = with_loans(&group, network, |loan| loan);
+    for (member, lending) in &mut wider.lending {
+        if let Some(published) = circle.members.get(member) {
+            lending.clone_from(published);
+            continue;
+        }
+
+        let listed =
+            |loan: &Loan| ChannelSummary::new(loan.channel, loan.local_sat, loan.capacity_sat);
+        let mut summary = model.clone();
+        summary.channels = Bounded::first_of(lending.loans().iter().map(listed));
+        summary.min_amount_sat = 1;
+        wider.offers.insert(*member, summary);
+        wider.participation.remove(member);
+    }
+    (group.members.len() > circle.members.len()).then_some(wider)
+}
+
+/// For explanations: the loans as they would be if, beyond that, no member had a band.
+pub(crate) fn unbounded(circle: &Circle<'_>, network: &Network) -> BTreeMap<NodeKey, Lending> {
+    with_loans(circle, network, |loan| Loan {
+        send_sat: loan.local_sat,
+        receive_sat: loan.capacity_sat.saturating_sub(loan.highest_local_sat()),
+        ..loan
+    })
+}
+
+fn with_loans(
+    circle: &Circle<'_>,
+    network: &Network,
+    change: fn(Loan) -> Loan,
+) -> BTreeMap<NodeKey, Lending> {
+    // By member and peer.
+    let mut loans = BTreeMap::<NodeKey, BTreeMap<NodeKey, Loan>>::new();
+    for (member, lending) in &circle.members {
+        for loan in lending.loans() {
+            let Some(peer) = network.peer(*member, loan.channel) else { continue };
+            loans.entry(*member).or_default().insert(peer, *loan);
+
+            let mirrored = Loan {
+                local_sat: loan.capacity_sat.saturating_sub(loan.highest_local_sat()),
+                send_sat: loan.receive_sat,
+                receive_sat: loan.send_sat,
+                ..*loan
+            };
+            loans.entry(peer).or_default().entry(*member).or_insert(mirrored);
+        }
+    }
+
+    let lending = |member: &NodeKey| {
+        let own = loans.get(member).into_iter().flat_map(BTreeMap::values).copied().map(change);
+        (*member, Lending::new(0, true, &BTreeSet::new(), own))
+    };
+    circle.members.keys().map(lending).collect()
+}

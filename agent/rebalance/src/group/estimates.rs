@@ -1,0 +1,38 @@
+//! The estimates behind a plan, for a test network that knows the true balances.
+
+#[cfg(test)]
+mod tests;
+
+use crate::group::Planner;
+use crate::search::estimator::BalanceEstimate;
+use debal_protocol::cycles::NodeKey;
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A larger graph is a public one, whose true balances nobody has.
+const MAX_CHANNELS: usize = 500;
+
+impl Planner {
+    /// The estimates of the channels between non-members; none on a public graph.
+    #[must_use]
+    pub fn hidden_balances(
+        &self,
+        members: &BTreeSet<NodeKey>,
+        now_s: u64,
+    ) -> BTreeMap<ChannelId, BalanceEstimate> {
+        let map = &self.network.map;
+        let channels = map.arcs().iter().step_by(2);
+        if channels.len() > MAX_CHANNELS {
+            return BTreeMap::new();
+        }
+
+        let is_member = |node: u32| members.contains(&map.key(node).into());
+        channels
+            .filter(|arc| !is_member(arc.from) && !is_member(arc.to))
+            .filter_map(|arc| {
+                let estimate = self.beliefs.snapshot(&self.network.model, arc.id, now_s)?;
+                Some((ChannelId(arc.id), estimate))
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,138 @@
+//! Estimates that explain a plan to a member's operator, and the bid that a need has lacked.
+
+use crate::group::Planner;
+use crate::group::diagnosis::Diagnosis;
+use crate::group::market::Market;
+use crate::group::network::fee_ppm;
+use crate::group::score::search::risk_steps;
+use debal_protocol::cycles::{Cycle, NodeKey, PlanRequest, Summary, Tiers};
+use debal_types::ChannelId;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+
+/// The cheapest route from this member to a node.
+#[derive(Clone, Copy, Default)]
+struct Reached {
+    /// Fees and asks.
+    cost_ppm: f64,
+    /// The bids of the other members on the route, which bear a part of the cost.
+    bids_ppm: f64,
+    /// Whether the route has passed a node that is no party, and a bystander among those.
+    passes_others: bool,
+    bystander: Option<u32>,
+}
+
+/// The cheapest cycle into one of a member's channels.
+#[derive(Clone, Copy)]
+pub(crate) struct NeededBid {
+    /// The bid that pays for the cycle.
+    pub(crate) ppm: u32,
+    /// Whether the cycle passes a node that is no party.
+    pub(crate) passes_others: bool,
+    pub(crate) bystander: Option<u32>,
+}
+
+fn first_price_ppm(tiers: &Tiers) -> f64 {
+    tiers.iter().next().map_or(0.0, |tier| tier.price_ppm.into())
+}
+
+/// The ask or the fee of an arc; `None` if no plan would use it.
+fn cost_ppm(market: &Market<'_>, number: u32) -> Option<f64> {
+    let arc = market.network.arc(number);
+    let is_usable = if market.is_member[arc.from as usize] || market.is_member[arc.to as usize] {
+        market.offered.contains(&number)
+    } else {
+        risk_steps(market, number).next().is_some()
+    };
+    let [sender, _] = market.offers(number);
+    is_usable.then(|| sender.map_or_else(|| fee_ppm(arc), |offer| first_price_ppm(&offer.send)))
+}
+
+fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
+    let mut reached = vec![None::<Reached>; market.network.map.nodes()];
+    reached[start as usize] = Some(Reached::default());
+    // Costs are not negative, so their bits have their order.
+    let mut queue = BinaryHeap::from([Reverse((0_u64, start))]);
+    while let Some(Reverse((bits, node))) = queue.pop() {
+        let is_current = |here: &Reached| here.cost_ppm.to_bits() == bits;
+        let Some(here) = reached[node as usize].filter(is_current) else { continue };
+        for link in &market.network.leaving[node as usize] {
+            let known_ppm = reached[link.other as usize].map_or(f64::INFINITY, |far| far.cost_ppm);
+            if known_ppm <= here.cost_ppm {
+                continue;
+            }
+            let cost = cost_ppm(market, link.arc).map(|ppm| here.cost_ppm + ppm);
+            let Some(cost_ppm) = cost.filter(|ppm| *ppm < known_ppm) else { continue };
+            let [_, receiver] = market.offers(link.arc);
+            let bid_ppm = receiver.map_or(0.0, |offer| first_price_ppm(&offer.receive));
+            reached[link.other as usize] = Some(Reached {
+                cost_ppm,
+                bids_ppm: here.bids_ppm + bid_ppm,
+                passes_others: here.passes_others || !market.is_member[link.other as usize],
+                bystander: here.bystander.or(market.is_bystander(link.other).then_some(link.other)),
+            });
+            queue.push(Reverse((cost_ppm.to_bits(), link.other)));
+        }
+    }
+    reached
+}
+
+/// The bid that each arc into `member` needs for its cheapest cycle.
+pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, NeededBid> {
+    let reached = cheapest_routes(market, member);
+    let needed = |number: &u32| {
+        let arc = market.network.arc(*number);
+        let route = reached[arc.from as usize].filter(|_| arc.to == member)?;
+        let ppm = route.cost_ppm + cost_ppm(market, *number)? - route.bids_ppm;
+        let Reached { passes_others, bystander, .. } = route;
+        Some((*number, NeededBid { ppm: ppm.max(0.0).ceil() as u32, passes_others, bystander }))
+    };
+    market.offered.iter().filter_map(needed).collect()
+}
+
+impl Planner {
+    /// For each of our channels that can receive: about the bid, in ppm, that its cheapest cycle
+    /// needs, given the other members' `offers`. A channel without any cycle is left out.
+    #[must_use]
+    pub(crate) fn needed_bids_ppm(
+        &self,
+        offers: &BTreeMap<NodeKey, Summary>,
+        now_s: u64,
+    ) -> BTreeMap<ChannelId, u32> {
+        let market = Market::new(self, &self.network, offers, &BTreeSet::new(), 0, now_s);
+        let me = self.network.node(self.me).filter(|node| market.is_member[*node as usize]);
+        let Some(me) = me else { return BTreeMap::new() };
+        let needed = needed_bids(&market, me).into_iter();
+        needed.map(|(arc, needed)| (ChannelId(self.network.arc(arc).id), needed.ppm)).collect()
+    }
+
+    /// [`Self::needed_bids_ppm`], given everything that `leader` knew. A lender's channels are
+    /// priced in its circle, where that has a route.
+    #[must_use]
+    pub fn needed_bids_in(
+        &self,
+        request: &PlanRequest,
+        leader: NodeKey,
+        now_s: u64,
+    ) -> BTreeMap<ChannelId, u32> {
+        let mut needed_ppm = self.needed_bids_ppm(&request.offers, now_s);
+        needed_ppm.extend(Diagnosis::new(self, request, leader, now_s).needed_bids_ppm());
+        needed_ppm
+    }
+
+    /// Our own estimate that each hop carries its amount, in ppm. A hop that a party has offered
+    /// needs none. Empty if our graph lacks the route.
+    #[must_use]
+    pub fn hop_probabilities_ppm(&self, cycle: &Cycle, now_s: u64) -> Vec<Option<u32>> {
+        let is_party = |node: u32| cycle.party(self.network.map.key(node).into()).is_some();
+        let estimate = |(number, hop): (u32, &debal_protocol::cycles::Hop)| {
+            let arc = self.network.arc(number);
+            if is_party(arc.from) || is_party(arc.to) {
+                return None;
+            }
+            let sat = hop.amount_msat.div_ceil(1_000);
+            Some((self.beliefs.chance(self.network.way(number), sat, now_s) * 1e6) as u32)
+        };
+        self.arcs(cycle).unwrap_or_default().into_iter().zip(&cycle.hops).map(estimate).collect()
+    }
+}

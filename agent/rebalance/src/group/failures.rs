@@ -1,0 +1,95 @@
+//! Information from failures other than balances: offline hops, new policies, offers that fail.
+//!
+//! An opener can report any failure that it likes, so another member's report holds for one epoch.
+//! Only our own HTLCs have lasting effects.
+
+use crate::group::network::Side;
+use crate::search::graph::Policy;
+use std::collections::BTreeMap;
+
+/// Another member's report holds for this long.
+pub(crate) const REPORTED_S: u64 = 600;
+/// Our own failure limits a direction for this long. Each further one doubles the time, up to
+/// [`LONGEST_S`].
+const LIMIT_S: u64 = 120;
+const LONGEST_S: u64 = 6 * 3_600;
+/// A policy from our own failure message overrides the graph for this long.
+const CORRECTION_S: u64 = 3_600;
+
+/// The sender of the failed HTLC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    Reported,
+    Own,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Limit {
+    most_sat: u64,
+    until_s: u64,
+    own_failures: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FailureHistory {
+    limits: BTreeMap<(Side, Source), Limit>,
+    /// The policies from failure messages, each with the end of its validity.
+    corrections: BTreeMap<(Side, Source), (Policy, u64)>,
+}
+
+impl FailureHistory {
+    /// A direction is used for no more than `most_sat` for a while.
+    pub(crate) fn limit(&mut self, side: Side, source: Source, most_sat: u64, now_s: u64) {
+        let limit = self.limits.entry((side, source)).or_default();
+        let lasts_s = match source {
+            Source::Own => (LIMIT_S << limit.own_failures.min(16)).min(LONGEST_S),
+            Source::Reported => REPORTED_S,
+        };
+        let own_failures = limit.own_failures.saturating_add((source == Source::Own).into());
+        *limit = Limit { most_sat, until_s: now_s.saturating_add(lasts_s), own_failures };
+    }
+
+    /// A member offers a channel anew, which outweighs any report and one failure of our own.
+    pub(crate) fn renew(&mut self, id: u64) {
+        let both = ((id, false), Source::Reported)..=((id, true), Source::Own);
+        for (_, limit) in self.limits.range_mut(both).filter(|(_, it)| it.own_failures <= 1) {
+            limit.until_s = limit.until_s.saturating_sub(REPORTED_S);
+        }
+    }
+
+    /// A payment has passed this direction.
+    pub(crate) fn clear(&mut self, side: Side, source: Source, sat: u64) {
+        for key in [(side, Source::Reported), (side, source)] {
+            if self.limits.get(&key).is_some_and(|limit| sat > limit.most_sat) {
+                self.limits.remove(&key);
+            }
+        }
+    }
+
+    pub(crate) fn limits_sat(&self, now_s: u64) -> BTreeMap<Side, u64> {
+        let mut limits = BTreeMap::new();
+        for ((side, _), limit) in self.limits.iter().filter(|(_, limit)| now_s < limit.until_s) {
+            let most_sat = limits.entry(*side).or_insert(u64::MAX);
+            *most_sat = limit.most_sat.min(*most_sat);
+        }
+        limits
+    }
+
+    /// Records a new policy, and returns whether the direction had been corrected before.
+    pub(crate) fn correct(&mut self, side: Side, source: Source, new: Policy, now_s: u64) -> bool {
+        let lasts_s = if source == Source::Own { CORRECTION_S } else { REPORTED_S };
+        let reported = self.corrections.remove(&(side, Source::Reported));
+        let until_s = now_s.saturating_add(lasts_s);
+        self.corrections.insert((side, source), (new, until_s)).or(reported).is_some()
+    }
+
+    pub(crate) fn corrections(&self, source: Source) -> impl Iterator<Item = (Side, Policy)> + '_ {
+        let chosen = self.corrections.iter().filter(move |((_, from), _)| *from == source);
+        chosen.map(|((side, _), (policy, _))| (*side, *policy))
+    }
+
+    pub(crate) fn forget(&mut self, now_s: u64) {
+        self.limits.retain(|_, limit| now_s < limit.until_s.saturating_add(LONGEST_S));
+        self.corrections.retain(|_, (_, until_s)| now_s < *until_s);
+    }
+}

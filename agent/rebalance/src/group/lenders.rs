@@ -1,0 +1,188 @@
+//! The lenders' part of a market: their loans, their open requests, and the bystanders (L7, L8).
+
+use crate::group::circle::Circle;
+use crate::group::market::Market;
+use debal_protocol::cycles::lending::Loan;
+use debal_protocol::cycles::participation::OpenRequest;
+use debal_protocol::cycles::{NodeKey, PlanRequest, Tier};
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The loans, requests and bystanders of a market. Nodes are named by their numbers in the graph.
+#[derive(Default)]
+pub(crate) struct Lenders {
+    /// The loans by member and peer, if this is the market of one circle.
+    pub(crate) loans: BTreeMap<(u32, u32), Loan>,
+    /// The open requests, by member and peer.
+    requests: BTreeMap<(u32, u32), OpenRequest>,
+    /// The members that have a request but name no channel, as for a surplus.
+    unnamed_requests: BTreeSet<u32>,
+    /// The members that would be a hop of a cycle without being a party.
+    bystanders: BTreeSet<u32>,
+    /// Whether the cycles of a circle may pass the bystanders.
+    pays_bystanders: bool,
+    opens_only: BTreeSet<u32>,
+    failed_forwarders: BTreeSet<u32>,
+}
+
+impl Market<'_> {
+    /// Takes in what the lenders have published beside their summaries.
+    pub(crate) fn follow_lenders(&mut self, request: &PlanRequest) {
+        let network = self.network;
+        let node_of = |member: &NodeKey| network.node(*member);
+
+        let roster = request.members.iter().filter_map(node_of);
+        self.lenders.bystanders = roster.filter(|node| !self.is_member[*node as usize]).collect();
+        self.lenders.failed_forwarders =
+            request.failed_forwarders.iter().filter_map(node_of).collect();
+
+        for (member, lending) in &request.lending {
+            let named = request.participation.get(member);
+            if lending.has_request() && named.is_none_or(|named| named.requests().is_empty()) {
+                self.lenders.unnamed_requests.extend(node_of(member));
+            }
+        }
+
+        for (member, participation) in &request.participation {
+            let Some(node) = node_of(member) else { continue };
+            for open in participation.requests() {
+                let ends = self.ends(*member, open.channel);
+                self.lenders.requests.extend(ends.map(|ends| (ends, *open)));
+            }
+            if participation.opens_only() {
+                self.lenders.opens_only.insert(node);
+                if !self.is_member[node as usize] {
+                    self.ban_node(node);
+                }
+            }
+        }
+    }
+
+    /// Makes this the market of a circle, whose [`Circle::offers`] it was built from.
+    pub(crate) fn lend_within(&mut self, circle: &Circle<'_>) {
+        for (member, lending) in &circle.members {
+            for loan in lending.loans() {
+                let ends = self.ends(*member, loan.channel);
+                self.lenders.loans.extend(ends.map(|ends| (ends, *loan)));
+            }
+        }
+        self.update_offered();
+    }
+
+    /// Opens the bystanders to the cycles of a circle. Returns whether it has any.
+    pub(crate) fn admit_bystanders(&mut self) -> bool {
+        self.lenders.pays_bystanders = true;
+        self.update_offered();
+        !self.lenders.bystanders.is_empty()
+    }
+
+    /// A member and its peer on one of its channels.
+    fn ends(&self, member: NodeKey, channel: ChannelId) -> Option<(u32, u32)> {
+        let node = self.network.node(member)?;
+        Some((node, self.network.arc(self.network.leaving_by(channel, node)?).to))
+    }
+
+    pub(crate) fn is_lending(&self) -> bool {
+        !self.lenders.loans.is_empty()
+    }
+
+    /// The loans of an arc's sender and receiver.
+    pub(crate) fn loans(&self, number: u32) -> [Option<&Loan>; 2] {
+        let arc = self.network.arc(number);
+        [(arc.from, arc.to), (arc.to, arc.from)].map(|ends| self.lenders.loans.get(&ends))
+    }
+
+    /// The open request of an arc's receiver.
+    pub(crate) fn request(&self, number: u32) -> Option<&OpenRequest> {
+        let arc = self.network.arc(number);
+        self.lenders.requests.get(&(arc.to, arc.from))
+    }
+
+    /// Whether an arc serves its receiver's request, or may serve its sender's for a surplus.
+    pub(crate) fn is_requested(&self, number: u32) -> bool {
+        let [sender, _] = self.loans(number);
+        let has_surplus = sender.is_some_and(|loan| loan.local_sat > loan.capacity_sat / 2)
+            && self.lenders.unnamed_requests.contains(&self.network.arc(number).from);
+        has_surplus || self.request(number).is_some()
+    }
+
+    pub(crate) fn has_requests(&self) -> bool {
+        !self.lenders.requests.is_empty()
+    }
+
+    pub(crate) fn has_overdue_request(&self) -> bool {
+        let mut requests = self.lenders.requests.iter();
+        requests.any(|((node, _), open)| open.is_overdue && self.is_member[*node as usize])
+    }
+
+    pub(crate) fn is_bystander(&self, node: u32) -> bool {
+        self.lenders.bystanders.contains(&node)
+    }
+
+    pub(crate) fn has_failed_as_forwarder(&self, node: u32) -> bool {
+        self.is_lending() && self.lenders.failed_forwarders.contains(&node)
+    }
+
+    /// Whether an arc can only be the first hop. A node can send over a direction it has disabled.
+    pub(crate) fn needs_opener(&self, number: u32) -> bool {
+        let arc = self.network.arc(number);
+        arc.policy.disabled || self.lenders.opens_only.contains(&arc.from)
+    }
+
+    /// The arcs whose room in a circle's market depends on a bystander.
+    pub(crate) fn bystander_arcs(&self) -> impl Iterator<Item = u32> {
+        let bystanders = self.lenders.bystanders.iter().filter(|_| self.is_lending());
+        let entering = bystanders.flat_map(|node| self.network.map.entering(*node));
+        entering.flat_map(|arc| [*arc, arc ^ 1])
+    }
+
+    /// The most that the cycles of a circle may send over an arc, for the bystanders' sake.
+    pub(crate) fn bystander_room_sat(&self, number: u32) -> u64 {
+        match self.is_lending().then(|| self.harmless_sat(number)).flatten() {
+            Some(sat) if self.lenders.pays_bystanders => sat,
+            Some(_) => 0,
+            None => u64::MAX,
+        }
+    }
+
+    /// The most that surely moves a bystander's channel towards half; `None` for other channels.
+    pub(crate) fn harmless_sat(&self, number: u32) -> Option<u64> {
+        let arc = self.network.arc(number);
+        if !self.is_bystander(arc.from) && !self.is_bystander(arc.to) {
+            return None;
+        }
+
+        Some(match self.loans(number) {
+            [Some(sender), _] => sender.local_sat.saturating_sub(sender.capacity_sat / 2),
+            [_, Some(receiver)] => {
+                (receiver.capacity_sat / 2).saturating_sub(receiver.highest_local_sat())
+            }
+            [None, None] => {
+                let low_sat = self.beliefs.bound(self.network.way(number), self.now_s).low_sat;
+                low_sat.saturating_sub(self.held_sat(number)).saturating_sub(arc.capacity_sat / 2)
+            }
+        })
+    }
+
+    /// Keeps a request that is not overdue from paying for anything in this market.
+    pub(crate) fn withdraw_bid(&mut self, member: NodeKey, channel: ChannelId) {
+        let Some(ends) = self.ends(member, channel) else { return };
+        if self.lenders.requests.get(&ends).is_some_and(|open| !open.is_overdue)
+            && let Some(offer) = self.offers.get_mut(&ends)
+        {
+            offer.receive = [Tier::new(offer.receive.total_sat(), 0, false)].into_iter().collect();
+        }
+    }
+
+    /// A circle's own market has searched the non-members, so its waiting bids would only draw the
+    /// circulation to cycles that they may not pay for.
+    pub(crate) fn withdraw_waiting_bids(&mut self) {
+        for ((node, _), open) in self.lenders.requests.clone() {
+            let member = self.network.map.key(node).into();
+            let is_planned = self.circles.iter().any(|circle| circle.members.contains_key(&member));
+            if is_planned {
+                self.withdraw_bid(member, open.channel);
+            }
+        }
+    }
+}

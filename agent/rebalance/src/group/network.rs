@@ -1,0 +1,128 @@
+//! The public graph, indexed for the planner.
+
+use crate::engine::node::Graph;
+use crate::search::estimator::{ModelGraph, Way};
+use crate::search::graph::{Arc, Edge, Map, Policy};
+use debal_protocol::cycles::NodeKey;
+use debal_types::ChannelId;
+use std::collections::HashMap;
+
+/// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.
+const TYPICAL_SAT: f64 = 500_000.0;
+
+/// One direction of a channel, named so that it outlasts a graph: the id, and [`Way::back`].
+pub(crate) type Side = (u64, bool);
+
+/// An enabled direction, as seen from one of its ends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Link {
+    pub(crate) arc: u32,
+    pub(crate) other: u32,
+    pub(crate) ppm: f64,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Network {
+    /// The graph, in which no node is our own: any member may open a cycle, so every policy
+    /// applies.
+    pub(crate) map: Map,
+    pub(crate) model: std::sync::Arc<ModelGraph>,
+    /// The arc that leaves each channel's smaller key.
+    arcs: HashMap<u64, u32>,
+    /// The links that leave each node, cheapest first.
+    pub(crate) leaving: Vec<Vec<Link>>,
+    pub(crate) entering: Vec<Vec<Link>>,
+}
+
+/// The search cost of an arc: its sender's fee, and its receiver's inbound surcharge.
+pub(crate) fn fee_ppm(arc: &Arc) -> f64 {
+    let base_msat = arc.policy.base_msat as f64 + arc.counted.0.max(0) as f64;
+    arc.policy.ppm as f64 + arc.counted.1.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT
+}
+
+/// The substitute for a policy that the graph lacks. No route is forwarded over such a direction,
+/// but a lender can open a cycle over it, because a first hop needs no policy (L8).
+pub(crate) fn missing_policy(capacity_sat: u64) -> Policy {
+    Policy { disabled: true, max_msat: capacity_sat.saturating_mul(1_000), ..Policy::default() }
+}
+
+/// lnd drops a policy whose `max_htlc` exceeds the capacity, and Core Lightning announces such
+/// policies after a splice-out. The channel itself works.
+fn with_missing_policies(edge: &Edge) -> Edge {
+    let substitute = (edge.capacity_sat > 0).then(|| missing_policy(edge.capacity_sat));
+    Edge { policies: edge.policies.map(|policy| policy.or(substitute)), ..*edge }
+}
+
+impl Network {
+    pub(crate) fn new(graph: &Graph) -> Self {
+        let edges: Vec<Edge> = graph.edges.iter().map(with_missing_policies).collect();
+        let map = Map::new([0; 33], &edges);
+        let arcs =
+            (0u32..).zip(map.arcs()).step_by(2).map(|(number, arc)| (arc.id, number)).collect();
+        let model = ModelGraph::new(&map).into();
+        let mut network = Self { map, model, arcs, leaving: Vec::new(), entering: Vec::new() };
+        network.leaving =
+            (0u32..).take(network.map.nodes()).map(|it| network.links(it, 1)).collect();
+        network.entering =
+            (0u32..).take(network.map.nodes()).map(|it| network.links(it, 0)).collect();
+        network
+    }
+
+    /// The links that enter a node, or with `flip` 1 those that leave it. Dead ends are left out.
+    fn links(&self, node: u32, flip: u32) -> Vec<Link> {
+        let link = |into: &u32| {
+            let arc = self.arc(into ^ flip);
+            let other = self.arc(*into).from;
+            let usable = !arc.policy.disabled && self.map.entering(other).len() > 1;
+            usable.then(|| Link { arc: into ^ flip, other, ppm: fee_ppm(arc) })
+        };
+        let mut links: Vec<Link> = self.map.entering(node).iter().filter_map(link).collect();
+        links.sort_by(|a, b| a.ppm.total_cmp(&b.ppm));
+        links
+    }
+
+    /// An arc by a number that came from this network.
+    pub(crate) fn arc(&self, number: u32) -> &Arc {
+        &self.map.arcs()[number as usize]
+    }
+
+    pub(crate) fn way(&self, number: u32) -> Way {
+        self.map.way(number, self.arc(number))
+    }
+
+    pub(crate) fn side(&self, number: u32) -> Side {
+        (self.arc(number).id, number % 2 == 1)
+    }
+
+    pub(crate) fn number(&self, (id, back): Side) -> Option<u32> {
+        self.arcs.get(&id).map(|number| number ^ u32::from(back))
+    }
+
+    pub(crate) fn node(&self, key: NodeKey) -> Option<u32> {
+        self.map.node(&key.into())
+    }
+
+    pub(crate) fn sender(&self, number: u32) -> NodeKey {
+        self.map.key(self.arc(number).from).into()
+    }
+
+    /// The other end of one of a member's channels.
+    pub(crate) fn peer(&self, member: NodeKey, channel: ChannelId) -> Option<NodeKey> {
+        Some(self.sender(self.leaving_by(channel, self.node(member)?)? ^ 1))
+    }
+
+    /// The direction in which a channel leaves a node.
+    pub(crate) fn leaving_by(&self, channel: ChannelId, node: u32) -> Option<u32> {
+        let first = self.number((channel.0, false))?;
+        [first, first ^ 1].into_iter().find(|number| self.arc(*number).from == node)
+    }
+
+    /// Takes over a policy from a failure message.
+    pub(crate) fn correct(&mut self, side: Side, policy: Policy) {
+        let Some(number) = self.number(side) else { return };
+        self.map.correct(number, policy);
+        let Arc { from, to, .. } = *self.arc(number);
+        self.leaving[from as usize] = self.links(from, 1);
+        self.entering[to as usize] = self.links(to, 0);
+    }
+}

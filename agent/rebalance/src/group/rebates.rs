@@ -1,0 +1,196 @@
+//! The route that the known policies leave for a rebate (D11, U5).
+
+use crate::group::network::Network;
+use crate::search::graph::{Arc, Edge, Hop, Map};
+use debal_protocol::cycles::{NodeKey, rebate_fee_cap_msat};
+use std::cell::RefCell;
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, HashMap};
+
+/// A creditor that this many directions lead to within the fee cap counts as reachable.
+const SEARCHED_ARCS: usize = 5_000;
+/// The longest route that the node clients send.
+const MAX_HOPS: usize = 20;
+
+/// A payment between two nodes of the graph.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Rebate {
+    pub(crate) debtor: u32,
+    pub(crate) creditor: u32,
+    pub(crate) msat: u64,
+}
+
+/// The results of one market's searches.
+#[derive(Default)]
+pub(crate) struct RebateRoutes(RefCell<HashMap<Rebate, bool>>);
+
+impl RebateRoutes {
+    pub(crate) fn has_route(&self, network: &Network, rebate: Rebate) -> bool {
+        // Two digits let similar amounts share a search. Minimum HTLCs and base fees make a smaller
+        // amount the harder one to route.
+        let unit_msat = 10_u64.pow(rebate.msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
+        let rounded = Rebate { msat: rebate.msat / unit_msat * unit_msat, ..rebate };
+
+        let is_reachable = || {
+            let found = search(&network.map, rounded, rebate_fee_cap_msat(rounded.msat));
+            !matches!(found, Found::Nothing)
+        };
+        *self.0.borrow_mut().entry(rounded).or_insert_with(is_reachable)
+    }
+}
+
+/// A cheap route over `edges` that delivers `msat`. Its CLTV deltas count from the last hop's.
+#[must_use]
+pub fn rebate_route(
+    edges: &[Edge],
+    debtor: NodeKey,
+    creditor: NodeKey,
+    msat: u64,
+    max_fee_msat: u64,
+) -> Option<Vec<Hop>> {
+    let map = Map::new([0; 33], edges);
+    let debtor = map.node(&debtor.into())?;
+    let creditor = map.node(&creditor.into())?;
+    let Found::Route(arcs) = search(&map, Rebate { debtor, creditor, msat }, max_fee_msat) else {
+        return None;
+    };
+
+    let mut hops = Vec::new();
+    let mut amount_msat = msat;
+    let mut delta = 0_u32;
+    let mut next: Option<&Arc> = None;
+    for arc in arcs.into_iter().rev() {
+        if let Some(next) = next {
+            amount_msat =
+                amount_msat.saturating_add(Map::toll_msat(arc.counted, next, amount_msat));
+            delta = delta.saturating_add(next.policy.delta);
+        }
+        hops.insert(0, Hop { id: arc.id, to: map.key(arc.to), amount_msat, delta });
+        next = Some(arc);
+    }
+    // The search leaves out inbound fees.
+    (amount_msat.saturating_sub(msat) <= max_fee_msat).then_some(hops)
+}
+
+enum Found<'a> {
+    /// The route's arcs, from the debtor on.
+    Route(Vec<&'a Arc>),
+    /// The search has reached [`SEARCHED_ARCS`].
+    ManyWays,
+    Nothing,
+}
+
+/// A route from a node to the creditor.
+#[derive(Clone, Copy)]
+struct PartialRoute<'a> {
+    /// The route's first arc; `None` at the creditor.
+    first: Option<&'a Arc>,
+    /// The index of the route that continues this one.
+    rest: usize,
+    hops: usize,
+}
+
+/// The order in which a search extends its routes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Cheapest,
+    /// Fewest hops first, so that no long route displaces a dearer one that is within [`MAX_HOPS`].
+    Shortest,
+}
+
+fn accepts(arc: &Arc, msat: u64) -> bool {
+    (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat)
+}
+
+fn search(map: &Map, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+    match search_in(Order::Cheapest, map, rebate, max_fee_msat) {
+        Found::Route(arcs) if arcs.len() > MAX_HOPS => {
+            search_in(Order::Shortest, map, rebate, max_fee_msat)
+        }
+        found => found,
+    }
+}
+
+/// Searches backwards from the creditor, because each fee depends on the amount after it.
+fn search_in(order: Order, map: &Map, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+    let Rebate { debtor, creditor, msat } = rebate;
+    let most_msat = msat.saturating_add(max_fee_msat);
+    let mut first_hops = HashMap::<u32, Vec<&Arc>>::new();
+    for arc in map.entering(debtor).iter().filter_map(|into| map.arc(into ^ 1)) {
+        first_hops.entry(arc.to).or_default().push(arc);
+    }
+    if !first_hops.values().flatten().any(|arc| arc.policy.min_msat <= most_msat) {
+        return Found::Nothing;
+    }
+    let first_hop = |node: u32, msat: u64| {
+        first_hops.get(&node)?.iter().copied().find(|arc| accepts(arc, msat))
+    };
+    if let Some(arc) = first_hop(creditor, msat) {
+        return Found::Route(vec![arc]);
+    }
+
+    let mut routes = vec![PartialRoute { first: None, rest: 0, hops: 0 }];
+    let mut least_msat = HashMap::from([(creditor, msat)]);
+    let mut queue = BinaryHeap::from([Reverse((0, msat, creditor, 0))]);
+    while let Some(Reverse((_, msat, node, rest))) = queue.pop() {
+        let hops = routes.get(rest).map_or(0, |route: &PartialRoute<'_>| route.hops) + 1;
+        let rank = if order == Order::Shortest { hops } else { 0 };
+        // The debtor's own hop comes on top.
+        if rank == MAX_HOPS {
+            break;
+        }
+
+        for arc in map.entering(node).iter().filter_map(|number| map.arc(*number)) {
+            let received_msat = msat.saturating_add(Map::toll_msat((0, 0), arc, msat));
+            let is_usable = !arc.policy.disabled && accepts(arc, msat) && arc.from != debtor;
+            let is_cheaper = least_msat.get(&arc.from).is_none_or(|known| received_msat < *known);
+            if !is_usable || !is_cheaper || received_msat > most_msat {
+                continue;
+            }
+
+            let route = PartialRoute { first: Some(arc), rest, hops };
+            if let Some(own) = first_hop(arc.from, received_msat) {
+                let parts = std::iter::successors(Some(&route), |part| routes.get(part.rest));
+                let arcs = parts.map_while(|part| part.first);
+                return Found::Route(std::iter::once(own).chain(arcs).collect());
+            }
+            if routes.len() == SEARCHED_ARCS {
+                return Found::ManyWays;
+            }
+            least_msat.insert(arc.from, received_msat);
+            queue.push(Reverse((rank, received_msat, arc.from, routes.len())));
+            routes.push(route);
+        }
+    }
+    Found::Nothing
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::search::graph::Policy;
+
+    fn edge(from: u8, to: u8, base_msat: u64) -> Edge {
+        Edge {
+            id: u16::from_be_bytes([from, to]).into(),
+            capacity_sat: 1_000_000,
+            ends: [[from; 33], [to; 33]],
+            policies: [Some(Policy { base_msat, max_msat: u64::MAX, ..Policy::default() }); 2],
+        }
+    }
+
+    fn hops(edges: &[Edge], creditor: u8) -> Option<usize> {
+        let route = rebate_route(edges, [1; 33].into(), [creditor; 33].into(), 500_000, 5_000);
+        route.map(|hops| hops.len())
+    }
+
+    #[test]
+    fn a_route_has_at_most_twenty_hops_even_if_a_longer_one_is_cheaper() {
+        let mut edges: Vec<Edge> = (1..30).map(|node| edge(node, node + 1, 0)).collect();
+        assert_eq!(hops(&edges, 21), Some(20));
+        assert_eq!(hops(&edges, 22), None);
+
+        edges.push(edge(15, 25, 1_000));
+        assert_eq!(hops(&edges, 30), Some(20));
+    }
+}

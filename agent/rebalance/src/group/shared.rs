@@ -1,0 +1,130 @@
+//! One graph for the planners of a node's groups, and the knowledge that they keep apart (M5).
+
+use crate::engine::journal::JournalError;
+use crate::engine::node::Graph;
+use crate::group::Planner;
+use crate::group::failures::Source;
+use crate::group::network::Network;
+use debal_protocol::cycles::NodeKey;
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// A graph in the form that planners search. Clones share it.
+#[derive(Clone, Debug)]
+pub struct IndexedGraph(Arc<Network>);
+
+impl IndexedGraph {
+    /// Indexes `graph`.
+    #[must_use]
+    pub fn new(graph: &Graph) -> Self {
+        Self(Arc::new(Network::new(graph)))
+    }
+}
+
+/// Whether a channel has an end among `nodes`. One that the graph lacks may have.
+fn may_touch(network: &Network, channel: u64, nodes: &BTreeSet<NodeKey>) -> bool {
+    let has_end = |arc: u32| [arc, arc ^ 1].iter().any(|arc| nodes.contains(&network.sender(*arc)));
+    network.number((channel, false)).is_none_or(has_end)
+}
+
+impl Planner {
+    /// [`Self::set_graph`] with a graph that other planners can share.
+    pub fn set_indexed_graph(&mut self, graph: IndexedGraph, now_s: u64) {
+        self.failures.forget(now_s);
+        self.refusals.forget(now_s);
+        self.beliefs.forget(now_s);
+        self.attach_graph(graph);
+        self.estimate(now_s);
+    }
+
+    /// Hands the graph over to another group's planner, with the policies that our own failed
+    /// payments have corrected. The estimates stay.
+    pub fn detach_graph(&mut self) -> IndexedGraph {
+        self.undo_lifts();
+        let empty = Arc::new(Network::new(&Graph::default()));
+        IndexedGraph(std::mem::replace(&mut self.network, empty))
+    }
+
+    /// Undoes [`Self::detach_graph`], given a graph with the same channels.
+    pub fn attach_graph(&mut self, IndexedGraph(network): IndexedGraph) {
+        self.undo_lifts();
+        self.network = network;
+        // Gossip reaches us later than a failure message does.
+        for (side, policy) in self.failures.corrections(Source::Own) {
+            Arc::make_mut(&mut self.network).correct(side, policy);
+        }
+        self.apply_lifts();
+    }
+
+    /// [`Self::sync`], without learning anything about the channels of `foreign` nodes.
+    ///
+    /// # Errors
+    /// Those of [`Self::sync`].
+    pub fn sync_except(
+        &mut self,
+        foreign: &BTreeSet<NodeKey>,
+        now_s: u64,
+    ) -> Result<(), JournalError> {
+        if foreign.is_empty() {
+            return self.sync(now_s);
+        }
+
+        let earlier = self.beliefs.clone();
+        let result = self.sync(now_s);
+        self.beliefs.restore(&earlier, &|channel| may_touch(&self.network, channel, foreign));
+        result
+    }
+
+    /// Whether a channel has an end among `nodes`, or is unknown.
+    #[must_use]
+    pub fn may_touch(&self, channel: ChannelId, nodes: &BTreeSet<NodeKey>) -> bool {
+        may_touch(&self.network, channel.0, nodes)
+    }
+
+    /// The other end of one of a member's channels.
+    #[must_use]
+    pub fn peer(&self, member: NodeKey, channel: ChannelId) -> Option<NodeKey> {
+        self.network.peer(member, channel)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::search::graph::{Edge, Policy};
+    use debal_protocol::cycles::{ChannelSummary, Summary};
+    use debal_types::Bounded;
+
+    const NOW_S: u64 = 1_800_000_000;
+
+    #[test]
+    fn the_state_directory_carries_no_balance_from_one_group_to_another() {
+        let directory = tempfile::tempdir().unwrap();
+        let policies = [Some(Policy::default()); 2];
+        let edge = Edge { id: 7, capacity_sat: 1_000_000, ends: [[2; 33], [3; 33]], policies };
+        let graph = IndexedGraph::new(&Graph { edges: vec![edge], ..Graph::default() });
+        let planner = || {
+            let mut planner = Planner::new([1; 33].into(), Some(directory.path()));
+            planner.set_indexed_graph(graph.clone(), NOW_S);
+            planner
+        };
+
+        let summary = Summary {
+            channels: Bounded::first_of([ChannelSummary::new(ChannelId(7), 400_000, 1_000_000)]),
+            ..Summary::default()
+        };
+        let mut informed = planner();
+        informed.learn_summary([2; 33].into(), &summary, NOW_S);
+        informed.sync(NOW_S).unwrap();
+
+        let known_channels = |mut planner: Planner, foreign: u8| {
+            planner.sync_except(&[[foreign; 33].into()].into(), NOW_S).unwrap();
+            planner.beliefs.known_channels().len()
+        };
+        assert_eq!(known_channels(planner(), 2), 0);
+        assert_eq!(known_channels(planner(), 3), 0);
+        assert_eq!(known_channels(planner(), 4), 1);
+        assert_eq!(known_channels(informed, 3), 1);
+    }
+}

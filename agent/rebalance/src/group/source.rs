@@ -1,0 +1,69 @@
+//! The source of each hop's probability, so that the GNN is named only where it was used.
+
+use crate::group::Planner;
+use crate::group::market::Market;
+use debal_protocol::cycles::limits::BUCKETS;
+use debal_protocol::cycles::{Cycle, Hop, Scorer};
+
+/// The knowledge behind the probability that a hop carries its amount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HopSource {
+    /// A member at one end has published the balance.
+    Summary,
+    /// Recent HTLCs have shown that the balance suffices.
+    Observed,
+    /// The GNN's estimate.
+    Model,
+    /// The estimate of the fixed prior, or of the rule on fees.
+    Fallback,
+}
+
+impl Planner {
+    /// The source for a hop between two nodes that are no parties of the cycle.
+    fn remote_source(&self, number: u32, hop: &Hop, now_s: u64) -> HopSource {
+        let arc = self.network.arc(number);
+        let bound = self.beliefs.bound(self.network.way(number), now_s);
+
+        // A member publishes balances also when it offers nothing.
+        let publishes = |node: u32| self.heard.contains_key(&self.network.map.key(node).into());
+        let bucket_sat = arc.capacity_sat / u64::from(BUCKETS);
+        let is_narrow = bound.high_sat.saturating_sub(bound.low_sat) <= 2 * bucket_sat;
+
+        if is_narrow && (publishes(arc.from) || publishes(arc.to)) {
+            HopSource::Summary
+        } else if hop.amount_msat / 1_000 <= bound.low_sat {
+            HopSource::Observed
+        } else if self.beliefs.calibration().model_in_use {
+            HopSource::Model
+        } else {
+            HopSource::Fallback
+        }
+    }
+
+    /// The source of each of [`Self::hop_probabilities_ppm`].
+    #[must_use]
+    pub fn hop_sources(&self, cycle: &Cycle, now_s: u64) -> Vec<HopSource> {
+        let is_party = |node: u32| cycle.party(self.network.map.key(node).into()).is_some();
+        let source = |(number, hop): (u32, &Hop)| {
+            let arc = self.network.arc(number);
+            if is_party(arc.from) || is_party(arc.to) {
+                HopSource::Summary
+            } else {
+                self.remote_source(number, hop, now_s)
+            }
+        };
+        self.arcs(cycle).unwrap_or_default().into_iter().zip(&cycle.hops).map(source).collect()
+    }
+
+    /// Takes the plan out of a market. A cycle names the GNN only if that estimated a hop.
+    pub(crate) fn take_cycles(&self, market: &mut Market<'_>) -> Vec<Cycle> {
+        let mut cycles = std::mem::take(&mut market.cycles);
+        for cycle in &mut cycles {
+            if !self.hop_sources(cycle, market.now_s).contains(&HopSource::Model) {
+                cycle.scorer = Scorer::Bounds;
+            }
+        }
+        cycles
+    }
+}

@@ -1,0 +1,421 @@
+//! One pass: from one reading of the node to fees, needs, proposals and offers.
+//!
+//! [`ApprovalQueue::run_pass`] records the inputs in the book, calls [`decide`] and stores the
+//! result, which the caller executes. The daemon and the benchmarks differ only in how they read
+//! and execute.
+
+mod choice;
+mod own_records;
+mod round;
+
+pub use own_records::{Deletion, OwnRecords, SentHtlc};
+pub use round::{Round, run_round};
+
+use crate::RoutingHistory;
+use crate::engine::node::{Channel, HopResult};
+use crate::keeper::advice::Advisor;
+use crate::keeper::book::Pending;
+use crate::keeper::capacity::CapacityReading;
+use crate::keeper::channel_ids::ChannelIds;
+use crate::keeper::config::Terms;
+use crate::keeper::lending::Partners;
+use crate::keeper::limits::ChannelTerms;
+use crate::keeper::offers::{Bidding, GroupOffers, GroupTerms};
+use crate::keeper::outages::Outages;
+use crate::keeper::partner_hops::PartnerHops;
+use crate::keeper::payback;
+use crate::keeper::preview::{OfferPreview, ProspectiveGroup};
+use crate::keeper::quote::RouteSearch;
+use crate::keeper::requests::{AnsweredRequest, Decisions, UnfinishedRequests};
+use crate::keeper::survey::{Assessment, Survey, Verdict, VerdictDetails, held_channels, rename};
+use crate::keeper::value::purchases_since_s;
+use crate::keeper::{ApprovalQueue, Event, KeeperError, NodeSnapshot, PassSummary};
+use async_trait::async_trait;
+use choice::Chooser;
+use debal_fees::learn::traffic::NodeDemand;
+use debal_fees::learned::{Curves, RefillCosts};
+use debal_fees::{NodeState, Rules};
+use debal_liquidity::{
+    Book, Method, Need, Outcome, PROPOSAL_TTL_S, Policy, Proposal, Quote, Reason, Spent,
+};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Everything that is read for a pass.
+pub struct Inputs<'a> {
+    /// The balances, the public graph and the time. Without a graph, no route is searched for.
+    pub node: &'a NodeSnapshot,
+    /// Whether the node is still syncing gossip, so that its graph may be incomplete.
+    pub(crate) is_graph_syncing: bool,
+    /// The fee rules.
+    pub rules: &'a Rules,
+    /// The channels' fee policies, and the recent settled and failed forwards.
+    pub state: NodeState,
+    /// The demand estimated from the node's history; `None` to estimate it from `state`.
+    pub demand: Option<Arc<NodeDemand>>,
+    /// The forecast time until each draining channel runs out of local balance.
+    pub times_to_depletion: BTreeMap<u64, Duration>,
+    /// Each channel's settled outgoing volume, from a longer history than `state` has.
+    pub sales_sat: BTreeMap<u64, u64>,
+    /// The node's recent fee income for the payback limit; `None` to compute it from `state`.
+    pub income_msat: Option<u64>,
+    /// The node's own payments.
+    pub own_records: OwnRecords,
+    /// The recent cost of group cycles.
+    pub cycle_fees: Spent,
+    /// The terms of the node's group.
+    pub group: Option<GroupTerms>,
+    /// The terms on which the node would join a group. Used only to preview its offers.
+    pub prospective_group: Option<ProspectiveGroup>,
+    /// The HTLCs that are stuck.
+    pub stuck_htlcs: Vec<Pending>,
+    pub(crate) has_open_payments: bool,
+    pub(crate) stuck_cycles: Vec<debal_protocol::cycles::Attempt>,
+    /// The per-hop liquidity observed by the node's other payments.
+    pub hop_results: Vec<HopResult>,
+    /// The results of the agent's own payments.
+    pub routing_history: RoutingHistory,
+}
+
+impl<'a> Inputs<'a> {
+    /// The inputs of a node outside a group, without history.
+    #[must_use]
+    pub fn new(node: &'a NodeSnapshot, rules: &'a Rules, state: NodeState) -> Self {
+        Self {
+            node,
+            is_graph_syncing: false,
+            rules,
+            state,
+            demand: None,
+            times_to_depletion: BTreeMap::new(),
+            sales_sat: BTreeMap::new(),
+            income_msat: None,
+            own_records: OwnRecords::default(),
+            cycle_fees: Spent::default(),
+            group: None,
+            prospective_group: None,
+            stuck_htlcs: Vec::new(),
+            has_open_payments: false,
+            stuck_cycles: Vec::new(),
+            hop_results: Vec::new(),
+            routing_history: RoutingHistory::default(),
+        }
+    }
+}
+
+/// New fee policies, by channel.
+pub type FeePolicies = BTreeMap<u64, debal_fees::state::Policy>;
+
+/// The forwarding fees that a pass has decided on.
+#[derive(Clone, Debug, Default)]
+pub struct Fees {
+    /// The new fee policy of each channel whose policy changes.
+    pub policies: FeePolicies,
+    /// Each channel's learned fee rate as a function of its balance.
+    pub curves: Curves,
+}
+
+/// The stateful providers of fee decisions and quotes for a pass. They change nothing on the node.
+#[async_trait(?Send)]
+pub trait Advisers {
+    /// The fee policies that will be set after this pass: those of the fee rules and the fee
+    /// learner, as far as gossip rate limits and the operator's approvals allow.
+    fn fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
+        Fees::default()
+    }
+
+    /// Quotes for a need from methods other than circular payments, or their reasons for none.
+    async fn quotes(&mut self, _need: &Need) -> Vec<Result<Quote, Reason>> {
+        Vec::new()
+    }
+}
+
+/// The state that one pass leaves to the next.
+#[derive(Debug, Default)]
+pub struct Memory {
+    /// By channel: the Unix time of the last route search that led to no rebalance by the node
+    /// itself.
+    misses: BTreeMap<u64, u64>,
+    bidding: Bidding,
+    /// Separate bidding state for the offer preview, which must not affect a later membership.
+    preview_bidding: Bidding,
+    pub(crate) outages: Outages,
+    /// The amount limits on trusted members' channels, kept so that a payment obeys the same limits
+    /// as its quote.
+    pub(crate) partner_hops: PartnerHops,
+    pub(crate) unfinished_requests: UnfinishedRequests,
+    pub(crate) channel_terms: BTreeMap<u64, ChannelTerms>,
+}
+
+/// The result of a pass. Nothing of it has been executed.
+pub struct Decision {
+    /// The policies to set, under the channel ids of [`Inputs::state`].
+    pub fees: FeePolicies,
+    /// The chosen rebalances, the most profitable first.
+    pub proposals: Vec<Proposal>,
+    /// The offers to the group, if there is one.
+    pub offers: Option<GroupOffers>,
+    /// The events to report.
+    pub events: Vec<Event>,
+}
+
+/// The operator's settings and the book, as they were when a pass began.
+struct Context<'a> {
+    terms: &'a Terms,
+    policy: Arc<Policy>,
+    advisor: Arc<Advisor>,
+    book: Book,
+    channel_ids: ChannelIds,
+}
+
+/// The reasons for a pass's decisions, for reports to the operator.
+struct Explanation {
+    verdicts: Vec<(Channel, Verdict)>,
+    details: BTreeMap<u64, VerdictDetails>,
+    requests: Vec<AnsweredRequest>,
+    capacity: CapacityReading,
+    /// The channels that group cycles are expected to serve; their fee reservations are kept.
+    cycles_expected: BTreeSet<u64>,
+    preview: Option<OfferPreview>,
+}
+
+/// A channel with its need, and the pass's decision for it.
+struct Assessed<'a> {
+    channel: &'a Channel,
+    assessment: Assessment,
+    need: Option<Need>,
+}
+
+impl Assessed<'_> {
+    /// The channel's entries in [`Explanation::verdicts`] and [`Explanation::details`].
+    fn split(self) -> ((Channel, Verdict), (u64, VerdictDetails)) {
+        let Assessment { verdict, details } = self.assessment;
+        ((self.channel.clone(), verdict), (self.channel.id, details))
+    }
+}
+
+impl ApprovalQueue {
+    /// Records the inputs in the book, decides, and stores the result for the operator.
+    ///
+    /// # Errors
+    /// The book cannot be written, or the route search fails. The previous result then stays.
+    pub async fn run_pass(
+        &self,
+        inputs: Inputs<'_>,
+        memory: &mut Memory,
+        advisers: &mut dyn Advisers,
+    ) -> Result<Decision, KeeperError> {
+        let NodeSnapshot { info, now_s, .. } = inputs.node;
+        let now_s = *now_s;
+        let hanging = inputs.stuck_htlcs.clone();
+        let channel_ids = self.book(|book| book.channel_ids().clone());
+        let mut events = Vec::new();
+        let book = self.update(|book| {
+            book.limit_times(now_s);
+            book.mirror_cycle_fees(inputs.cycle_fees);
+            events.extend(payback::reconcile(book, &inputs, &channel_ids));
+            book.clone()
+        })?;
+        let policy = self.policy();
+        let context = Context {
+            terms: self.terms(),
+            policy: Arc::clone(&policy),
+            advisor: self.advisor(),
+            book,
+            channel_ids,
+        };
+
+        let (mut decision, explanation) = decide(inputs, context, memory, advisers).await?;
+
+        let Explanation { verdicts, details, requests, mut capacity, cycles_expected, preview } =
+            explanation;
+        capacity.await_forming_ring(&self.state().forming_ring);
+        self.set_offer_preview(preview);
+        self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
+        let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
+        events
+            .extend(self.update(|book| payback::take_events(book, &policy, &snapshot, &details))?);
+        self.set_capacity(self.update(|book| capacity.record(book, &mut events))?);
+        decision.events = events;
+        self.publish(snapshot, decision.proposals.clone(), details, requests)?;
+        Ok(decision)
+    }
+}
+
+/// Decides fees, demand, valuations, needs, proposals and offers.
+///
+/// Changes nothing but `memory`, and uses neither IO nor a clock; the route search runs on the
+/// snapshot.
+async fn decide(
+    mut inputs: Inputs<'_>,
+    context: Context<'_>,
+    memory: &mut Memory,
+    advisers: &mut dyn Advisers,
+) -> Result<(Decision, Explanation), KeeperError> {
+    let Context { terms, policy, advisor, book, channel_ids } = context;
+    let Inputs { node, rules, .. } = inputs;
+    let since_s = purchases_since_s(terms, &policy, node.now_s);
+    let costs = rebalance_costs(&inputs.state, &book, &channel_ids, since_s);
+    let Fees { policies: fees, mut curves } = advisers.fees(rules, &inputs.state, &costs);
+    use_new_policies(&mut inputs.state, &fees);
+    use_current_ids(&mut inputs, &mut curves, &channel_ids);
+    withhold_offers_if_unsafe(&mut inputs, &book, &policy);
+
+    let stuck = held_channels(&node.channels, node.info.height, &inputs.stuck_htlcs);
+    let mut survey = Survey::new(terms, policy, node, (rules, &inputs.state), book, stuck)
+        .with_history(inputs.demand, &curves);
+    survey.advisor = advisor;
+    survey.awaits_records = inputs.own_records.is_pending;
+    survey.sales_sat = inputs.sales_sat;
+    survey.has_open_payments = inputs.has_open_payments;
+    survey.stuck_cycles = inputs.stuck_cycles;
+    survey.find_requests(&inputs.times_to_depletion);
+    survey.corrections =
+        inputs.group.iter().flat_map(|group| group.partners.corrections.clone()).collect();
+    survey.unfinished_requests = memory.unfinished_requests.update(&survey);
+    let mut assessed = assess_all(&survey);
+    memory.channel_terms = survey.channel_terms();
+    let offered = assessed.iter().filter(|entry| !survey.only_takes_surplus(entry.channel));
+    let needs: BTreeMap<u64, Need> =
+        offered.filter_map(|entry| Some((entry.channel.id, entry.need.clone()?))).collect();
+
+    let group = inputs.group.as_ref();
+    let borrowing = borrowing_channels(&survey, group, &assessed);
+    if let Some(group) = group {
+        memory.bidding.begin(group, &needs.keys().chain(&borrowing).copied().collect(), node.now_s);
+    }
+    memory.partner_hops.update(node, group.map_or(&Partners::default(), |group| &group.partners));
+    survey.partner_hops = memory.partner_hops.clone();
+    let prospect = inputs.prospective_group.as_ref().filter(|_| !survey.awaits_records);
+    let mut chooser = Chooser {
+        survey: &survey,
+        group,
+        prospective_group: prospect.map(|prospect| &prospect.terms),
+        advisers,
+        routes: RouteSearch::new(inputs.routing_history, inputs.hop_results),
+        memory,
+        searches: 0,
+        cycles_expected: BTreeSet::new(),
+    };
+    let mut proposals = chooser.choose_all(&mut assessed).await?;
+    proposals.sort_by_key(|proposal| Reverse(proposal.net_msat()));
+    let cycles_expected = chooser.finish();
+    let mut offers = group.map(|group| memory.bidding.offers(&survey, group, &needs));
+    if let Some(offers) = &mut offers {
+        offers.set_borrowing(borrowing);
+    }
+
+    let (verdicts, details): (Vec<_>, BTreeMap<_, _>) =
+        assessed.into_iter().map(Assessed::split).unzip();
+    let asks_ppm = offers.as_ref().map(GroupOffers::asks_ppm).unwrap_or_default();
+    let requests =
+        survey.answer_requests(&Decisions { channels: &verdicts, proposals: &proposals, asks_ppm });
+    let decision = Decision { fees, proposals, offers, events: Vec::new() };
+    let mut capacity =
+        survey.read_capacity(&inputs.own_records, inputs.is_graph_syncing, &mut memory.outages);
+    capacity.await_loans(decision.offers.as_ref().zip(group));
+    let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
+    Ok((decision, Explanation { verdicts, details, requests, capacity, cycles_expected, preview }))
+}
+
+/// Computes each channel's need, and drops needs that duplicate a parallel channel's.
+fn assess_all<'a>(survey: &Survey<'a>) -> Vec<Assessed<'a>> {
+    let assess = |channel| {
+        let (assessment, need) = survey.assess(channel);
+        Assessed { channel, assessment, need }
+    };
+    let mut assessed: Vec<Assessed<'_>> = survey.node.channels.iter().map(assess).collect();
+
+    let duplicates = survey.duplicate_needs(assessed.iter().flat_map(|entry| &entry.need));
+    for entry in assessed.iter_mut().filter(|entry| duplicates.contains(&entry.channel.id)) {
+        entry.need = None;
+        entry.assessment.verdict.wish = None;
+        entry.assessment.reject(&[Reason::ParallelChannel]);
+    }
+    assessed
+}
+
+/// Withholds all offers while the payback limit is unknown. While rebate fees have overdrawn the
+/// limit, only loans are offered, since their rebates have a separate limit.
+fn withhold_offers_if_unsafe(inputs: &mut Inputs<'_>, book: &Book, policy: &Policy) {
+    let Some(group) = &mut inputs.group else { return };
+    let now_s = inputs.node.now_s;
+
+    group.lends_only = payback::stops_cycles(book, policy, now_s);
+    group.opens_only |= book.exceeds_rebate_fees(policy, now_s);
+    if inputs.own_records.is_pending || (group.lends_only && group.partners.trusted.is_empty()) {
+        group.public.clear();
+    }
+}
+
+/// The channels whose needs wait for the loans of trusted members.
+fn borrowing_channels(
+    survey: &Survey<'_>,
+    group: Option<&GroupTerms>,
+    assessed: &[Assessed<'_>],
+) -> BTreeSet<u64> {
+    let needy = assessed.iter().filter(|entry| entry.need.is_some()).map(|entry| entry.channel);
+    needy
+        .filter(|channel| group.is_some_and(|group| group.lends_for(survey, channel)))
+        .map(|channel| channel.id)
+        .collect()
+}
+
+/// Applies the new fee policies to `state`, because future forwards will pay those rates.
+fn use_new_policies(state: &mut NodeState, fees: &FeePolicies) {
+    for channel in &mut state.channels {
+        if let Some(policy) = fees.get(&channel.chan_id) {
+            channel.local_policy = *policy;
+        }
+        // Drop past fee experiments, or the `revenue_max` strategy would assume an earlier rate.
+        channel.fee_trials.clear();
+    }
+}
+
+/// For the fee learner: each channel's highest rebalancing cost in ppm, by the node's channel id.
+fn rebalance_costs(state: &NodeState, book: &Book, ids: &ChannelIds, since_s: u64) -> RefillCosts {
+    let cost = |channel: &debal_fees::state::Channel| {
+        let ppm = book.highest_paid_ppm(ids.current(channel.chan_id), since_s);
+        (channel.chan_id, u32::try_from(ppm).unwrap_or(u32::MAX))
+    };
+    state.channels.iter().map(cost).collect()
+}
+
+/// Replaces aliases and earlier channel ids with the current ids in the forwarding history, and
+/// makes the learned fee curves available under confirmed ids.
+fn use_current_ids(inputs: &mut Inputs<'_>, curves: &mut Curves, ids: &ChannelIds) {
+    let state = &mut inputs.state;
+    for channel in &state.channels {
+        if let Some(confirmed_id) = channel.switches.confirmed_id
+            && let Some(curve) = curves.get(&channel.chan_id)
+        {
+            curves.insert(confirmed_id, *curve);
+        }
+    }
+    rename(state, &inputs.node.channels.iter().map(|channel| channel.id).collect());
+    for forward in &mut state.node.forwards {
+        forward.chan_id_in = ids.current(forward.chan_id_in);
+        forward.chan_id_out = ids.current(forward.chan_id_out);
+    }
+    for failed in &mut state.node.failed_forwards {
+        failed.chan_id_out = ids.current(failed.chan_id_out);
+    }
+    for (id, sat) in std::mem::take(&mut inputs.sales_sat) {
+        let sum = inputs.sales_sat.entry(ids.current(id)).or_default();
+        *sum = sum.saturating_add(sat);
+    }
+}
+
+/// Releases the fee reservations for group cycles that have expired, or whose channel is not in
+/// `expected`.
+fn release_cycles(book: &mut Book, expected: &BTreeSet<u64>, now_s: u64) {
+    let cycles: Vec<_> = book.reservations().filter(|held| held.method == Method::Cycle).collect();
+    for held in cycles {
+        let expired = held.at_s.saturating_add(PROPOSAL_TTL_S) <= now_s;
+        if expired || !expected.contains(&held.channel) {
+            book.finish(held.id, Outcome::Released, now_s);
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The state of the node, as one pass has read it.
+
+use crate::engine::node::{Channel, Graph, Info};
+use crate::engine::payer::{Payer, Result};
+use crate::keeper::graph::{GraphCache, Purpose};
+use crate::search::graph::Key;
+use crate::search::targets::HANGS_S;
+use std::collections::BTreeMap;
+
+/// The node at one moment.
+#[derive(Clone, Debug)]
+pub struct NodeSnapshot {
+    /// The node's key, alias and block height.
+    pub info: Info,
+    /// The node's open channels.
+    pub channels: Vec<Channel>,
+    /// The public channel graph.
+    pub graph: Graph,
+    /// The time of the snapshot, in Unix seconds.
+    pub now_s: u64,
+}
+
+impl NodeSnapshot {
+    pub(crate) async fn with_cache(
+        node: &dyn Payer,
+        cache: &GraphCache,
+        now_s: u64,
+    ) -> Result<Self> {
+        let info = node.info().await?;
+        cache.set_syncing(node.is_graph_syncing());
+        let channels = node.channels().await?;
+        let graph = cache.read(node, &info.key, &channels, Purpose::Pass, now_s).await?;
+        let mut snapshot = Self { info, channels, graph, now_s };
+        snapshot.name_peers();
+        Ok(snapshot)
+    }
+
+    /// Fills in missing peer aliases from the graph.
+    pub(crate) fn name_peers(&mut self) {
+        let mut unnamed: BTreeMap<Key, Vec<&mut String>> = BTreeMap::new();
+        for channel in self.channels.iter_mut().filter(|channel| channel.name.is_empty()) {
+            unnamed.entry(channel.peer).or_default().push(&mut channel.name);
+        }
+        for (key, alias) in &self.graph.names {
+            unnamed.get_mut(key).into_iter().flatten().for_each(|name| alias.clone_into(name));
+        }
+    }
+
+    /// The channel with this id.
+    #[must_use]
+    pub fn channel(&self, id: u64) -> Option<&Channel> {
+        self.channels.iter().find(|channel| channel.id == id)
+    }
+}
+
+/// The seconds after which a pending HTLC counts as stuck; shared with the route search.
+pub(crate) const STUCK_AFTER_S: u64 = HANGS_S;

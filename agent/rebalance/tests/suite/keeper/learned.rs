@@ -1,0 +1,54 @@
+//! The learned policy within the manager's limits.
+
+use super::*;
+use debal_learn::needs::{INPUTS, NeedModel, OUTPUTS};
+use debal_learn::net::Net;
+use debal_rebalance::keeper::Advisor;
+
+/// A model whose outputs are both `output`, whatever it sees.
+fn constant(output: f32) -> NeedModel {
+    let mut values = vec![0.0; INPUTS * OUTPUTS];
+    values.extend([output; OUTPUTS]);
+    NeedModel::new("constant", Net::new(&[INPUTS, OUTPUTS], values).unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_model_that_only_advises_changes_no_proposal() {
+    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    let by_rule = pass(&mut keeper, &world, NOW).await;
+    keeper.approvals.set_advisor(Advisor::advising(constant(-9.0)));
+    assert_eq!(pass(&mut keeper, &world, NOW).await, by_rule);
+    let advice = why(&keeper, &world, "cyd").await["advice"].clone();
+    assert!(advice["rule"]["amount_msat"].is_u64() && advice["learned"].is_null(), "{advice}");
+    keeper.approvals.set_advisor(Advisor::deciding(constant(-9.0)));
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+    assert_eq!(why(&keeper, &world, "cyd").await["reason"], "no_demand");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_greediest_model_stays_within_targets_settings_and_budgets() {
+    let world = World::new(&[("cyd", 200_000), ("eve", 200_000)]);
+    let (cyd, eve) = (world.with("cyd").await, world.with("eve").await);
+    let directory = tempfile::tempdir().unwrap();
+    let terms = Terms { day_msat: 60_000, fee_max_ppm: 700, ..terms(Mode::Act) };
+    let (mut keeper, _) = keeper(&world, terms, directory.path());
+    keeper.approvals.set_advisor(Advisor::deciding(constant(f32::MAX)));
+    set(&keeper, eve.id, |it| it.never_target = Some(true));
+    let fortune = async || world.locals().await.values().sum::<u64>();
+    let had = fortune().await;
+    for now_s in (NOW..).step_by(600).take(4) {
+        let found = pass(&mut keeper, &world, now_s).await;
+        assert!(
+            found.iter().all(|it| it.need.channel == cyd.id && it.quote.max_ppm() <= 700),
+            "{found:?}"
+        );
+        if let Some(best) = found.first() {
+            keeper.pay_circular(best, now_s).await.unwrap();
+        }
+        let asked = why(&keeper, &world, "cyd").await["advice"]["learned"].clone();
+        assert!(asked["amount_msat"].as_u64().unwrap() <= cyd.capacity_sat * 500, "{asked}");
+        assert!(asked["value_ppm"].as_u64().unwrap() <= world.fee_ppm, "{asked}");
+    }
+    assert!((1..=60).contains(&(had - fortune().await)));
+}

@@ -1,0 +1,517 @@
+//! The keeper on simulated networks, in virtual time: what it does for a node, and what it never
+//! does.
+
+mod busy;
+mod fees;
+mod graph;
+mod group;
+mod learned;
+mod neighbour;
+mod parallel;
+mod payback;
+mod recovery;
+mod requests;
+
+use async_trait::async_trait;
+use debal_fees::learn::traffic::NodeDemand;
+use debal_fees::{NodeState, Options, Rules};
+use debal_liquidity::{ChannelSettings, Method, Policy, Proposal, Spent};
+use debal_rebalance::engine::NodeKey;
+use debal_rebalance::engine::node::{
+    Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
+    SendResult,
+};
+use debal_rebalance::engine::payer::{
+    HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
+};
+use debal_rebalance::engine::simulated::{Network, read};
+use debal_rebalance::keeper::{
+    ApprovalQueue, Book, Keeper, Mode, StateSource, Terms,
+    runner::{Event, Last},
+};
+use debal_rebalance::search::graph::{Edge, Key};
+use debal_types::ChannelId;
+use serde_json::{Value, json};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+const NOW: u64 = 1_800_000_000;
+const DAY_S: u64 = 86_400;
+
+fn terms(mode: Mode) -> Terms {
+    Terms {
+        mode,
+        target_ppm: 500_000,
+        band_ppm: 50_000,
+        floor_ppm: 500_000,
+        fee_max_ppm: 1_000,
+        hour_msat: 1_000_000,
+        day_msat: 5_000_000,
+        peer_msat: 2_000_000,
+        cooldown_s: DAY_S,
+        demand_days: 7,
+        horizon_h: 168,
+        margin_ppm: 200_000,
+    }
+}
+
+/// Another node's payment that would fill our channels.
+#[derive(Clone, Copy, PartialEq)]
+enum Rival {
+    Absent,
+    AfterNextSend,
+    Pending,
+}
+
+/// A node of the simulated network whose peers are paid so much a day through it.
+struct World {
+    network: Network,
+    /// Sat a day out of the channels of a peer, by name.
+    daily: BTreeMap<&'static str, u64>,
+    /// What the node asks on all its channels, ppm.
+    fee_ppm: u64,
+    /// Added to the rate of the first channel.
+    surcharge_ppm: i64,
+    is_core_lightning: bool,
+    hangs: Option<OpenHtlc>,
+    dies: bool,
+    rival: std::sync::Mutex<Rival>,
+    /// A channel that the graph lacks.
+    unlisted: AtomicU64,
+    graph_reads: AtomicU64,
+    gossip: std::sync::Mutex<graph::Gossip>,
+    last_state: std::sync::Mutex<Option<NodeState>>,
+}
+
+impl World {
+    fn new(daily: &[(&'static str, u64)]) -> Self {
+        let text = include_str!("../../networks.txt");
+        let network = Network::new(&read(text).swap_remove(0).1);
+        let daily = daily.iter().copied().collect();
+        let (unlisted, graph_reads, last_state) = Default::default();
+        Self {
+            network,
+            daily,
+            fee_ppm: 1_500,
+            surcharge_ppm: 0,
+            is_core_lightning: false,
+            hangs: None,
+            dies: false,
+            rival: Rival::Absent.into(),
+            unlisted,
+            graph_reads,
+            gossip: std::sync::Mutex::default(),
+            last_state,
+        }
+    }
+
+    async fn locals(&self) -> BTreeMap<u64, u64> {
+        let channels = self.network.channels().await.unwrap();
+        channels.iter().map(|channel| (channel.id, channel.local_sat)).collect()
+    }
+
+    /// The only channel with a peer.
+    async fn with(&self, name: &str) -> Channel {
+        let names = self.network.graph().await.unwrap().names;
+        let (key, _) = names.into_iter().find(|(_, known)| known == name).unwrap();
+        let channels = self.network.channels().await.unwrap();
+        channels.into_iter().find(|channel| channel.peer == key).unwrap()
+    }
+}
+
+#[async_trait]
+impl Payer for World {
+    async fn info(&self) -> Result<Info> {
+        self.network.info().await
+    }
+    async fn channels(&self) -> Result<Vec<Channel>> {
+        let mut channels = self.network.channels().await?;
+        channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.hangs));
+        if *self.rival.lock().unwrap() == Rival::Pending {
+            for channel in &mut channels {
+                let sat = channel.can_receive_sat;
+                channel.htlcs.push(OpenHtlc { incoming: true, sat, expiry: 900 });
+            }
+        }
+        Ok(channels)
+    }
+    fn is_graph_syncing(&self) -> bool {
+        self.gossip.lock().unwrap().is_syncing
+    }
+    async fn graph(&self) -> Result<Graph> {
+        self.graph_reads.fetch_add(1, Ordering::Relaxed);
+        let mut graph = self.network.graph().await?;
+        graph.edges.retain(|edge| edge.id != self.unlisted.load(Ordering::Relaxed));
+        self.gossip.lock().unwrap().whole(graph)
+    }
+    async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
+        let me = self.network.info().await?.key;
+        let mut edges = self.network.graph().await?.edges;
+        let is_named = |end: &Key| *end == me || nodes.contains(&(*end).into());
+        edges.retain(|edge| {
+            edge.ends.iter().any(is_named) || channels.contains(&ChannelId(edge.id))
+        });
+        Ok(self.gossip.lock().unwrap().single(edges))
+    }
+    async fn ready(&self) -> Result<()> {
+        Ok(())
+    }
+
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
+
+    fn htlc_commit_fee_sat(&self, channel: ChannelId) -> u64 {
+        self.network.htlc_commit_fee_sat(channel)
+    }
+
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
+        self.network.hold(request).await
+    }
+
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
+        if *self.rival.lock().unwrap() == Rival::AfterNextSend {
+            *self.rival.lock().unwrap() = Rival::Pending;
+        }
+        self.network.send(payment).await
+    }
+    async fn arrival(&self, hash: PaymentHash) -> Result<Arrival> {
+        self.network.arrival(hash).await
+    }
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
+        if self.dies {
+            std::future::pending::<()>().await;
+        }
+        self.network.settle(preimage).await
+    }
+    async fn cancel(&self, hash: PaymentHash) -> Result<()> {
+        self.network.cancel(hash).await
+    }
+    async fn status(&self, hash: PaymentHash) -> Result<PaymentStatus> {
+        self.network.status(hash).await
+    }
+
+    async fn delete_failed(&self, _: PaymentHash) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// What the node forwarded in the week before.
+struct Past<'a> {
+    world: &'a World,
+}
+
+#[async_trait(?Send)]
+impl StateSource for Past<'_> {
+    async fn state(&mut self, now_s: u64) -> std::result::Result<(Arc<Rules>, NodeState), String> {
+        let mut files = |name: &str| Err(format!("no file {name}"));
+        let text = "[default]\nstrategy = ignore\n";
+        let rules = Rules::compile(text, "rules", &mut files, Options::default()).unwrap();
+        let names: BTreeMap<_, _> =
+            self.world.network.graph().await.unwrap().names.into_iter().collect();
+        let policy = json!({ "base_fee_msat": 0, "fee_ppm": self.world.fee_ppm,
+            "time_lock_delta": 80, "min_htlc_msat": 1_000, "max_htlc_msat": 990_000_000_000_u64 });
+        let limits = json!({ "chan_reserve_sat": 10_000, "min_htlc_msat": 1,
+            "max_pending_amt_msat": 990_000_000_000_u64 });
+        let (mut channels, mut forwards) = (Vec::new(), Vec::new());
+        for channel in self.world.channels().await.unwrap() {
+            let id = ChannelId(channel.id).to_string();
+            channels.push(json!({ "chan_id": id, "remote_pubkey": "02", "active": true,
+                "capacity": channel.capacity_sat, "local_balance": channel.local_sat,
+                "remote_balance": channel.capacity_sat - channel.local_sat,
+                "local_constraints": limits, "remote_constraints": limits, "local_policy": policy }));
+            let daily = self.world.daily.get(names[&channel.peer].as_str()).copied().unwrap_or(0);
+            forwards.extend((0..7).filter(|_| daily > 0).map(|day| {
+                json!({ "timestamp": now_s - day * DAY_S - 60, "chan_id_in": "1x1x1",
+                    "chan_id_out": id, "amt_in_sat": daily, "amt_out_sat": daily })
+            }));
+        }
+        let state = json!({ "channels": channels, "node": { "pubkey": "02", "version": "0.20.1",
+            "block_height": 1_000_000, "now": now_s, "forwards": forwards } });
+        let mut state = NodeState::from_json(&state.to_string()).unwrap();
+        state.channels[0].local_policy.fee_ppm += self.world.surcharge_ppm;
+        if self.world.is_core_lightning {
+            state.node.lacks.insert(debal_fees::state::Lack::InboundFees);
+        }
+        *self.world.last_state.lock().unwrap() = Some(state.clone());
+        Ok((Arc::new(rules), state))
+    }
+
+    /// By the history, customers pay the announced rate. The forwards of the state pay no fee, so
+    /// they never recover a cost.
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        let mut state = self.world.last_state.lock().unwrap().take()?;
+        for forward in &mut state.node.forwards {
+            forward.fee_msat = Some(forward.amt_out_sat * self.world.fee_ppm as i64 / 1_000);
+        }
+        Some(Arc::new(debal_fees::demand::estimate(&state, 7)))
+    }
+}
+
+type Heard = Rc<RefCell<Vec<Event>>>;
+
+/// A keeper over a directory, and what it says.
+fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (Keeper<'a>, Heard) {
+    let approvals = Arc::new(ApprovalQueue::new(terms, Book::open(directory).unwrap()));
+    let heard = Heard::default();
+    let hears = Rc::clone(&heard);
+    let tell = Box::new(move |news| hears.borrow_mut().push(news));
+    let state = Some(directory.to_owned());
+    (Keeper { approvals, node: world, state, tell, graph_s: 0, last: Last::default() }, heard)
+}
+
+async fn pass(keeper: &mut Keeper<'_>, world: &World, now_s: u64) -> Vec<Proposal> {
+    let mut source = Past { world };
+    let mut proposals = keeper.plan(&mut source, now_s).await.unwrap();
+    proposals.retain(|proposal| proposal.quote.method == Method::Circular);
+    proposals
+}
+
+async fn why(keeper: &Keeper<'_>, world: &World, peer: &str) -> Value {
+    json!(keeper.approvals.explain(ChannelId(world.with(peer).await.id)).unwrap())
+}
+
+/// The fees that count in the hour and in the day before `now_s`.
+fn spent(keeper: &Keeper<'_>, now_s: u64) -> Spent {
+    keeper.approvals.book(|book| book.read().spent(now_s))
+}
+
+/// The time for which a rebalance cannot be reversed.
+fn reverse_cooldown_s(keeper: &Keeper<'_>, proposal: &Proposal, now_s: u64) -> u64 {
+    let reverse = (proposal.need.channel, proposal.quote.source_id());
+    keeper
+        .approvals
+        .book(|book| book.read().cooldown_left_s(Method::Circular, reverse, DAY_S, now_s))
+}
+
+#[tokio::test(start_paused = true)]
+async fn observing_says_what_it_would_do_and_pays_nothing() {
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let before = world.locals().await;
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    let found = pass(&mut keeper, &world, NOW).await;
+    assert!(!found.is_empty());
+    assert!(found.iter().all(|one| one.gain_msat > one.quote.max_cost_msat), "{found:?}");
+    let refused = keeper.pay_circular(&found[0], NOW).await.unwrap_err();
+    assert!(refused.to_string().contains("no payments are made in observe mode"), "{refused}");
+    assert_eq!((world.network.attempts(), world.locals().await), (0, before));
+    let told = serde_json::json!(keeper.approvals.proposals());
+    assert_eq!(
+        (&told["mode"], told["approvals"].as_array().unwrap().len()),
+        (&json!("observe"), 0)
+    );
+    let would = &told["would"][0];
+    assert!(would["what"].as_str().unwrap().ends_with("to cyd"), "{would}");
+    let why = why(&keeper, &world, "cyd").await;
+    assert_eq!((&why["blocked_by"], &why["want"]), (&json!("observe"), &json!("receive")));
+    assert!(why["next"].as_str().unwrap().contains("rebalancing.mode"), "{why}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_suggestion_is_paid_once_it_is_approved_and_not_before() {
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, heard) = keeper(&world, terms(Mode::Suggest), directory.path());
+    pass(&mut keeper, &world, NOW).await;
+    let told = serde_json::json!(keeper.approvals.proposals());
+    let id = told["approvals"][0]["id"].as_str().unwrap().to_owned();
+    assert_eq!(
+        (world.network.attempts(), keeper.approvals.book(|book| book.read().approved().count())),
+        (0, 0)
+    );
+    assert!(keeper.approvals.resolve("r99", true, NOW).is_err());
+    keeper.approvals.resolve(&id, true, NOW).unwrap();
+    let refill = keeper.approvals.book(|book| book.read().approved().next().cloned()).unwrap();
+    let done = keeper.pay_circular(&refill, NOW).await.unwrap();
+    assert!(done.moved_msat > 0 && done.fee_msat <= refill.quote.max_cost_msat, "{done:?}");
+    assert_eq!(spent(&keeper, NOW), Spent::new(done.fee_msat, done.fee_msat));
+    assert!(heard.borrow().iter().any(|news| news.kind == "refill"), "{heard:?}");
+    // The way back is closed for a day.
+    let rests = reverse_cooldown_s(&keeper, &refill, NOW + 60);
+    assert!((DAY_S - 60..DAY_S).contains(&rests), "counted from the payment's end: {rests}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn acting_refills_what_sells_and_takes_nobody_below_its_floor() {
+    let world = World::new(&[("fay", 150_000), ("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let before = world.locals().await;
+    let (mut moved, mut spent, mut now_s) = (0, 0, NOW);
+    for _ in 0..12 {
+        let found = pass(&mut keeper, &world, now_s).await;
+        let Some(best) = found.first() else { break };
+        let done = keeper.pay_circular(best, now_s).await.unwrap();
+        (moved, spent) = (moved + done.moved_msat / 1_000, spent + done.fee_msat);
+        now_s += 600;
+    }
+    assert!(moved > 500_000, "{moved}");
+    assert!(spent <= terms(Mode::Act).day_msat && spent > 0);
+    let after = world.locals().await;
+    for channel in world.network.channels().await.unwrap() {
+        let (was, is) = (before[&channel.id], after[&channel.id]);
+        let half = channel.capacity_sat / 2;
+        // What leaves carries the fee as well.
+        assert!(is >= was || is + 2_000 >= half, "{was} {is} of {}", channel.capacity_sat);
+    }
+    // A channel that nobody asks for stays as it was.
+    let idle = world.with("ada").await;
+    assert!(after[&idle.id] <= before[&idle.id]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_that_sells_its_own_balance_does_not_hide_an_idle_one() {
+    let sources = async |daily: &[(&'static str, u64)]| {
+        let world = World::new(daily);
+        let directory = tempfile::tempdir().unwrap();
+        let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+        let target = world.with("cyd").await.id;
+        let refills = pass(&mut keeper, &world, NOW).await;
+        let wanted = refills.iter().filter(|refill| refill.need.channel == target);
+        wanted.map(|refill| refill.quote.source_id()).collect::<BTreeSet<_>>()
+    };
+    let cheapest = sources(&[("cyd", 100_000)]).await;
+    let others = sources(&[("cyd", 100_000), ("ada", 500_000)]).await;
+    assert!(!others.is_empty() && others.is_disjoint(&cheapest), "{cheapest:?}, {others:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_nobody_pays_through_is_left_alone() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+    assert_eq!(why(&keeper, &world, "cyd").await["reason"], "no_demand");
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_refusal_names_the_limit_and_the_change_that_helps() {
+    let directory = tempfile::tempdir().unwrap();
+    let world = World { fee_ppm: 90_000, ..World::new(&[("cyd", 100_000)]) };
+    let low = Terms { fee_max_ppm: 1, ..terms(Mode::Act) };
+    let (mut one, _) = keeper(&world, low, directory.path());
+    assert_eq!(pass(&mut one, &world, NOW).await, []);
+    let fee = why(&one, &world, "cyd").await;
+    assert_eq!(fee["blocked_by"], "fee");
+    let text = fee["explanation"].as_str().unwrap();
+    assert!(text.starts_with("needs ") && text.ends_with(" ppm, you allow 1"), "{text}");
+    let needs: u32 = text.split(' ').nth(1).unwrap().parse().unwrap();
+    assert!(fee["next"].as_str().unwrap().contains(&format!("fee_max_ppm = {needs}")), "{fee}");
+    // The change that was named is enough.
+    let enough = Terms { fee_max_ppm: needs, ..low };
+    let (mut two, _) = keeper(&world, enough, directory.path());
+    assert_ne!(pass(&mut two, &world, NOW).await, []);
+
+    let cheap = World { fee_ppm: 2, ..World::new(&[("cyd", 100_000)]) };
+    assert_eq!(pass(&mut two, &cheap, NOW).await.len(), 0);
+    let worth = why(&two, &cheap, "cyd").await;
+    assert_eq!(worth["blocked_by"], "not_worth", "{worth}");
+    let full = Terms { floor_ppm: 990_000, ..terms(Mode::Act) };
+    let (mut three, _) = keeper(&world, full, directory.path());
+    assert_eq!(pass(&mut three, &world, NOW).await, []);
+    let source = why(&three, &world, "cyd").await;
+    assert_eq!(source["blocked_by"], "no_source");
+    assert!(source["next"].as_str().unwrap().starts_with("rebalancing.floor = 0."), "{source}");
+    let poor = Terms { hour_msat: 0, ..terms(Mode::Act) };
+    let (mut four, _) = keeper(&world, poor, directory.path());
+    assert_eq!(pass(&mut four, &world, NOW).await, []);
+    assert_eq!(why(&four, &world, "cyd").await["blocked_by"], "budget_hour");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_refill_joins_an_htlc_that_hangs_and_it_is_said_once() {
+    let open = OpenHtlc { incoming: false, sat: 7_000, expiry: 820 };
+    let world = World { hangs: Some(open), ..World::new(&[("cyd", 100_000)]) };
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, heard) = keeper(&world, terms(Mode::Act), directory.path());
+    assert_ne!(pass(&mut keeper, &world, NOW).await, [], "it may just have come");
+    assert_eq!(pass(&mut keeper, &world, NOW + 700).await, []);
+    let said = heard.borrow().iter().filter(|news| news.kind == "htlc_hangs").count();
+    pass(&mut keeper, &world, NOW + 800).await;
+    assert_eq!(heard.borrow().iter().filter(|news| news.kind == "htlc_hangs").count(), said);
+    assert_eq!(said, world.channels().await.unwrap().len());
+    assert_eq!(why(&keeper, &world, "cyd").await["blocked_by"], "hangs");
+}
+
+#[tokio::test(start_paused = true)]
+async fn channels_that_no_way_leads_to_do_not_keep_another_from_being_priced() {
+    let cut_off = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let mut text = "network n\nme hub 9000000 8000000 0 0 0 0 0 0\n".to_owned();
+    text += "hub z 9000000 8000000 0 0 0 0 0 0\n";
+    for peer in cut_off.iter().chain(&["z"]) {
+        text += &format!("me {peer} 3000000 40000 0 0 0 0 0 0\n");
+    }
+    let mut world = World::new(&cut_off.map(|peer| (peer, 200_000)));
+    world.network = Network::new(&read(&text).swap_remove(0).1);
+    world.daily.insert("z", 50_000);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+    let found = pass(&mut keeper, &world, NOW + 600).await.remove(0);
+    assert_eq!([found.quote.source.unwrap().alias, found.need.alias], ["hub", "z"]);
+}
+
+fn change_policy(keeper: &Keeper<'_>, change: impl FnOnce(&mut Policy)) {
+    let mut policy = Policy::clone(&keeper.approvals.policy());
+    change(&mut policy);
+    keeper.approvals.set_policy(policy);
+}
+
+fn set(keeper: &Keeper<'_>, channel: u64, change: impl FnOnce(&mut ChannelSettings)) {
+    let mut settings = ChannelSettings::default();
+    change(&mut settings);
+    change_policy(keeper, |policy| _ = policy.settings.insert_channel(channel, settings));
+}
+
+#[tokio::test(start_paused = true)]
+async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
+    let (world, directory) = (World::new(&[]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let cyd = world.with("cyd").await;
+    let target_sat = Some(cyd.local_sat + 300_000);
+    set(&keeper, cyd.id, |it| it.target_sat = target_sat);
+    let found = pass(&mut keeper, &world, NOW).await;
+    assert_eq!(
+        found
+            .iter()
+            .map(|it| (it.need.channel == cyd.id).then_some(it.quote.amount_sat))
+            .sum::<Option<u64>>(),
+        Some(300_000)
+    );
+
+    // A setting also stops what was planned before it.
+    set(&keeper, found[0].quote.source_id(), |it| it.never_source = Some(true));
+    assert_eq!(keeper.pay_circular(&found[0], NOW).await.unwrap().moved_msat, 0);
+    assert!(
+        pass(&mut keeper, &world, NOW)
+            .await
+            .iter()
+            .all(|it| it.quote.source_id() != found[0].quote.source_id())
+    );
+    set(&keeper, found[0].quote.source_id(), |_| {});
+
+    set(&keeper, cyd.id, |it| (it.target_sat, it.fee_ratio_ppm) = (target_sat, Some(2_000)));
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+    let text = why(&keeper, &world, "cyd").await["explanation"].to_string();
+    assert!(text.ends_with("you allow 3\""), "0.002 of 1,500 ppm: {text}");
+    set(&keeper, cyd.id, |it| (it.target_sat, it.never_target) = (target_sat, Some(true)));
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+    assert_eq!(why(&keeper, &world, "cyd").await["reason"], "never_target");
+}

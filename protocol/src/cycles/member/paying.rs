@@ -1,0 +1,205 @@
+//! The debtor's side of an account: checking a statement and paying it once.
+
+use super::billing::after;
+use super::unverified::Treatment;
+use super::view::used;
+use super::{Event, InvoiceTerms, Member, Turn};
+use crate::cycles::PaymentHash;
+use crate::cycles::account::{
+    Account, BASE_FEE_CAP_MSAT, Bill, MIN_INVOICE_MSAT, Payment, SMALL_MSAT, proportional_fee_msat,
+    rebate_fee_cap_msat,
+};
+use crate::cycles::key::NodeKey;
+use crate::cycles::limits::{
+    ACCOUNT_ITEMS, BASE_FEES_MSAT, BASE_FEES_PER_MEMBER_MSAT, DUE_AFTER_MS, INVOICE_EXPIRY_S,
+};
+use crate::cycles::message::{Message, Statement};
+use crate::cycles::mutant::{Mutant, planted};
+use crate::cycles::plan::CycleId;
+use crate::cycles::state::{Change, signed};
+use debal_types::Bounded;
+use std::collections::BTreeSet;
+
+/// The progress of paying one member.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repayment {
+    /// Whether our operator wants the debt paid now.
+    is_requested: bool,
+    failures: u32,
+    /// The earliest time at which we accept another statement.
+    next_ms: u64,
+}
+
+impl Repayment {
+    pub(super) fn requested() -> Self {
+        Self { is_requested: true, ..Self::default() }
+    }
+}
+
+impl Member {
+    /// The budget for new cycles. Routing our debts comes first, or they would fall overdue. A debt
+    /// holds nothing if it cannot fall due, is long past due, or its creditor is offline (D8).
+    pub(super) fn cycle_budget_msat(&self) -> u64 {
+        let recent_ms = self.group.offers.made_ms.saturating_sub(2 * DUE_AFTER_MS);
+        let unpaid = self.state.accounts.iter().filter(|(creditor, account)| {
+            account.paying.is_none()
+                && self.conditions.online.contains(creditor)
+                && account.items.values().any(|item| item.at_ms >= recent_ms)
+        });
+        let debts = unpaid.map(|(_, account)| account.net_msat().saturating_neg());
+        let fees =
+            debts.filter(|msat| *msat >= SMALL_MSAT).map(|msat| rebate_fee_cap_msat(used(msat)));
+        fees.fold(self.conditions.budget_msat, u64::saturating_sub)
+    }
+
+    /// The fee limit for a statement. The creditor chooses how often it bills, so the part that
+    /// does not depend on the amount is rationed (D5).
+    fn fee_cap_msat(&self, creditor: NodeKey, statement: &Statement, now_ms: u64) -> u64 {
+        let amount_msat = statement.total_msat().unwrap_or(0);
+        let is_due = signed(amount_msat) >= SMALL_MSAT
+            || statement.items.len() >= ACCOUNT_ITEMS / 2
+            || self.repayments.get(&creditor).is_some_and(|repayment| repayment.is_requested);
+        let base_msat = match is_due {
+            _ if planted(Mutant::UnlimitedBaseFees) => BASE_FEE_CAP_MSAT,
+            true => self.base_fees_left_msat(creditor, now_ms).min(BASE_FEE_CAP_MSAT),
+            false => 0,
+        };
+        base_msat.saturating_add(proportional_fee_msat(amount_msat))
+    }
+
+    fn base_fees_left_msat(&self, creditor: NodeKey, now_ms: u64) -> u64 {
+        let mut member_msat = BASE_FEES_PER_MEMBER_MSAT;
+        let mut total_msat = BASE_FEES_MSAT;
+        for (at_ms, fee) in &self.state.additions.base_fees {
+            if now_ms.saturating_sub(*at_ms) < DUE_AFTER_MS {
+                total_msat = total_msat.saturating_sub(fee.msat);
+                if fee.creditor == creditor {
+                    member_msat = member_msat.saturating_sub(fee.msat);
+                }
+            }
+        }
+        let paying = self.state.accounts.values().filter_map(|account| account.paying.as_ref());
+        let pending = paying.map(|payment| payment.base_fee_msat(payment.max_fee_msat));
+        pending.fold(total_msat, u64::saturating_sub).min(member_msat)
+    }
+
+    fn paying(&self, hash: PaymentHash) -> Option<(NodeKey, u64)> {
+        self.state.accounts.iter().find_map(|(member, account)| {
+            let payment = account.paying.as_ref().filter(|it| it.bill.hash == hash)?;
+            Some((*member, payment.bill.statement.total_msat().unwrap_or(0)))
+        })
+    }
+
+    fn accepts_invoice(&self, from: NodeKey, msat: u64, terms: &InvoiceTerms, now_ms: u64) -> bool {
+        let latest_s = (now_ms / 1_000).saturating_add(u64::from(2 * INVOICE_EXPIRY_S));
+        (terms.payee == from || planted(Mutant::AnyPayee))
+            && terms.amount_msat == msat
+            && terms.unused
+            && terms.expires_s <= latest_s
+            && self.paying(terms.hash).is_none()
+    }
+
+    /// Whether we may pay a statement. One that leaves out our own claims must not take the member
+    /// beyond its credit (D4).
+    fn can_part_with(&self, member: NodeKey, account: &Account, clears: &[CycleId]) -> bool {
+        let more_msat = account.at_risk_without(clears).saturating_sub(account.at_risk_msat());
+        self.has_credit(&self.at_risk(), member, more_msat)
+    }
+}
+
+impl Turn<'_> {
+    /// Checks a statement, and pays or disputes it. One that we cannot judge yet gets no answer;
+    /// the creditor sends it again (D4).
+    pub(super) fn statement(&mut self, from: NodeKey, statement: Statement, terms: &InvoiceTerms) {
+        // It comes again until the creditor sees the payment, and `terms` may predate that payment.
+        if self.member.last_paid.get(&from) == Some(&terms.hash) {
+            return;
+        }
+
+        let account = self.member.state.accounts.get(&from).cloned().unwrap_or_default();
+        let ids: BTreeSet<CycleId> = statement.items.iter().map(|(id, _)| *id).collect();
+        let total_msat = statement.total_msat().filter(|_| ids.len() == statement.items.len());
+        let undecided = ids.iter().any(|id| self.member.state.open.contains_key(id));
+        let busy = account.paying.is_some() && !planted(Mutant::PayTwice);
+        let Some(total_msat) = total_msat.filter(|_| !undecided && !busy) else { return };
+        // A member that returns bills the whole account that we have written off, our debts with
+        // our claims. Those debts are not disputed as long as the claims come with them.
+        let written_off = self.member.state.written_off.get(&from).cloned().unwrap_or_default();
+        let unbooked = statement.items.iter().filter(|(id, _)| !account.items.contains_key(id));
+        let offset = unbooked.map(|(_, msat)| i128::from(*msat)).sum::<i128>() <= 0;
+        let wrong = statement.items.iter().filter(|(id, msat)| match account.items.get(id) {
+            Some(item) => item.msat.checked_neg() != Some(*msat),
+            None => {
+                let returned = offset && written_off.contains(&(*id, msat.saturating_neg()));
+                *msat > 0 && !returned && !planted(Mutant::PayUnknownItems)
+            }
+        });
+        let treatment = match wrong.clone().next() {
+            Some(_) => {
+                self.treat_mismatch(from, &statement, &account, terms.unused.then_some(terms.hash))
+            }
+            None => Treatment::Pay,
+        };
+        if treatment == Treatment::Hold {
+            return;
+        }
+        if treatment == Treatment::Dispute {
+            let msat = wrong.clone().map(|(_, msat)| used(*msat)).fold(0, u64::saturating_add);
+            self.send(from, Message::Unpaid(terms.hash, Bounded::first_of(wrong.map(|it| it.0))));
+            // A statement that we paid before a restart has a used hash.
+            if terms.unused && self.member.warned.insert(from) {
+                self.event(Event::StatementRejected(from, msat));
+            }
+            return;
+        }
+        if account.issued.is_some() {
+            // Both have billed each other. The larger key gives way.
+            if self.member.me > from {
+                self.member.billing.entry(from).or_default().withdrawing.get_or_insert_default();
+            }
+            return;
+        }
+        if !self.member.accepts_invoice(from, total_msat, terms, self.now_ms) {
+            return self.send(from, Message::Unpaid(terms.hash, Bounded::new()));
+        }
+        let repayment = self.member.repayments.get(&from);
+        let is_pausing = repayment.is_some_and(|repayment| self.now_ms < repayment.next_ms);
+        if is_pausing || signed(total_msat) < MIN_INVOICE_MSAT {
+            return;
+        }
+        let mut clears = statement.cycles();
+        clears.retain(|id| account.items.contains_key(id) || planted(Mutant::ClearsLaterItems));
+        if !self.member.conditions.read_only && self.member.can_part_with(from, &account, &clears) {
+            let cap_msat = self.member.fee_cap_msat(from, &statement, self.now_ms);
+            let budget_msat = &mut self.member.conditions.budget_msat;
+            let max_fee_msat = cap_msat.min(*budget_msat);
+            *budget_msat = budget_msat.saturating_sub(max_fee_msat);
+            let bill = Bill { statement, hash: terms.hash, at_ms: self.now_ms };
+            let payment = Payment { bill, clears, max_fee_msat, expires_s: terms.expires_s };
+            // Persisted before it is sent to the node, so a restart tracks this payment (D5).
+            self.record(Change::Paying { member: from, payment });
+        }
+    }
+
+    pub(super) fn rebate_paid(&mut self, hash: PaymentHash, fee_msat: u64) {
+        let Some((member, msat)) = self.member.paying(hash) else { return };
+        self.member.warned.remove(&member);
+        self.member.close_unverified_debt(member);
+        self.member.repayments.remove(&member);
+        self.member.last_paid.insert(member, hash);
+        self.record(Change::Paid { member, fee_msat, at_ms: self.now_ms });
+        self.event(Event::RebatePaid(member, msat, fee_msat));
+    }
+
+    pub(super) fn rebate_failed(&mut self, hash: PaymentHash) {
+        let Some((member, msat)) = self.member.paying(hash) else { return };
+        let repayment = self.member.repayments.entry(member).or_default();
+        repayment.next_ms = after(self.now_ms, repayment.failures);
+        repayment.failures = repayment.failures.saturating_add(1);
+        self.record(Change::PaymentFailed { member });
+        self.send(member, Message::Unpaid(hash, Bounded::new()));
+        if self.member.warned.insert(member) {
+            self.event(Event::Unroutable(member, msat));
+        }
+    }
+}

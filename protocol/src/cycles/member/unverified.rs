@@ -1,0 +1,131 @@
+//! Debts from before the node lost its journal, which only its operator can accept (D10).
+
+use super::view::used;
+use super::{Event, Member, Turn};
+use crate::cycles::PaymentHash;
+use crate::cycles::account::Account;
+use crate::cycles::key::NodeKey;
+use crate::cycles::limits::DEBT_MSAT;
+use crate::cycles::message::{Message, Statement};
+use crate::cycles::plan::CycleId;
+use debal_types::Bounded;
+use std::collections::BTreeMap;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Decision {
+    Pending,
+    Approved,
+    /// Declined, or paid.
+    Closed,
+}
+
+/// The items of one creditor that we have no record of.
+#[derive(Clone, Debug)]
+pub(super) struct UnverifiedDebt {
+    /// The amount of each cycle. The items never change, so an approval is for the amount that the
+    /// operator has seen.
+    items: BTreeMap<CycleId, i64>,
+    decision: Decision,
+    /// The invoice of the statement that has had no answer.
+    held: Option<PaymentHash>,
+}
+
+fn sum_msat(items: &BTreeMap<CycleId, i64>) -> u64 {
+    let sum = items.values().map(|msat| i128::from(*msat)).sum::<i128>();
+    used(i64::try_from(sum.max(0)).unwrap_or(i64::MAX))
+}
+
+/// The treatment of a statement that does not match our records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Treatment {
+    Pay,
+    Hold,
+    Dispute,
+}
+
+impl Member {
+    /// The amounts that await the operator's decision, by creditor.
+    pub fn unverified_debts(&self) -> impl Iterator<Item = (NodeKey, u64)> {
+        let pending = self.unverified.iter().filter(|(_, debt)| debt.decision == Decision::Pending);
+        pending.map(|(creditor, debt)| (*creditor, sum_msat(&debt.items)))
+    }
+
+    /// Approves or declines a creditor's unverified debt. Nothing is journaled, so a restart asks
+    /// again.
+    pub fn decide_unverified_debt(&mut self, creditor: NodeKey, approve: bool) {
+        if let Some(debt) = self.unverified.get_mut(&creditor)
+            && debt.decision == Decision::Pending
+        {
+            debt.decision = if approve { Decision::Approved } else { Decision::Closed };
+        }
+    }
+
+    /// Closes an unverified debt that is being paid. The items stay unknown to us, so the creditor
+    /// could otherwise bill them again.
+    pub(super) fn close_unverified_debt(&mut self, creditor: NodeKey) {
+        let account = self.state.accounts.get(&creditor);
+        if let Some(payment) = account.and_then(|account| account.paying.as_ref())
+            && let Some(debt) = self.unverified.get_mut(&creditor)
+            && payment.bill.statement.items.iter().any(|(id, _)| debt.items.contains_key(id))
+        {
+            debt.decision = Decision::Closed;
+        }
+    }
+}
+
+impl Turn<'_> {
+    /// Decides on a statement that differs from our records. `hash` is `None` for an invoice that
+    /// our node has paid already.
+    pub(super) fn treat_mismatch(
+        &mut self,
+        creditor: NodeKey,
+        statement: &Statement,
+        account: &Account,
+        hash: Option<PaymentHash>,
+    ) -> Treatment {
+        let mut items = BTreeMap::new();
+        for (id, msat) in &statement.items {
+            match account.items.get(id) {
+                Some(item) if item.msat.checked_neg() == Some(*msat) => {}
+                Some(_) => return Treatment::Dispute,
+                None => _ = items.insert(*id, *msat),
+            }
+        }
+        let msat = sum_msat(&items);
+        let limit_msat = self.member.limits.per_member_msat.max(DEBT_MSAT);
+        if !self.member.conditions.has_lost_records || hash.is_none() || msat > limit_msat {
+            return Treatment::Dispute;
+        }
+        if msat == 0 {
+            return Treatment::Pay;
+        }
+        let Some(debt) = self.member.unverified.get_mut(&creditor) else {
+            let debt = UnverifiedDebt { items, decision: Decision::Pending, held: hash };
+            self.member.unverified.insert(creditor, debt);
+            self.event(Event::DebtUnverified(creditor, msat));
+            return Treatment::Hold;
+        };
+        match debt.decision {
+            Decision::Pending => {
+                debt.held = hash;
+                Treatment::Hold
+            }
+            Decision::Approved if debt.items == items => Treatment::Pay,
+            Decision::Approved | Decision::Closed => Treatment::Dispute,
+        }
+    }
+
+    /// Requests a new statement once the operator has decided. The creditor repeats an unanswered
+    /// one only every half hour.
+    pub(super) fn request_decided_statements(&mut self) {
+        let mut requests = Vec::new();
+        for (creditor, debt) in &mut self.member.unverified {
+            if let Some(hash) = debt.held.take_if(|_| debt.decision != Decision::Pending) {
+                requests.push((*creditor, Message::Unpaid(hash, Bounded::new())));
+            }
+        }
+        for (creditor, request) in requests {
+            self.send(creditor, request);
+        }
+    }
+}

@@ -1,0 +1,307 @@
+//! Values derived from a member's state: offers, credit, costs and the node's work.
+
+use super::{Member, RebatePayment, Task};
+use crate::cycles::PaymentHash;
+use crate::cycles::account::{Balance, sum};
+use crate::cycles::conduct::{PartyRole, Suspension};
+use crate::cycles::key::NodeKey;
+use crate::cycles::limits::{BUCKETS, NODE_CLOCK_MS, REDUCED_CREDITS};
+use crate::cycles::mutant::{Mutant, planted};
+use crate::cycles::offers::Offer;
+use crate::cycles::plan::CycleId;
+use crate::cycles::state::{Attempt, Role};
+use crate::cycles::summary::{ChannelSummary, Credit, Summary, Tiers};
+use debal_types::Bounded;
+use std::collections::BTreeMap;
+
+/// The unit in which budget and credit are published.
+const STEP_SAT: u64 = 10;
+
+const fn published_sat(msat: u64) -> u64 {
+    (msat / 1_000 / STEP_SAT).saturating_mul(STEP_SAT)
+}
+
+fn total(amounts: impl Iterator<Item = u64>) -> u64 {
+    amounts.fold(0, u64::saturating_add)
+}
+
+impl Member {
+    /// The cycles that hold a part of our offers, budget and credit.
+    pub fn in_flight(&self) -> impl Iterator<Item = &Attempt> {
+        self.state.open.values().chain(self.reserved.values().map(|it| &it.attempt))
+    }
+
+    /// Our cycles that have committed since `since_ms`; those of the last day at most.
+    pub fn committed_since(&self, since_ms: u64) -> impl Iterator<Item = &Attempt> {
+        let recent = self.state.committed.iter().rev().take_while(move |it| it.0 >= since_ms);
+        recent.map(|(_, attempt)| attempt)
+    }
+
+    /// The cycles of the last day, each with the time of its commit in Unix milliseconds.
+    pub fn commits(&self) -> impl Iterator<Item = (u64, &Attempt)> {
+        self.state.committed.iter().map(|(at_ms, attempt)| (*at_ms, attempt))
+    }
+
+    /// The rebate payments of the last day, newest first.
+    pub fn rebate_payments(&self) -> impl Iterator<Item = RebatePayment> {
+        // Each payment appends to both lists, and only the newer list has the creditor.
+        let mut base_fees = self.state.additions.base_fees.iter().rev();
+        self.state.rebate_fees.iter().rev().map(move |&(at_ms, fee_msat)| {
+            let base_fee = base_fees.next().filter(|(booked_ms, _)| *booked_ms == at_ms);
+            RebatePayment { at_ms, fee_msat, creditor: base_fee.map(|(_, fee)| fee.creditor) }
+        })
+    }
+
+    /// The epoch of a cycle that is recent, open, or has committed in the last day.
+    #[must_use]
+    pub fn epoch_of(&self, id: CycleId) -> Option<u64> {
+        let mut own = self.in_flight().chain(self.committed_since(0));
+        let planned = self.planned.get(&id).map(|planned| planned.epoch);
+        planned.or_else(|| own.find(|attempt| attempt.id == id).map(|attempt| attempt.epoch))
+    }
+
+    /// The cycles whose rebates the open invoice with this hash would settle.
+    #[must_use]
+    pub fn billed_cycles(&self, hash: PaymentHash) -> Vec<CycleId> {
+        let mut bills = self.state.accounts.values().flat_map(|account| {
+            account.issued.iter().chain(account.paying.iter().map(|payment| &payment.bill))
+        });
+        bills.find(|bill| bill.hash == hash).map(|bill| bill.statement.cycles()).unwrap_or_default()
+    }
+
+    pub(super) fn knows(&self, id: CycleId) -> bool {
+        self.planned.contains_key(&id) || self.state.open.contains_key(&id)
+    }
+
+    /// The cost of the cycles and rebate payments that have ended since `since_ms`, or have begun
+    /// since then and are in flight. A stuck one thus holds no later budget (F7).
+    #[must_use]
+    pub fn spent_msat(&self, since_ms: u64) -> u64 {
+        let begun = self.in_flight().filter(|attempt| attempt.started_ms >= since_ms);
+        let cycles = self.committed_since(since_ms).chain(begun).map(Attempt::budget_msat);
+        let fees = self.state.rebate_fees.iter().filter(|it| it.0 >= since_ms).map(|it| it.1);
+        let paying = self.state.accounts.values().flat_map(|account| &account.paying);
+        let paying = paying.filter(|payment| payment.bill.at_ms >= since_ms);
+        total(cycles.chain(fees).chain(paying.map(|payment| payment.max_fee_msat)))
+    }
+
+    /// The members that are suspended in `epoch`.
+    pub fn suspensions(&self, epoch: u64) -> impl Iterator<Item = Suspension> {
+        self.group.conduct.suspensions(epoch)
+    }
+
+    /// Whether a consent is open, so that the node must be read every few seconds.
+    #[must_use]
+    pub fn awaits_forward(&self) -> bool {
+        self.state.open.values().any(|attempt| !attempt.is_opener())
+    }
+
+    /// The time from which the next reading of the node must list its forwards.
+    #[must_use]
+    pub fn forwards_since_ms(&self, now_ms: u64) -> u64 {
+        let open = self.state.open.values().filter(|it| !it.is_opener());
+        open.map(|it| it.started_ms).fold(now_ms, u64::min).saturating_sub(NODE_CLOCK_MS)
+    }
+
+    /// The remaining offer for `peer`.
+    pub(super) fn available(&self, peer: NodeKey) -> Offer {
+        let Some(mut offer) = self.group.offers.peers.get(&peer).cloned() else {
+            return Offer::default();
+        };
+        let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
+        // Either node may forward over any channel between the two. One that the offer does not
+        // count would be drained, or be filled again and again for the same bid.
+        let mut with_peer = self.node.channels.iter().filter(|channel| channel.peer == peer);
+        let is_complete = with_peer.all(|channel| offer.channels.contains(&channel.id));
+        let is_online = channels.clone().any(|channel| channel.online);
+        let capacity_sat = total(channels.clone().map(|channel| channel.capacity_sat));
+        let is_spliced = offer.capacity_sat.is_some_and(|offered_sat| offered_sat != capacity_sat);
+        if self.conditions.paused || !is_complete || !is_online || is_spliced {
+            return Offer::default();
+        }
+        // Customers move the balance too. One bucket is tolerated, or a busy channel would refuse
+        // every cycle that was planned on its summary.
+        let local_sat = total(channels.map(|channel| channel.local_sat));
+        let step_sat = self.step_sat(&offer);
+        let drift = |from_sat: u64, to_sat: u64| {
+            let drift_sat = to_sat.saturating_sub(from_sat.saturating_add(step_sat));
+            drift_sat.checked_next_multiple_of(step_sat).unwrap_or(drift_sat).saturating_mul(1_000)
+        };
+        let used = |side: usize, drift_msat: u64| {
+            let part = |it: &Attempt| {
+                it.amounts_msat.get(side).copied().filter(|_| it.peers.get(side) == Some(&peer))
+            };
+            let committed_msat =
+                total(self.committed_since(self.group.offers.made_ms).filter_map(part));
+            committed_msat.max(drift_msat).saturating_add(total(self.in_flight().filter_map(part)))
+        };
+        let received_msat = used(0, drift(offer.local_sat, local_sat));
+        let sent_msat = used(1, drift(local_sat, offer.local_sat));
+        // Refusals would reveal any amount that is more exact than the summary (F4).
+        offer.receive = offer.receive.rounded(step_sat);
+        offer.send = offer.send.rounded(step_sat);
+        offer.receive.take(received_msat);
+        offer.lone.take(received_msat);
+        offer.send.take(sent_msat);
+        if self.conditions.busy.contains(&peer) {
+            offer.receive = Tiers::default();
+        }
+        offer
+    }
+
+    fn step_sat(&self, offer: &Offer) -> u64 {
+        let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
+        total(channels.map(|it| it.capacity_sat)).checked_div(BUCKETS.into()).unwrap_or(0)
+    }
+
+    /// Each member's net debt to us if every cycle that we open committed.
+    pub(super) fn at_risk(&self) -> BTreeMap<NodeKey, i64> {
+        let accounts = self.state.accounts.iter();
+        let mut at_risk: BTreeMap<_, _> =
+            accounts.map(|(key, it)| (*key, it.at_risk_msat())).collect();
+        let opened =
+            self.in_flight().filter(|it| it.is_opener() && !planted(Mutant::OpenCyclesFree));
+        for (member, msat) in opened.flat_map(Attempt::rebates) {
+            let sum = at_risk.entry(member).or_default();
+            *sum = sum.saturating_add(msat);
+        }
+        at_risk
+    }
+
+    /// Whether we may add `more_msat` to the debt of `member` (D2). Our own debts to it offset
+    /// that.
+    pub(super) fn has_credit(
+        &self,
+        at_risk: &BTreeMap<NodeKey, i64>,
+        member: NodeKey,
+        more_msat: i64,
+    ) -> bool {
+        let used_msat = used(at_risk.get(&member).copied().unwrap_or(0).saturating_add(more_msat));
+        let others = at_risk.iter().filter(|(key, _)| **key != member).map(|(_, it)| used(*it));
+        used_msat == 0
+            || (used_msat <= self.limits.per_member_msat
+                && total(others).saturating_add(used_msat) <= self.limits.total_msat)
+    }
+
+    fn credit(&self, epoch: u64) -> Credit {
+        let limits = self.limits;
+        let at_risk = self.at_risk();
+        let left = |msat: i64| published_sat(limits.per_member_msat.saturating_sub(used(msat)));
+        let indebted = at_risk.iter().filter(|(_, msat)| **msat > 0);
+        let mut reduced: BTreeMap<_, _> = indebted.map(|(key, msat)| (*key, left(*msat))).collect();
+        for suspension in self.suspensions(epoch) {
+            if suspension.role == PartyRole::Forwarder {
+                reduced.insert(suspension.member, 0);
+            }
+        }
+        if let Some(roster) = &self.group.offers.roster {
+            reduced.retain(|member, _| roster.contains(member));
+        }
+        let mut reduced: Vec<_> = reduced.into_iter().collect();
+        reduced.sort_by_key(|(_, sat)| *sat);
+        let used_msat = total(at_risk.values().copied().map(used));
+        Credit {
+            total_sat: published_sat(limits.total_msat.saturating_sub(used_msat)),
+            per_member_sat: reduced.get(REDUCED_CREDITS).map_or(left(0), |(_, sat)| *sat),
+            reduced: Bounded::first_of(reduced),
+        }
+    }
+
+    /// The most that a plan can cost us without a refusal.
+    fn plannable_msat(&self) -> u64 {
+        let payback = &self.conditions.payback;
+        let mut bids = self.group.offers.peers.iter().filter(|(_, offer)| offer.has_bid());
+        let is_limited = !payback.by_peer_msat.is_empty()
+            && bids.all(|(peer, _)| payback.by_peer_msat.contains_key(peer));
+        self.cycle_budget_msat().min(if is_limited { payback.total_msat } else { u64::MAX })
+    }
+
+    /// The summary to publish now, without observations (F1).
+    #[must_use]
+    pub fn summary(&self, epoch: u64, sequence: u64) -> Summary {
+        let mut peers = Vec::new();
+        for (peer, offer) in &self.group.offers.peers {
+            let left = self.available(*peer);
+            let step_sat = self.step_sat(offer);
+            let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
+            let summarise = |(index, channel): (usize, &crate::cycles::ChannelState)| {
+                let id = self.group.offers.published_id(channel.id);
+                let mut it = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
+                it.parallel = index > 0;
+                if index == 0 {
+                    it.receive = left.receive.rounded(step_sat);
+                    it.send = left.send.rounded(step_sat);
+                }
+                it
+            };
+            peers.push(channels.enumerate().map(summarise).collect::<Vec<_>>());
+        }
+        // A very large node publishes the peers for which it bids most, then its largest surpluses.
+        peers.sort_by_cached_key(|channels| {
+            let rank = |it: &ChannelSummary| {
+                let bid_msat = it.receive.price_msat(it.receive.total_sat().saturating_mul(1_000));
+                (bid_msat, it.send.total_sat())
+            };
+            std::cmp::Reverse(channels.first().map(rank))
+        });
+        Summary {
+            epoch,
+            sequence: self.group.offers.tag.map_or(sequence, |tag| tag.append_to(sequence)),
+            channels: Bounded::first_of(peers.into_iter().flatten()),
+            budget_sat: published_sat(self.plannable_msat()),
+            min_amount_sat: self.group.offers.min_amount_sat,
+            max_amount_sat: self.group.offers.max_amount_sat,
+            credit: (self.group.offers.opens && !self.conditions.paused)
+                .then(|| self.credit(epoch)),
+            observations: Bounded::new(),
+        }
+    }
+
+    /// The accounts that are not settled.
+    #[must_use]
+    pub fn balances(&self, now_ms: u64) -> Vec<Balance> {
+        let at_risk = self.at_risk();
+        let balance = |(member, account): (&NodeKey, &crate::cycles::account::Account)| Balance {
+            member: *member,
+            net_msat: account.net_msat(),
+            disputed_msat: used(sum(account.items.values().filter(|item| item.disputed))),
+            credit_used_msat: at_risk.get(member).copied().map_or(0, used),
+            cycles: account.items.len(),
+            oldest_ms: account.oldest_ms().unwrap_or(now_ms),
+            overdue: account.is_overdue(now_ms),
+            settling: account.issued.is_some() || account.paying.is_some(),
+        };
+        self.state.accounts.iter().map(balance).collect()
+    }
+
+    /// Pending actions and queries for the node.
+    #[must_use]
+    pub fn tasks(&self) -> Vec<Task> {
+        let mut tasks = Vec::new();
+        for attempt in self.state.open.values() {
+            if let Role::Opener { hash } = attempt.role {
+                tasks.push(Task::ResolveCycle(attempt.id, hash));
+            }
+        }
+        for (member, account) in &self.state.accounts {
+            let billing = self.billing.get(member);
+            let draft = billing.and_then(|it| it.draft.as_ref()?.total_msat());
+            tasks.extend(draft.map(|msat| Task::CreateInvoice(*member, msat)));
+            let cancel = billing.is_some_and(|it| it.withdrawing.is_some());
+            let task = if cancel { Task::CancelInvoice } else { Task::WatchInvoice };
+            tasks.extend(account.issued.iter().map(|bill| task(bill.hash)));
+            tasks.extend(account.paying.iter().map(|payment| Task::PayInvoice {
+                hash: payment.bill.hash,
+                invoice: payment.bill.statement.invoice().to_owned(),
+                max_fee_msat: payment.max_fee_msat,
+                expires_s: payment.expires_s,
+            }));
+        }
+        tasks
+    }
+}
+
+/// The credit that a net position uses.
+pub(super) fn used(net_msat: i64) -> u64 {
+    u64::try_from(net_msat).unwrap_or(0)
+}

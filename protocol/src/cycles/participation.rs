@@ -1,0 +1,61 @@
+//! The extension by which a lender names its open requests, and says whether it forwards (L7, L8).
+
+use crate::cycles::extension::{Capability, Extension};
+use crate::cycles::limits::SUMMARY_CHANNELS;
+use debal_types::{Bounded, ChannelId};
+use serde::{Deserialize, Serialize};
+
+/// A member's request for local balance with one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenRequest {
+    /// The first of the peer's channels in the summary.
+    pub channel: ChannelId,
+    /// Whether the request has waited without progress, so that its bid may pay other members.
+    pub is_overdue: bool,
+    /// The local balance to restore, if the operator has set one.
+    pub target_sat: Option<u64>,
+}
+
+/// The terms on which a lender takes part in the cycles of one epoch. It precedes the loans.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Participation {
+    epoch: u64,
+    opens_only: bool,
+    requests: Bounded<OpenRequest, SUMMARY_CHANNELS>,
+}
+
+impl Participation {
+    /// A lender's terms; `None` if it forwards and has no request. Requests beyond the limit are
+    /// dropped.
+    #[must_use]
+    pub fn new(
+        epoch: u64,
+        opens_only: bool,
+        requests: impl IntoIterator<Item = OpenRequest>,
+    ) -> Option<Self> {
+        let requests = Bounded::first_of(requests);
+        (opens_only || !requests.is_empty()).then_some(Self { epoch, opens_only, requests })
+    }
+
+    /// The epoch that the terms are for.
+    #[must_use]
+    pub const fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    /// Whether the member forwards no cycle.
+    #[must_use]
+    pub const fn opens_only(&self) -> bool {
+        self.opens_only
+    }
+
+    /// The member's open requests for local balance.
+    #[must_use]
+    pub fn requests(&self) -> &[OpenRequest] {
+        &self.requests
+    }
+}
+
+impl Extension for Participation {
+    const CAPABILITY: Capability = Capability::Participation;
+}

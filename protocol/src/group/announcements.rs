@@ -1,0 +1,155 @@
+//! The members' capabilities (G19), and the epochs from which all of them apply (G21).
+
+use crate::cycles::{Capabilities, Capability, Extension};
+use crate::group::limits::{CAPABILITIES, START_DELAY_EPOCHS, UNANNOUNCED_EPOCHS};
+use crate::group::roster::{Member, Roster};
+use debal_crypto::NodeId;
+use debal_types::Bounded;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A member's capabilities and the starts that it knows. It is gossiped with each ticket.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Announcement {
+    pub(crate) capabilities: Capabilities,
+    pub(crate) starts: Bounded<Start, CAPABILITIES>,
+}
+
+impl Extension for Announcement {
+    const CAPABILITY: Capability = Capability::Announcements;
+}
+
+/// The epoch from which the rules of a capability apply.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Start {
+    /// The capability's number, which this build may not know.
+    pub(crate) capability: u8,
+    pub(crate) epoch: u64,
+}
+
+/// Whether the rules of [`Capability::Elections`] have started.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Rules {
+    #[default]
+    Released,
+    Revised,
+}
+
+/// The part of [`Announcements`] that survives a restart.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Known {
+    /// The other members' capabilities.
+    capabilities: BTreeMap<NodeId, Capabilities>,
+    /// The epoch in which each capability starts, by the capability's number.
+    starts: BTreeMap<u8, u64>,
+}
+
+/// One member's recent announcements.
+#[derive(Default)]
+struct Recent {
+    starts: Bounded<Start, CAPABILITIES>,
+    in_this_epoch: bool,
+    /// The consecutive epochs in which the member's ticket came without an announcement.
+    missed: u8,
+}
+
+pub(crate) struct Announcements {
+    me: NodeId,
+    pub(crate) own: Capabilities,
+    pub(crate) known: Known,
+    recent: BTreeMap<NodeId, Recent>,
+}
+
+impl Announcements {
+    pub(crate) fn new(me: NodeId) -> Self {
+        let own = Capabilities::supported();
+        Self { me, own, known: Known::default(), recent: BTreeMap::new() }
+    }
+
+    /// A member's capabilities; `None` until it has announced them, or has shown that it announces
+    /// none.
+    pub(crate) fn capabilities(&self, member: &NodeId) -> Option<Capabilities> {
+        if *member == self.me {
+            return Some(self.own);
+        }
+        self.known.capabilities.get(member).copied()
+    }
+
+    pub(crate) fn start(&self, capability: Capability) -> Option<u64> {
+        let start = self.known.starts.get(&capability.number());
+        start.copied().filter(|_| self.own.contains(capability))
+    }
+
+    pub(crate) fn rules(&self, epoch: u64) -> Rules {
+        let has_started = self.start(Capability::Elections).is_some_and(|start| start <= epoch);
+        if has_started { Rules::Revised } else { Rules::Released }
+    }
+
+    pub(crate) fn own_announcement(&self) -> Option<Announcement> {
+        let starts = self.own.iter().filter_map(|capability| {
+            Some(Start { capability: capability.number(), epoch: self.start(capability)? })
+        });
+        let announcement =
+            Announcement { capabilities: self.own, starts: Bounded::first_of(starts) };
+        self.own.contains(Capability::Announcements).then_some(announcement)
+    }
+
+    /// Returns whether the member's capabilities have changed.
+    pub(crate) fn receive(&mut self, member: NodeId, announcement: Announcement) -> bool {
+        let Announcement { capabilities, starts } = announcement;
+        self.recent.insert(member, Recent { starts, in_this_epoch: true, missed: 0 });
+        self.known.capabilities.insert(member, capabilities) != Some(capabilities)
+    }
+
+    /// A member that sends tickets without announcements is old, or has been downgraded. One that
+    /// is offline keeps its capabilities.
+    pub(crate) fn end_epoch(&mut self, roster: &Roster, sent_ticket: impl Fn(&NodeId) -> bool) {
+        self.known.capabilities.retain(|member, _| roster.member(member).is_some());
+        self.recent.retain(|member, _| roster.member(member).is_some());
+        let members = roster.members().iter().map(Member::identity);
+        for member in members.filter(|member| *member != self.me) {
+            let recent = self.recent.entry(member).or_default();
+            if !std::mem::take(&mut recent.in_this_epoch) && sent_ticket(&member) {
+                recent.missed = recent.missed.saturating_add(1);
+            }
+            if recent.missed >= UNANNOUNCED_EPOCHS {
+                self.known.capabilities.insert(member, Capabilities::NONE);
+            }
+        }
+    }
+
+    /// Keeps rules that had started by the epoch `from` in force when the clock goes back.
+    pub(crate) fn follow_clock(&mut self, from: u64, to: u64) {
+        for start in self.known.starts.values_mut().filter(|start| **start <= from) {
+            *start = to.min(*start);
+        }
+    }
+
+    /// G21: a start is only ever set or brought forward, so all members end up with the earliest,
+    /// and no later claim undoes it.
+    pub(crate) fn agree(&mut self, roster: &Roster, epoch: u64) {
+        // A founder who is still alone does not know whom it will admit.
+        if roster.members().len() < 2 {
+            return;
+        }
+        for capability in self.own.iter() {
+            let announced = |member: &Member| {
+                let mut starts = self.recent.get(&member.identity())?.starts.iter();
+                Some(starts.find(|start| start.capability == capability.number())?.epoch)
+            };
+            let has_it = |member: &Member| {
+                self.capabilities(&member.identity()).is_some_and(|set| set.contains(capability))
+            };
+            // A newcomer cannot see that all had it before an old agent joined; the voters can.
+            let voters = roster.members().iter().filter(|member| member.voter);
+            let witnesses = voters.clone().filter_map(announced).count();
+            let is_witnessed = witnesses >= voters.count().div_ceil(2).max(1);
+            let is_due = is_witnessed || roster.members().iter().all(has_it);
+            let proposed = is_due.then(|| epoch.saturating_add(START_DELAY_EPOCHS));
+            if let Some(own) = self.start(capability).or(proposed) {
+                let earliest = roster.members().iter().filter_map(announced).fold(own, u64::min);
+                self.known.starts.insert(capability.number(), earliest);
+            }
+        }
+    }
+}

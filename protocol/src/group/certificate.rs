@@ -1,0 +1,140 @@
+//! The proof of an election as a text file that verifies offline (G16).
+//!
+//! One header line and one line of lower-case hex: the roster from the charter on, the leader's
+//! ticket, the members who were counted and their votes, signed by the member who counted.
+
+use crate::cycles::NodeKey;
+use crate::group::council::is_majority;
+use crate::group::crypto::{Crypto, Purpose};
+use crate::group::election::{Tally, Vote, barred_voters, candidates};
+use crate::group::records::Record;
+use crate::group::roster::{Member, Merged, Roster, StoredRoster};
+use data_encoding::HEXLOWER;
+use debal_crypto::{Digest, NodeId, Signature};
+use debal_types::codec;
+use std::collections::BTreeSet;
+
+/// The first line of a group's certificate.
+pub const HEADER: &str = "debal-certificate 2\n";
+/// Largest file; the longest chain of the largest roster is smaller.
+pub const FILE_MAX_BYTES: usize = 40 << 20;
+
+type Content = (StoredRoster, Tally, NodeId);
+
+/// The content of a verified certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifiedCertificate {
+    /// The group's id: compare it with the one you trust.
+    pub group: Digest,
+    /// The group's name.
+    pub name: String,
+    /// The digest of the roster.
+    pub roster: Digest,
+    /// The epoch led.
+    pub epoch: u64,
+    /// The round that elected the leader.
+    pub round: u8,
+    /// The leader.
+    pub leader: NodeKey,
+    /// The member that counted the votes; the absence of the others is its unverified claim.
+    pub issuer: NodeKey,
+    /// The members that voted for the leader.
+    pub votes: Vec<NodeKey>,
+    /// The members counted for the quorum.
+    pub counted: Vec<NodeKey>,
+    /// Voters of the roster who were not counted.
+    pub not_counted: Vec<NodeKey>,
+}
+
+/// An error from verifying a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CertificateError {
+    /// The file does not have a certificate's text form.
+    #[error("this is not a certificate, or it has been changed")]
+    Format,
+    /// The roster does not follow from the charter.
+    #[error("the certificate's roster does not verify")]
+    Roster,
+    /// A signature or the ticket is wrong, or there is no majority.
+    #[error("the certificate's election does not verify")]
+    Election,
+}
+
+pub(crate) fn write(crypto: &Crypto, roster: &Roster, tally: &Tally) -> String {
+    let records = roster.records().filter(|it| !matches!(it, Record::Contact(_))).collect();
+    let content: Content =
+        (StoredRoster { records, ..roster.store() }, tally.clone(), crypto.suite.node());
+    let signature = crypto.sign(Purpose::Certificate, &content);
+    let bytes = codec::encode(&(content, signature)).unwrap_or_default();
+    [HEADER, &HEXLOWER.encode(&bytes), "\n"].concat()
+}
+
+/// Verifies a file. `crypto` may be anybody's.
+///
+/// # Errors
+/// [`CertificateError`] names the part that is wrong.
+pub fn verify(crypto: &Crypto, file: &str) -> Result<VerifiedCertificate, CertificateError> {
+    let hex = file.strip_prefix(HEADER).and_then(|rest| rest.strip_suffix('\n'));
+    let hex = hex.filter(|_| file.len() <= FILE_MAX_BYTES);
+    let bytes = hex.and_then(|hex| HEXLOWER.decode(hex.as_bytes()).ok());
+    let decoded = bytes.and_then(|bytes| codec::decode_record::<(Content, Signature)>(&bytes).ok());
+    let signed = |(content, signature): &(Content, Signature)| {
+        crypto.verify(&content.2, Purpose::Certificate, content, signature)
+    };
+    let ((stored, tally, issuer), _) = decoded.filter(signed).ok_or(CertificateError::Format)?;
+    let roster = verify_roster(crypto, stored).ok_or(CertificateError::Roster)?;
+    verify_tally(crypto, &roster, &tally, &issuer).ok_or(CertificateError::Election)
+}
+
+fn verify_roster(crypto: &Crypto, stored: StoredRoster) -> Option<Roster> {
+    stored.charter.check().ok()?;
+    let mut roster = Roster::new(stored.charter);
+    let length = stored.decisions.len();
+    roster.merge_decisions(crypto, stored.decisions, 0);
+    for record in stored.records {
+        (roster.judge(crypto, &record) == Merged::New).then(|| roster.add(record))?;
+    }
+    (roster.council.decisions.len() == length).then_some(roster)
+}
+
+pub(crate) fn verify_tally(
+    crypto: &Crypto,
+    roster: &Roster,
+    &Tally { epoch, round, leader, ticket, ref counted }: &Tally,
+    issuer: &NodeId,
+) -> Option<VerifiedCertificate> {
+    let election = (&roster.council.group, epoch);
+    let distinct: BTreeSet<_> = counted.iter().map(|(member, _)| *member).collect();
+    let electorate: Vec<_> = distinct.iter().copied().collect();
+    let is_candidate = candidates(&electorate, &barred_voters(roster, epoch)).contains(&leader);
+    let winner = roster.member(&leader).filter(|_| is_candidate)?;
+    ticket.rank(crypto, election, &winner.admitted.admission.profile.vrf)?;
+    let mut nodes = Vec::new();
+    let mut votes = Vec::new();
+    for (member, signature) in counted {
+        let node = roster.member(member)?.node();
+        nodes.push(node);
+        if let Some(signature) = *signature {
+            Vote { round, leader, signature }
+                .verify(crypto, election, member)
+                .then(|| votes.push(node))?;
+        }
+    }
+    let absent =
+        roster.members().iter().filter(|it| it.voter && !distinct.contains(&it.identity()));
+    let issuer = roster.member(issuer)?.node();
+    (distinct.len() == nodes.len() && is_majority(votes.len(), nodes.len())).then(|| {
+        VerifiedCertificate {
+            group: roster.council.group,
+            name: roster.council.charter.name.clone(),
+            roster: roster.digest(),
+            epoch,
+            round,
+            leader: winner.node(),
+            issuer,
+            votes,
+            counted: nodes,
+            not_counted: absent.map(Member::node).collect(),
+        }
+    })
+}

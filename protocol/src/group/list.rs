@@ -1,0 +1,547 @@
+//! Forms a group from a list of node keys that is equal on every host (G29 to G33).
+//!
+//! [`Formation`] decides only when to found, invite and join. The membership itself is that of
+//! [`crate::group::Group`], as if an operator had run the commands.
+
+mod founding;
+mod joining;
+
+use crate::cycles::NodeKey;
+use crate::group::crypto::checksum;
+use crate::group::invitation::Invitation;
+use crate::group::limits::MESSAGE_BYTES;
+use debal_crypto::Digest;
+use debal_types::codec;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Bids and own payments wait at most this long for the group to form (G33).
+pub const FORMING_MS: u64 = 20 * 60_000;
+/// The validity of an invitation that the list issues.
+pub(crate) const INVITATION_MS: u64 = 5 * 60_000;
+
+/// A question is repeated after this time, until it is answered.
+const REPEAT_MS: u64 = 10_000;
+/// The answers of one round are at most this far apart. It covers a round trip over Tor.
+const ROUND_MS: u64 = 30_000;
+/// A node that has sent nothing for this long is silent.
+const SILENT_MS: u64 = 100_000;
+/// Once the group has formed, a silent node is asked once in so many rounds. Most run no agent, and
+/// an agent that starts asks by itself.
+const ROUNDS_PER_PROBE: u64 = 10;
+/// An admission has reached all connected members after so many rounds.
+const ADMISSION_ROUNDS: u8 = 4;
+/// A newcomer asks the next voter after this time, and a voter invites a node no more often.
+const INVITE_EVERY_MS: u64 = 15_000;
+/// A node counts as having an agent for this long after its last report, as during a restart.
+const AGENT_KNOWN_MS: u64 = 3_600_000;
+
+/// The keys of the nodes that belong in the group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberList {
+    keys: BTreeSet<NodeKey>,
+    digest: Digest,
+}
+
+impl MemberList {
+    /// The list of these keys, in any order.
+    #[must_use]
+    pub fn new(keys: BTreeSet<NodeKey>) -> Self {
+        let sorted = keys.iter().copied().flat_map(<[u8; 33]>::from);
+        let bytes: Vec<u8> = b"list;".iter().copied().chain(sorted).collect();
+        Self { keys, digest: checksum(&bytes) }
+    }
+
+    /// The keys.
+    #[must_use]
+    pub const fn keys(&self) -> &BTreeSet<NodeKey> {
+        &self.keys
+    }
+
+    /// The list's digest, which is equal for two lists with the same keys.
+    #[must_use]
+    pub const fn digest(&self) -> Digest {
+        self.digest
+    }
+}
+
+/// A node's place with respect to any group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Position {
+    /// The node is in no group, and would join one.
+    Outside,
+    /// The node is founding or joining a group, or has one that it cannot take part in now.
+    #[default]
+    Busy,
+    /// The node has left or was removed, and waits for its operator.
+    Withdrawn,
+    /// The node is a member of a group.
+    Member {
+        /// The group's id.
+        group: Digest,
+        /// Whether the node is a voter, in a group that suits its list.
+        can_invite: bool,
+    },
+}
+
+impl Position {
+    /// The id of a member's group.
+    #[must_use]
+    pub const fn group(self) -> Option<Digest> {
+        match self {
+            Self::Member { group, .. } => Some(group),
+            _ => None,
+        }
+    }
+
+    const fn can_invite(self) -> bool {
+        matches!(self, Self::Member { can_invite: true, .. })
+    }
+}
+
+/// This node's membership at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Situation {
+    /// This node's position.
+    pub position: Position,
+    /// The nodes on this node's roster.
+    pub members: BTreeSet<NodeKey>,
+    /// The members whose keys were deleted from the list.
+    pub deleted: BTreeSet<NodeKey>,
+    /// The former members that the list must not invite.
+    pub removed: BTreeSet<NodeKey>,
+    /// The nodes of `removed` that this node's operator has voted against.
+    pub opposed: BTreeSet<NodeKey>,
+    /// Whether at least half of the online voters are unlisted.
+    pub has_strangers: bool,
+    /// Whether this node has admitted nobody to its own group, and awaits nobody.
+    pub is_lone_founder: bool,
+    /// Whether this node was a guest, and its admission no longer applies.
+    pub is_off_roster: bool,
+}
+
+/// A member's invitations that have not expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OpenInvitations {
+    /// The nodes that the list has invited, and that have not come yet.
+    pub nodes: BTreeSet<NodeKey>,
+    /// Whether the operator has issued one. A used one counts, so that a second user is told why it
+    /// is refused.
+    pub is_for_anybody: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Body {
+    Report {
+        position: Position,
+        /// The sender's round, if it wants a report in return.
+        question: Option<u64>,
+        /// The round of the question that this answers.
+        answer: Option<u64>,
+    },
+    RequestInvitation,
+    Invitation(Box<Invitation>),
+    /// The voters have removed the receiver, so it gets no invitation.
+    Removed,
+    /// The sender's operator has voted against the receiver. Release 0.1.5 drops this.
+    Opposed,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Message {
+    list: Digest,
+    body: Body,
+}
+
+/// The digest of the list that a payload is about.
+#[must_use]
+pub fn list_of(payload: &[u8]) -> Option<Digest> {
+    codec::decode::<Message>(payload, MESSAGE_BYTES).ok().map(|message| message.list)
+}
+
+/// An action for the caller of a [`Formation`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ListEffect {
+    /// Send this payload to a listed node, over the nodes' own connection.
+    Send {
+        /// The receiver.
+        to: NodeKey,
+        /// The bytes, which may hold the secret of an invitation.
+        payload: Vec<u8>,
+    },
+    /// Found a group. The position must be [`Position::Busy`] from now until that has ended.
+    Found,
+    /// Call [`crate::group::Group::invite_listed`], and then [`Formation::send_invitation`].
+    Invite(NodeKey),
+    /// Join, as for [`Self::Found`]. Report a failure to [`Formation::join_failed`].
+    Join(Box<Invitation>),
+    /// Leave the present group without becoming withdrawn, before any further effect.
+    Abandon,
+}
+
+/// The reason that a join has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinFailure {
+    /// Another attempt may succeed.
+    Transient,
+    /// The group with this id does not suit the list; see [`crate::group::Group::suits_newcomer`].
+    Strangers(Digest),
+    /// No further attempt can succeed.
+    Final,
+}
+
+/// The reason that a listed node is not in this node's group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Absence {
+    /// The listed node sends no report: it is unreachable, or runs no agent whose list has our key.
+    Silent,
+    /// The listed node's list has other keys than ours.
+    OtherList,
+    /// The listed node is a member of another group.
+    OtherGroup,
+    /// The listed node keeps reporting our group, but is not on our roster.
+    OtherRoster,
+    /// The listed node has left, or was removed.
+    Withdrawn,
+    /// The listed node is a voter, and reports that we were removed.
+    HasRemovedUs,
+    /// The listed node is in a group, but no member that can invite has reported.
+    CannotInvite,
+    /// The listed node is in one of several groups, and we are in none.
+    Split(Digest),
+    /// We have joined the listed node's group, and found mostly unlisted voters.
+    AmongStrangers,
+}
+
+/// A listed node's newest report.
+#[derive(Clone, Copy, Debug)]
+struct Report {
+    has_equal_list: bool,
+    position: Position,
+    heard_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Peer {
+    report: Option<Report>,
+    /// The last of our rounds that the peer has answered.
+    answered: Option<u64>,
+    invited_ms: Option<u64>,
+    /// Whether we have asked the peer for an invitation since our last join.
+    is_asked: bool,
+    has_removed_us: bool,
+    opposed_ms: Option<u64>,
+    /// Consecutive rounds in which the peer has reported our group without being on our roster.
+    rounds_apart: u8,
+}
+
+impl Peer {
+    fn recent(&self, now_ms: u64) -> Option<Report> {
+        self.report.filter(|report| now_ms.saturating_sub(report.heard_ms) < SILENT_MS)
+    }
+
+    /// The peer's position, if its report is recent and its list equals ours (G29).
+    fn position(&self, now_ms: u64) -> Option<Position> {
+        self.recent(now_ms).filter(|report| report.has_equal_list).map(|report| report.position)
+    }
+
+    fn group(&self, now_ms: u64) -> Option<Digest> {
+        self.position(now_ms)?.group()
+    }
+
+    fn opposes_us(&self, now_ms: u64) -> bool {
+        let is_recent = |opposed_ms| now_ms.saturating_sub(opposed_ms) < SILENT_MS;
+        self.opposed_ms.is_some_and(is_recent) && self.group(now_ms).is_some()
+    }
+
+    fn refuses_us(&self, now_ms: u64) -> bool {
+        self.opposes_us(now_ms) || (self.has_removed_us && self.group(now_ms).is_some())
+    }
+}
+
+/// One node's part in forming the group of one list. It keeps nothing across a restart.
+#[derive(Clone, Debug)]
+pub struct Formation {
+    me: NodeKey,
+    list: MemberList,
+    peers: BTreeMap<NodeKey, Peer>,
+    began_ms: u64,
+    /// The position that we last reported.
+    position: Option<Position>,
+    moved_ms: u64,
+    round: u64,
+    round_began_ms: u64,
+    asked_ms: u64,
+    /// Whether every node was outside in the round before this one.
+    is_confirming: bool,
+    /// Consecutive rounds in which most of the list was outside, and nobody in a group.
+    majority_rounds: u64,
+    /// The time since which this founder, being alone, has known of another group.
+    other_group_ms: Option<u64>,
+    off_roster_ms: Option<u64>,
+    /// The groups of strangers, each with the time until which it is passed over.
+    avoided: BTreeMap<Digest, u64>,
+    /// The earliest time to request an invitation; `None` after a refusal that no further attempt
+    /// can change.
+    next_request_ms: Option<u64>,
+    requests: usize,
+    pause_ms: u64,
+    effects: Vec<ListEffect>,
+}
+
+impl Formation {
+    /// Starts the formation; `None` if the list lacks `me`. `entropy` keeps the answers to an
+    /// earlier process from counting. All times are of one monotonic clock.
+    #[must_use]
+    pub fn new(me: NodeKey, list: MemberList, entropy: u64, now_ms: u64) -> Option<Self> {
+        let others = list.keys.iter().filter(|key| **key != me);
+        let peers = others.map(|key| (*key, Peer::default())).collect();
+        list.keys.contains(&me).then_some(Self {
+            me,
+            list,
+            peers,
+            began_ms: now_ms,
+            position: None,
+            moved_ms: now_ms,
+            round: entropy,
+            round_began_ms: now_ms,
+            asked_ms: now_ms,
+            is_confirming: false,
+            majority_rounds: 0,
+            other_group_ms: None,
+            off_roster_ms: None,
+            avoided: BTreeMap::new(),
+            next_request_ms: Some(now_ms),
+            requests: 0,
+            pause_ms: INVITE_EVERY_MS,
+            effects: Vec::new(),
+        })
+    }
+
+    /// The list.
+    #[must_use]
+    pub const fn list(&self) -> &MemberList {
+        &self.list
+    }
+
+    /// Does what is due. Call it about once a second.
+    #[must_use]
+    pub fn tick(&mut self, situation: &Situation, now_ms: u64) -> Vec<ListEffect> {
+        self.avoided.retain(|_, until_ms| *until_ms > now_ms);
+        let position = self.own_position(situation, now_ms);
+        let has_moved = self.position.replace(position) != Some(position);
+        if has_moved {
+            self.moved_ms = now_ms;
+        }
+
+        if has_moved || now_ms.saturating_sub(self.round_began_ms) >= ROUND_MS {
+            self.end_round(has_moved, now_ms);
+            self.compare_rosters(situation, now_ms);
+            self.begin_round(situation, has_moved, now_ms);
+        } else if now_ms.saturating_sub(self.asked_ms) >= REPEAT_MS {
+            self.ask(situation, false, now_ms);
+        }
+
+        if situation.position == Position::Outside {
+            self.found_if_agreed(situation, now_ms);
+        }
+        self.abandon_if_off_roster(situation, now_ms);
+        self.request_invitation(situation, now_ms);
+        std::mem::take(&mut self.effects)
+    }
+
+    /// The position to report. A removed node's new group must not hold up the ring's newcomers.
+    fn own_position(&self, situation: &Situation, now_ms: u64) -> Position {
+        if situation.is_lone_founder && self.peers.values().any(|peer| peer.refuses_us(now_ms)) {
+            return Position::Withdrawn;
+        }
+        situation.position
+    }
+
+    /// Takes a payload from a node that its connection has authenticated.
+    #[must_use]
+    pub fn receive(
+        &mut self,
+        situation: &Situation,
+        from: NodeKey,
+        payload: &[u8],
+        now_ms: u64,
+    ) -> Vec<ListEffect> {
+        if let Ok(Message { list, body }) = codec::decode(payload, MESSAGE_BYTES) {
+            self.handle(situation, from, list == self.list.digest, body, now_ms);
+        }
+        self.tick(situation, now_ms)
+    }
+
+    fn handle(
+        &mut self,
+        situation: &Situation,
+        from: NodeKey,
+        has_equal_list: bool,
+        body: Body,
+        now_ms: u64,
+    ) {
+        let own_position = self.own_position(situation, now_ms);
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+        match body {
+            Body::Report { position, question, answer } => {
+                // A refusal holds for the group that its sender was in.
+                if position != Position::Busy && position.group().is_none() {
+                    peer.has_removed_us = false;
+                    peer.opposed_ms = None;
+                }
+                peer.report = Some(Report { has_equal_list, position, heard_ms: now_ms });
+                if answer == Some(self.round) {
+                    peer.answered = answer;
+                }
+
+                if has_equal_list && situation.opposed.contains(&from) {
+                    self.send(from, Body::Opposed);
+                }
+                if question.is_some() {
+                    self.report(from, own_position, question);
+                }
+            }
+            _ if !has_equal_list => {}
+            Body::RequestInvitation => {
+                let is_recent = |invited_ms| now_ms.saturating_sub(invited_ms) < INVITE_EVERY_MS;
+                if situation.removed.contains(&from) {
+                    self.send(from, Body::Removed);
+                } else if own_position.can_invite() && !peer.invited_ms.is_some_and(is_recent) {
+                    peer.invited_ms = Some(now_ms);
+                    self.effects.push(ListEffect::Invite(from));
+                }
+            }
+            Body::Invitation(invitation) => self.accept(situation, from, invitation, now_ms),
+            Body::Opposed => peer.opposed_ms = Some(now_ms),
+            Body::Removed => peer.has_removed_us = peer.is_asked,
+        }
+    }
+
+    /// Returns the effect that sends the invitation of a [`ListEffect::Invite`].
+    #[must_use]
+    pub fn send_invitation(&mut self, to: NodeKey, invitation: Invitation) -> Vec<ListEffect> {
+        self.send(to, Body::Invitation(Box::new(invitation)));
+        std::mem::take(&mut self.effects)
+    }
+
+    /// Members that have only departed ones in common cannot exchange their rosters.
+    fn compare_rosters(&mut self, situation: &Situation, now_ms: u64) {
+        for (key, peer) in &mut self.peers {
+            let is_apart = !situation.members.contains(key)
+                && situation.position.group().is_some_and(|own| peer.group(now_ms) == Some(own));
+            peer.rounds_apart = if is_apart { peer.rounds_apart.saturating_add(1) } else { 0 };
+        }
+    }
+
+    fn begin_round(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
+        self.round = self.round.wrapping_add(1);
+        self.round_began_ms = now_ms;
+        self.ask(situation, tells_all, now_ms);
+    }
+
+    /// The members of a complete group, whose lists agree, send each other nothing.
+    fn ask(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
+        self.asked_ms = now_ms;
+        let position = self.own_position(situation, now_ms);
+        let is_probing =
+            self.round.is_multiple_of(ROUNDS_PER_PROBE) && now_ms == self.round_began_ms;
+        let asks_silent = is_probing || position.group().is_none() || self.is_waiting(now_ms);
+
+        let is_asked = |(key, peer): &(&NodeKey, &Peer)| {
+            let differs = peer.recent(now_ms).is_some_and(|report| !report.has_equal_list);
+            let is_absent =
+                !situation.members.contains(key) && (asks_silent || peer.recent(now_ms).is_some());
+            peer.answered != Some(self.round) && (tells_all || is_absent || differs)
+        };
+        let asked: Vec<NodeKey> = self.peers.iter().filter(is_asked).map(|(key, _)| *key).collect();
+        for key in asked {
+            self.report(key, position, None);
+        }
+    }
+
+    fn report(&mut self, to: NodeKey, position: Position, answer: Option<u64>) {
+        let has_answered =
+            self.peers.get(&to).is_some_and(|peer| peer.answered == Some(self.round));
+        let question = (!has_answered).then_some(self.round);
+        self.send(to, Body::Report { position, question, answer });
+    }
+
+    fn send(&mut self, to: NodeKey, body: Body) {
+        // Encoding fails only for types that serde cannot size.
+        let payload = codec::encode(&Message { list: self.list.digest, body }).unwrap_or_default();
+        self.effects.push(ListEffect::Send { to, payload });
+    }
+
+    const fn is_waiting(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.began_ms) < FORMING_MS
+    }
+
+    /// Whether bids and own payments should wait, because the group or a member is about to come.
+    #[must_use]
+    pub fn is_forming(&self, situation: &Situation, now_ms: u64) -> bool {
+        let is_coming = |(key, peer): (&NodeKey, &Peer)| {
+            let is_willing =
+                matches!(peer.position(now_ms), Some(Position::Outside | Position::Busy));
+            is_willing && !situation.members.contains(key) && !situation.removed.contains(key)
+        };
+        self.is_waiting(now_ms)
+            && match situation.position {
+                Position::Outside | Position::Busy => self.next_request_ms.is_some(),
+                Position::Withdrawn => false,
+                Position::Member { .. } => {
+                    !situation.has_strangers && self.peers.iter().any(is_coming)
+                }
+            }
+    }
+
+    /// The number of listed agents with a lower key (G37). `None` in a group, or if alone.
+    #[must_use]
+    pub fn payment_rank(&self, situation: &Situation, now_ms: u64) -> Option<usize> {
+        let is_known = |report: Report| now_ms.saturating_sub(report.heard_ms) < AGENT_KNOWN_MS;
+        let agents = || self.peers.iter().filter(|(_, peer)| peer.report.is_some_and(is_known));
+
+        (situation.position.group().is_none() && agents().next().is_some())
+            .then(|| agents().filter(|(key, _)| **key < self.me).count())
+    }
+
+    /// The groups that other nodes with an equal list report as this ring's.
+    #[must_use]
+    pub fn reported_groups(&self, now_ms: u64) -> BTreeSet<Digest> {
+        self.peers.values().filter_map(|peer| peer.group(now_ms)).collect()
+    }
+
+    /// The listed nodes that keep the group from being complete.
+    #[must_use]
+    pub fn absences(&self, situation: &Situation, now_ms: u64) -> BTreeMap<NodeKey, Absence> {
+        let own_group = situation.position.group();
+        let is_split = self.other_groups(situation, now_ms).len() > 1;
+        let has_inviter =
+            self.peers.values().any(|peer| peer.position(now_ms).is_some_and(Position::can_invite));
+
+        let absence = |key: &NodeKey, peer: &Peer| match peer.recent(now_ms) {
+            Some(Report { has_equal_list: false, .. }) => Some(Absence::OtherList),
+            // Its departure may not have arrived.
+            _ if situation.members.contains(key) => peer
+                .group(now_ms)
+                .filter(|group| Some(*group) != own_group)
+                .map(|_| Absence::OtherGroup),
+            _ if situation.removed.contains(key) => Some(Absence::Withdrawn),
+            None => Some(Absence::Silent),
+            Some(Report { position: Position::Withdrawn, .. }) => Some(Absence::Withdrawn),
+            Some(Report { position: Position::Member { group, .. }, .. }) => match own_group {
+                Some(own) if own == group => {
+                    (peer.rounds_apart >= ADMISSION_ROUNDS).then_some(Absence::OtherRoster)
+                }
+                _ if self.avoided.contains_key(&group) => Some(Absence::AmongStrangers),
+                Some(_) if !situation.is_lone_founder => Some(Absence::OtherGroup),
+                _ if peer.refuses_us(now_ms) => Some(Absence::HasRemovedUs),
+                Some(_) => Some(Absence::OtherGroup),
+                None if is_split => Some(Absence::Split(group)),
+                None => (!has_inviter).then_some(Absence::CannotInvite),
+            },
+            Some(_) => None,
+        };
+        self.peers.iter().filter_map(|(key, peer)| Some((*key, absence(key, peer)?))).collect()
+    }
+}

@@ -1,0 +1,51 @@
+//! Announcing capabilities, and starting their rules (G19, G21).
+
+use super::{Effect, Group, Standing};
+use crate::cycles::{Capabilities, Capability, Extension, NodeKey};
+use crate::group::announcements::Announcement;
+use debal_crypto::NodeId;
+use debal_types::Now;
+
+impl Group {
+    /// The epoch from which the rules of `capability` apply; `None` until all members have it.
+    /// Once set it stays, even if an agent without the capability joins later.
+    #[must_use]
+    pub fn start_epoch(&self, capability: Capability) -> Option<u64> {
+        self.announcements.start(capability)
+    }
+
+    /// For simulations of mixed groups: acts as an agent that has only these capabilities. Call
+    /// it before the first [`Group::tick`].
+    pub fn limit_capabilities(&mut self, capabilities: Capabilities) {
+        self.announcements.own = capabilities.iter().collect();
+    }
+
+    pub(super) fn announce_capabilities(&mut self, now: Now) {
+        if let Some(announcement) = self.announcements.own_announcement() {
+            let bytes = self.wrap(announcement.to_payload(), now);
+            self.effects.push(Effect::Publish(bytes));
+        }
+    }
+
+    /// Keeps an announcement, and hands any other payload to the layer above.
+    pub(super) fn take_payload(&mut self, identity: NodeId, node: NodeKey, payload: Vec<u8>) {
+        let Some(announcement) = Announcement::from_payload(&payload) else {
+            return self.effects.push(Effect::Deliver(node, payload));
+        };
+        self.unsaved |= self.announcements.receive(identity, announcement);
+    }
+
+    /// Ends the current epoch's announcements, before the election moves on to `next`.
+    pub(super) fn review_announcements(&mut self, next: u64) {
+        let before = self.announcements.known.clone();
+        let ended = self.epoch();
+        self.announcements
+            .end_epoch(&self.roster, |member| self.election.has_ticket(ended, member));
+        self.announcements.follow_clock(ended, next);
+        // A node that is still joining has only a part of the roster.
+        if self.standing() == Standing::Member {
+            self.announcements.agree(&self.roster, next);
+        }
+        self.unsaved |= self.announcements.known != before;
+    }
+}

@@ -1,0 +1,347 @@
+//! Founding, inviting, joining, promoting, removing and leaving.
+
+use super::replacing::ReplacementObstacle;
+use super::{Effect, Group};
+use crate::cycles::NodeKey;
+use crate::group::crypto::{Crypto, checksum};
+use crate::group::error::{GroupError, JoinRefusal};
+use crate::group::finality::Finality;
+use crate::group::invitation::Invitation;
+use crate::group::limits::{INVITATIONS, MEMBERS, NAME_BYTES};
+use crate::group::message::Message;
+use crate::group::records::{
+    self, Addresses, Admission, Change, Charter, Contact, Decision, Departure, Evidence, Motion,
+    Profile, Record,
+};
+use crate::group::replacement::SignedTerms;
+use crate::group::roster::{Member, Roster};
+use debal_crypto::{Digest, NodeId};
+use debal_types::{Bounded, Now};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// An invitation as its issuer remembers it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Issued {
+    pub(super) secret: Digest,
+    pub(super) expires_ms: u64,
+    pub(super) used: bool,
+}
+
+/// The addresses by which this node has reached its inviter. The inviter may announce none.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct OwnInvitation {
+    inviter: NodeKey,
+    addresses: Addresses,
+}
+
+/// A newcomer's request.
+pub(super) struct JoinRequest {
+    pub(super) secret: [u8; 16],
+    pub(super) profile: Profile,
+    pub(super) replacement: Option<SignedTerms>,
+}
+
+enum AdmissionError {
+    Refused(JoinRefusal),
+    Replacement(ReplacementObstacle),
+}
+
+impl From<JoinRefusal> for AdmissionError {
+    fn from(refusal: JoinRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl Group {
+    /// A new group whose only member is this node.
+    ///
+    /// # Errors
+    /// [`GroupError::Binding`] if the profile is not the founder's for this group.
+    pub fn found(crypto: Crypto, charter: Charter, profile: Profile) -> Result<Self, GroupError> {
+        let base = charter.id();
+        let admission = Admission::new(&crypto, &base, profile.clone(), 0, charter.created_ms);
+        let change = Change::Promote(admission.digest());
+        let evidence = Evidence::Promotion(admission);
+        let first = Decision { base, change, evidence, approvals: Bounded::new() };
+        let mut roster = Roster::new(charter);
+        if !roster.merge_decisions(&crypto, vec![first], 0) {
+            return Err(GroupError::Binding);
+        }
+        Ok(Self { unsaved: true, ..Self::new(crypto, profile, roster) })
+    }
+
+    /// For simulations and measurements, which hold all keys: a group that the first of `members`
+    /// has founded and in which all have a seat, as each of them holds it.
+    ///
+    /// # Errors
+    /// As [`Group::found`]; also if there is no member.
+    pub fn found_together(
+        charter: &Charter,
+        members: Vec<(Crypto, Profile)>,
+    ) -> Result<Vec<Self>, GroupError> {
+        let (founder, profile) = members.first().ok_or(GroupError::UnknownMember)?;
+        let mut roster = Self::found(founder.clone(), charter.clone(), profile.clone())?.roster;
+        for (seats, (_, profile)) in members.iter().enumerate().take(MEMBERS).skip(1) {
+            let group = roster.council.group;
+            let base = roster.council.head();
+            let admission = Admission::new(founder, &group, profile.clone(), 0, charter.created_ms);
+            let change = Change::Promote(admission.digest());
+            let majority = (0..=u8::MAX).zip(&members).take((seats / 2).saturating_add(1));
+            let approvals =
+                majority.map(|(seat, it)| (seat, Motion::new(&it.0, base, change).signature));
+            let evidence = Evidence::Promotion(admission);
+            let approvals = Bounded::first_of(approvals);
+            Arc::make_mut(&mut roster).decide(Decision { base, change, evidence, approvals });
+        }
+        let member = |(crypto, profile)| Self {
+            unsaved: true,
+            ..Self::new(crypto, profile, Arc::clone(&roster))
+        };
+        Ok(members.into_iter().map(member).collect())
+    }
+
+    /// A node that asks the inviter to admit it as soon as the two are connected.
+    ///
+    /// # Errors
+    /// [`GroupError::Binding`] if the profile is not for this group.
+    pub fn join(
+        crypto: Crypto,
+        invitation: &Invitation,
+        profile: Profile,
+    ) -> Result<Self, GroupError> {
+        let roster = Roster::new(invitation.charter.clone());
+        if !profile.verify(&crypto, &roster.council.group) {
+            return Err(GroupError::Binding);
+        }
+        let profile = profile.naming(&crypto, &roster.council.group, &invitation.inviter);
+        let joining = Some((invitation.inviter, invitation.secret));
+        let own_invitation = Some(OwnInvitation {
+            inviter: invitation.inviter_node,
+            addresses: invitation.addresses.clone(),
+        });
+        Ok(Self { joining, own_invitation, ..Self::new(crypto, profile, roster) })
+    }
+
+    /// The addresses of `node` in the invitation that admitted this member, if it was the inviter.
+    #[must_use]
+    pub fn invitation_addresses(&self, node: NodeKey) -> &[String] {
+        let invitation = self.own_invitation.as_ref().filter(|own| own.inviter == node);
+        invitation.map_or(&[], |own| &own.addresses)
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        self.roster.member(&self.profile.identity).is_some_and(|me| me.voter)
+    }
+
+    /// Issues an invitation that admits one node within `valid_ms` (G10). `secret` must be random.
+    ///
+    /// # Errors
+    /// This node could not admit anybody now.
+    pub fn invite(
+        &mut self,
+        secret: [u8; 16],
+        valid_ms: u64,
+        addresses: &[String],
+        now: Now,
+    ) -> Result<Invitation, GroupError> {
+        if !self.is_voter() {
+            return Err(GroupError::NotAVoter);
+        }
+        self.free_slot()?;
+        let time_ms = self.clock.time_ms(now);
+        self.invitations.retain(|issued| issued.expires_ms > time_ms);
+        if self.invitations.len() >= INVITATIONS {
+            return Err(GroupError::TooManyInvitations);
+        }
+        let expires_ms = time_ms.saturating_add(valid_ms);
+        let issued = Issued { secret: checksum(&secret), expires_ms, used: false };
+        self.invitations.push(issued);
+        self.unsaved = true;
+        Ok(Invitation {
+            charter: self.charter().clone(),
+            inviter: self.profile.identity,
+            inviter_node: self.profile.node,
+            expires_ms,
+            addresses: records::addresses(addresses),
+            secret,
+        })
+    }
+
+    /// Invitations that have not expired: those still unused, and all.
+    #[must_use]
+    pub fn invitations(&self, now: Now) -> (usize, usize) {
+        let valid = self.invitations.iter().filter(|it| it.expires_ms > self.clock.time_ms(now));
+        (valid.clone().filter(|it| !it.used).count(), valid.count())
+    }
+
+    /// The slot that has been free the longest, so that a promotion that is rolled back still
+    /// finds its admission, and the time of its last use.
+    fn free_slot(&self) -> Result<(u64, u8), JoinRefusal> {
+        if self.roster.members().len() >= MEMBERS {
+            return Err(JoinRefusal::Full);
+        }
+        let last_used = |slot| match self.roster.slot(slot, self.profile.identity) {
+            None => Some((0, slot)),
+            Some(held) => {
+                let holder = self.roster.member(&held.identity());
+                let occupied = holder.is_some_and(|it| !it.voter && it.admitted.id == held.id);
+                (!occupied).then_some((held.admission.admitted_ms, slot))
+            }
+        };
+        let slots = self.roster.council.guest_slots(&self.profile.identity);
+        (0..slots).filter_map(last_used).min().ok_or(JoinRefusal::TooManyGuests)
+    }
+
+    pub(super) fn answer_join(&mut self, from: NodeId, request: JoinRequest, now: Now) {
+        let answers = match self.admit(request, now) {
+            Ok(()) => return self.greet(from, now),
+            Err(AdmissionError::Refused(refusal)) => vec![Message::Refused(refusal)],
+            // An earlier agent reads only the second message.
+            Err(AdmissionError::Replacement(obstacle)) => {
+                let first = match obstacle {
+                    ReplacementObstacle::Unsigned { replaced } => {
+                        Message::SignReplacement { replaced }
+                    }
+                    ReplacementObstacle::Refused(refusal) => Message::ReplacementRefused(refusal),
+                };
+                vec![first, Message::Refused(JoinRefusal::AlreadyMember)]
+            }
+        };
+        self.effects.extend(answers.iter().map(|answer| Effect::Send(from, answer.encode())));
+    }
+
+    fn admit(&mut self, request: JoinRequest, now: Now) -> Result<(), AdmissionError> {
+        let JoinRequest { secret, profile, replacement } = request;
+        let secret = checksum(&secret);
+        let time_ms = self.clock.time_ms(now);
+        let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
+        let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
+        if !self.admits(&secret, profile.node) {
+            return Err(JoinRefusal::Expired.into());
+        }
+        // A member may repeat its request: it may have missed the response.
+        if self.roster.member(&profile.identity).is_some_and(|it| it.node() == profile.node) {
+            return Ok(());
+        }
+        if issued.used {
+            let is_repeated = self.awaits_seat(&profile.identity, now);
+            return if is_repeated { Ok(()) } else { Err(JoinRefusal::Used.into()) };
+        }
+        if !profile.verify(&self.crypto, &self.group_id()) {
+            return Err(JoinRefusal::Binding.into());
+        }
+        let needs_replacement = self.needs_replacement(profile.node);
+        let may_replace =
+            profile.node != self.profile.node && self.knows_replacement(&self.profile.identity);
+        if self.roster.member(&profile.identity).is_some() || (needs_replacement && !may_replace) {
+            return Err(JoinRefusal::AlreadyMember.into());
+        }
+        if !self.is_voter() {
+            return Err(JoinRefusal::NotAVoter.into());
+        }
+        let replacement = needs_replacement
+            .then(|| self.check_replacement(&profile, replacement, now))
+            .transpose()
+            .map_err(AdmissionError::Replacement)?;
+        let (last_used_ms, slot) = self.free_slot()?;
+        self.invitations.iter_mut().filter(|it| is_it(it)).for_each(|it| it.used = true);
+        self.end_votes_by_invitation(&secret, profile.node);
+        let admitted_ms = time_ms.max(last_used_ms.saturating_add(1));
+        let admission = Admission::new(&self.crypto, &self.group_id(), profile, slot, admitted_ms);
+        self.announce(Record::Admission(admission), now);
+        if let Some(replacement) = replacement {
+            self.announce(Record::Replacement(replacement), now);
+        }
+        Ok(())
+    }
+
+    /// Ends the joining once the inviter's roster shows this identity. An earlier attempt may have
+    /// been admitted without learning of it, so the profile there is the one that counts.
+    pub(super) fn finish_joining(&mut self) {
+        let me =
+            self.roster.member(&self.profile.identity).filter(|it| it.node() == self.profile.node);
+        if let Some(me) = me.filter(|_| self.joining.is_some()) {
+            (self.id, self.profile) = (me.admitted.id, me.admitted.admission.profile.clone());
+            (self.joining, self.unsaved) = (None, true);
+            self.rejoining = None;
+            // Or the group's former majorities could each replace a newcomer's chain.
+            self.finality = Finality::new(self.roster.council.ids.len());
+        }
+    }
+
+    pub(super) fn announce(&mut self, record: Record, now: Now) {
+        self.publish(&Message::Record(record.clone()));
+        self.merge(record, now);
+    }
+
+    /// Tells the others this node's alias and addresses, if they have changed.
+    pub fn set_contact(&mut self, alias: &str, addresses: &[String], now: Now) {
+        let alias = (0..=NAME_BYTES).rev().find_map(|end| alias.get(..end)).unwrap_or_default();
+        let addresses = records::addresses(addresses);
+        let old = self.roster.contact(&self.id);
+        let unchanged = old.is_some_and(|old| old.alias == alias && old.addresses == addresses);
+        if unchanged || self.standing() != super::Standing::Member {
+            return;
+        }
+        let version =
+            (self.id, old.map_or(0, |old| old.version.saturating_add(1)).max(now.wall_ms));
+        let contact =
+            Contact::new(&self.crypto, &self.group_id(), version, alias.into(), addresses);
+        self.announce(Record::Contact(contact), now);
+    }
+
+    /// Votes to give a guest a seat.
+    ///
+    /// # Errors
+    /// This node has no vote, or `node` is no guest.
+    pub fn promote(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
+        let change = self.promotion_of(node)?;
+        // The other operators should see this vote at once.
+        self.promotion_timer.skip_first_wait();
+        self.wish(change, now);
+        Ok(())
+    }
+
+    pub(crate) fn promotion_of(&self, node: NodeKey) -> Result<Change, GroupError> {
+        let member = self.subject(node)?;
+        if member.voter { Err(GroupError::AlreadyVoter) } else { Ok(member.admitted.promotion()) }
+    }
+
+    /// Votes to remove a member. A voter's guests go with it.
+    ///
+    /// # Errors
+    /// This node has no vote, or `node` is no member.
+    pub fn remove(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
+        let profile = self.subject(node)?.admitted.id;
+        self.list.oppose(node, profile);
+        self.wish(Change::Remove(profile), now);
+        Ok(())
+    }
+
+    fn subject(&self, node: NodeKey) -> Result<&Member, GroupError> {
+        if !self.is_voter() {
+            return Err(GroupError::NotAVoter);
+        }
+        self.roster.member_of_node(node).ok_or(GroupError::UnknownMember)
+    }
+
+    fn wish(&mut self, change: Change, now: Now) {
+        self.wishes.retain(|wish| *wish != change);
+        self.wishes.insert(0, change);
+        self.wishes.truncate(MEMBERS);
+        (self.unsaved, self.motions_changed) = (true, true);
+        self.advance(now);
+    }
+
+    /// Leaves the group (G8). The departure also goes to each neighbour directly, because this
+    /// node will not be there to repeat it.
+    pub fn leave(&mut self, now: Now) {
+        let record = Record::Departure(Departure::new(&self.crypto, &self.group_id(), self.id));
+        self.publish(&Message::Record(record.clone()));
+        let records = Bounded::first_of([record.clone()]);
+        let page = Message::Page { decisions: Bounded::new(), records, more: false };
+        self.neighbours.clone().into_iter().for_each(|peer| self.send(peer, &page));
+        self.merge(record, now);
+    }
+}

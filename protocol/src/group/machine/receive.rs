@@ -1,0 +1,191 @@
+//! Handling of peers' messages, and the limits on each peer (G17).
+
+use super::membership::JoinRequest;
+use super::replacing::Rejoining;
+use super::{Effect, Group, Verdict};
+use crate::cycles::Capability;
+use crate::group::budgets::Delivery;
+use crate::group::election::{Ticket, Vote};
+use crate::group::message::Message;
+use crate::group::records::Record;
+use crate::group::roster::{Member, Merged};
+use debal_crypto::NodeId;
+use debal_types::Now;
+
+impl From<Merged> for Verdict {
+    fn from(merged: Merged) -> Self {
+        match merged {
+            Merged::New => Self::Accept,
+            Merged::Unused => Self::Ignore,
+            Merged::Forged => Self::Reject,
+        }
+    }
+}
+
+impl Group {
+    /// A peer is connected, member or not.
+    pub fn connected(&mut self, peer: NodeId, now: Now) {
+        if self.neighbours.is_empty() {
+            self.ticket_at = Some(self.soon(now));
+        }
+        self.neighbours.insert(peer);
+        self.motions_changed = true;
+        self.advance(now);
+        self.greet(peer, now);
+        self.introduce_soon(now);
+    }
+
+    /// The last connection to a peer is gone.
+    pub fn disconnected(&mut self, peer: &NodeId) {
+        self.neighbours.remove(peer);
+        self.introductions.retain(|_, introduction| introduction.identity() != *peer);
+    }
+
+    /// A simulated agent without a capability cannot read its messages, as a real one cannot.
+    fn decode(&self, bytes: &[u8]) -> Option<Message> {
+        let reads_all = self.knows_replacement(&self.profile.identity);
+        Message::decode(bytes).filter(|message| reads_all || !message.concerns_replacement())
+    }
+
+    /// Whether a signed message is current, new and within its author's budget; charges it if so.
+    fn admit_signed(&mut self, author: NodeId, epoch: u64, by: Delivery, bytes: &[u8]) -> bool {
+        self.election.is_near(epoch) && self.budgets.of(author, epoch, by).admit(bytes)
+    }
+
+    /// Takes a gossip message that `source` has signed.
+    pub fn receive_gossip(&mut self, source: NodeId, bytes: &[u8], now: Now) -> Verdict {
+        self.follow_clock(now);
+        let Some(sender) = self.roster.member(&source).map(Member::node) else {
+            // A newcomer's ticket can overtake its admission, which a neighbour then has.
+            self.greet_soon(now);
+            return Verdict::Ignore;
+        };
+        let message = self.decode(bytes);
+        // A ticket of a distant epoch still shows a member that its own clock is wrong.
+        if let Some(Message::Ticket { clock_ms, state, .. }) = message {
+            self.clock.observe_gossip(source, clock_ms, now);
+            if self.neighbours.contains(&source) && state != self.state() {
+                self.greet_soon(now);
+            }
+        }
+        let verdict = match message {
+            Some(
+                Message::Payload { epoch, .. }
+                | Message::Ticket { epoch, .. }
+                | Message::Vote { epoch, .. },
+            ) if !self.admit_signed(source, epoch, Delivery::Gossip, bytes) => Verdict::Ignore,
+            Some(Message::Payload { bytes: payload, .. }) => {
+                self.take_payload(source, sender, payload);
+                return Verdict::Accept;
+            }
+            Some(Message::Ticket { epoch, ticket, .. }) => self.take_ticket(source, epoch, ticket),
+            Some(Message::Vote { epoch, vote }) => self.take_vote(source, epoch, vote),
+            Some(Message::Record(record)) => self.take_record(source, record, bytes, now),
+            _ => Verdict::Ignore,
+        };
+        self.advance(now);
+        verdict
+    }
+
+    /// A record names no epoch, so it is charged only if it was of use or had to be verified.
+    fn take_record(&mut self, author: NodeId, record: Record, bytes: &[u8], now: Now) -> Verdict {
+        let epoch = self.epoch();
+        if !self.budgets.of(author, epoch, Delivery::Gossip).would_admit(bytes) {
+            self.greet_soon(now);
+            return Verdict::Ignore;
+        }
+        let merged = self.merge(record, now);
+        if merged != Merged::Unused {
+            self.budgets.of(author, epoch, Delivery::Gossip).admit(bytes);
+        }
+        merged.into()
+    }
+
+    fn take_ticket(&mut self, from: NodeId, epoch: u64, ticket: Ticket) -> Verdict {
+        let Some(member) = self.roster.member(&from) else { return Verdict::Ignore };
+        self.motions_changed |= !member.voter;
+        let group = self.group_id();
+        // A member that has joined again may have a new VRF key, so an invalid ticket is not
+        // penalised. A ticket received from one neighbour is still new to the others.
+        self.election.add_ticket(&self.crypto, (&group, epoch), member, ticket);
+        if self.election.has_ticket(epoch, &from) { Verdict::Accept } else { Verdict::Ignore }
+    }
+
+    fn take_vote(&mut self, from: NodeId, epoch: u64, vote: Vote) -> Verdict {
+        let known = self.election.ballots(epoch).and_then(|it| it.votes.get(&(vote.round, from)));
+        if known == Some(&vote) {
+            return Verdict::Accept;
+        }
+        if self.roster.member(&from).is_none() {
+            return Verdict::Ignore;
+        }
+        let group = self.group_id();
+        self.election.add_vote(&self.crypto, (&group, epoch), from, vote).into()
+    }
+
+    /// Takes a message from the authenticated peer `from`.
+    pub fn receive_direct(&mut self, from: NodeId, bytes: &[u8], now: Now) {
+        self.follow_clock(now);
+        let sender = self.roster.member(&from).map(Member::node);
+        let is_inviter = self.joining.is_some_and(|(inviter, _)| inviter == from);
+        let trusted = sender.is_some() || is_inviter;
+        let message = self.decode(bytes);
+        // Payloads are also relayed, so they may be replays.
+        if let Some(Message::Payload { epoch, bytes: payload, .. }) = message {
+            if let Some(sender) = sender
+                && self.admit_signed(from, epoch, Delivery::Direct, bytes)
+                // A roll call must be gossiped, or the member that it accuses never receives it.
+                && !Capability::RollCall.owns(&payload)
+            {
+                self.effects.push(Effect::Deliver(sender, payload));
+            }
+            return;
+        }
+        if trusted && !self.budgets.of(from, self.epoch(), Delivery::Direct).spend(bytes.len()) {
+            return;
+        }
+        let Some(message) = message else { return };
+        match message {
+            Message::Join { secret, profile } if profile.identity == from => {
+                self.answer_join(from, JoinRequest { secret, profile, replacement: None }, now);
+            }
+            Message::Rejoin { secret, profile, replacement } if profile.identity == from => {
+                let replacement = Some(replacement);
+                self.answer_join(from, JoinRequest { secret, profile, replacement }, now);
+            }
+            Message::Hello { decisions, .. } if !trusted => self.notify_former(from, decisions),
+            _ if !trusted => self.receive_from_stranger(from, message, bytes.len(), now),
+            Message::Refused(why) if is_inviter => self.refusal = Some(why),
+            Message::SignReplacement { replaced } if is_inviter => {
+                self.take_replacement_request(replaced, now);
+            }
+            Message::ReplacementRefused(refusal) if is_inviter => {
+                self.rejoining = Some(Rejoining::Refused(refusal));
+            }
+            Message::Hello { clock_ms, state, undecided, .. } => {
+                self.election.heard(from);
+                self.clock.observe(from, clock_ms, now);
+                self.correct_clock(now);
+                self.answer_hello(from, state, undecided);
+            }
+            Message::Inventory { word, ids, wants_inventory } => {
+                self.answer_inventory(from, word, &ids, wants_inventory);
+            }
+            Message::Page { decisions, records, more } => {
+                self.take_page(from, (decisions.into_vec(), records.into_vec()), more, now);
+            }
+            Message::Tickets { epoch, tickets } => {
+                for (member, ticket) in &tickets {
+                    self.take_ticket(*member, epoch, *ticket);
+                }
+            }
+            Message::Votes { epoch, votes } => {
+                for (member, vote) in &votes {
+                    self.take_vote(*member, epoch, *vote);
+                }
+            }
+            _ => {}
+        }
+        self.advance(now);
+    }
+}

@@ -1,0 +1,150 @@
+//! A member's persistent state (G18): a version byte, the content and its digest.
+
+use super::{Group, Issued, ListState, OwnInvitation};
+use crate::group::announcements::Known;
+use crate::group::crypto::{Crypto, checksum};
+use crate::group::error::GroupError;
+use crate::group::limits::LAPSE_EPOCHS;
+use crate::group::records::{Change, Motion, Profile};
+use crate::group::roster::{Member, Roster, StoredRoster};
+use debal_crypto::NodeId;
+use debal_types::codec;
+use serde::{Deserialize, Serialize};
+
+const VERSION: u8 = 1;
+/// Ends the list of lapsed members. The entries after it hold the sections of an [`Appendix`], each
+/// as a length of four bytes and its encoding, and then zeros. Release 4d07068 refuses any other
+/// addition to the format but ignores entries that are not members, and later ones ignore further
+/// sections, so an operator can go back to them.
+const APPENDIX: NodeId = NodeId([0xff; 32]);
+
+#[derive(Serialize, Deserialize)]
+struct Snapshot {
+    version: u8,
+    profile: Profile,
+    roster: StoredRoster,
+    motions: Vec<Motion>,
+    wishes: Vec<Change>,
+    invitations: Vec<Issued>,
+    /// The lapsed members, so that a restart does not wait again for those who are long gone.
+    lapsed: Vec<NodeId>,
+}
+
+#[derive(Default)]
+struct Appendix {
+    known: Known,
+    own_invitation: Option<OwnInvitation>,
+    list: ListState,
+}
+
+fn write_section(bytes: &mut Vec<u8>, section: &impl Serialize) {
+    let content = codec::encode(section).unwrap_or_default();
+    bytes.extend(u32::try_from(content.len()).unwrap_or(0).to_be_bytes());
+    bytes.extend(content);
+}
+
+/// Takes the next section off `bytes`. It is empty at their end, and `None` if it is cut short.
+fn read_section<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let Some((length, rest)) = bytes.split_first_chunk() else { return Some(&[]) };
+    let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
+    let (section, rest) = rest.split_at_checked(length)?;
+    *bytes = rest;
+    Some(section)
+}
+
+impl Appendix {
+    fn write(&self) -> Vec<NodeId> {
+        let has_list = self.list != ListState::default();
+        if self.known == Known::default() && self.own_invitation.is_none() && !has_list {
+            return Vec::new();
+        }
+        let mut bytes = Vec::new();
+        write_section(&mut bytes, &self.known);
+        if let Some(invitation) = &self.own_invitation {
+            write_section(&mut bytes, invitation);
+        } else if has_list {
+            write_section(&mut bytes, &());
+        }
+        if has_list {
+            write_section(&mut bytes, &self.list);
+        }
+        bytes.resize(bytes.len().next_multiple_of(APPENDIX.0.len()), 0);
+        let entries = bytes.as_chunks().0.iter().copied().map(NodeId);
+        std::iter::once(APPENDIX).chain(entries).collect()
+    }
+
+    fn read(entries: &[NodeId]) -> Option<Self> {
+        if entries.is_empty() {
+            return Some(Self::default());
+        }
+        let bytes: Vec<u8> = entries.iter().flat_map(|entry| entry.0).collect();
+        let mut rest = bytes.as_slice();
+        let known = codec::decode_record(read_section(&mut rest)?).ok()?;
+        let own_invitation = match read_section(&mut rest)? {
+            [] => None,
+            section => Some(codec::decode_record(section).ok()?),
+        };
+        let list = match read_section(&mut rest)? {
+            [] => ListState::default(),
+            section => codec::decode_record(section).ok()?,
+        };
+        Some(Self { known, own_invitation, list })
+    }
+}
+
+impl Group {
+    /// Whether the snapshot has changed since this was last asked.
+    pub fn take_unsaved(&mut self) -> bool {
+        std::mem::take(&mut self.unsaved)
+    }
+
+    /// The durable state of a member.
+    #[must_use]
+    pub fn snapshot(&self) -> Vec<u8> {
+        let members = self.roster.members().iter().map(Member::identity);
+        let lapsed = members.filter(|member| self.election.has_lapsed(member));
+        let appendix = Appendix {
+            known: self.announcements.known.clone(),
+            own_invitation: self.own_invitation.clone(),
+            list: self.list.clone(),
+        };
+        let snapshot = Snapshot {
+            version: VERSION,
+            profile: self.profile.clone(),
+            roster: self.roster.store(),
+            motions: self.motions.on(self.roster.council.head()).copied().collect(),
+            wishes: self.wishes.clone(),
+            invitations: self.invitations.clone(),
+            lapsed: lapsed.chain(appendix.write()).collect(),
+        };
+        let mut bytes = codec::encode(&snapshot).unwrap_or_default();
+        bytes.extend(checksum(&bytes).0);
+        bytes
+    }
+
+    /// The member that made this snapshot.
+    ///
+    /// # Errors
+    /// [`GroupError::Damaged`] if any byte has changed, or the identity is another.
+    pub fn restore(crypto: Crypto, bytes: &[u8]) -> Result<Self, GroupError> {
+        let snapshot = bytes
+            .split_last_chunk()
+            .filter(|(content, sum)| checksum(content).0 == **sum)
+            .and_then(|(content, _)| codec::decode_record::<Snapshot>(content).ok())
+            .filter(|it| it.version == VERSION && it.profile.identity == crypto.suite.node())
+            .ok_or(GroupError::Damaged)?;
+        let Snapshot { profile, roster, motions, wishes, invitations, lapsed, .. } = snapshot;
+        let mut group =
+            Self { wishes, invitations, ..Self::new(crypto, profile, Roster::restore(roster)) };
+        motions.into_iter().for_each(|motion| group.motions.insert(motion));
+        let mut parts = lapsed.splitn(2, |entry| *entry == APPENDIX);
+        let lapsed = parts.next().unwrap_or_default();
+        group.election.silence = lapsed.iter().map(|member| (*member, LAPSE_EPOCHS)).collect();
+        let appendix = Appendix::read(parts.next().unwrap_or_default());
+        let appendix = appendix.ok_or(GroupError::Damaged)?;
+        group.announcements.known = appendix.known;
+        group.own_invitation = appendix.own_invitation;
+        group.list = appendix.list;
+        Ok(group)
+    }
+}

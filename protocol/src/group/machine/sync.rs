@@ -1,0 +1,280 @@
+//! Neighbours compare their records and exchange the missing ones (G9). This is how a newcomer
+//! learns the roster, how lost gossip is repaired, and how a partition reunites.
+
+use super::{Effect, Group};
+use crate::cycles::NodeKey;
+use crate::group::budgets::Delivery;
+use crate::group::crypto::checksum;
+use crate::group::limits::{PAGE_BYTES, ROUNDS};
+use crate::group::message::Message;
+use crate::group::records::{Change, Decision, Motion, Record};
+use crate::group::roster::Merged;
+use debal_crypto::{Digest, NodeId};
+use debal_types::{Bounded, Now, codec};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The newest decisions of a superseded agent that may have been rolled back.
+const FORK_DEPTH: usize = 8;
+
+/// The longest delay of a [`ChangeNotice`], as a multiple of the shortest.
+const NOTICE_DELAYS: u64 = 4;
+
+/// The greeting that follows changes of the roster or the motions.
+pub(super) struct ChangeNotice {
+    pub(super) due_at: u64,
+    latest_at: u64,
+}
+
+/// One quarter of an id. The quarter changes with the epoch, so no collision lasts.
+fn short(id: &Digest, word: u8) -> u64 {
+    let (words, _) = id.0.as_chunks::<8>();
+    words.get(usize::from(word % 4)).map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
+/// The first of `items` that fit into `room`; `more` is set if any does not.
+fn page<T: Serialize, const MAX: usize>(
+    items: impl Iterator<Item = T>,
+    (room, more): (&mut usize, &mut bool),
+) -> Bounded<T, MAX> {
+    Bounded::first_of(items.take_while(|item| {
+        let size = codec::encode(item).map_or(usize::MAX, |bytes| bytes.len());
+        *more |= size > *room;
+        *room = room.saturating_sub(size);
+        !*more
+    }))
+}
+
+fn first_page<'a>(
+    decisions: impl Iterator<Item = &'a Decision>,
+    records: impl Iterator<Item = &'a Record>,
+) -> Option<Message> {
+    let mut room = PAGE_BYTES;
+    let mut more = false;
+    let decisions = page(decisions.cloned(), (&mut room, &mut more));
+    let records = page(records.cloned(), (&mut room, &mut more));
+    let is_empty = decisions.is_empty() && records.is_empty();
+    (!is_empty).then_some(Message::Page { decisions, records, more })
+}
+
+impl Group {
+    pub(super) fn send(&mut self, to: NodeId, message: &Message) {
+        let bytes = message.encode();
+        let member = self.predecessor_of(to).or_else(|| self.former_inviter_of(to)).unwrap_or(to);
+        if self.budgets.of(member, self.epoch(), Delivery::Direct).spend(bytes.len()) {
+            self.effects.push(Effect::Send(to, bytes));
+        }
+    }
+
+    fn records(&self) -> impl Iterator<Item = Record> {
+        let motions = self.motions.on(self.roster.council.head()).copied().map(Record::Motion);
+        self.roster.records().chain(motions)
+    }
+
+    /// The sorted ids of all decisions and records.
+    fn inventory(&mut self) -> Arc<[Digest]> {
+        let ids = self.inventory.take().unwrap_or_else(|| {
+            let records = self.records().map(|record| record.id());
+            let ids: BTreeSet<_> = self.roster.council.ids.iter().copied().chain(records).collect();
+            ids.into_iter().collect()
+        });
+        Arc::clone(self.inventory.insert(ids))
+    }
+
+    /// A short digest of the inventory, which is equal at two members that have nothing to
+    /// exchange.
+    pub(super) fn state(&mut self) -> u64 {
+        let ids: Vec<[u8; 32]> = self.inventory().iter().map(|id| id.0).collect();
+        short(&checksum(ids.as_flattened()), 0)
+    }
+
+    pub(super) fn greet_soon(&mut self, now: Now) {
+        self.hello_at = self.hello_at.or(Some(self.soon(now)));
+    }
+
+    /// Waits for a pause in the changes. While gossip is in flight all neighbours differ, and would
+    /// exchange records that are about to arrive anyway.
+    fn greet_after_changes(&mut self, now: Now) {
+        let longest_ms = self.settle_ms().saturating_mul(NOTICE_DELAYS);
+        let pending = self.change_notice.as_ref();
+        let latest_at =
+            pending.map_or(now.tick_ms.saturating_add(longest_ms), |notice| notice.latest_at);
+        self.change_notice =
+            Some(ChangeNotice { due_at: self.soon(now).min(latest_at), latest_at });
+    }
+
+    pub(super) fn greet(&mut self, peer: NodeId, now: Now) {
+        let message = match self.joining {
+            Some((inviter, secret)) if inviter == peer => self.join_request(secret),
+            None if self.roster.member(&peer).is_some() => Message::Hello {
+                clock_ms: now.wall_ms,
+                state: self.state(),
+                decisions: u32::try_from(self.roster.council.ids.len()).unwrap_or(u32::MAX),
+                undecided: self.election.leader().is_none().then_some(self.epoch()),
+            },
+            _ => return,
+        };
+        self.send(peer, &message);
+    }
+
+    pub(super) fn answer_hello(&mut self, peer: NodeId, state: u64, undecided: Option<u64>) {
+        if state != self.state() {
+            self.send_inventory(peer, true);
+        }
+        let Some((epoch, ballots)) =
+            undecided.and_then(|it| Some((it, self.election.ballots(it)?)))
+        else {
+            return;
+        };
+        let tickets = ballots.tickets.iter().map(|(member, (ticket, _))| (*member, *ticket));
+        let mut messages = vec![Message::Tickets { epoch, tickets: Bounded::first_of(tickets) }];
+        for round in 0..ROUNDS {
+            let votes = ballots.votes.iter().filter(|(_, vote)| vote.round == round);
+            let votes = Bounded::first_of(votes.map(|((_, member), vote)| (*member, *vote)));
+            messages.extend((!votes.is_empty()).then_some(Message::Votes { epoch, votes }));
+        }
+        messages.iter().for_each(|message| self.send(peer, message));
+    }
+
+    pub(super) fn send_inventory(&mut self, peer: NodeId, wants_inventory: bool) {
+        let [word, ..] = self.epoch().to_le_bytes();
+        let ids = Bounded::first_of(self.inventory().iter().map(|id| short(id, word)));
+        self.send(peer, &Message::Inventory { word, ids, wants_inventory });
+    }
+
+    pub(super) fn answer_inventory(&mut self, peer: NodeId, word: u8, ids: &[u64], reply: bool) {
+        let theirs: BTreeSet<u64> = ids.iter().copied().collect();
+        let lacks = |id: &Digest| !theirs.contains(&short(id, word));
+        let council = &self.roster.council;
+        let decisions = council.ids.iter().zip(&council.decisions).skip_while(|(id, _)| !lacks(id));
+        let decisions: Vec<_> = decisions.map(|(_, decision)| decision).collect();
+        let records: Vec<_> = self.records().filter(|record| lacks(&record.id())).collect();
+        for page in self.pages_for(peer, &decisions, &records) {
+            self.send(peer, &page);
+        }
+        let ours: BTreeSet<u64> = self.inventory().iter().map(|id| short(id, word)).collect();
+        if reply && !theirs.is_subset(&ours) {
+            self.send_inventory(peer, false);
+        }
+    }
+
+    /// The first page of `decisions` and `records`, if there are any. An earlier agent drops a
+    /// whole page over one replacement, so a peer that may be one also gets a page without any
+    /// (G27).
+    fn pages_for(&self, peer: NodeId, decisions: &[&Decision], records: &[Record]) -> Vec<Message> {
+        let mut pages = Vec::from_iter(first_page(decisions.iter().copied(), records.iter()));
+        if !self.knows_replacement(&peer) && pages.iter().any(Message::concerns_replacement) {
+            let decisions = decisions.iter().copied();
+            let released = decisions.take_while(|decision| decision.replacement().is_none());
+            let records = records.iter().filter(|record| !record.concerns_replacement());
+            pages.extend(first_page(released, records));
+        }
+        pages
+    }
+
+    pub(super) fn take_page(
+        &mut self,
+        peer: NodeId,
+        (decisions, records): (Vec<Decision>, Vec<Record>),
+        more: bool,
+        now: Now,
+    ) {
+        let final_height = self.finality.final_height(now);
+        let mut progress = !decisions.is_empty()
+            && Arc::make_mut(&mut self.roster).merge_decisions(
+                &self.crypto,
+                decisions,
+                final_height,
+            );
+        if progress {
+            self.roster_changed(now);
+        }
+        for record in records {
+            progress |= self.merge(record, now) == Merged::New;
+        }
+        if !more {
+            self.finish_joining();
+            self.correct_clock(now);
+        } else if progress {
+            self.send_inventory(peer, false);
+        }
+    }
+
+    /// Verifies and keeps one record.
+    pub(super) fn merge(&mut self, record: Record, now: Now) -> Merged {
+        if let Record::Motion(motion) = record {
+            return self.merge_motion(motion, now);
+        }
+        let merged = self.roster.judge(&self.crypto, &record);
+        if merged == Merged::New {
+            Arc::make_mut(&mut self.roster).add(record);
+            self.roster_changed(now);
+        }
+        merged
+    }
+
+    fn merge_motion(&mut self, motion: Motion, now: Now) -> Merged {
+        let Motion { base, change, voter, .. } = motion;
+        let council = &self.roster.council;
+        let is_past = base != council.head() && council.height_of(&base).is_some();
+        if is_past || self.roster.member(&voter).is_none() || self.motions.has(&voter, base, change)
+        {
+            return Merged::Unused;
+        }
+        if !motion.verify(&self.crypto) {
+            return Merged::Forged;
+        }
+        self.motions.insert(motion);
+        // Nobody would cast it again if its voter is offline when all the others restart.
+        self.unsaved |= matches!(change, Change::Remove(_));
+        (self.inventory, self.motions_changed) = (None, true);
+        self.greet_after_changes(now);
+        Merged::New
+    }
+
+    pub(super) fn roster_changed(&mut self, now: Now) {
+        self.finality.observe(self.roster.council.ids.len(), now);
+        self.motions.prune(&self.roster);
+        self.promotion_timer.follow(self.roster.council.head());
+        self.pass_on_removal_votes();
+        self.pass_on_votes_against_nodes();
+        (self.inventory, self.former) = (None, None);
+        (self.unsaved, self.motions_changed) = (true, true);
+        self.greet_after_changes(now);
+    }
+
+    fn former(&mut self) -> Arc<BTreeMap<NodeId, (NodeKey, usize)>> {
+        Arc::clone(self.former.get_or_insert_with(|| Arc::new(self.roster.former())))
+    }
+
+    /// The nodes of removed members, which may connect to learn that they are removed.
+    pub fn former_nodes(&mut self) -> Vec<NodeKey> {
+        self.former().values().map(|(node, _)| *node).collect()
+    }
+
+    /// Shows an agent that its node is on the roster under another identity. It may be the newer
+    /// one, whose replacement has lost to one on the other side of a partition.
+    fn notify_superseded(&mut self, peer: NodeId, node: NodeKey, known: u32) {
+        let shared = usize::try_from(known).unwrap_or(usize::MAX).saturating_sub(FORK_DEPTH);
+        let replacement = self.roster.replacement(node).cloned().map(Record::Replacement);
+        let decisions = self.roster.council.decisions.iter().skip(shared);
+        if let Some(page) = first_page(decisions, replacement.iter()) {
+            self.send(peer, &page);
+        }
+    }
+
+    /// Shows a removed member the decisions up to its removal, and none after it.
+    pub(super) fn notify_former(&mut self, peer: NodeId, known: u32) {
+        if let Some(node) = self.roster.node_with_other_identity(&peer) {
+            return self.notify_superseded(peer, node, known);
+        }
+        let former = self.former_inviter_of(peer).unwrap_or(peer);
+        let Some(&(_, height)) = self.former().get(&former) else { return };
+        // Its last decision may be one that was rolled back.
+        let known = usize::try_from(known.saturating_sub(1)).unwrap_or(usize::MAX);
+        let missing = self.roster.council.decisions.iter().take(height).skip(known).cloned();
+        let decisions = page(missing, (&mut { PAGE_BYTES }, &mut false));
+        self.send(peer, &Message::Page { decisions, records: Bounded::new(), more: false });
+    }
+}

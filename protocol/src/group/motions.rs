@@ -1,0 +1,128 @@
+//! Approvals that have not yet become a decision.
+
+use crate::group::council::{Admitted, Council, has_approved_by, is_majority};
+use crate::group::limits::{DECISIONS, MOTIONS_PER_VOTER};
+use crate::group::records::{Change, Decision, Evidence, Motion};
+use crate::group::roster::Roster;
+use debal_crypto::{Digest, NodeId, Signature};
+use debal_types::Bounded;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The newest motions of each member. Those on a base that we do not know yet are kept too, because
+/// gossip can overtake the last approval of that base.
+#[derive(Default)]
+pub(crate) struct Motions(BTreeMap<NodeId, VecDeque<Motion>>);
+
+/// The voters' motions for promotions on the head of the chain.
+#[derive(Default)]
+pub(crate) struct PromotionTally {
+    votes: BTreeMap<Change, usize>,
+    /// Voters that have signed at least one.
+    pub(crate) signers: usize,
+}
+
+impl PromotionTally {
+    pub(crate) fn votes(&self, change: Change) -> usize {
+        self.votes.get(&change).copied().unwrap_or(0)
+    }
+}
+
+impl Motions {
+    pub(crate) fn of(&self, voter: &NodeId, base: Digest) -> impl Iterator<Item = &Motion> {
+        self.0.get(voter).into_iter().flatten().filter(move |motion| motion.base == base)
+    }
+
+    pub(crate) fn on(&self, base: Digest) -> impl Iterator<Item = &Motion> {
+        self.0.values().flatten().filter(move |motion| motion.base == base)
+    }
+
+    pub(crate) fn has(&self, voter: &NodeId, base: Digest, change: Change) -> bool {
+        self.of(voter, base).any(|motion| motion.change == change)
+    }
+
+    pub(crate) fn insert(&mut self, motion: Motion) {
+        let kept = self.0.entry(motion.voter).or_default();
+        if kept.len() >= MOTIONS_PER_VOTER {
+            kept.pop_front();
+        }
+        kept.push_back(motion);
+    }
+
+    /// Drops the motions that a decision or a change of members has invalidated.
+    pub(crate) fn prune(&mut self, roster: &Roster) {
+        let council = &roster.council;
+        let past: BTreeSet<_> = council.decisions.iter().map(|decision| decision.base).collect();
+        self.0.retain(|voter, motions| {
+            motions.retain(|motion| !past.contains(&motion.base));
+            roster.member(voter).is_some() && !motions.is_empty()
+        });
+    }
+
+    /// The seats that approve `change` now, with their signatures.
+    pub(crate) fn approvals(&self, roster: &Roster, change: Change) -> Vec<(u8, Signature)> {
+        let head = roster.council.head();
+        let replacement = roster.pending_replacement(change).map(|pending| pending.replacement);
+        let approval = |(number, seat): (u8, &Admitted)| {
+            if has_approved_by(replacement, seat) {
+                return None;
+            }
+            let departure =
+                roster.departure(&seat.id).filter(|_| change == Change::Remove(seat.id));
+            let motion = self.of(&seat.identity(), head).find(|it| it.change == change).copied();
+            Some((number, motion.map(|it| it.signature).or(departure.map(|it| it.signature))?))
+        };
+        (0..=u8::MAX).zip(&roster.council.seats).filter_map(approval).collect()
+    }
+
+    pub(crate) fn promotion_tally(&self, council: &Council) -> PromotionTally {
+        let mut tally = PromotionTally::default();
+        for voter in council.seats.iter().map(Admitted::identity) {
+            let changes = self.of(&voter, council.head()).map(|motion| motion.change);
+            let mut promotions = changes.filter(|change| change.is_promotion()).peekable();
+            tally.signers = tally.signers.saturating_add(promotions.peek().is_some().into());
+            for change in promotions {
+                let votes = tally.votes.entry(change).or_default();
+                *votes = votes.saturating_add(1);
+            }
+        }
+        tally
+    }
+
+    /// A change that has a majority.
+    pub(crate) fn decision(&self, roster: &Roster) -> Option<Decision> {
+        let council = &roster.council;
+        let base = Some(council.head()).filter(|_| council.decisions.len() < DECISIONS)?;
+        let mut tally = BTreeMap::<Change, usize>::new();
+        for motion in self.on(base) {
+            let count = tally.entry(motion.change).or_default();
+            *count = count.saturating_add(1);
+        }
+        // A departure or a replacement may supply the last approval.
+        tally.retain(|_, count| is_majority(count.saturating_add(1), council.seats.len()));
+        tally.into_keys().find_map(|change| {
+            let evidence = match change {
+                Change::Promote(digest) => {
+                    let mut members = roster.members().iter().map(|member| &member.admitted);
+                    let guest =
+                        members.find(|it| it.digest == digest && council.may_promote(it))?;
+                    Evidence::Promotion(guest.admission.clone())
+                }
+                Change::Remove(member) => council.may_remove(&member).then_some(Evidence::None)?,
+                Change::Replace(_) => {
+                    let pending = roster.pending_replacement(change)?;
+                    Evidence::Replacement {
+                        admission: pending.successor.admission.clone(),
+                        replacement: pending.replacement.clone(),
+                    }
+                }
+            };
+            let approvals = Bounded::first_of(self.approvals(roster, change));
+            council.has_majority(approvals.len(), change).then_some(Decision {
+                base,
+                change,
+                evidence,
+                approvals,
+            })
+        })
+    }
+}

@@ -1,0 +1,188 @@
+//! A node's statement that a new identity succeeds its lost one (G23), and the history of the
+//! seats that have passed on in that way (G24).
+
+use crate::cycles::NodeKey;
+use crate::group::council::Admitted;
+use crate::group::crypto::{Crypto, Purpose, digest};
+use crate::group::limits::{CANDIDACY_PAUSE_MS, NAMES_LISTED, REPLACEMENTS_PER_SEAT};
+use crate::group::records::{Admission, Change, Profile, ProfileName};
+use debal_crypto::{Digest, NodeId, Signature};
+use debal_types::Bounded;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The statement that a node signs to replace its identity. Profiles are named relative to that
+/// node, so it can speak for no other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Terms {
+    /// The profile that was on the roster, if there was one.
+    pub(crate) replaced: Option<ProfileName>,
+    pub(crate) successor: ProfileName,
+    pub(crate) signed_ms: u64,
+}
+
+impl Terms {
+    pub(crate) fn digest(&self, group: &Digest) -> Digest {
+        digest(Purpose::Replacement, &(group, self))
+    }
+}
+
+/// The terms, signed by the node and its new identity.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SignedTerms {
+    pub(crate) terms: Terms,
+    /// A profile for the terms' digest instead of the group's id. The node's signature in an
+    /// ordinary profile never expires, so an earlier identity could return with it.
+    pub(crate) proof: Profile,
+}
+
+impl SignedTerms {
+    pub(crate) fn verify(&self, crypto: &Crypto, group: &Digest) -> bool {
+        self.proof.identity == self.terms.successor.identity
+            && self.proof.verify(crypto, &self.terms.digest(group))
+    }
+
+    pub(crate) fn is_for(&self, successor: &Profile) -> bool {
+        successor.node == self.proof.node && successor.name() == self.terms.successor
+    }
+}
+
+/// Signed terms that an inviter has accepted. Without its signature, a node could go back to an
+/// earlier profile that is still in a slot, and so escape a removal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Replacement {
+    pub(crate) request: SignedTerms,
+    pub(crate) inviter: NodeId,
+    pub(crate) signature: Signature,
+}
+
+impl Replacement {
+    pub(crate) fn new(crypto: &Crypto, group: &Digest, request: SignedTerms) -> Self {
+        let signature = crypto.sign(Purpose::Replacement, &(group, &request));
+        Self { request, inviter: crypto.suite.node(), signature }
+    }
+
+    pub(crate) const fn node(&self) -> NodeKey {
+        self.request.proof.node
+    }
+
+    pub(crate) const fn signed_ms(&self) -> u64 {
+        self.request.terms.signed_ms
+    }
+
+    /// The id of the replaced profile.
+    pub(crate) fn replaced(&self) -> Option<Digest> {
+        self.request.terms.replaced.map(|name| name.id(self.node()))
+    }
+
+    /// The id of the new profile.
+    pub(crate) fn successor(&self) -> Digest {
+        self.request.terms.successor.id(self.node())
+    }
+
+    pub(crate) const fn successor_identity(&self) -> NodeId {
+        self.request.terms.successor.identity
+    }
+
+    pub(crate) fn verify(&self, crypto: &Crypto, group: &Digest) -> bool {
+        let signed = (group, &self.request);
+        crypto.verify(&self.inviter, Purpose::Replacement, &signed, &self.signature)
+            && self.request.verify(crypto, group)
+    }
+
+    pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
+        (self.signed_ms(), self.signature) > (other.signed_ms(), other.signature)
+    }
+
+    /// Whether this is its inviter's admission of the successor.
+    pub(crate) fn belongs_to(&self, admission: &Admission) -> bool {
+        admission.inviter == self.inviter && self.request.is_for(&admission.profile)
+    }
+
+    /// The approvals cover the terms, or the node could show each member another time (G26).
+    pub(crate) fn change(&self, admission: &Admission) -> Change {
+        Change::Replace(digest(Purpose::Replacement, &(admission.digest(), self.request.terms)))
+    }
+}
+
+/// An inviter's reason for not replacing a node's earlier identity.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum ReplacementRefusal {
+    /// The named members lack the capability `replacement`. The names are untrusted text.
+    #[error("these members have not been heard from, or must upgrade first: {}", .0.join(", "))]
+    MustUpgrade(Bounded<String, NAMES_LISTED>),
+    /// The seat has had all its replacements.
+    #[error(
+        "it has been replaced {REPLACEMENTS_PER_SEAT} times, which is the limit; the voters must \
+         remove it first"
+    )]
+    TooMany,
+    /// The signed time is far from the group's, or before that of an earlier replacement.
+    #[error("this machine's clock differs too much from the group's; correct it (NTP)")]
+    Clock,
+}
+
+/// An identity that has taken over a seat.
+#[derive(Clone, Copy)]
+struct Succession {
+    /// The identity that the seat was given to.
+    origin: NodeId,
+    /// The seat's replacements, including this one.
+    count: u8,
+    signed_ms: u64,
+}
+
+/// The replacements in a chain of decisions.
+#[derive(Clone, Default)]
+pub(crate) struct Lineage {
+    successions: BTreeMap<NodeId, Succession>,
+    replaced: BTreeSet<NodeId>,
+}
+
+impl Lineage {
+    /// The first identity of this one's seat. It names the seat for blocs, slots and forks.
+    pub(crate) fn origin(&self, identity: NodeId) -> NodeId {
+        self.successions.get(&identity).map_or(identity, |succession| succession.origin)
+    }
+
+    /// All identities of this one's seat.
+    pub(crate) fn identities(&self, identity: NodeId) -> impl Iterator<Item = NodeId> {
+        let origin = self.origin(identity);
+        let later = self.successions.iter().filter(move |(_, later)| later.origin == origin);
+        std::iter::once(origin).chain(later.map(|(identity, _)| *identity))
+    }
+
+    pub(crate) fn is_replaced(&self, identity: &NodeId) -> bool {
+        self.replaced.contains(identity)
+    }
+
+    pub(crate) fn is_successor(&self, identity: &NodeId) -> bool {
+        self.successions.contains_key(identity)
+    }
+
+    fn count(&self, identity: &NodeId) -> u8 {
+        self.successions.get(identity).map_or(0, |succession| succession.count)
+    }
+
+    /// Without a limit, two voters could use up the chain's decisions and so freeze the roster.
+    pub(crate) fn may_replace(&self, identity: &NodeId) -> bool {
+        self.count(identity) < REPLACEMENTS_PER_SEAT
+    }
+
+    /// G26: the time before which this voter is no candidate.
+    pub(crate) fn candidate_from_ms(&self, identity: &NodeId) -> u64 {
+        let repeated = self.successions.get(identity).filter(|succession| succession.count > 1);
+        repeated.map_or(0, |succession| succession.signed_ms.saturating_add(CANDIDACY_PAUSE_MS))
+    }
+
+    pub(crate) fn record(&mut self, seat: &Admitted, replacement: &Replacement) {
+        let earlier = seat.identity();
+        let succession = Succession {
+            origin: self.origin(earlier),
+            count: self.count(&earlier).saturating_add(1),
+            signed_ms: replacement.signed_ms(),
+        };
+        self.successions.insert(replacement.request.terms.successor.identity, succession);
+        self.replaced.insert(earlier);
+    }
+}

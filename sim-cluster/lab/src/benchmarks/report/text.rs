@@ -1,0 +1,49 @@
+//! The report for programs: JSON and CSV.
+//!
+//! A field must never be left out: programs count on all of them.
+
+use super::Report;
+use crate::benchmarks::BenchError;
+use debal_text::csv::Field;
+
+/// `{"experiment","graph","seeds","state","rows":[{"method","metrics":{name:{"mean","ci95"}}}]}`.
+///
+/// # Errors
+/// A report that JSON cannot carry (none exists).
+pub fn json(report: &Report) -> Result<String, BenchError> {
+    serde_json::to_string_pretty(report).map_err(|e| BenchError::Write(e.to_string()))
+}
+
+/// A list of reports, each as [`json`] has it.
+///
+/// # Errors
+/// As [`json`].
+pub fn jsons(reports: &[Report]) -> Result<String, BenchError> {
+    serde_json::to_string_pretty(reports).map_err(|e| BenchError::Write(e.to_string()))
+}
+
+/// One line per method and metric, with a header.
+#[must_use]
+pub fn csv(reports: &[Report]) -> String {
+    let mut lines = Vec::new();
+    for Report { experiment, graph, seeds, state, rows, .. } in reports {
+        for row in rows {
+            for (name, figure) in &row.metrics {
+                let text = |text: &str| Field::Text(text.to_owned());
+                let number = |number: &dyn ToString| Field::Number(number.to_string());
+                lines.push(vec![
+                    text(experiment),
+                    text(graph),
+                    text(state),
+                    number(seeds),
+                    text(&row.method),
+                    text(name),
+                    number(&figure.mean),
+                    number(&figure.ci95),
+                ]);
+            }
+        }
+    }
+    let header = ["experiment", "graph", "state", "seeds", "method", "metric", "mean", "ci95"];
+    debal_text::csv::write(&header, lines.into_iter())
+}

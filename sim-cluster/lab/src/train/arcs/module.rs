@@ -1,0 +1,239 @@
+//! The same network as `debal_learn::gnn`, in tensors that know their gradients.
+//!
+//! It must never use `scatter` or `scatter_add`, whose gradients are wrong in candle 0.11:
+//! `index_select` and `index_add` do it.
+
+use crate::train::Error;
+use crate::train::draw::Draw;
+use candle_core::{Device, Tensor, Var};
+use debal_learn::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES, OUTPUTS, WIDTH, shapes};
+use debal_learn::model;
+
+/// Stream of first weights; steps of a training use the streams from 0.
+const FIRST_WEIGHTS: u64 = 1 << 40;
+/// Tensors of one layer.
+const PER_LAYER: usize = 9;
+/// The largest of the readout's first biases, as log-odds.
+const FIRST_ODDS: f64 = 5.0;
+/// The shares of a capacity from which those biases are derived.
+const KNOTS: [f32; OUTPUTS] =
+    [0.0, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.4, 0.45, 0.5, 0.55, 0.6, 0.7, 0.8, 0.9, 1.0];
+
+/// One graph at one moment, as tensors.
+#[derive(Debug)]
+pub(crate) struct Inputs {
+    arcs: Tensor,
+    nodes: Tensor,
+    tail: Tensor,
+    head: Tensor,
+    back: Tensor,
+    share: Tensor,
+}
+
+impl Inputs {
+    /// Of a graph and what is known of it.
+    pub fn new(graph: &Graph, features: &Features) -> Result<Self, Error> {
+        let (arcs, nodes) = (graph.arcs(), graph.nodes());
+        let numbers =
+            |all: Vec<f32>, shape: (usize, usize)| Tensor::from_vec(all, shape, &Device::Cpu);
+        let ends = |of: &dyn Fn(usize) -> usize| {
+            let all: Vec<u32> = (0..arcs).map(|arc| of(arc) as u32).collect();
+            Tensor::from_vec(all, arcs, &Device::Cpu)
+        };
+        let share = (0..nodes).map(|node| 1.0 / graph.leaving(node).len().max(1) as f32);
+        Ok(Self {
+            arcs: numbers(features.arcs.as_flattened().to_vec(), (arcs, ARC_FEATURES))?,
+            nodes: numbers(features.nodes.as_flattened().to_vec(), (nodes, NODE_FEATURES))?,
+            tail: ends(&|arc| graph.tail(arc))?,
+            head: ends(&|arc| graph.head(arc))?,
+            back: ends(&|arc| arc ^ 1)?,
+            share: numbers(share.collect(), (nodes, 1))?,
+        })
+    }
+}
+
+/// The network as variables.
+#[derive(Debug)]
+pub(crate) struct Module {
+    variables: Vec<Var>,
+    layers: usize,
+}
+
+/// First weights, in the order of `debal_learn::gnn::shapes`: normal, so that what goes through
+/// keeps its scale.
+pub(crate) fn fresh(layers: usize, seed: u64) -> Vec<f32> {
+    let mut draw = Draw::new(seed, FIRST_WEIGHTS);
+    let mut values = Vec::new();
+    let all = shapes(layers);
+    let last = all.len() - 2;
+    for (index, (rows, columns)) in all.into_iter().enumerate() {
+        let scale = match index {
+            _ if rows == 1 => 0.0,
+            _ if index == last => 0.02,
+            0 | 2 => (1.5 / rows as f64).sqrt(),
+            _ => 0.5 * (1.0 / rows as f64).sqrt(),
+        };
+        if index == last + 1 {
+            values.extend(prior());
+        } else {
+            values.extend((0..rows * columns).map(|_| (scale * draw.normal()) as f32));
+        }
+    }
+    values
+}
+
+/// The readout's first biases. The shipped models can be trained again only from these.
+fn prior() -> [f32; OUTPUTS] {
+    let odds = |share: f64| ((1.0 - share) / share).ln().clamp(-FIRST_ODDS, FIRST_ODDS);
+    let mut out = [FIRST_ODDS as f32; OUTPUTS];
+    for (slot, pair) in out[1..].iter_mut().zip(KNOTS.windows(2)) {
+        let step = odds(f64::from(pair[0])) - odds(f64::from(pair[1]));
+        // The inverse of (x + sqrt(x^2 + 4)) / 2.
+        let step = step.max(0.05);
+        *slot = (step - 1.0 / step) as f32;
+    }
+    out
+}
+
+impl Module {
+    /// With `values` in the order of `debal_learn::gnn::shapes`.
+    pub fn new(layers: usize, values: &[f32]) -> Result<Self, Error> {
+        let mut variables = Vec::new();
+        let mut at = 0;
+        for (rows, columns) in shapes(layers) {
+            let part = values.get(at..at + rows * columns).unwrap_or_default();
+            let tensor = Tensor::from_slice(part, (rows, columns), &Device::Cpu)?;
+            variables.push(Var::from_tensor(&tensor)?);
+            at += rows * columns;
+        }
+        Ok(Self { variables, layers })
+    }
+
+    /// Other values.
+    pub(crate) fn set(&self, values: &[f32]) -> Result<(), Error> {
+        let mut at = 0;
+        for variable in &self.variables {
+            let count = variable.elem_count();
+            let part = values.get(at..at + count).unwrap_or_default();
+            variable.set(&Tensor::from_slice(part, variable.dims(), &Device::Cpu)?)?;
+            at += count;
+        }
+        Ok(())
+    }
+
+    /// What comes out per arc.
+    pub(crate) fn raw(&self, inputs: &Inputs) -> Result<Tensor, Error> {
+        let weights = |index: usize| self.variables[index].as_tensor();
+        let affine = |x: &Tensor, index: usize| -> Result<Tensor, Error> {
+            Ok(x.matmul(weights(index))?.broadcast_add(weights(index + 1))?)
+        };
+        let mut arcs = affine(&inputs.arcs, 0)?.relu()?;
+        let mut nodes = affine(&inputs.nodes, 2)?.relu()?;
+        for layer in 0..self.layers {
+            let first = 4 + layer * PER_LAYER;
+            let mut sum = nodes.matmul(weights(first))?;
+            let zeros = nodes.zeros_like()?;
+            let out = zeros.index_add(&inputs.tail, &arcs, 0)?.broadcast_mul(&inputs.share)?;
+            let back = zeros.index_add(&inputs.head, &arcs, 0)?.broadcast_mul(&inputs.share)?;
+            sum = (sum + out.matmul(weights(first + 1))?)?;
+            sum = (sum + back.matmul(weights(first + 2))?)?;
+            nodes = (nodes + sum.broadcast_add(weights(first + 3))?.relu()?)?;
+            let other = arcs.index_select(&inputs.back, 0)?;
+            let mut sum = arcs.matmul(weights(first + 4))?;
+            sum = (sum + other.matmul(weights(first + 5))?)?;
+            let tail = nodes.matmul(weights(first + 6))?.index_select(&inputs.tail, 0)?;
+            let head = nodes.matmul(weights(first + 7))?.index_select(&inputs.head, 0)?;
+            sum = ((sum + tail)? + head)?;
+            arcs = (arcs + sum.broadcast_add(weights(first + 8))?.relu()?)?;
+        }
+        affine(&arcs, 4 + self.layers * PER_LAYER)
+    }
+
+    pub(super) fn gradient_of(&self, loss: &Tensor) -> Result<Vec<f32>, Error> {
+        let found = loss.backward()?;
+        let mut gradient = Vec::new();
+        for variable in &self.variables {
+            match found.get(variable.as_tensor()) {
+                Some(part) => gradient.extend(part.flatten_all()?.to_vec1::<f32>()?),
+                None => gradient.extend(std::iter::repeat_n(0.0, variable.elem_count())),
+            }
+        }
+        Ok(gradient)
+    }
+}
+
+/// The values as a model's tensors.
+pub(crate) fn tensors(layers: usize, values: &[f32]) -> Vec<model::Tensor> {
+    let mut at = 0;
+    let tensor = |(rows, columns): (usize, usize)| {
+        let values = values.get(at..at + rows * columns).unwrap_or_default().to_vec();
+        at += rows * columns;
+        model::Tensor { rows, columns, values }
+    };
+    shapes(layers).into_iter().map(tensor).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_learn::gnn::{Channel, Network, demand};
+    use debal_learn::model::ModelFile;
+
+    const LAYERS: usize = 2;
+
+    /// A ring with chords and unequal capacities.
+    fn sample() -> (Graph, Features) {
+        let channel = |number: u32| Channel {
+            ends: [number % 20, (number + 1 + number / 20 * 7) % 20],
+            capacity_msat: 1_000_000_000 * u64::from(1 + number % 5),
+            fees: [None; 2],
+        };
+        let graph = Graph::new(20, (0..50).map(channel).collect()).unwrap();
+        let counts: Vec<_> = (0..100).map(|arc| (arc % 3 != 0).then_some(arc % 11)).collect();
+        let features = demand::features(&graph, &counts);
+        (graph, features)
+    }
+
+    #[test]
+    fn the_agents_inference_agrees_with_the_tensors() {
+        let (graph, features) = sample();
+        let inputs = Inputs::new(&graph, &features).unwrap();
+        let shipped = ModelFile::read(demand::MODEL).unwrap().tensors;
+        let trained: Vec<f32> = shipped.into_iter().flat_map(|tensor| tensor.values).collect();
+
+        for values in [fresh(LAYERS, 7), trained] {
+            let expected = Module::new(LAYERS, &values).unwrap().raw(&inputs).unwrap();
+            let expected: Vec<Vec<f32>> = expected.to_vec2().unwrap();
+            let network = Network::from_tensors(&tensors(LAYERS, &values)).unwrap();
+
+            let found = network.raw(&graph, &features);
+            assert_eq!(found.len(), expected.len());
+            for (found, expected) in found.iter().flatten().zip(expected.iter().flatten()) {
+                assert!((found - expected).abs() <= 1e-4 * found.abs().max(1.0), "{found}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_gradient_is_the_slope_of_the_loss() {
+        const STEP: f64 = 2e-3;
+        let (graph, features) = sample();
+        let inputs = Inputs::new(&graph, &features).unwrap();
+        let values = fresh(LAYERS, 3);
+        let module = Module::new(LAYERS, &values).unwrap();
+        let loss = || module.raw(&inputs).unwrap().tanh().unwrap().mean_all().unwrap();
+
+        let gradient = module.gradient_of(&loss()).unwrap();
+        let length = gradient.iter().map(|slope| f64::from(*slope).powi(2)).sum::<f64>().sqrt();
+        let loss_after = |step: f64| {
+            let moved = values.iter().zip(&gradient);
+            let moved = moved.map(|(value, slope)| value + (step / length) as f32 * slope);
+            module.set(&moved.collect::<Vec<_>>()).unwrap();
+            f64::from(loss().to_scalar::<f32>().unwrap())
+        };
+
+        // Along the gradient, the loss rises by the gradient's length.
+        let slope = (loss_after(STEP) - loss_after(-STEP)) / (2.0 * STEP);
+        assert!((slope / length - 1.0).abs() < 0.03, "{slope} {length}");
+    }
+}

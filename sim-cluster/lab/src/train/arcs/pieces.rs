@@ -1,0 +1,127 @@
+//! Scores the balance model on small pieces of a real graph, with drawn balances.
+
+use super::announced::{bucket, routable, topology};
+use crate::train::Error;
+use crate::train::stats::Row;
+use debal_learn::gnn::balances::score::{TESTED_SHARES, log_loss};
+use debal_learn::gnn::balances::{BalanceModel, Bimodal, Topology};
+use debal_plan::topology::balances::StartingBalances;
+use debal_plan::topology::random::stream;
+use rand::Rng;
+use std::collections::BTreeMap;
+
+const SIZES: [usize; 3] = [12, 20, 50];
+/// Sets of members and balances for each piece.
+const DRAWS: usize = 50;
+/// The probability that a node is a member, whose balances the model knows.
+const MEMBERSHIP: f64 = 0.2;
+const PRIORS: [&str; 3] = ["GNN", "dearer side empty", "fixed prior"];
+
+/// Decides which end of a channel is the emptier one.
+#[derive(Clone, Copy)]
+pub(crate) enum Law {
+    /// The dearer one, in four of five channels.
+    Mainnet,
+    IgnoresFees,
+}
+
+impl Law {
+    pub(crate) const ALL: [Self; 2] = [Self::Mainnet, Self::IgnoresFees];
+
+    pub(crate) const fn metric(self) -> &'static str {
+        match self {
+            Self::Mainnet => "like_mainnet",
+            Self::IgnoresFees => "ignoring_fees",
+        }
+    }
+
+    fn share(self, rule: Bimodal, rng: &mut impl Rng) -> f64 {
+        let share = StartingBalances::Bimodal.share(rng);
+        match self {
+            Self::Mainnet if rng.random_bool(rule.below(0.5)) => share.min(1.0 - share),
+            Self::Mainnet => share.max(1.0 - share),
+            Self::IgnoresFees => share,
+        }
+    }
+}
+
+/// The mean loss of each of [`PRIORS`] on the channels between non-members, if there are any.
+fn losses(model: &BalanceModel, piece: &Topology, law: Law, seed: u64) -> Option<[f64; 3]> {
+    let rng = &mut stream(seed, "balances of a piece", 0);
+    let graph = piece.graph();
+    let mut sums = [0.0; PRIORS.len()];
+    let mut count = 0;
+
+    for _ in 0..DRAWS {
+        let is_member: Vec<bool> =
+            (0..graph.nodes()).map(|_| rng.random_bool(MEMBERSHIP)).collect();
+        let mut known = Vec::new();
+        let mut hidden = Vec::new();
+        for (position, channel) in graph.channels().iter().enumerate() {
+            let rule = match channel.fees {
+                [Some(own), Some(other)] => Bimodal::dearer_side_empty(own.ppm.cmp(&other.ppm)),
+                _ => Bimodal::EVEN,
+            };
+            let share = law.share(rule, rng);
+            if channel.ends.iter().any(|end| is_member[*end as usize]) {
+                known.push(bucket(position, share));
+            } else {
+                hidden.push((position, rule, share));
+            }
+        }
+
+        let predicted = model.predict(piece, &known);
+        for (position, rule, share) in hidden {
+            let estimates = [
+                TESTED_SHARES.map(|tested| predicted[position].below(tested)),
+                TESTED_SHARES.map(|tested| rule.below(tested)),
+                TESTED_SHARES.map(|tested| Bimodal::EVEN.below(tested)),
+            ];
+            for (sum, below) in sums.iter_mut().zip(estimates) {
+                *sum += log_loss(below, share);
+            }
+            count += 1;
+        }
+    }
+    (count > 0).then(|| sums.map(|sum| sum / f64::from(count)))
+}
+
+/// A row for each prior and each size that the graph has, with one piece for each seed.
+pub(crate) fn evaluate(
+    model: &BalanceModel,
+    graph: &debal_plan::topology::Graph,
+    seeds: u64,
+) -> Result<Vec<Row>, Error> {
+    let mut all = Vec::new();
+    for size in SIZES.into_iter().filter(|size| *size <= graph.nodes.len().max(SIZES[0])) {
+        let mut rows = PRIORS.map(|prior| Row::new(format!("{size} nodes: {prior}")));
+        for seed in 0..seeds {
+            let piece = debal_plan::topology::cut(graph, size, seed).map_err(Error::Usage)?;
+            let piece = topology(size, &routable(&piece), &BTreeMap::new())?;
+            for law in Law::ALL {
+                let losses = losses(model, &piece, law, seed).into_iter().flatten();
+                rows.iter_mut().zip(losses).for_each(|(row, loss)| row.push(law.metric(), loss));
+            }
+        }
+        all.extend(rows);
+    }
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn on_twelve_real_nodes_the_model_uses_fees_and_risks_less_than_the_rule() {
+        let model = BalanceModel::shipped().unwrap();
+        let rows = evaluate(&model, &debal_plan::topology::embedded().unwrap(), 5).unwrap();
+        let means = |law: Law| [0, 1, 2].map(|row| rows[row].interval(law.metric()).unwrap().0);
+
+        let [gnn, rule, fixed] = means(Law::Mainnet);
+        assert!(gnn < rule + 0.02 && gnn < fixed - 0.08, "{gnn} {rule} {fixed}");
+
+        let [gnn, rule, fixed] = means(Law::IgnoresFees);
+        assert!(fixed < gnn && gnn < rule, "{gnn} {rule} {fixed}");
+    }
+}

@@ -1,0 +1,407 @@
+//! One month in each arm.
+//!
+//! Members rebalance every 12 hours. A member that the hourly budget holds up continues in the next
+//! steps, so that it can use its daily budget as a running agent does.
+
+use super::rivals::Rival;
+use super::traffic::{Totals, Traffic, credit_fees};
+use super::triggers::NodeWatch;
+use super::world::{STEP_S, Scenario, is_due};
+use super::{Arm, Job};
+use crate::train::Error;
+use crate::train::fees::learned_rules;
+use crate::train::group::announced_limits::{AnnouncedLimits, LimitRule};
+use crate::train::group::manager::{LiquidityManager, Quotes};
+use crate::train::group::run::Run;
+use crate::train::group::tally::Tally;
+use crate::train::group::world::{World, channel, key};
+use crate::train::group::{EPOCH_S, START_S, blank};
+use crate::train::keeper::FIXED_FEES;
+use debal_fees::announced::Rounding;
+use debal_learn::needs::NeedModel;
+use debal_plan::topology::random::stream;
+use debal_protocol::cycles::limits::KEPT_TURNS;
+use debal_protocol::cycles::{Cycle, Outcome};
+use debal_rebalance::group::{Planner, Prior};
+use debal_rebalance::keeper::Advisor;
+use rand::seq::SliceRandom;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+const ROUND_S: u64 = 12 * 3_600;
+
+/// One member's month.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Earnings {
+    /// The change of its balances.
+    pub(super) net_msat: i64,
+    /// The fees from customers, and from the circular payments of nodes that are no members.
+    pub(super) income_msat: u64,
+    /// The fees from other members' circular payments.
+    pub(super) from_members_msat: u64,
+    pub(super) channels: usize,
+    /// The mean number of its channels with a local balance below 10 %.
+    pub(super) depleted: f64,
+}
+
+impl Earnings {
+    /// The cost of its circular payments, cycles and rebates.
+    pub(super) const fn spent_msat(&self) -> i64 {
+        (self.income_msat + self.from_members_msat).cast_signed() - self.net_msat
+    }
+}
+
+/// The totals of one kind of rebalancing.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Rebalances {
+    pub(super) moved_sat: f64,
+    pub(super) failed_htlcs: f64,
+}
+
+/// The result of a job.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Month {
+    pub(super) members: Vec<Earnings>,
+    pub(super) customers: Totals,
+    pub(super) circular: Rebalances,
+    /// Their failed HTLCs include those of rebates.
+    pub(super) cycles: Rebalances,
+    /// The cycles that a member refused.
+    pub(super) refused: f64,
+    /// The rebates that are still owed a day after the month.
+    pub(super) unpaid_msat: u64,
+}
+
+impl Month {
+    pub(super) fn of_first(&self, members: usize) -> Self {
+        Self { members: self.members[..members].to_vec(), ..self.clone() }
+    }
+}
+
+/// The state that all arms have, besides the balances.
+struct Simulation<'a> {
+    scenario: &'a Scenario<'a>,
+    job: Job<'a>,
+    advisor: Advisor,
+    traffic: Traffic,
+    /// By place in the group: whether the hourly budget has held the member up.
+    is_waiting: Vec<bool>,
+    /// By place in the group; empty in the arms that rebalance only in rounds.
+    watches: Vec<NodeWatch>,
+    circular: Tally,
+    /// By node: the fees from members' circular payments.
+    forwarded_msat: Vec<u64>,
+    /// By place in the group: its funds when the measured days began.
+    start_funds_msat: Vec<u64>,
+}
+
+fn members_funds_msat(world: &World<'_>) -> Vec<u64> {
+    world.members.iter().map(|node| world.funds_msat(*node)).collect()
+}
+
+fn steps(span_s: Range<u64>) -> impl Iterator<Item = u64> {
+    span_s.step_by(STEP_S as usize)
+}
+
+pub(super) fn run(
+    scenario: &Scenario<'_>,
+    job: Job<'_>,
+    model: &NeedModel,
+) -> Result<Month, Error> {
+    Ok(simulate(scenario, job, model)?.0)
+}
+
+/// A month, and the world after it.
+pub(super) fn simulate<'a>(
+    scenario: &Scenario<'a>,
+    job: Job<'_>,
+    model: &NeedModel,
+) -> Result<(Month, World<'a>), Error> {
+    let mut world = scenario.world.clone();
+    world.members.truncate(job.members);
+    // Without rebalancing, the learned policy would only cost time.
+    let is_by_rule =
+        matches!(job.arm, Arm::Rule | Arm::RuleTogether) || job.experiment.no_rebalancing;
+    let is_watching = matches!(job.arm, Arm::Requests | Arm::RequestsTogether);
+    let mut simulation = Simulation {
+        scenario,
+        job,
+        advisor: if is_by_rule { Advisor::default() } else { Advisor::deciding(model.clone()) },
+        traffic: scenario.traffic.clone(),
+        is_waiting: vec![false; job.members],
+        watches: vec![NodeWatch::default(); if is_watching { job.members } else { 0 }],
+        circular: Tally::default(),
+        forwarded_msat: vec![0; world.network.leaving.len()],
+        start_funds_msat: members_funds_msat(&world),
+    };
+    let mut cycles = Tally::default();
+    match job.arm {
+        Arm::Off => {
+            steps(simulation.span_s()).for_each(|now_s| simulation.step(&mut world, now_s));
+        }
+        Arm::Lndg => simulation.rival(&mut world, &Rival::Lndg { targets: BTreeSet::new() }),
+        Arm::Proportional => simulation.rival(&mut world, &Rival::Proportional),
+        Arm::Together | Arm::RuleTogether | Arm::RequestsTogether | Arm::FeesTogether => {
+            cycles = simulation.together(&mut world)?
+        }
+        Arm::Rule
+        | Arm::Alone
+        | Arm::Reordered
+        | Arm::Fees
+        | Arm::LargeFees
+        | Arm::Market
+        | Arm::LargeMarket
+        | Arm::Requests => simulation.alone(&mut world)?,
+        Arm::Limits => {
+            let rule = LimitRule::Debal(Rounding::Down);
+            simulation.traffic.limits = AnnouncedLimits::new(rule, &world);
+            simulation.alone(&mut world)?;
+        }
+    }
+    Ok((simulation.finish(&world, &cycles), world))
+}
+
+impl Simulation<'_> {
+    const fn span_s(&self) -> Range<u64> {
+        START_S..self.scenario.scale.end_s()
+    }
+
+    fn step(&mut self, world: &mut World<'_>, now_s: u64) {
+        self.scenario.events.step(world, &mut self.traffic, self.job.month, now_s);
+        if self.is_last_skipped(now_s) {
+            self.traffic.reset_totals();
+            self.circular = Tally::default();
+            self.forwarded_msat.fill(0);
+            self.start_funds_msat = members_funds_msat(world);
+        }
+    }
+
+    /// Whether the measured days begin after the step at `now_s`.
+    const fn is_last_skipped(&self, now_s: u64) -> bool {
+        now_s + STEP_S == self.scenario.scale.measured_s()
+    }
+
+    fn managers(&self, world: &World<'_>) -> Result<Vec<LiquidityManager>, Error> {
+        let Job { arm, experiment, small_members, has_payback_limit, .. } = self.job;
+        let manager = |(place, node): (usize, &usize)| {
+            let abstains = arm.is_for_large_members() && small_members.contains(&place);
+            let rules = arm.learning_start().filter(|_| !abstains).map(learned_rules);
+            let rules = rules.as_deref().unwrap_or(FIXED_FEES);
+            let policy = experiment.policy(has_payback_limit);
+            LiquidityManager::new(
+                world,
+                *node,
+                policy,
+                self.advisor.clone(),
+                rules,
+                experiment.tuning(),
+            )
+        };
+        world.members.iter().enumerate().map(manager).collect()
+    }
+
+    /// Fees change twice a day at most, which is the agent's gossip limit.
+    const fn sets_fees(&self, now_s: u64) -> bool {
+        self.job.arm.learning_start().is_some() && is_due(now_s, ROUND_S)
+    }
+
+    /// The places of all members, in the order in which they may rebalance in this step.
+    fn order(&self, now_s: u64) -> Vec<usize> {
+        if self.job.experiment.no_rebalancing {
+            return Vec::new();
+        }
+        let mut places: Vec<usize> = (0..self.job.members).collect();
+        let purpose = if self.job.arm == Arm::Reordered { "b11 other order" } else { "b11 order" };
+        places.shuffle(&mut stream(self.scenario.seed, purpose, now_s));
+        places
+    }
+
+    /// The places of the members that rebalance in this step, in their order.
+    fn due(&mut self, world: &World<'_>, now_s: u64) -> Vec<usize> {
+        let is_round = is_due(now_s, ROUND_S);
+        let mut places = self.order(now_s);
+        places.retain(|place| {
+            let is_scheduled = is_round || self.is_waiting[*place];
+            let Some(watch) = self.watches.get_mut(*place) else { return is_scheduled };
+            let node = world.members[*place];
+            watch.runs_pass(world, node, &self.traffic.histories.nodes[node], is_scheduled, now_s)
+        });
+        places
+    }
+
+    /// Sends a member's circular payment. The other members record it at `now_s`.
+    fn send(&mut self, world: &mut World<'_>, node: usize, cycle: &Cycle, now_s: u64) -> Outcome {
+        let outcome = world.pay(cycle, node);
+        self.circular.count(cycle, outcome);
+        let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
+        let hops: Vec<(usize, u64)> = world.arcs(cycle, node).into_iter().zip(amounts).collect();
+        if let Outcome::RolledBack { hop, .. } = outcome {
+            self.traffic.histories.record(&world.network, &hops, Some(hop.into()), now_s);
+            return outcome;
+        }
+        self.traffic.histories.record(&world.network, &hops, None, now_s);
+        credit_fees(&world.network, &hops, &mut self.forwarded_msat);
+        outcome
+    }
+
+    /// Each member runs `tool` instead of DEBAL.
+    fn rival(&mut self, world: &mut World<'_>, tool: &Rival) {
+        let members = world.members.clone();
+        let mut tools = vec![tool.clone(); members.len()];
+        for now_s in steps(self.span_s()) {
+            for (node, tool) in members.iter().zip(&mut tools) {
+                tool.set_fees(world, *node, &self.traffic.histories.nodes[*node], now_s);
+            }
+            for place in self.order(now_s) {
+                for hops in tools[place].rebalance(world, members[place], now_s) {
+                    self.circular.moved_sat += hops[hops.len() - 1].1 as f64 / 1e3;
+                    self.traffic.histories.record(&world.network, &hops, None, now_s);
+                    credit_fees(&world.network, &hops, &mut self.forwarded_msat);
+                }
+            }
+            self.step(world, now_s);
+        }
+    }
+
+    /// Each member in turn, with its own knowledge only.
+    fn alone(&mut self, world: &mut World<'_>) -> Result<(), Error> {
+        let mut managers = self.managers(world)?;
+        let blank = blank(world, Prior::Model);
+        let mut planners: Vec<Planner> =
+            world.members.iter().map(|node| blank.fork(key(*node))).collect();
+        for now_s in steps(self.span_s()) {
+            for manager in managers.iter_mut().filter(|_| self.sets_fees(now_s)) {
+                manager.set_fees(world, &self.traffic.histories, None, now_s)?;
+            }
+            for place in self.due(world, now_s) {
+                let manager = &mut managers[place];
+                let planner = &mut planners[place];
+                let history = &self.traffic.histories.nodes[manager.node];
+                manager.pass(world, history, None, Quotes::new(), now_s)?;
+                if manager.has_needs() {
+                    manager.share_balances(planner, now_s);
+                    planner.set_graph(&world.network.graph, now_s);
+                    let send = |cycle: &Cycle| self.send(world, manager.node, cycle, now_s);
+                    manager.rebalance(planner, send, now_s)?;
+                }
+                self.is_waiting[place] = manager.awaits_budget(now_s);
+            }
+            self.step(world, now_s);
+        }
+        Ok(())
+    }
+
+    /// Returns the totals of the cycles.
+    fn together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
+        let mut run = Run::new(world.clone(), Prior::Model, self.managers(world)?);
+        for now_s in steps(self.span_s()) {
+            for agent in run.agents.iter_mut().filter(|_| self.sets_fees(now_s)) {
+                let histories = &self.traffic.histories;
+                agent.lone.set_fees(&mut run.world, histories, Some(&agent.member), now_s)?;
+            }
+            let due = self.due(&run.world, now_s);
+            if !due.is_empty() {
+                self.round(&mut run, &due, now_s)?;
+            }
+            self.step(&mut run.world, now_s);
+            if self.is_last_skipped(now_s) {
+                run.tally = Tally::default();
+            }
+        }
+        run.now_s = self.span_s().end;
+        run.settle_debts();
+        let balances = run.agents.iter().flat_map(|agent| agent.member.balances(run.now_s * 1_000));
+        run.tally.unpaid_sat = balances.map(|debt| (-debt.net_msat).max(0) as f64 / 1e3).sum();
+        *world = run.world;
+        Ok(run.tally)
+    }
+
+    fn pass(
+        &self,
+        run: &mut Run<'_, LiquidityManager>,
+        place: usize,
+        quotes: Quotes,
+    ) -> Result<(), Error> {
+        let agent = &mut run.agents[place];
+        let history = &self.traffic.histories.nodes[agent.lone.node];
+        agent.lone.pass(&run.world, history, Some(&agent.member), quotes, run.now_s)
+    }
+
+    /// The group goes first, with bids that the lone quotes cap. Then the members pay alone. Having
+    /// tried their routes, they have no quotes left, and bid the full value in one more epoch.
+    fn round(
+        &mut self,
+        run: &mut Run<'_, LiquidityManager>,
+        due: &[usize],
+        step_s: u64,
+    ) -> Result<(), Error> {
+        let mut epoch = (step_s - START_S) / EPOCH_S;
+        run.resume(epoch);
+        for agent in &mut run.agents {
+            agent.has_old_graph = true;
+        }
+        for place in due.iter().copied() {
+            self.pass(run, place, Quotes::new())?;
+            let agent = &mut run.agents[place];
+            agent.update_graph(&run.world, run.now_s);
+            let quotes = agent.lone.quotes(&mut agent.planner, run.now_s);
+            if !quotes.is_empty() {
+                self.pass(run, place, quotes)?;
+            }
+        }
+        for _ in 0..=KEPT_TURNS {
+            epoch += 1;
+            if run.epoch(epoch)? {
+                break;
+            }
+        }
+        for place in due.iter().copied() {
+            if !run.agents[place].lone.has_needs() {
+                continue;
+            }
+            self.pass(run, place, Quotes::new())?;
+            let agent = &mut run.agents[place];
+            let node = agent.lone.node;
+            let send = |cycle: &Cycle| self.send(&mut run.world, node, cycle, step_s);
+            let has_moved = agent.lone.rebalance(&mut agent.planner, send, run.now_s)?;
+            agent.take_observations(run.now_s);
+            if has_moved {
+                self.pass(run, place, Quotes::new())?;
+            }
+        }
+        run.epoch(epoch + 1)?;
+        for (is_waiting, agent) in self.is_waiting.iter_mut().zip(&run.agents) {
+            *is_waiting = agent.lone.awaits_budget(run.now_s);
+        }
+        Ok(())
+    }
+
+    fn finish(&self, world: &World<'_>, cycles: &Tally) -> Month {
+        let measured_s = self.scenario.scale.measured_s().cast_signed();
+        let depleted = |arc: &usize| {
+            let history = &self.traffic.histories.nodes[world.network.arcs[*arc].from];
+            let samples = history.fees.samples(channel(*arc).0);
+            let first = samples.partition_point(|sample| sample.at_s <= measured_s);
+            let tenth_msat = world.network.arcs[*arc].capacity_sat * 100;
+            let low = samples[first..].iter().filter(|sample| sample.outbound_msat < tenth_msat);
+            low.count() as f64 / (samples.len() - first) as f64
+        };
+        let earnings = |(node, start_msat): (&usize, &u64)| Earnings {
+            net_msat: world.funds_msat(*node).cast_signed() - start_msat.cast_signed(),
+            income_msat: self.traffic.income_msat[*node],
+            from_members_msat: self.forwarded_msat[*node],
+            channels: world.network.leaving[*node].len(),
+            depleted: world.network.leaving[*node].iter().map(depleted).sum(),
+        };
+        let totals =
+            |tally: &Tally| Rebalances { moved_sat: tally.moved_sat, failed_htlcs: tally.failed };
+        Month {
+            members: world.members.iter().zip(&self.start_funds_msat).map(earnings).collect(),
+            customers: self.traffic.totals,
+            circular: totals(&self.circular),
+            cycles: totals(cycles),
+            refused: cycles.refused,
+            unpaid_msat: (cycles.unpaid_sat * 1e3) as u64,
+        }
+    }
+}

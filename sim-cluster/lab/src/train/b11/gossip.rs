@@ -1,0 +1,115 @@
+//! The fee rates and announced limits that each customer knows, which may be hours old.
+
+use super::world::STEP_S;
+use crate::train::group::announced_limits::{AnnouncedLimits, LateGossip};
+use crate::train::group::world::Network;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The age of the limits in a graph whose rates are current.
+const LEAST_DELAY_S: u64 = 300;
+
+/// A rate as a share of the amount, which is how the route search uses it.
+pub(super) fn rate(ppm: u64) -> f32 {
+    ppm as f32 / 1e6
+}
+
+/// The inverse of [`rate`]. It is exact for every rate that a customer would pay.
+pub(super) fn ppm(rate: f32) -> u64 {
+    (f64::from(rate) * 1e6).round() as u64
+}
+
+/// A channel whose current rate a sender has learned from a failure.
+#[derive(Clone, Copy)]
+struct Update {
+    arc: usize,
+    /// By then, gossip has brought the same update.
+    until_s: u64,
+}
+
+/// The announced limits in the graphs of one age.
+#[derive(Clone)]
+struct KnownLimits {
+    gossip: LateGossip,
+    /// By arc.
+    limits_sat: BTreeMap<usize, f32>,
+}
+
+#[derive(Clone)]
+pub(super) struct Gossip {
+    /// The rates by arc in each of the last steps, newest first.
+    rates: VecDeque<Vec<f32>>,
+    /// By node: the age of its graph, in steps.
+    delays: Vec<usize>,
+    /// By node.
+    updates: Vec<Vec<Update>>,
+    /// By age in steps.
+    limits: Vec<KnownLimits>,
+}
+
+fn current_rates(network: &Network) -> Vec<f32> {
+    network.arcs.iter().map(|arc| rate(arc.policy.ppm)).collect()
+}
+
+impl Gossip {
+    pub(super) fn new(network: &Network, delays: Vec<usize>) -> Self {
+        let steps = delays.iter().max().map_or(1, |longest| longest + 1);
+        let known_limits = |age: usize| KnownLimits {
+            gossip: LateGossip::new(LEAST_DELAY_S.max(age as u64 * STEP_S)),
+            limits_sat: BTreeMap::new(),
+        };
+        Self {
+            limits: (0..steps).map(known_limits).collect(),
+            rates: vec![current_rates(network); steps].into(),
+            updates: vec![Vec::new(); delays.len()],
+            delays,
+        }
+    }
+
+    /// Begins a step.
+    pub(super) fn publish(&mut self, network: &Network, now_s: u64) {
+        self.rates.pop_back();
+        self.rates.push_front(current_rates(network));
+        for updates in &mut self.updates {
+            updates.retain(|update| update.until_s > now_s);
+        }
+    }
+
+    /// By arc: no customer knows a lower rate.
+    pub(super) fn least_rates(&self) -> Vec<f32> {
+        let mut least = self.rates[0].clone();
+        for older in self.rates.iter().skip(1) {
+            for (least, rate) in least.iter_mut().zip(older) {
+                *least = least.min(*rate);
+            }
+        }
+        least
+    }
+
+    /// Overwrites `rates` with those that `sender` knows.
+    pub(super) fn read(&self, sender: usize, rates: &mut Vec<f32>) {
+        rates.clone_from(&self.rates[self.delays[sender]]);
+        for update in &self.updates[sender] {
+            rates[update.arc] = self.rates[0][update.arc];
+        }
+    }
+
+    /// By arc: the smallest amount that a limit in the graph of `sender` excludes.
+    pub(super) fn read_limits(
+        &mut self,
+        sender: usize,
+        announced: &AnnouncedLimits,
+        now_s: u64,
+    ) -> &BTreeMap<usize, f32> {
+        let known = &mut self.limits[self.delays[sender]];
+        for update in known.gossip.receive(announced, now_s) {
+            known.limits_sat.insert(update.arc, (update.max_msat / 1_000 + 1) as f32);
+        }
+        &known.limits_sat
+    }
+
+    /// Gives `sender` the current rate of an arc.
+    pub(super) fn update(&mut self, sender: usize, arc: usize, now_s: u64) {
+        let until_s = now_s - now_s % STEP_S + self.delays[sender] as u64 * STEP_S;
+        self.updates[sender].push(Update { arc, until_s });
+    }
+}

@@ -1,0 +1,262 @@
+//! Experiment B11: what do members earn from customers in a month, alone and together?
+//!
+//! Needs, bids and asks come from the liquidity manager's own passes, and are never computed here.
+//! The world is fixed: all arms of a seed start from the same state and get the same payments.
+
+mod arms;
+mod cheapest;
+mod competitors;
+mod gossip;
+mod report;
+mod rival_node;
+mod rivals;
+mod router;
+mod scorer;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod triggers;
+mod world;
+
+pub use report::Report;
+pub use rival_node::{FeeRates, RivalNode};
+
+use crate::train::experiment::Experiment;
+use crate::train::group::DAY_S;
+use crate::train::group::demand::WorldKind;
+use crate::train::group::world::{Network, generated};
+use crate::train::tables::word;
+use crate::train::{Error, Progress, Watch, failure, pool};
+use arms::Month;
+use clap::{Args, ValueEnum, value_parser};
+use debal_fees::learned::LearningStart;
+use debal_learn::needs::NeedModel;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use world::{Scale, Scenario};
+
+const WEEK_S: u64 = 7 * DAY_S;
+
+/// The members' strategy. Except in the rule's and the rivals' arms, they have the settings of
+/// `debal init`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Arm {
+    /// No rebalancing
+    Off,
+    /// Each member alone, by the rule
+    Rule,
+    /// Each member alone, by the learned policy
+    Alone,
+    /// The same in another order: the control for noise
+    Reordered,
+    /// Each member alone, with learned fees
+    Fees,
+    /// The group
+    Together,
+    /// The group, by the rule
+    RuleTogether,
+    /// Each member alone, with further passes for requests and failed forwards
+    Requests,
+    /// The same in the group
+    RequestsTogether,
+    /// The group, with learned fees
+    FeesTogether,
+    /// A model of LNDg with its defaults, instead of DEBAL
+    Lndg,
+    /// Rates from 100 to 2,000 ppm by balance and a fee-ratio rebalancer, instead of DEBAL
+    Proportional,
+    /// Only the large members learn fees: the control for small members in `fees`
+    LargeFees,
+    /// Each member alone, with learned fees that start at market rates
+    Market,
+    /// Only the large members do that: the control for small members in `market`
+    LargeMarket,
+    /// Each member alone, with announced limits
+    Limits,
+}
+
+impl Arm {
+    /// `None` unless members learn fees.
+    const fn learning_start(self) -> Option<LearningStart> {
+        match self {
+            Self::Fees | Self::FeesTogether | Self::LargeFees => Some(LearningStart::MyRates),
+            Self::Market | Self::LargeMarket => Some(LearningStart::MarketRates),
+            _ => None,
+        }
+    }
+
+    /// The same arm, except that its small members keep their rates.
+    const fn abstaining(self) -> Option<Self> {
+        match self {
+            Self::Fees => Some(Self::LargeFees),
+            Self::Market => Some(Self::LargeMarket),
+            _ => None,
+        }
+    }
+
+    const fn is_for_large_members(self) -> bool {
+        matches!(self, Self::LargeFees | Self::LargeMarket)
+    }
+}
+
+/// Options of `bench b11`.
+#[derive(Clone, Debug, Args)]
+pub struct Options {
+    /// Graph file of at most 1,000 nodes: lngraph or lnd describegraph, gzip or plain [default: 200
+    /// generated nodes]
+    #[arg(long, value_name = "FILE")]
+    graph: Option<PathBuf>,
+    /// Use only this many nodes of the graph, found by a random walk
+    #[arg(long, value_name = "N", requires = "graph")]
+    nodes: Option<usize>,
+    /// Behaviour of the customers and of the other nodes
+    #[arg(long, value_enum, default_value = "basic")]
+    world: WorldKind,
+    /// Sizes of the group, from 2 to 50 (separated by commas)
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "5,20,50")]
+    #[arg(value_parser = value_parser!(u8).range(2..=50))]
+    members: Vec<u8>,
+    /// Arms; `off` always runs, and `alone` with any other that rebalances
+    #[arg(long, value_enum, value_delimiter = ',')]
+    #[arg(default_value = "rule,reordered,fees,together")]
+    arms: Vec<Arm>,
+    /// Seeds per row
+    #[arg(long, value_name = "N", default_value_t = 10)]
+    #[arg(value_parser = value_parser!(u32).range(1..=1_000))]
+    seeds: u32,
+    /// The first seed; seeds 1 to 20 are for tuning
+    #[arg(long, value_name = "N", default_value_t = 101)]
+    first_seed: u32,
+    /// Repetitions of each seed's month with other payments; "clearly less" needs at least two
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = value_parser!(u8).range(1..=8))]
+    months: u8,
+    /// Run the arms for this many months before the measured one
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = value_parser!(u8).range(0..=11))]
+    skip_months: u8,
+    /// Run the agents without the payback limit
+    #[arg(long)]
+    no_payback: bool,
+    /// Threads [default: two, if the machine has them]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..))]
+    threads: Option<u8>,
+    /// Print JSON instead of the tables
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    experiment: Experiment,
+}
+
+/// One month of a seed.
+#[derive(Clone, Copy)]
+struct Job<'a> {
+    members: usize,
+    arm: Arm,
+    /// Selects the payments.
+    month: u64,
+    has_payback_limit: bool,
+    experiment: &'a Experiment,
+    /// The places of the members that are small in the arm `off`.
+    small_members: &'a [usize],
+}
+
+/// By group size and arm: the months of the first seed, then those of the next.
+type Results = BTreeMap<usize, BTreeMap<Arm, Vec<Month>>>;
+
+impl Options {
+    fn sizes(&self) -> BTreeSet<usize> {
+        self.members.iter().copied().map(usize::from).collect()
+    }
+
+    /// The arms besides `off`.
+    fn compared_arms(&self) -> BTreeSet<Arm> {
+        let mut arms: BTreeSet<Arm> = self.arms.iter().copied().collect();
+        arms.remove(&Arm::Off);
+        if !arms.is_empty() && !self.experiment.no_rebalancing {
+            arms.insert(Arm::Alone);
+        }
+        arms
+    }
+
+    fn jobs<'a>(&'a self, members: usize, arm: Arm, small_members: &'a [usize]) -> Vec<Job<'a>> {
+        let job = |month| Job {
+            members,
+            arm,
+            month,
+            has_payback_limit: !self.no_payback,
+            experiment: &self.experiment,
+            small_members,
+        };
+        (0..self.months.into()).map(job).collect()
+    }
+}
+
+/// Runs the rows that `options` name. `model` is the learned policy.
+///
+/// # Errors
+/// A graph that cannot be read, is too large, or has too few nodes that could be members.
+pub fn run(options: &Options, model: &NeedModel, watch: &mut Watch<'_>) -> Result<Report, Error> {
+    let mut graph = match &options.graph {
+        Some(path) => debal_plan::topology::load(path).map_err(failure)?,
+        None => generated(200)?,
+    };
+    if let Some(nodes) = options.nodes {
+        graph = debal_plan::topology::cut(&graph, nodes, 1).map_err(failure)?;
+    }
+    measure(&world::network(&graph, Scale::FULL)?, Scale::FULL, options, model, watch)
+}
+
+fn measure(
+    network: &Network,
+    scale: Scale,
+    options: &Options,
+    model: &NeedModel,
+    watch: &mut Watch<'_>,
+) -> Result<Report, Error> {
+    let scale = Scale { skipped_days: scale.days * u64::from(options.skip_months), ..scale };
+    let threads = options.threads.map_or_else(pool::threads, usize::from);
+    let sizes = options.sizes();
+    let compared_arms = options.compared_arms();
+    // Where no node adapts its fees, `off` is the same month for every group size.
+    let is_off_shared = options.world == WorldKind::Basic;
+    let arms = compared_arms.len() * sizes.len() + if is_off_shared { 1 } else { sizes.len() };
+    let total = arms * usize::from(options.months) * options.seeds as usize;
+    let mut results = Results::new();
+    let mut done = 0;
+    for seed in (u64::from(options.first_seed)..).take(options.seeds as usize) {
+        watch(&Progress { stage: "runs", done, total, note: format!("seed {seed}, history") });
+        let scenario = Scenario::new(network, options.world, scale, seed);
+        let mut run = |jobs: &[Job<'_>]| -> Result<Vec<Month>, Error> {
+            let mut months = Vec::new();
+            for batch in jobs.chunks(threads) {
+                let Job { members, arm, .. } = batch[0];
+                let note = format!("seed {seed}, {members} members, {}", word(&arm));
+                watch(&Progress { stage: "runs", done, total, note });
+                let month = |index: usize| arms::run(&scenario, batch[index], model);
+                months.extend(pool::map(batch.len(), threads, month));
+                done += batch.len();
+            }
+            months.into_iter().collect()
+        };
+        let shared_off = is_off_shared.then(|| run(&options.jobs(scale.candidates, Arm::Off, &[])));
+        let shared_off = shared_off.transpose()?;
+        for size in sizes.iter().copied() {
+            let off = match &shared_off {
+                Some(months) => months.iter().map(|month| month.of_first(size)).collect(),
+                None => run(&options.jobs(size, Arm::Off, &[]))?,
+            };
+            let small_members = report::small_members(&off);
+            let jobs: Vec<Job<'_>> = compared_arms
+                .iter()
+                .flat_map(|arm| options.jobs(size, *arm, &small_members))
+                .collect();
+            let row = results.entry(size).or_default();
+            row.entry(Arm::Off).or_default().extend(off);
+            for (job, month) in jobs.iter().zip(run(&jobs)?) {
+                row.entry(job.arm).or_default().push(month);
+            }
+        }
+    }
+    Ok(Report::new(network, options, &results))
+}

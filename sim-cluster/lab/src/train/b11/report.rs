@@ -1,0 +1,481 @@
+//! The figures of B11, as JSON and as tables of at most 80 columns.
+
+use super::arms::{Earnings, Month};
+use super::{Arm, Options, Results};
+use crate::train::experiment::Experiment;
+use crate::train::group::world::Network;
+use crate::train::stats::{interval, ratio};
+use crate::train::tables::{number, percent, table, with_interval, word};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The 95 % quantile of Student's t, for 2 to 8 months.
+const ONE_SIDED: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
+/// A small node earns less than this in a month of the arm `off`.
+const SMALL_SAT: f64 = 100_000.0;
+/// Added to both sides of a single node's ratio, so that one with almost no income cannot dominate.
+const PADDING_SAT: f64 = 1_000.0;
+
+/// The results of B11. Ratios are of sums over paired seeds, and a figure whose arm did not run is
+/// `null`.
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    experiment: &'static str,
+    graph: String,
+    world: String,
+    seeds: u32,
+    first_seed: u32,
+    months: u8,
+    skipped_months: u8,
+    payback_limit: bool,
+    settings: Experiment,
+    rows: Vec<Row>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct Row {
+    members: usize,
+    /// Ratios of net earnings, each with half of its 95 % interval.
+    alone_over_off: Option<f64>,
+    alone_over_off_ci95: Option<f64>,
+    together_over_alone: Option<f64>,
+    together_over_alone_ci95: Option<f64>,
+    fees_over_off: Option<f64>,
+    fees_over_off_ci95: Option<f64>,
+    fees_over_lndg: Option<f64>,
+    fees_over_lndg_ci95: Option<f64>,
+    fees_over_proportional: Option<f64>,
+    fees_over_proportional_ci95: Option<f64>,
+    fees_together_over_fees: Option<f64>,
+    fees_together_over_fees_ci95: Option<f64>,
+    market_over_fees: Option<f64>,
+    market_over_fees_ci95: Option<f64>,
+    /// The `small_over_off` of the arm `fees`.
+    small_fees_over_off: Option<f64>,
+    small_fees_over_off_ci95: Option<f64>,
+    /// The small members of all seeds.
+    small_members: usize,
+    arms: Vec<Figures>,
+}
+
+/// The mean of a quantity over the seeds, and its ratio to that of the arm `alone`.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Figure {
+    mean: f64,
+    ci95: f64,
+    over_alone: f64,
+    over_alone_ci95: f64,
+}
+
+/// One arm. Amounts are per member and month.
+#[derive(Clone, Debug, Serialize)]
+struct Figures {
+    arm: String,
+    net_sat: Figure,
+    net_sat_by_seed: Vec<f64>,
+    net_over_off: f64,
+    net_over_off_ci95: f64,
+    net_over_proportional: f64,
+    net_over_proportional_ci95: f64,
+    /// The geometric mean of the small members' own ratios.
+    small_over_off: f64,
+    small_over_off_ci95: f64,
+    /// The same, over keeping their rates while the large members learn theirs.
+    small_over_abstaining: f64,
+    small_over_abstaining_ci95: f64,
+    /// The shares of all members and of the small ones that earn less than in `off`.
+    below_off: f64,
+    small_below_off: f64,
+    /// The share of the members that earn a tenth less than alone.
+    tenth_less: f64,
+    /// The same, if a paired t-test over the months of a seed confirms a loss.
+    clearly_less: f64,
+    /// The fees from customers.
+    income_sat: Figure,
+    /// The cost of circular payments, cycles and rebates.
+    spent_sat: Figure,
+    /// The fees from other members' circular payments.
+    from_members_sat: Figure,
+    moved_sat: Figure,
+    /// The share of that amount which cycles moved.
+    cycle_share: f64,
+    failed_rebalance_htlcs: Figure,
+    refused_cycles: Figure,
+    unpaid_rebates_sat: Figure,
+    /// The share of the members' channels.
+    depleted: Figure,
+    /// Of the customers' payments.
+    payments: Figure,
+    delivered: Figure,
+    failed_htlcs_per_payment: Figure,
+    customer_fee_ppm: Figure,
+}
+
+fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = values.len() as f64;
+    values.sum::<f64>() / count
+}
+
+fn each(month: &Month, of: fn(&Earnings) -> f64) -> f64 {
+    mean(month.members.iter().map(of))
+}
+
+fn net_sat(month: &Month) -> f64 {
+    each(month, |member| member.net_msat as f64 / 1e3)
+}
+
+/// The ratio of two sums, and half of its 95 % interval.
+fn paired_ratio(over: &[f64], under: &[f64]) -> (f64, f64) {
+    let (ratio, deviations) = ratio(over.iter().copied().zip(under.iter().copied()));
+    (ratio, ratio.abs() * interval(&deviations).1)
+}
+
+/// A member's mean net earnings in the months of a seed.
+fn member_net_sat(months: &[Month], place: usize) -> f64 {
+    mean(months.iter().map(|month| month.members[place].net_msat as f64 / 1e3))
+}
+
+fn all_members(off: &[Month]) -> Vec<usize> {
+    (0..off[0].members.len()).collect()
+}
+
+/// The places of the small members, by a seed's months of the arm `off`.
+pub(super) fn small_members(off: &[Month]) -> Vec<usize> {
+    all_members(off).into_iter().filter(|place| member_net_sat(off, *place) < SMALL_SAT).collect()
+}
+
+/// One member's net earnings in two arms.
+#[derive(Clone, Copy)]
+struct Paired {
+    own_sat: f64,
+    control_sat: f64,
+}
+
+impl Paired {
+    fn log_ratio(&self) -> f64 {
+        ((self.own_sat.max(0.0) + PADDING_SAT) / (self.control_sat.max(0.0) + PADDING_SAT)).ln()
+    }
+}
+
+fn share_below_off(seeds: &[Vec<Paired>]) -> f64 {
+    mean(seeds.concat().iter().map(|member| f64::from(member.own_sat < member.control_sat)))
+}
+
+/// The geometric mean of the members' ratios, and half of its 95 % interval. The members of a seed
+/// are not independent, so the interval is over seeds.
+fn geometric_ratio(seeds: &[Vec<Paired>]) -> (f64, f64) {
+    let log_mean = mean(seeds.concat().iter().map(Paired::log_ratio));
+    let per_seed = mean(seeds.iter().map(|members| members.len() as f64));
+    let deviation = |members: &Vec<Paired>| {
+        members.iter().map(|member| member.log_ratio() - log_mean).sum::<f64>() / per_seed
+    };
+    let deviations: Vec<f64> = seeds.iter().map(deviation).collect();
+    (log_mean.exp(), log_mean.exp() * interval(&deviations).1)
+}
+
+/// One arm beside the others of its row.
+struct Comparison<'a> {
+    own: &'a [Month],
+    off: &'a [Month],
+    /// These three are empty if they did not run.
+    alone: &'a [Month],
+    abstaining: &'a [Month],
+    proportional: &'a [Month],
+    /// Per seed.
+    months: usize,
+}
+
+impl Comparison<'_> {
+    fn by_seed(&self, arm: &[Month], of: impl Fn(&Month) -> f64) -> Vec<f64> {
+        arm.chunks(self.months).map(|months| mean(months.iter().map(&of))).collect()
+    }
+
+    fn figure(&self, of: impl Fn(&Month) -> f64) -> Figure {
+        let own = self.by_seed(self.own, &of);
+        let (mean, ci95) = interval(&own);
+        let (over_alone, over_alone_ci95) = paired_ratio(&own, &self.by_seed(self.alone, &of));
+        Figure { mean, ci95, over_alone, over_alone_ci95 }
+    }
+
+    /// The share of the members whose mean loss against `alone` exceeds a tenth, and `min_t`
+    /// standard errors.
+    fn share_losing(&self, min_t: f64) -> f64 {
+        let mut verdicts = Vec::new();
+        for (own, alone) in self.own.chunks(self.months).zip(self.alone.chunks(self.months)) {
+            for place in 0..own[0].members.len() {
+                let net = |month: &Month| month.members[place].net_msat as f64;
+                let losses = || own.iter().zip(alone).map(|(own, alone)| net(alone) - net(own));
+                let loss = mean(losses());
+                let variance = mean(losses().map(|one| (one - loss).powi(2)));
+                let error = (variance / (self.months - 1).max(1) as f64).sqrt();
+                let is_large = loss > 0.1 * mean(alone.iter().map(net)).abs();
+                verdicts.push(f64::from(is_large && loss > min_t * error));
+            }
+        }
+        mean(verdicts.into_iter())
+    }
+
+    /// By seed: the `included` members, beside themselves in the arm `control`.
+    fn members(&self, control: &[Month], included: fn(&[Month]) -> Vec<usize>) -> Vec<Vec<Paired>> {
+        let mut seeds = Vec::new();
+        let arms = self.own.chunks(self.months).zip(control.chunks(self.months));
+        for ((own, control), off) in arms.zip(self.off.chunks(self.months)) {
+            let paired = |place: usize| Paired {
+                own_sat: member_net_sat(own, place),
+                control_sat: member_net_sat(control, place),
+            };
+            seeds.push(included(off).into_iter().map(paired).collect());
+        }
+        seeds
+    }
+
+    fn figures(&self, arm: Arm) -> Figures {
+        let small = self.members(self.off, small_members);
+        let (small_over_abstaining, small_over_abstaining_ci95) =
+            geometric_ratio(&self.members(self.abstaining, small_members));
+        let (small_over_off, small_over_off_ci95) = geometric_ratio(&small);
+        let net_sat_by_seed = self.by_seed(self.own, net_sat);
+        let (net_over_off, net_over_off_ci95) =
+            paired_ratio(&net_sat_by_seed, &self.by_seed(self.off, net_sat));
+        let (net_over_proportional, net_over_proportional_ci95) =
+            paired_ratio(&net_sat_by_seed, &self.by_seed(self.proportional, net_sat));
+        let per_member =
+            |of: fn(&Month) -> f64| self.figure(|month| of(month) / month.members.len() as f64);
+        let per_payment = |of: fn(&Month) -> u64| {
+            self.figure(|month| of(month) as f64 / month.customers.payments as f64)
+        };
+        let moved_sat = per_member(|month| month.circular.moved_sat + month.cycles.moved_sat);
+        let min_t = self.months.checked_sub(2).and_then(|index| ONE_SIDED.get(index));
+        Figures {
+            arm: word(&arm),
+            net_sat: self.figure(net_sat),
+            net_sat_by_seed,
+            net_over_off,
+            net_over_off_ci95,
+            net_over_proportional,
+            net_over_proportional_ci95,
+            small_over_off,
+            small_over_off_ci95,
+            small_over_abstaining,
+            small_over_abstaining_ci95,
+            below_off: share_below_off(&self.members(self.off, all_members)),
+            small_below_off: share_below_off(&small),
+            tenth_less: self.share_losing(0.0),
+            clearly_less: min_t.map_or(f64::NAN, |min_t| self.share_losing(*min_t)),
+            income_sat: self.figure(|month| each(month, |member| member.income_msat as f64 / 1e3)),
+            spent_sat: self.figure(|month| each(month, |member| member.spent_msat() as f64 / 1e3)),
+            from_members_sat: self
+                .figure(|month| each(month, |member| member.from_members_msat as f64 / 1e3)),
+            moved_sat,
+            cycle_share: per_member(|month| month.cycles.moved_sat).mean / moved_sat.mean,
+            failed_rebalance_htlcs: per_member(|month| {
+                month.circular.failed_htlcs + month.cycles.failed_htlcs - month.refused
+            }),
+            refused_cycles: per_member(|month| month.refused),
+            unpaid_rebates_sat: per_member(|month| month.unpaid_msat as f64 / 1e3),
+            depleted: self.figure(|month| {
+                each(month, |member| member.depleted) / each(month, |member| member.channels as f64)
+            }),
+            payments: self.figure(|month| month.customers.payments as f64),
+            delivered: per_payment(|month| month.customers.delivered),
+            failed_htlcs_per_payment: per_payment(|month| month.customers.failed_htlcs),
+            customer_fee_ppm: self.figure(|month| {
+                1e3 * month.customers.fees_msat as f64 / month.customers.delivered_sat as f64
+            }),
+        }
+    }
+}
+
+impl Row {
+    fn new(members: usize, results: &BTreeMap<Arm, Vec<Month>>, months: usize) -> Self {
+        let of = |arm: Arm| results.get(&arm).map_or(&[][..], Vec::as_slice);
+        let comparison = |arm: Arm| Comparison {
+            own: of(arm),
+            off: of(Arm::Off),
+            alone: of(Arm::Alone),
+            abstaining: arm.abstaining().map(of).unwrap_or_default(),
+            proportional: of(Arm::Proportional),
+            months,
+        };
+        let arms: Vec<Figures> = results.keys().map(|arm| comparison(*arm).figures(*arm)).collect();
+        let figures = |arm: Arm| arms.iter().find(|figures| figures.arm == word(&arm));
+        let compare = |over: Arm, under: Arm| {
+            let both = figures(over).zip(figures(under));
+            both.map(|(over, under)| paired_ratio(&over.net_sat_by_seed, &under.net_sat_by_seed))
+                .unzip()
+        };
+        let (alone_over_off, alone_over_off_ci95) = compare(Arm::Alone, Arm::Off);
+        let (together_over_alone, together_over_alone_ci95) = compare(Arm::Together, Arm::Alone);
+        let (fees_over_off, fees_over_off_ci95) = compare(Arm::Fees, Arm::Off);
+        let (fees_over_lndg, fees_over_lndg_ci95) = compare(Arm::Fees, Arm::Lndg);
+        let (fees_over_proportional, fees_over_proportional_ci95) =
+            compare(Arm::Fees, Arm::Proportional);
+        let (fees_together_over_fees, fees_together_over_fees_ci95) =
+            compare(Arm::FeesTogether, Arm::Fees);
+        let (market_over_fees, market_over_fees_ci95) = compare(Arm::Market, Arm::Fees);
+        Self {
+            members,
+            alone_over_off,
+            alone_over_off_ci95,
+            together_over_alone,
+            together_over_alone_ci95,
+            fees_over_off,
+            fees_over_off_ci95,
+            fees_over_lndg,
+            fees_over_lndg_ci95,
+            fees_over_proportional,
+            fees_over_proportional_ci95,
+            fees_together_over_fees,
+            fees_together_over_fees_ci95,
+            market_over_fees,
+            market_over_fees_ci95,
+            small_fees_over_off: figures(Arm::Fees).map(|fees| fees.small_over_off),
+            small_fees_over_off_ci95: figures(Arm::Fees).map(|fees| fees.small_over_off_ci95),
+            small_members: of(Arm::Off).chunks(months).flat_map(small_members).count(),
+            arms,
+        }
+    }
+}
+
+impl Figure {
+    fn relative(&self) -> String {
+        with_interval(self.over_alone, self.over_alone_ci95)
+    }
+}
+
+fn share(value: f64) -> String {
+    if value.is_finite() { percent(value) } else { "-".to_owned() }
+}
+
+impl Report {
+    pub(super) fn new(network: &Network, options: &Options, results: &Results) -> Self {
+        let row = |(members, arms): (&usize, _)| Row::new(*members, arms, options.months.into());
+        Self {
+            experiment: "b11",
+            graph: network.name.clone(),
+            world: word(&options.world),
+            seeds: options.seeds,
+            first_seed: options.first_seed,
+            months: options.months,
+            skipped_months: options.skip_months,
+            payback_limit: !options.no_payback,
+            settings: options.experiment.clone(),
+            rows: results.iter().map(row).collect(),
+        }
+    }
+
+    fn lines<const N: usize>(&self, cells: fn(&Figures) -> [String; N]) -> Vec<Vec<String>> {
+        let mut lines = Vec::new();
+        for row in &self.rows {
+            for figures in &row.arms {
+                let name = format!("{} {}", row.members, figures.arm);
+                lines.push(std::iter::once(name).chain(cells(figures)).collect());
+            }
+        }
+        lines
+    }
+
+    fn write_small_members(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lines = self.lines(|arm| {
+            [
+                share(arm.below_off),
+                share(arm.small_below_off),
+                with_interval(arm.small_over_off, arm.small_over_off_ci95),
+                with_interval(arm.small_over_abstaining, arm.small_over_abstaining_ci95),
+            ]
+        });
+        let title = "Members that earn less than off (small: below 100,000 sat in off):";
+        table(
+            f,
+            title,
+            &["members, arm", "of all", "of small", "small / off", "/ abstaining"],
+            lines,
+        )
+    }
+
+    fn write_learned_fees(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cell = |ratio: Option<f64>, ci95: Option<f64>| {
+            with_interval(ratio.unwrap_or(f64::NAN), ci95.unwrap_or(f64::NAN))
+        };
+        let line = |row: &Row| {
+            vec![
+                row.members.to_string(),
+                cell(row.fees_over_off, row.fees_over_off_ci95),
+                cell(row.fees_over_lndg, row.fees_over_lndg_ci95),
+                cell(row.fees_over_proportional, row.fees_over_proportional_ci95),
+                cell(row.fees_together_over_fees, row.fees_together_over_fees_ci95),
+            ]
+        };
+        let lines = self.rows.iter().filter(|row| row.fees_over_off.is_some()).map(line);
+        let head = ["members", "/ off", "/ lndg", "/ proportional", "together / alone"];
+        table(f, "Net earnings with learned fees:", &head, lines.collect())?;
+        let market_line = |row: &Row| {
+            let market = row.arms.iter().find(|figures| figures.arm == word(&Arm::Market))?;
+            Some(vec![
+                row.members.to_string(),
+                cell(row.market_over_fees, row.market_over_fees_ci95),
+                with_interval(market.net_over_proportional, market.net_over_proportional_ci95),
+            ])
+        };
+        let lines = self.rows.iter().filter_map(market_line).collect();
+        table(f, "The same from market rates:", &["members", "/ fees", "/ proportional"], lines)
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { graph, world, seeds, first_seed, months, .. } = self;
+        writeln!(f, "b11: {graph}; {world} world")?;
+        writeln!(f, "seeds: {seeds} from {first_seed}; months per seed: {months}")?;
+        if self.skipped_months > 0 {
+            writeln!(f, "month {} of each arm", self.skipped_months + 1)?;
+        }
+        if !self.payback_limit {
+            writeln!(f, "without the payback limit")?;
+        }
+        for change in self.settings.changes() {
+            writeln!(f, "{change}")?;
+        }
+        writeln!(f, "± half of the 95 % interval")?;
+        let earnings = self.lines(|arm| {
+            [
+                number(arm.net_sat.mean, 0),
+                with_interval(arm.net_over_off, arm.net_over_off_ci95),
+                arm.net_sat.relative(),
+                share(arm.tenth_less),
+                share(arm.clearly_less),
+            ]
+        });
+        let title = "Net earnings per member, and members that earn a tenth less than alone:";
+        let head = ["members, arm", "sat", "/ off", "/ alone", "less", "clearly less"];
+        table(f, title, &head, earnings)?;
+        self.write_small_members(f)?;
+        self.write_learned_fees(f)?;
+        let rebalancing = self.lines(|arm| {
+            [
+                number(arm.spent_sat.mean, 0),
+                arm.spent_sat.relative(),
+                number(arm.moved_sat.mean / 1e6, 1),
+                share(arm.cycle_share),
+                number(arm.failed_rebalance_htlcs.mean, 0),
+                share(arm.depleted.mean),
+            ]
+        });
+        let title = "Rebalancing per member (spent in sat, moved in million sat, failed HTLCs):";
+        let head = ["members, arm", "spent", "/ alone", "moved", "cycles", "failed", "depleted"];
+        table(f, title, &head, rebalancing)?;
+        let customers = self.lines(|arm| {
+            [
+                format!("{} %", number(100.0 * arm.delivered.mean, 1)),
+                number(arm.failed_htlcs_per_payment.mean, 2),
+                arm.failed_htlcs_per_payment.relative(),
+                number(arm.customer_fee_ppm.mean, 0),
+                arm.customer_fee_ppm.relative(),
+            ]
+        });
+        let title = "Customers (failed HTLCs per payment, fees in ppm):";
+        let head = ["members, arm", "delivered", "failed", "/ alone", "fees", "/ alone"];
+        table(f, title, &head, customers)
+    }
+}

@@ -1,0 +1,177 @@
+//! The rivals of B11 on the simulated node of B9, so that both experiments use the same models.
+
+use super::rivals::Rival;
+use super::world::{STEP_S, is_due};
+use crate::train::group::history::History;
+use crate::train::group::world::{Arc, Network, World, channel};
+use debal_fees::state::{FailedForward, Forward};
+use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::simulated;
+use debal_rebalance::search::graph::{self, Edge, Map};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Each end of a simulated channel keeps 1 % of the capacity as its reserve.
+const RESERVE_MSAT_PER_SAT: u64 = 10;
+
+/// The fee rates of a node's open channels in ppm, by channel id.
+pub type FeeRates = BTreeMap<u64, u64>;
+
+/// A node that runs another tool instead of DEBAL.
+pub struct RivalNode {
+    rival: Rival,
+    /// Otherwise it only sets fees.
+    pub rebalances: bool,
+}
+
+/// `network` as B11 represents it. Nothing passes through the peer of a closed channel.
+fn world(network: &simulated::Network, rates: &FeeRates) -> World<'static> {
+    let map = network.map();
+    let me = map.me() as usize;
+    let mut arcs = Vec::new();
+    let mut leaving = vec![Vec::new(); map.nodes()];
+    let mut closed_peers = Vec::new();
+    for (number, public) in map.arcs().iter().enumerate() {
+        let mut arc = Arc {
+            from: public.from as usize,
+            to: public.to as usize,
+            capacity_sat: public.capacity_sat,
+            reserve_msat: public.capacity_sat * RESERVE_MSAT_PER_SAT,
+            policy: public.policy,
+        };
+        if arc.from != me {
+            leaving[arc.from].push(number);
+        } else if let Some(ppm) = rates.get(&public.id) {
+            arc.policy.ppm = *ppm;
+            leaving[me].push(number);
+        } else {
+            closed_peers.push(arc.to);
+        }
+        arcs.push(arc);
+    }
+    for peer in closed_peers {
+        leaving[peer].clear();
+    }
+    let balances = network.sendable().into_iter().zip(&arcs);
+    let local_msat =
+        balances.map(|(sendable_msat, arc)| sendable_msat + arc.reserve_msat).collect();
+    let edges = map.arcs().as_chunks().0.iter().map(|directions| edge(map, directions)).collect();
+    let graph = Graph { edges, names: Vec::new() };
+    let network = Cow::Owned(Network { name: String::new(), arcs, leaving, graph });
+    World { network, members: vec![me], local_msat }
+}
+
+fn edge(map: &Map, [there, back]: &[graph::Arc; 2]) -> Edge {
+    Edge {
+        id: there.id,
+        capacity_sat: there.capacity_sat,
+        ends: [map.key(there.from), map.key(there.to)],
+        policies: [Some(there.policy), Some(back.policy)],
+    }
+}
+
+/// The records with the channel ids of B11.
+fn history(map: &Map, forwards: &[Forward], failed: &[FailedForward]) -> History {
+    let id =
+        |own_id: u64| map.leaving(own_id, map.me()).map_or(u64::MAX, |arc| channel(arc as usize).0);
+    let mut history = History::default();
+    history.forwards.extend(forwards.iter().map(|forward| Forward {
+        chan_id_in: id(forward.chan_id_in),
+        chan_id_out: id(forward.chan_id_out),
+        ..*forward
+    }));
+    history.failed.extend(
+        failed.iter().map(|htlc| FailedForward { chan_id_out: id(htlc.chan_id_out), ..*htlc }),
+    );
+    history
+}
+
+impl RivalNode {
+    /// The model of LNDg.
+    #[must_use]
+    pub const fn lndg() -> Self {
+        Self { rival: Rival::Lndg { targets: BTreeSet::new() }, rebalances: true }
+    }
+
+    /// The model of proportional fees with a fee-ratio rebalancer.
+    #[must_use]
+    pub const fn proportional() -> Self {
+        Self { rival: Rival::Proportional, rebalances: true }
+    }
+
+    /// Changes `rates` and rebalances, if the tool is due. Call it every hour, with the records of
+    /// at least a week, oldest first.
+    pub fn run(
+        &mut self,
+        network: &simulated::Network,
+        rates: &mut FeeRates,
+        forwards: &[Forward],
+        failed: &[FailedForward],
+        now_s: u64,
+    ) {
+        if !is_due(now_s, STEP_S) {
+            return;
+        }
+        let map = network.map();
+        let me = map.me() as usize;
+        let mut world = world(network, rates);
+        self.rival.set_fees(&mut world, me, &history(map, forwards, failed), now_s);
+        if self.rebalances {
+            self.rival.rebalance(&mut world, me, now_s);
+        }
+        for arc in world.network.leaving[me].iter().copied() {
+            rates.insert(map.arcs()[arc].id, world.network.arcs[arc].policy.ppm);
+        }
+        network.balances(|sendable_msat| {
+            for (arc, msat) in sendable_msat.iter_mut().enumerate() {
+                *msat = world.spendable_msat(arc);
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::train::group::START_S;
+
+    /// A full channel to `a`, an empty one to `b`, and a route between them for 100 ppm in all.
+    fn triangle() -> simulated::Network {
+        let text = "network triangle
+            me a 1000000 900000 0 500 0 0 0 0
+            me b 1000000 100000 0 500 0 0 50 0
+            a b 10000000 5000000 0 50 0 0 50 0";
+        simulated::Network::new(&simulated::read(text)[0].1)
+    }
+
+    fn own_arcs(network: &simulated::Network) -> impl Iterator<Item = (usize, u64)> {
+        let map = network.map();
+        let arcs = map.arcs().iter().enumerate();
+        arcs.filter(|(_, arc)| arc.from == map.me()).map(|(number, arc)| (number, arc.id))
+    }
+
+    fn own_sat(network: &simulated::Network) -> Vec<u64> {
+        own_arcs(network).map(|(arc, _)| network.sendable()[arc] / 1_000).collect()
+    }
+
+    #[test]
+    fn the_proportional_rival_prices_by_balance_and_pays_for_its_rebalance() {
+        let network = triangle();
+        let total_msat: u64 = network.sendable().iter().sum();
+        assert_eq!(own_sat(&network), [887_000, 87_000]);
+        let mut rates: FeeRates = own_arcs(&network).map(|(_, id)| (id, 500)).collect();
+        RivalNode::proportional().run(&network, &mut rates, &[], &[], START_S);
+        assert_eq!(rates.into_values().collect::<Vec<_>>(), [295, 1_815]);
+        assert_eq!(own_sat(&network), [490_000, 483_960]);
+        assert_eq!(network.sendable().iter().sum::<u64>(), total_msat);
+    }
+
+    #[test]
+    fn a_rival_does_not_use_a_closed_channel() {
+        let network = triangle();
+        let mut rates: FeeRates = own_arcs(&network).skip(1).map(|(_, id)| (id, 500)).collect();
+        RivalNode::proportional().run(&network, &mut rates, &[], &[], START_S);
+        assert_eq!(rates.into_values().collect::<Vec<_>>(), [1_815]);
+        assert_eq!(own_sat(&network), [887_000, 87_000]);
+    }
+}

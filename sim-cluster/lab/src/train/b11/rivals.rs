@@ -1,0 +1,150 @@
+//! Models of the tools that a member could run instead of DEBAL. They are written from the tools'
+//! sources; none of the tools runs here.
+
+use super::WEEK_S;
+use super::cheapest::{self, MIN_SAT, Order};
+use super::traffic::Hops;
+use super::world::is_due;
+use crate::train::group::DAY_S;
+use crate::train::group::history::History;
+use crate::train::group::world::{World, channel};
+use std::collections::BTreeSet;
+
+const PAYMENTS_PER_ROUND: usize = 40;
+
+/// LNDg's `AF-Multiplier`, `AF-FailedHTLCs`, `AF-MaxRate` and `AR-MaxFeeRate`.
+const LNDG_MULTIPLIER: f64 = 5.0;
+const LNDG_FAILED_HTLCS: usize = 25;
+const LNDG_MAX_PPM: f64 = 2_500.0;
+const LNDG_MAX_COST_PPM: u64 = 500;
+
+/// The rates of a full and of an empty channel, and the smallest change.
+const FULL_PPM: f64 = 100.0;
+const EMPTY_PPM: f64 = 2_000.0;
+const MIN_CHANGE_PPM: u64 = 10;
+const RATIO_ROUND_S: u64 = 12 * 3_600;
+
+/// One member's tool.
+#[derive(Clone)]
+pub(super) enum Rival {
+    /// LNDg's automatic fees, rebalancer and autopilot, with their defaults.
+    Lndg {
+        /// The arcs that the autopilot has marked for rebalancing.
+        targets: BTreeSet<usize>,
+    },
+    /// charge-lnd's proportional strategy, and regolancer with an `econ-ratio` of 0.5.
+    Proportional,
+}
+
+/// The forwards through one channel since some time.
+#[derive(Default)]
+struct Flow {
+    out_sat: f64,
+    in_sat: f64,
+    out_fees_msat: i64,
+    /// The fees of the forwards that entered here.
+    in_fees_msat: i64,
+    failed: usize,
+}
+
+impl Flow {
+    fn new(history: &History, arc: usize, since_s: u64) -> Self {
+        let id = channel(arc).0;
+        let mut flow = Self::default();
+        for forward in history.forwards_since(since_s) {
+            if forward.chan_id_out == id {
+                flow.out_sat += forward.amt_out_sat as f64;
+                flow.out_fees_msat += forward.fee_msat.unwrap_or(0);
+            } else if forward.chan_id_in == id {
+                flow.in_sat += forward.amt_in_sat as f64;
+                flow.in_fees_msat += forward.fee_msat.unwrap_or(0);
+            }
+        }
+        let failed = history.failed_since(since_s).iter();
+        flow.failed = failed.filter(|failed| failed.chan_id_out == id).count();
+        flow
+    }
+}
+
+fn lndg_ppm(world: &World<'_>, arc: usize, day: &Flow, week: &Flow) -> u64 {
+    let channel = &world.network.arcs[arc];
+    let net = (week.out_sat - week.in_sat) / channel.capacity_sat as f64;
+    let is_idle = week.out_sat + week.in_sat == 0.0;
+    let only_feeds = net < 0.0 && week.in_fees_msat > 10 * week.out_fees_msat;
+    let steps = match world.local_share(arc) {
+        ..=0.15 if day.failed > LNDG_FAILED_HTLCS && day.in_sat == 0.0 => 5.0,
+        ..=0.15 => 0.0,
+        ..0.95 if is_idle => -3.0,
+        ..0.95 if net > 1.0 => 2.0 * (1.0 + net),
+        ..0.95 => 0.0,
+        _ if is_idle || only_feeds => -5.0,
+        _ => 0.0,
+    };
+    let ppm = channel.policy.ppm as f64 + steps * LNDG_MULTIPLIER;
+    ((ppm / 5.0).round() * 5.0).clamp(0.0, LNDG_MAX_PPM) as u64
+}
+
+impl Rival {
+    pub(super) fn set_fees(
+        &mut self,
+        world: &mut World<'_>,
+        node: usize,
+        history: &History,
+        now_s: u64,
+    ) {
+        for arc in world.network.leaving[node].clone() {
+            let share = world.local_share(arc);
+            match self {
+                Self::Lndg { targets } if is_due(now_s, DAY_S) => {
+                    let day = Flow::new(history, arc, now_s - DAY_S);
+                    let week = Flow::new(history, arc, now_s - WEEK_S);
+                    world.set_fee(arc, lndg_ppm(world, arc, &day, &week));
+                    if share < 0.25 && week.out_sat > 1.1 * week.in_sat {
+                        targets.insert(arc);
+                    } else if share > 0.75 && week.out_sat < 1.1 * week.in_sat {
+                        targets.remove(&arc);
+                    }
+                }
+                Self::Lndg { .. } => {}
+                Self::Proportional => {
+                    let ppm = (FULL_PPM + (1.0 - share) * (EMPTY_PPM - FULL_PPM)) as u64;
+                    if ppm.abs_diff(world.network.arcs[arc].policy.ppm) >= MIN_CHANGE_PPM {
+                        world.set_fee(arc, ppm);
+                    }
+                }
+            }
+        }
+    }
+
+    fn order(&self, world: &World<'_>, arc: usize) -> Order {
+        let capacity_sat = world.network.arcs[arc].capacity_sat;
+        let ppm = world.network.arcs[arc].policy.ppm;
+        let local_sat = world.local_sat(arc);
+        match self {
+            Self::Lndg { targets } if !targets.contains(&arc) => Order {
+                spare_sat: local_sat.saturating_sub(capacity_sat * 3 / 4),
+                ..Order::default()
+            },
+            Self::Lndg { .. } if local_sat > capacity_sat / 10 => Order::default(),
+            Self::Lndg { .. } => Order {
+                receive_sat: MIN_SAT.max(capacity_sat * 3 / 100),
+                max_ppm: LNDG_MAX_COST_PPM.min(ppm * 65 / 100),
+                spare_sat: 0,
+            },
+            Self::Proportional => Order {
+                receive_sat: (capacity_sat / 2).saturating_sub(local_sat),
+                max_ppm: ppm / 2,
+                spare_sat: local_sat.saturating_sub(capacity_sat / 2),
+            },
+        }
+    }
+
+    /// Returns the circular payments that it has made. Neither tool has a budget.
+    pub(super) fn rebalance(&self, world: &mut World<'_>, node: usize, now_s: u64) -> Vec<Hops> {
+        if matches!(self, Self::Proportional) && !is_due(now_s, RATIO_ROUND_S) {
+            return Vec::new();
+        }
+        let pay = || cheapest::pay(world, node, |world, arc| self.order(world, arc));
+        std::iter::from_fn(pay).take(PAYMENTS_PER_ROUND).collect()
+    }
+}

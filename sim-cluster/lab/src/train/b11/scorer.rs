@@ -1,0 +1,233 @@
+//! What a customer learns from its own HTLCs: models of LDK's default scorer, and of lnd's a priori
+//! estimator.
+
+use super::router::Link;
+use crate::train::group::DAY_S;
+use std::sync::LazyLock;
+
+/// lnd's probabilities for a channel that it has not tried, and for one that has carried as much.
+const UNTRIED: f32 = 0.6;
+const WORKED: f32 = 0.95;
+const LND_HALF_LIFE_S: f32 = 3_600.0;
+/// LDK's bounds fade within hours, but its history of them lasts.
+const LDK_HALF_LIFE_S: f32 = 1_800.0;
+const LDK_HISTORY_S: u64 = 28 * DAY_S;
+const LDK_RANGES: usize = 8;
+/// LDK trusts a range less if it may be empty.
+const LDK_DOUBT: f32 = 64.0 / 78.0;
+const IMPOSSIBLE_SAT: f32 = 1e6;
+
+/// A function on `0..=1`, tabulated because route searches spend most of their time in it.
+struct Table([f32; 2_049]);
+
+impl Table {
+    fn new(function: impl Fn(f64) -> f64) -> Self {
+        Self(std::array::from_fn(|step| function(step as f64 / 2_048.0) as f32))
+    }
+
+    fn at(&self, x: f32) -> f32 {
+        self.0[((x * 2_048.0) as usize).min(2_048)]
+    }
+}
+
+/// LDK's prior probability that a channel holds less than a share of its capacity.
+static PRIOR: LazyLock<Table> = LazyLock::new(|| {
+    let integral = |share: f64| (share - 0.5).powi(9) + (share - 0.5) / 256.0;
+    Table::new(|share| (integral(share) - integral(0.0)) / (integral(1.0) - integral(0.0)))
+});
+static SURPRISE: LazyLock<Table> = LazyLock::new(|| Table::new(|chance| -chance.max(0.01).log10()));
+
+fn fade(age_s: u64, half_life_s: f32) -> f32 {
+    let halvings = age_s as f32 / half_life_s;
+    if halvings > 20.0 { 0.0 } else { (-halvings).exp2() }
+}
+
+/// The fate of an HTLC at one hop.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum HopResult {
+    Failed,
+    Passed,
+    Settled,
+}
+
+/// A route costs its fees, the sum of its penalties, and the cost of an attempt over the product of
+/// its probabilities. LDK uses only penalties, and lnd only probabilities.
+pub(super) struct Score {
+    pub(super) penalty_sat: f32,
+    pub(super) probability: f32,
+}
+
+/// lnd's results for one direction of a channel.
+#[derive(Clone, Copy)]
+pub(super) struct Results {
+    passed_sat: f32,
+    failed_sat: f32,
+    failed_at_s: u64,
+}
+
+impl Results {
+    const NONE: Self = Self { passed_sat: 0.0, failed_sat: f32::INFINITY, failed_at_s: 0 };
+
+    fn probability(&self, sat: f32, now_s: u64) -> f32 {
+        if sat <= self.passed_sat {
+            WORKED
+        } else if sat >= self.failed_sat {
+            UNTRIED * (1.0 - fade(now_s - self.failed_at_s, LND_HALF_LIFE_S))
+        } else {
+            UNTRIED
+        }
+    }
+
+    fn learn(&mut self, sat: f32, result: HopResult, now_s: u64) {
+        if result == HopResult::Failed {
+            self.passed_sat = self.passed_sat.min(sat - 1.0);
+            self.failed_sat = sat;
+            self.failed_at_s = now_s;
+        } else {
+            self.passed_sat = self.passed_sat.max(sat);
+            self.failed_sat = self.failed_sat.max(sat + 1.0);
+        }
+    }
+}
+
+/// LDK's knowledge of one channel.
+#[derive(Clone, Default)]
+pub(super) struct Liquidity {
+    /// The least balance of each end.
+    least_sat: [f32; 2],
+    updated_s: u64,
+    /// The latest bounds on the first end's balance, as quantiles of the prior.
+    ranges: [[f32; 2]; LDK_RANGES],
+    updates: usize,
+}
+
+impl Liquidity {
+    /// The mean over the recent ranges. `quantile` is that of the amount.
+    fn probability(&self, end: usize, quantile: f32) -> f32 {
+        let within = |[low, high]: &[f32; 2]| {
+            let [low, high] = if end == 0 { [*low, *high] } else { [1.0 - high, 1.0 - low] };
+            if quantile >= high {
+                0.0
+            } else if quantile <= low {
+                1.0
+            } else {
+                (high - quantile) / (high - low) * if low <= 0.0 { LDK_DOUBT } else { 1.0 }
+            }
+        };
+        let ranges = &self.ranges[..self.updates.min(LDK_RANGES)];
+        ranges.iter().map(within).sum::<f32>() / ranges.len() as f32
+    }
+
+    fn is_too_small(&self, link: &Link, sat: f32, now_s: u64) -> bool {
+        let remote_sat = self.least_sat[1 - link.end()];
+        let room_sat = link.capacity_sat - sat;
+        remote_sat >= room_sat
+            && remote_sat * fade(now_s - self.updated_s, LDK_HALF_LIFE_S) >= room_sat
+    }
+
+    fn learn(&mut self, link: &Link, sat: f32, result: HopResult, now_s: u64) {
+        let end = link.end();
+        let age_s = now_s - self.updated_s;
+        let weight = fade(age_s, LDK_HALF_LIFE_S);
+        let mut low_sat = self.least_sat[end] * weight;
+        let mut high_sat = link.capacity_sat - self.least_sat[1 - end] * weight;
+        match result {
+            HopResult::Failed => high_sat = high_sat.min(sat),
+            HopResult::Passed => low_sat = low_sat.max(sat),
+            HopResult::Settled => high_sat = (high_sat - sat).max(0.0),
+        }
+        // The older of two contradicting bounds is dropped.
+        if low_sat > high_sat && result == HopResult::Passed {
+            high_sat = link.capacity_sat;
+        } else if low_sat > high_sat {
+            low_sat = 0.0;
+        }
+        self.least_sat[end] = low_sat;
+        self.least_sat[1 - end] = link.capacity_sat - high_sat;
+        self.updated_s = now_s;
+
+        // The history has the balance before a settlement.
+        let sent_sat = if result == HopResult::Settled { sat } else { 0.0 };
+        let low = PRIOR.at((low_sat + sent_sat) / link.capacity_sat);
+        let high = PRIOR.at((high_sat + sent_sat) / link.capacity_sat).max(low);
+        if age_s >= LDK_HISTORY_S {
+            self.updates = 0;
+        }
+        self.ranges[self.updates % LDK_RANGES] =
+            if end == 0 { [low, high] } else { [1.0 - high, 1.0 - low] };
+        self.updates += 1;
+    }
+}
+
+/// One customer's knowledge. The lists grow as it learns.
+#[derive(Clone)]
+pub(super) enum Scorer {
+    /// By channel.
+    Ldk(Vec<Option<Box<Liquidity>>>),
+    /// By arc.
+    Lnd(Vec<Results>),
+}
+
+impl Scorer {
+    /// The cost of an attempt.
+    pub(super) fn attempt_sat(&self, sat: f32) -> f32 {
+        match self {
+            Self::Ldk(_) => 0.0,
+            Self::Lnd(_) => 100.0 + sat * 1e-3,
+        }
+    }
+
+    /// No hop scores better.
+    pub(super) fn best_score(&self, sat: f32) -> Score {
+        match self {
+            Self::Ldk(_) => Score { penalty_sat: 1.274 + sat * 122e-6, probability: 1.0 },
+            Self::Lnd(_) => Score { penalty_sat: 0.0, probability: WORKED },
+        }
+    }
+
+    /// The smallest amount that a payment no longer tries on a channel that has failed `sat`.
+    pub(super) const fn limit_after_failure_sat(&self, sat: f32) -> f32 {
+        match self {
+            Self::Ldk(_) => 0.0,
+            Self::Lnd(_) => sat,
+        }
+    }
+
+    pub(super) fn score(&self, link: &Link, sat: f32, now_s: u64) -> Score {
+        let mut score = self.best_score(sat);
+        match self {
+            Self::Lnd(arcs) => {
+                let results = arcs.get(link.arc as usize).unwrap_or(&Results::NONE);
+                score.probability = results.probability(sat, now_s);
+            }
+            Self::Ldk(channels) => {
+                let quantile = PRIOR.at(sat / link.capacity_sat);
+                let mut probability = (1.0 - quantile) * LDK_DOUBT;
+                if let Some(Some(known)) = channels.get(link.arc as usize / 2)
+                    && now_s - known.updated_s < LDK_HISTORY_S
+                {
+                    probability = known.probability(link.end(), quantile);
+                    if known.is_too_small(link, sat, now_s) {
+                        score.penalty_sat += IMPOSSIBLE_SAT;
+                    }
+                }
+                score.penalty_sat += SURPRISE.at(probability) * (10.0 + sat * 1_192e-6);
+            }
+        }
+        score
+    }
+
+    pub(super) fn learn(&mut self, link: &Link, sat: f32, result: HopResult, now_s: u64) {
+        let arc = link.arc as usize;
+        match self {
+            Self::Lnd(arcs) => {
+                arcs.resize(arcs.len().max(arc + 1), Results::NONE);
+                arcs[arc].learn(sat, result, now_s);
+            }
+            Self::Ldk(channels) => {
+                channels.resize(channels.len().max(arc / 2 + 1), None);
+                channels[arc / 2].get_or_insert_default().learn(link, sat, result, now_s);
+            }
+        }
+    }
+}

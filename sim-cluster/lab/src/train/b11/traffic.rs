@@ -1,0 +1,293 @@
+//! Customers that pay each other: they split payments, learn from their HTLCs and give up.
+
+use super::gossip::{self, Gossip};
+use super::router::{Query, Router};
+use super::scorer::{HopResult, Scorer};
+use super::world::is_due;
+use crate::train::group::DAY_S;
+use crate::train::group::announced_limits::{AnnouncedLimits, LimitUpdate};
+use crate::train::group::demand::{Payment, WorldKind};
+use crate::train::group::history::Histories;
+use crate::train::group::world::{Network, World, channel};
+use debal_plan::topology::random::{Weighted, stream};
+use rand::Rng;
+
+const MAX_FAILED_HTLCS: u64 = 10;
+/// In the hard world: the ages of the senders' graphs in steps, and the share of each.
+const DELAYS: [usize; 4] = [0, 1, 3, 12];
+const DELAY_SHARES: [f64; 4] = [0.4, 0.3, 0.15, 0.15];
+/// No part is smaller than this, or than a ninth of its payment.
+const MIN_PART_SAT: u64 = 10_000;
+
+/// The totals of all customers.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Totals {
+    pub(super) payments: u64,
+    pub(super) delivered: u64,
+    pub(super) failed_htlcs: u64,
+    pub(super) delivered_sat: u64,
+    pub(super) fees_msat: u64,
+}
+
+/// The arcs of an HTLC, each with its amount in msat.
+pub(super) type Hops = Vec<(usize, u64)>;
+
+#[derive(Clone, Copy)]
+struct Failure {
+    hop: usize,
+    /// Otherwise the channel lacks the balance, or its limit is lower.
+    is_underpaid: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct Traffic {
+    pub(super) histories: Histories,
+    pub(super) totals: Totals,
+    /// By node: the fees that customers and competitors have paid it.
+    pub(super) income_msat: Vec<u64>,
+    pub(super) limits: AnnouncedLimits,
+    router: Router,
+    /// By node.
+    scorers: Vec<Scorer>,
+    /// By node: the weight of its scorer's penalties against fees.
+    cautions: Vec<f32>,
+    gossip: Gossip,
+    /// By arc: the rates that the current payment's sender knows.
+    known_rates: Vec<f32>,
+    /// By relation: its latest route.
+    routes: Vec<Vec<usize>>,
+    /// By arc. Between payments, these are the capacities.
+    limits_sat: Vec<f32>,
+    /// The arcs whose limit the current payment has lowered.
+    limited: Vec<usize>,
+}
+
+/// The HTLC that delivers `sat` at the rates that `ppm` gives for each arc.
+pub(super) fn price(
+    network: &Network,
+    route: &[usize],
+    sat: u64,
+    ppm: impl Fn(usize) -> u64,
+) -> Hops {
+    let mut hops = vec![(0, 0); route.len()];
+    let mut msat = sat * 1_000;
+    for (hop, arc) in hops.iter_mut().zip(route).rev() {
+        *hop = (*arc, msat);
+        msat += network.arcs[*arc].policy.base_msat + msat * ppm(*arc) / 1_000_000;
+    }
+    hops
+}
+
+/// Adds the fees of a settled HTLC to the totals of the nodes that have forwarded it.
+pub(super) fn credit_fees(network: &Network, hops: &[(usize, u64)], totals_msat: &mut [u64]) {
+    for ((_, in_msat), (out, out_msat)) in hops.iter().zip(&hops[1..]) {
+        totals_msat[network.arcs[*out].from] += in_msat - out_msat;
+    }
+}
+
+impl Traffic {
+    /// Half of the nodes run lnd, and half LDK.
+    pub(super) fn new(network: &Network, kind: WorldKind, relations: usize, seed: u64) -> Self {
+        let rng = &mut stream(seed, "b11 senders", 0);
+        let scorer =
+            |_| if rng.random() { Scorer::Lnd(Vec::new()) } else { Scorer::Ldk(Vec::new()) };
+        let nodes = network.leaving.len();
+        let mut cautions = vec![1.0; nodes];
+        let mut delays = vec![0; nodes];
+        if kind == WorldKind::Hard {
+            let rng = &mut stream(seed, "b11 hard senders", 0);
+            cautions.fill_with(|| 0.1_f32.powf(rng.random()));
+            let by_share = Weighted::new(DELAY_SHARES);
+            delays.fill_with(|| by_share.draw(rng).map_or(0, |index| DELAYS[index]));
+        }
+        let router = Router::new(network);
+        Self {
+            histories: Histories::new(network),
+            totals: Totals::default(),
+            income_msat: vec![0; nodes],
+            limits: AnnouncedLimits::default(),
+            scorers: (0..nodes).map(scorer).collect(),
+            cautions,
+            gossip: Gossip::new(network, delays),
+            known_rates: Vec::new(),
+            routes: vec![Vec::new(); relations],
+            limits_sat: router.links.iter().map(|link| link.capacity_sat).collect(),
+            limited: Vec::new(),
+            router,
+        }
+    }
+
+    pub(super) fn reset_totals(&mut self) {
+        self.totals = Totals::default();
+        self.income_msat.fill(0);
+    }
+
+    /// Begins a step, after all fees have been set.
+    pub(super) fn publish_fees(&mut self, network: &Network, now_s: u64) {
+        self.gossip.publish(network, now_s);
+        let least_rates = self.gossip.least_rates();
+        if is_due(now_s, DAY_S) {
+            self.router.renew_bounds(network, least_rates);
+        } else {
+            self.router.lower_bounds(network, &least_rates);
+        }
+    }
+
+    /// Has the members follow their balances with their limits, and record that.
+    pub(super) fn update_limits(&mut self, world: &World<'_>, now_s: u64) {
+        for LimitUpdate { arc, max_msat, .. } in self.limits.follow_balances(world, now_s) {
+            let own = &world.network.arcs[*arc];
+            let history = &mut self.histories.nodes[own.from].fees;
+            history.note_limit(channel(*arc).0, *max_msat < own.policy.max_msat, now_s);
+        }
+    }
+
+    /// Records an HTLC that has settled, and whose sender is no member.
+    pub(super) fn settle(&mut self, network: &Network, hops: &Hops, now_s: u64) {
+        self.histories.record(network, hops, None, now_s);
+        credit_fees(network, hops, &mut self.income_msat);
+    }
+
+    pub(super) fn pay(&mut self, world: &mut World<'_>, payment: &Payment) {
+        self.totals.payments += 1;
+        let own = &world.network.leaving[payment.sender];
+        let spendable_msat: u64 = own.iter().map(|arc| world.spendable_msat(*arc)).sum();
+        if spendable_msat < payment.amount_sat * 1_000 {
+            return;
+        }
+        self.gossip.read(payment.sender, &mut self.known_rates);
+        for (arc, limit_sat) in self.gossip.read_limits(payment.sender, &self.limits, payment.at_s)
+        {
+            self.limits_sat[*arc] = self.limits_sat[*arc].min(*limit_sat);
+            self.limited.push(*arc);
+        }
+
+        let mut parts = Vec::new();
+        let is_complete = self.send_parts(world, payment, &mut parts);
+        let own = &world.network.leaving[payment.sender];
+        for arc in self.limited.drain(..).chain(own.iter().copied()) {
+            self.limits_sat[arc] = self.router.links[arc].capacity_sat;
+        }
+        if !is_complete {
+            for hops in &parts {
+                self.learn(payment, hops, HopResult::Passed);
+            }
+            for (arc, msat) in parts.into_iter().flatten().rev() {
+                world.local_msat[arc] += msat;
+                world.local_msat[arc ^ 1] -= msat;
+            }
+            return;
+        }
+        self.totals.delivered += 1;
+        self.totals.delivered_sat += payment.amount_sat;
+        for hops in &parts {
+            self.learn(payment, hops, HopResult::Settled);
+            self.settle(&world.network, hops, payment.at_s);
+            self.totals.fees_msat += hops[0].1 - hops[hops.len() - 1].1;
+        }
+    }
+
+    /// Returns whether the whole amount has arrived. Parts that arrive have moved their balances.
+    fn send_parts(
+        &mut self,
+        world: &mut World<'_>,
+        payment: &Payment,
+        parts: &mut Vec<Hops>,
+    ) -> bool {
+        let last_failure = self.totals.failed_htlcs + MAX_FAILED_HTLCS;
+        let mut fee_left_msat = payment.max_fee_msat;
+        let mut left_sat = payment.amount_sat;
+        let mut part_sat = left_sat;
+        while left_sat > 0 && self.totals.failed_htlcs < last_failure {
+            part_sat = part_sat.min(left_sat);
+            let Some(hops) = self.route(world, payment, part_sat, fee_left_msat) else {
+                if part_sat / 2 < MIN_PART_SAT.max(payment.amount_sat / 9) {
+                    break;
+                }
+                part_sat = part_sat.div_ceil(2);
+                continue;
+            };
+            if let Some(failure) = self.first_failure(world, &hops) {
+                self.fail(&world.network, payment, &hops, failure);
+                continue;
+            }
+            world.send(&hops);
+            fee_left_msat = fee_left_msat.saturating_sub(hops[0].1 - part_sat * 1_000);
+            left_sat -= part_sat;
+            parts.push(hops);
+        }
+        left_sat == 0
+    }
+
+    /// A node keeps a fee that is too high, and fails an HTLC whose fee is too low.
+    fn first_failure(&self, world: &World<'_>, hops: &Hops) -> Option<Failure> {
+        hops.iter().enumerate().find_map(|(hop, (arc, msat))| {
+            let rate = gossip::rate(world.network.arcs[*arc].policy.ppm);
+            let is_underpaid = hop > 0 && self.known_rates[*arc] < rate;
+            let most_msat = world.spendable_msat(*arc).min(self.limits.enforced_msat(*arc));
+            (is_underpaid || most_msat < *msat).then_some(Failure { hop, is_underpaid })
+        })
+    }
+
+    fn fail(&mut self, network: &Network, payment: &Payment, hops: &Hops, failure: Failure) {
+        let arc = hops[failure.hop].0;
+        let sat = (hops[hops.len() - 1].1 / 1_000) as f32;
+        let scorer = &mut self.scorers[payment.sender];
+        for (passed, _) in hops.iter().take(failure.hop).skip(1) {
+            scorer.learn(&self.router.links[*passed], sat, HopResult::Passed, payment.at_s);
+        }
+        // The sender's own channel may have the amount but not the fees. No HTLC leaves then.
+        let has_left = failure.hop > 0;
+        self.totals.failed_htlcs += u64::from(has_left);
+        // lnd applies the channel update in the error, and tries again. LDK ignores it.
+        if failure.is_underpaid && matches!(scorer, Scorer::Lnd(_)) {
+            self.gossip.update(payment.sender, arc, payment.at_s);
+            self.known_rates[arc] = gossip::rate(network.arcs[arc].policy.ppm);
+            return;
+        }
+        self.limits_sat[arc] = scorer.limit_after_failure_sat(sat);
+        self.limited.push(arc);
+        if has_left {
+            scorer.learn(&self.router.links[arc], sat, HopResult::Failed, payment.at_s);
+        }
+        if has_left && !failure.is_underpaid {
+            self.histories.record(network, hops, Some(failure.hop), payment.at_s);
+            self.limits.note_failure(arc);
+        }
+    }
+
+    fn route(
+        &mut self,
+        world: &World<'_>,
+        payment: &Payment,
+        sat: u64,
+        max_fee_msat: u64,
+    ) -> Option<Hops> {
+        for arc in &world.network.leaving[payment.sender] {
+            let spendable_sat = (world.spendable_msat(*arc) / 1_000) as f32;
+            self.limits_sat[*arc] = self.limits_sat[*arc].min(spendable_sat);
+        }
+        let query = Query {
+            sender: payment.sender,
+            recipient: payment.recipient,
+            sat: sat as f32,
+            max_fee_sat: max_fee_msat as f32 / 1e3,
+            scorer: &self.scorers[payment.sender],
+            caution: self.cautions[payment.sender],
+            rates: &self.known_rates,
+            limits_sat: &self.limits_sat,
+            now_s: payment.at_s,
+        };
+        let route = &mut self.routes[payment.relation];
+        let known_ppm = |arc: usize| gossip::ppm(self.known_rates[arc]);
+        self.router.find(&query, route).then(|| price(&world.network, route, sat, known_ppm))
+    }
+
+    /// Records a part that has arrived.
+    fn learn(&mut self, payment: &Payment, hops: &Hops, result: HopResult) {
+        let sat = hops.last().map_or(0, |(_, msat)| msat / 1_000) as f32;
+        for (arc, _) in &hops[1..] {
+            self.scorers[payment.sender].learn(&self.router.links[*arc], sat, result, payment.at_s);
+        }
+    }
+}

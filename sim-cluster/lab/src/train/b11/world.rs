@@ -1,0 +1,196 @@
+//! The world of a seed: the network, the members, and the state that a month of payments has left.
+
+use super::WEEK_S;
+use super::competitors::Competitors;
+use super::traffic::Traffic;
+use crate::train::Error;
+use crate::train::group::demand::{Demand, WorldKind};
+use crate::train::group::world::{Balances, Group, Network, World};
+use crate::train::group::{DAY_S, START_S};
+use debal_plan::topology::random::{beta, stream};
+use debal_plan::topology::{Channel, Graph};
+use rand::Rng;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// The clock advances in such steps. Balances are sampled in each.
+pub(super) const STEP_S: u64 = 2 * 3_600;
+/// The customers' route search has tables for each pair of nodes.
+const MAX_NODES: usize = 1_000;
+/// The daily share of the channels without a candidate that get a new balance.
+const DAILY_CHURN: f64 = 0.02;
+/// The daily chance that such a channel is replaced, if it leads to a sink and is depleted.
+const DAILY_REOPENED: f64 = 0.3;
+/// The candidates record the end of the history.
+const RECORDED_S: u64 = WEEK_S;
+
+/// Whether a task with this period runs in the step at `now_s`. All run when the month begins.
+pub(super) const fn is_due(now_s: u64, period_s: u64) -> bool {
+    now_s % period_s == START_S % period_s
+}
+
+/// The size of the experiment.
+#[derive(Clone, Copy)]
+pub(super) struct Scale {
+    /// The nodes that are no customers. A group consists of the first of them.
+    pub(super) candidates: usize,
+    /// The hard world has twice as many, in which its nodes fit their fees.
+    pub(super) history_days: u64,
+    /// The arms run for so many days before the measured ones.
+    pub(super) skipped_days: u64,
+    pub(super) days: u64,
+}
+
+impl Scale {
+    pub(super) const FULL: Self =
+        Self { candidates: 50, history_days: 30, skipped_days: 0, days: 30 };
+
+    /// When the measured days begin.
+    pub(super) const fn measured_s(self) -> u64 {
+        START_S + self.skipped_days * DAY_S
+    }
+
+    pub(super) const fn end_s(self) -> u64 {
+        self.measured_s() + self.days * DAY_S
+    }
+}
+
+/// The channels that are enabled both ways, with reserves of 1 % and without HTLC limits. Parallel
+/// channels are merged, and keep the fees of the largest.
+pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
+    let nodes = graph.nodes.len();
+    if nodes > MAX_NODES {
+        return Err(Error::Usage(format!(
+            "the graph has {nodes} nodes, and b11 accepts at most {MAX_NODES}; \
+             add --nodes 200, or use a smaller --graph"
+        )));
+    }
+    let mut usable: Vec<&Channel> =
+        graph.channels.iter().filter(|channel| channel.enabled_both_ways()).collect();
+    usable.sort_by_key(|channel| Reverse(channel.capacity_sat));
+    let mut merged: BTreeMap<(usize, usize), Channel> = BTreeMap::new();
+    for channel in usable {
+        let [one, other] = channel.ends;
+        let sum = merged.entry((one.min(other), one.max(other)));
+        let sum = sum.or_insert_with(|| Channel { capacity_sat: 0, ..channel.clone() });
+        sum.capacity_sat += channel.capacity_sat;
+        for policy in &mut sum.policies {
+            policy.min_msat = 1;
+            policy.max_msat = sum.capacity_sat * 1_000;
+        }
+    }
+    let mut network = Network::of_channels(nodes, merged.values());
+    for arc in &mut network.arcs {
+        arc.reserve_msat = arc.capacity_sat * 1_000 / 100;
+    }
+    let routers = network.routers().len();
+    let connected = network.leaving.iter().filter(|arcs| !arcs.is_empty()).count();
+    if routers < scale.candidates || connected < 2 * scale.candidates {
+        return Err(Error::Usage(format!(
+            "b11 needs {} nodes with 5 to 100 peers and as many others, \
+             but the graph has {routers} and {}; use a larger --graph",
+            scale.candidates,
+            connected - routers
+        )));
+    }
+    Ok(network)
+}
+
+/// The customers and the other nodes of a seed.
+pub(super) struct Events {
+    seed: u64,
+    demand: Demand,
+    competitors: Competitors,
+    /// The first arc of each channel without a candidate.
+    churning: Vec<usize>,
+}
+
+impl Events {
+    /// Runs the step that begins at `now_s`. `month` selects the payments.
+    pub(super) fn step(
+        &self,
+        world: &mut World<'_>,
+        traffic: &mut Traffic,
+        month: u64,
+        now_s: u64,
+    ) {
+        let members = if now_s < START_S { Vec::new() } else { world.members.clone() };
+        self.competitors.act(world, traffic, &members, now_s);
+        traffic.histories.note_rates(world, now_s);
+        traffic.publish_fees(&world.network, now_s);
+        traffic.update_limits(world, now_s);
+        for payment in self.demand.payments(month, now_s..now_s + STEP_S) {
+            traffic.pay(world, &payment);
+            traffic.update_limits(world, payment.at_s);
+        }
+        let rng = &mut stream(self.seed, "b11 churn", now_s);
+        for arc in &self.churning {
+            if rng.random_bool(DAILY_CHURN * STEP_S as f64 / DAY_S as f64) {
+                let capacity_sat = world.network.arcs[*arc].capacity_sat;
+                let local_sat = (capacity_sat as f64 * beta(rng, 0.25)) as u64;
+                world.local_msat[*arc] = local_sat * 1_000;
+                world.local_msat[arc ^ 1] = (capacity_sat - local_sat) * 1_000;
+            }
+        }
+        if is_due(now_s + STEP_S, DAY_S) {
+            self.reopen_channels_to_sinks(world, now_s);
+        }
+        traffic.histories.sample(world, now_s + STEP_S);
+    }
+
+    fn reopen_channels_to_sinks(&self, world: &mut World<'_>, now_s: u64) {
+        let rng = &mut stream(self.seed, "b11 sinks", now_s);
+        for arc in self.churning.iter().flat_map(|arc| [*arc, arc ^ 1]) {
+            // The draw precedes the test of the balance, so that all arms get the same draws.
+            if self.demand.sinks.contains(&world.network.arcs[arc].to)
+                && rng.random_bool(DAILY_REOPENED)
+                && world.local_share(arc) < 0.1
+            {
+                let msat = world.local_msat[arc ^ 1] / 10 * 9;
+                world.local_msat[arc] += msat;
+                world.local_msat[arc ^ 1] -= msat;
+            }
+        }
+    }
+}
+
+/// The state from which all arms of a seed start.
+pub(super) struct Scenario<'a> {
+    pub(super) seed: u64,
+    pub(super) scale: Scale,
+    pub(super) events: Events,
+    /// Its members are all candidates.
+    pub(super) world: World<'a>,
+    pub(super) traffic: Traffic,
+}
+
+impl<'a> Scenario<'a> {
+    pub(super) fn new(network: &'a Network, kind: WorldKind, scale: Scale, seed: u64) -> Self {
+        let mut world =
+            World::new(network, Balances::Bimodal, Group::Invited, scale.candidates, seed);
+        let is_foreign = |number: &usize| {
+            let arc = &network.arcs[*number];
+            !world.members.contains(&arc.from) && !world.members.contains(&arc.to)
+        };
+        let churning = (0..network.arcs.len()).step_by(2).filter(is_foreign).collect();
+        let (history_days, competitors) = match kind {
+            WorldKind::Basic => (scale.history_days, Competitors::default()),
+            WorldKind::Hard => {
+                (2 * scale.history_days, Competitors::new(network, &world.members, seed))
+            }
+        };
+        let first_s = START_S - history_days * DAY_S;
+        let span_s = first_s..scale.end_s();
+        let demand = Demand::new(network, kind, &world.members, span_s, seed);
+        let mut traffic = Traffic::new(network, kind, demand.relations(), seed);
+        let events = Events { seed, demand, competitors, churning };
+        for now_s in (first_s..START_S).step_by(STEP_S as usize) {
+            if now_s == first_s.max(START_S - RECORDED_S) {
+                traffic.histories.begin(&world, now_s);
+            }
+            events.step(&mut world, &mut traffic, 0, now_s);
+        }
+        traffic.reset_totals();
+        Self { seed, scale, events, world, traffic }
+    }
+}

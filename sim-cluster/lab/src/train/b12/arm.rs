@@ -1,0 +1,156 @@
+//! The variants of DEBAL that B12 compares.
+
+use super::{Members, Options};
+use crate::train::group::announced_limits::LimitRule;
+use crate::train::group::balancing::{Lenders, Settings};
+use crate::train::group::world::{Network, World};
+use crate::train::{Error, failure};
+use clap::ValueEnum;
+use debal_fees::announced::Rounding;
+use debal_protocol::cycles::NodeKey;
+use debal_protocol::cycles::demand::Forecaster;
+use debal_rebalance::group::Prior;
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::sync::Arc;
+
+/// A raised limit is this many times its default.
+const RAISED: u64 = 25;
+/// `group.trusted_band`, as `debal ring keep --write` sets it.
+const WIDE_BAND_PPM: u32 = 500_000;
+
+/// A run of DEBAL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Arm {
+    /// Every node is a member, with the default settings
+    Default,
+    /// The same with 25 times the credit limits
+    Credit,
+    /// The same with 25 times the exposure limit as well
+    Exposure,
+    /// The default limits, and the wider band of `debal ring keep`
+    Band,
+    /// The defaults, without a forecast of the demand
+    Uniform,
+    /// The defaults, with the members' counts as the forecast
+    Counts,
+    /// The defaults, with the customers' true demand as the forecast
+    TrueDemand,
+    /// A third of the nodes are members, and the GNN estimates the others' balances
+    Gnn,
+    /// The same with the rule "the dearer side is empty"
+    Rule,
+    /// The same with the fixed prior
+    Fixed,
+    /// The defaults, with announced limits
+    Limits,
+    /// Announced limits without cycles
+    LimitsOnly,
+    /// Announced limits without cycles, rounded up as on nodes that also pay
+    LimitsUp,
+    /// Our model of Eclair's steps instead, also with --no-rivals
+    Eclair,
+}
+
+impl Arm {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Default => "DEBAL",
+            Self::Credit => "DEBAL, raised credit",
+            Self::Exposure => "DEBAL, and exposure",
+            Self::Band => "DEBAL, wider band",
+            Self::Gnn => "GNN",
+            Self::Rule => "one-line rule",
+            Self::Fixed => "fixed prior",
+            Self::Uniform => "DEBAL, no forecast",
+            Self::Counts => "DEBAL, counts alone",
+            Self::TrueDemand => "DEBAL, true demand",
+            Self::Limits => "DEBAL, with limits",
+            Self::LimitsOnly => "limits alone",
+            Self::LimitsUp => "limits, rounded up",
+            Self::Eclair => "Eclair's steps, model",
+        }
+    }
+
+    pub(super) const fn limit_rule(self) -> LimitRule {
+        match self {
+            Self::Limits | Self::LimitsOnly => LimitRule::Debal(Rounding::Down),
+            Self::LimitsUp => LimitRule::Debal(Rounding::Up),
+            Self::Eclair => LimitRule::Eclair,
+            _ => LimitRule::Fixed,
+        }
+    }
+
+    pub(super) const fn has_cycles(self) -> bool {
+        !matches!(self, Self::LimitsOnly | Self::LimitsUp | Self::Eclair)
+    }
+
+    const fn compares_priors(self) -> bool {
+        matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
+    }
+
+    fn settings(self) -> Settings {
+        let mut settings = Settings { are_others_offline: false, ..Settings::default() };
+        match self {
+            Self::Default | Self::Fixed | Self::Limits => {}
+            Self::LimitsOnly | Self::LimitsUp | Self::Eclair => {}
+            Self::Credit => {
+                settings.credit.per_member_msat *= RAISED;
+                settings.credit.total_msat *= RAISED;
+            }
+            Self::Exposure => {
+                settings = Self::Credit.settings();
+                settings.exposure_sat *= RAISED;
+            }
+            Self::Band => settings.trusted_band_ppm = WIDE_BAND_PPM,
+            Self::Uniform => settings.scoring.forecaster = Some(Forecaster::Uniform),
+            Self::Counts | Self::TrueDemand => {
+                settings.scoring.forecaster = Some(Forecaster::Counts)
+            }
+            Self::Gnn => settings.prior = Prior::Model,
+            Self::Rule => settings.prior = Prior::DearerSideEmpty,
+        }
+        settings
+    }
+
+    pub(super) fn start<'a>(self, network: &'a Network, options: &Options, seed: u64) -> World<'a> {
+        let members = if self.compares_priors() { Members::Third } else { options.members };
+        members.select(options.start.world(network, seed), seed)
+    }
+
+    /// `exact_forwards` replace the members' counts.
+    pub(super) fn lenders<'a>(
+        self,
+        start: World<'a>,
+        options: &Options,
+        exact_forwards: Option<BTreeMap<[NodeKey; 2], u32>>,
+    ) -> Result<Lenders<'a>, Error> {
+        let mut settings = Settings { pays_alone: options.own_payments, ..self.settings() };
+        if options.members == Members::Third && !self.compares_priors() {
+            settings.prior = Prior::Model;
+        }
+        settings.scoring.exact_forwards = exact_forwards.map(Arc::new);
+        if let Some(given) = options.prices.iter().rfind(|given| given.arm == self) {
+            settings.scoring.htlc_price = given.price;
+        }
+        Lenders::new(start, &settings)
+    }
+}
+
+/// The price of an HTLC in one arm.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ArmPrice {
+    arm: Arm,
+    price: u32,
+}
+
+impl FromStr for ArmPrice {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let parsed = text.split_once('=').and_then(|(arm, price)| {
+            Some(Self { arm: Arm::from_str(arm, true).ok()?, price: price.parse().ok()? })
+        });
+        parsed.ok_or_else(|| failure("write an arm and a whole number, such as uniform=200000"))
+    }
+}

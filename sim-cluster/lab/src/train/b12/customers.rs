@@ -1,0 +1,424 @@
+//! B12's customers: their choice of routes, and the results of their payments.
+
+use super::demand::{Demand, Payment};
+use crate::train::group::announced_limits::{AnnouncedLimits, LateGossip, LimitRule};
+use crate::train::group::routes::{Preference, Routes};
+use crate::train::group::world::{Arc, Network, World};
+use crate::train::group::{DAY_S, EPOCH_S, START_S};
+use crate::train::ldk::{self, Arcs, Outcome, PaymentAttempt, PublicChannel};
+use crate::train::{Error, failure};
+use clap::ValueEnum;
+use debal_protocol::cycles::demand::SMALLEST_COUNTED_SAT;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The customers begin with the second epoch, so that every method has rebalanced once.
+pub(super) const FIRST_PAYMENT_S: u64 = START_S + 2 * EPOCH_S;
+/// The fee rate that an informed sender pays to save a hop.
+const HOP_PPM: u64 = 500;
+/// The time for which it remembers a failure.
+const MEMORY_S: u64 = 3_600;
+/// LDK's default fee limit is this amount and 1 %.
+const LDK_BASE_FEE_LIMIT_MSAT: u64 = 50_000;
+
+/// The knowledge with which customers choose their routes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Senders {
+    /// They see no balance, and take the fewest hops
+    Blind,
+    /// They know their own balances, weigh fees against hops, and remember failures for an hour
+    Informed,
+    /// LDK's own router, with a scorer for each sender. They retry and split
+    Ldk,
+}
+
+impl Senders {
+    /// For LDK, an approximation that only counts the payments from before a run.
+    const fn preference(self) -> Preference {
+        match self {
+            Self::Blind => Preference::FewestHops,
+            Self::Informed | Self::Ldk => Preference::Cheapest { hop_ppm: HOP_PPM },
+        }
+    }
+}
+
+/// One kind of traffic.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Workload {
+    pub(super) demand: Demand,
+    /// The most routes that a payment tries, or the most searches of LDK.
+    pub(super) routes: u8,
+    pub(super) senders: Senders,
+    /// For each node.
+    pub(super) payments_per_day: u16,
+    pub(super) gossip_minutes: u16,
+}
+
+/// The payments so far.
+#[derive(Clone, Copy, Default)]
+pub(super) struct PaymentTotals {
+    pub(super) sent: u64,
+    /// A payment without any route counts here too.
+    pub(super) failed_first_attempts: u64,
+    pub(super) failed: u64,
+    /// The failed payments that no flow could have carried.
+    pub(super) infeasible: u64,
+    pub(super) failed_htlcs: u64,
+    pub(super) failed_htlcs_at_members: u64,
+    pub(super) delivered_msat: u64,
+    pub(super) fees_msat: u64,
+    /// The members' receipts as customers, less their payments and fees as such.
+    pub(super) members_receipts_msat: i64,
+}
+
+impl PaymentTotals {
+    fn count(&mut self, world: &World<'_>, payment: Payment, outcome: &Outcome) {
+        let failed_arc = |attempt: &PaymentAttempt| Some(attempt.hops[attempt.failed_hop?].0);
+        let failed_arcs: Vec<usize> = outcome.attempts.iter().filter_map(failed_arc).collect();
+        let is_members = |arc: &&usize| world.members.contains(&world.network.arcs[**arc].from);
+
+        self.sent += 1;
+        self.failed_first_attempts += u64::from(!outcome.is_delivered || !failed_arcs.is_empty());
+        self.failed_htlcs += failed_arcs.len() as u64;
+        self.failed_htlcs_at_members += failed_arcs.iter().filter(is_members).count() as u64;
+
+        let msat = payment.amount_sat * 1_000;
+        if !outcome.is_delivered {
+            self.failed += 1;
+            self.infeasible += u64::from(!world.can_carry(payment.sender, payment.recipient, msat));
+            return;
+        }
+
+        self.delivered_msat += msat;
+        self.fees_msat += outcome.fee_msat();
+        if world.members.contains(&payment.recipient) {
+            self.members_receipts_msat += msat.cast_signed();
+        }
+        if world.members.contains(&payment.sender) {
+            self.members_receipts_msat -= (msat + outcome.fee_msat()).cast_signed();
+        }
+    }
+}
+
+/// A sender's last failure on an arc.
+#[derive(Clone, Copy)]
+struct Failure {
+    msat: u64,
+    at_s: u64,
+}
+
+/// The balances and the limits that an HTLC meets.
+struct Nodes<'a> {
+    world: &'a World<'a>,
+    limits: &'a AnnouncedLimits,
+}
+
+impl Arcs for Nodes<'_> {
+    fn spendable_msat(&self, arc: usize) -> u64 {
+        self.world.spendable_msat(arc)
+    }
+
+    fn enforced_limit_msat(&self, arc: usize) -> u64 {
+        self.limits.enforced_msat(arc)
+    }
+}
+
+/// Payments at equal intervals.
+pub(super) struct Customers {
+    payments: Vec<Payment>,
+    /// Of all nodes.
+    per_day: u64,
+    workload: Workload,
+    /// By sender and arc.
+    failures: Vec<BTreeMap<usize, Failure>>,
+    /// `None` for our own models of senders.
+    ldk: Option<ldk::Senders>,
+    gossip: LateGossip,
+    pub(super) limits: AnnouncedLimits,
+    pub(super) totals: PaymentTotals,
+}
+
+fn ldk_senders(network: &Network) -> Result<ldk::Senders, Error> {
+    let announced = |[there, back]: &[Arc; 2]| PublicChannel {
+        ends: [there.from, there.to],
+        capacity_sat: there.capacity_sat,
+        policies: [there.policy, back.policy],
+    };
+    let channels = network.arcs.as_chunks().0.iter().map(announced).collect();
+    ldk::Senders::new(network.leaving.len(), channels)
+}
+
+impl Customers {
+    /// The members of `start` announce limits by `rule`.
+    pub(super) fn new(
+        start: &World<'_>,
+        workload: Workload,
+        rule: LimitRule,
+        epochs: u16,
+        seed: u64,
+    ) -> Result<Self, Error> {
+        let network = &*start.network;
+        let has_capacity =
+            |arcs: &&Vec<usize>| arcs.iter().any(|arc| network.arcs[*arc].capacity_sat > 0);
+        if network.leaving.iter().filter(has_capacity).count() < 3 {
+            return Err(failure("customers need three nodes with channels; use --demands none"));
+        }
+
+        let mut limits = AnnouncedLimits::new(rule, start);
+        limits.follow_balances(start, FIRST_PAYMENT_S - EPOCH_S);
+
+        let per_day = u64::from(workload.payments_per_day) * network.leaving.len() as u64;
+        Ok(Self {
+            payments: workload.demand.payments(network, payments_in(epochs, per_day), seed),
+            per_day,
+            workload,
+            failures: vec![BTreeMap::new(); network.leaving.len()],
+            ldk: (workload.senders == Senders::Ldk).then(|| ldk_senders(network)).transpose()?,
+            gossip: LateGossip::new(60 * u64::from(workload.gossip_minutes)),
+            limits,
+            totals: PaymentTotals::default(),
+        })
+    }
+
+    /// By arc: the counted forwards of `epochs` of other payments between the same partners.
+    pub(super) fn forwards_in(&self, network: &Network, epochs: u16, seed: u64) -> Vec<u32> {
+        let count = self.payments.len() + payments_in(epochs, self.per_day);
+        let others = self
+            .workload
+            .demand
+            .payments(network, count, seed)
+            .into_iter()
+            .skip(self.payments.len());
+        let preference = self.workload.senders.preference();
+
+        let mut forwards = vec![0; network.arcs.len()];
+        for payment in others.filter(|payment| payment.amount_sat >= SMALLEST_COUNTED_SAT) {
+            let routes =
+                Routes::new(network, payment.sender, payment.amount_sat * 1_000, preference, &[]);
+            for arc in routes.to(payment.recipient).into_iter().flatten().skip(1) {
+                forwards[arc] += 1;
+            }
+        }
+        forwards
+    }
+
+    /// Sends the payments that are due at `now_s`.
+    pub(super) fn pay_until(
+        &mut self,
+        world: &mut World<'_>,
+        now_s: u64,
+    ) -> Result<Vec<PaymentAttempt>, Error> {
+        let due = now_s.saturating_sub(FIRST_PAYMENT_S) * self.per_day / DAY_S;
+        let mut attempts = Vec::new();
+
+        for number in self.totals.sent..due.min(self.payments.len() as u64) {
+            let payment = self.payments[number as usize];
+            let due_s = FIRST_PAYMENT_S + ((number + 1) * DAY_S).div_ceil(self.per_day);
+            let outcome = match self.pay_with_ldk(world, payment, due_s)? {
+                Some(outcome) => outcome,
+                None => self.pay_by_model(world, payment),
+            };
+
+            self.totals.count(world, payment, &outcome);
+            attempts.extend(outcome.attempts);
+        }
+
+        self.limits.follow_balances(world, now_s);
+        Ok(attempts)
+    }
+
+    /// `None` for other senders.
+    fn pay_with_ldk(
+        &mut self,
+        world: &mut World<'_>,
+        payment: Payment,
+        now_s: u64,
+    ) -> Result<Option<Outcome>, Error> {
+        let Some(senders) = &mut self.ldk else { return Ok(None) };
+        self.limits.follow_balances(world, now_s);
+        for update in self.gossip.receive(&self.limits, now_s) {
+            senders.announce_limit(update.arc, update.max_msat)?;
+        }
+
+        let amount_msat = payment.amount_sat * 1_000;
+        let payment = ldk::Payment {
+            sender: payment.sender,
+            recipient: payment.recipient,
+            amount_msat,
+            max_fee_msat: LDK_BASE_FEE_LIMIT_MSAT + amount_msat / 100,
+            searches: self.workload.routes.into(),
+            at: Duration::from_secs(now_s),
+        };
+        let outcome = senders.pay(&payment, &Nodes { world, limits: &self.limits });
+
+        for PaymentAttempt { hops, failed_hop } in &outcome.attempts {
+            if let Some(hop) = failed_hop {
+                self.limits.note_failure(hops[*hop].0);
+            } else {
+                world.send(hops);
+            }
+        }
+        self.limits.follow_balances(world, now_s);
+        Ok(Some(outcome))
+    }
+
+    /// The time of the next payment, from the first on. It is the same under every method.
+    const fn clock_s(&self) -> u64 {
+        self.totals.sent * DAY_S / self.per_day
+    }
+
+    /// Each further route avoids the arcs at which this payment has failed.
+    fn pay_by_model(&mut self, world: &mut World<'_>, payment: Payment) -> Outcome {
+        let msat = payment.amount_sat * 1_000;
+        let at_s = self.clock_s();
+        let mut avoided = Vec::new();
+        let mut attempts = Vec::new();
+
+        for _ in 0..self.workload.routes {
+            let Some(arcs) = self.route(world, payment, &avoided) else { break };
+            let hops = world.network.hops(&arcs, msat);
+            let failed_hop = world.send(&hops);
+            attempts.push(PaymentAttempt { hops, failed_hop });
+
+            let Some(hop) = failed_hop else { return Outcome { attempts, is_delivered: true } };
+            avoided.push(arcs[hop]);
+            if hop > 0 {
+                self.failures[payment.sender].insert(arcs[hop], Failure { msat, at_s });
+            }
+        }
+        Outcome { attempts, is_delivered: false }
+    }
+
+    fn route(&self, world: &World<'_>, payment: Payment, avoided: &[usize]) -> Option<Vec<usize>> {
+        let msat = payment.amount_sat * 1_000;
+        let senders = self.workload.senders;
+        let best_without = |arcs: &[usize]| {
+            Routes::new(&world.network, payment.sender, msat, senders.preference(), arcs)
+                .to(payment.recipient)
+        };
+        if senders == Senders::Blind {
+            return best_without(avoided);
+        }
+
+        let mut unusable = world.network.leaving[payment.sender].clone();
+        unusable.retain(|arc| world.spendable_msat(*arc) < msat);
+        unusable.extend(avoided);
+
+        // An arc at which as much has failed recently is the last resort.
+        let recent = self.failures[payment.sender].iter().filter(|(_, failure)| {
+            failure.msat <= msat && self.clock_s() < failure.at_s + MEMORY_S
+        });
+        let doubtful: Vec<usize> = recent.map(|(arc, _)| arc).chain(&unusable).copied().collect();
+        best_without(&doubtful).or_else(|| best_without(&unusable))
+    }
+}
+
+fn payments_in(epochs: u16, per_day: u64) -> usize {
+    (u64::from(epochs) * EPOCH_S * per_day / DAY_S) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::train::b12::{Cut, Start, world};
+    use debal_fees::announced::Rounding;
+
+    fn hubs() -> Network {
+        world::piece(&world::shipped_graph().unwrap(), Cut::Hubs, 12).unwrap()
+    }
+
+    /// The same payment once in each epoch.
+    fn repeating(payment: Payment, routes: u8, senders: Senders) -> Customers {
+        let workload = Workload {
+            demand: Demand::None,
+            routes,
+            senders,
+            payments_per_day: 1,
+            gossip_minutes: 15,
+        };
+        let network = hubs();
+        let start = Start::Balanced.world(&network, 1);
+        let idle = Customers::new(&start, workload, LimitRule::Fixed, 0, 1).unwrap();
+        Customers { payments: vec![payment; 7], per_day: DAY_S / EPOCH_S, ..idle }
+    }
+
+    #[test]
+    fn a_second_route_avoids_the_empty_channel() {
+        let network = hubs();
+        let direct = network.arcs[0];
+        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 10_000 };
+
+        for (routes, failed) in [(1, 1), (3, 0)] {
+            let mut world = Start::Depleted.world(&network, 1);
+            world.local_msat[0] = 0;
+            let mut customers = repeating(payment, routes, Senders::Blind);
+            assert!(customers.pay_until(&mut world, FIRST_PAYMENT_S).unwrap().is_empty());
+
+            let attempts = customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
+            assert_eq!(attempts[0].failed_hop, Some(0));
+            assert_eq!(customers.totals.failed, failed);
+            assert_eq!(customers.totals.failed_first_attempts, 1);
+        }
+    }
+
+    #[test]
+    fn an_informed_sender_avoids_its_own_empty_channel_and_for_an_hour_a_failed_one() {
+        let network = hubs();
+        let direct = network.arcs[0];
+        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 10_000 };
+        let mut customers = repeating(payment, 1, Senders::Informed);
+
+        let mut world = Start::Balanced.world(&network, 1);
+        world.local_msat[0] = 0;
+        let detour = customers.route(&world, payment, &[]).unwrap();
+        world.local_msat[detour[1]] = 0;
+
+        let attempts = customers.pay_until(&mut world, FIRST_PAYMENT_S + 7 * EPOCH_S).unwrap();
+        let failed_hops: Vec<_> = attempts.iter().map(|attempt| attempt.failed_hop).collect();
+        assert_eq!(failed_hops, [Some(1), None, None, None, None, None, Some(1)]);
+    }
+
+    #[test]
+    fn ldk_tries_a_recipient_without_inbound_balance_until_the_limits_arrive() {
+        let network = hubs();
+        let mut world = Start::Balanced.world(&network, 1);
+        let recipient = 0;
+        for arc in &network.leaving[recipient] {
+            world.local_msat[arc ^ 1] = 0;
+        }
+
+        let mut customers =
+            repeating(Payment { sender: 1, recipient, amount_sat: 500_000 }, 6, Senders::Ldk);
+        customers.limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
+        customers.limits.follow_balances(&world, FIRST_PAYMENT_S);
+
+        let early = customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
+        assert!(early.len() > 1 && early.iter().all(|attempt| attempt.failed_hop.is_some()));
+
+        // Another sender, who has learned nothing.
+        customers.payments[1].sender = 2;
+        assert!(customers.pay_until(&mut world, FIRST_PAYMENT_S + 2 * EPOCH_S).unwrap().is_empty());
+        assert_eq!([customers.totals.failed, customers.totals.infeasible], [2, 2]);
+        assert_eq!(customers.totals.failed_htlcs, early.len() as u64);
+    }
+
+    #[test]
+    fn a_sender_keeps_to_its_own_limit() {
+        let network = hubs();
+        let direct = network.arcs[0];
+        let mut world = Start::Balanced.world(&network, 1);
+        world.local_msat[0] = direct.reserve_msat + 100_000_000;
+
+        // The balance would carry this payment, but the limit has been rounded down.
+        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 99_000 };
+        let mut customers = repeating(payment, 6, Senders::Ldk);
+        customers.limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
+        customers.limits.follow_balances(&world, FIRST_PAYMENT_S);
+        assert!(customers.limits.enforced_msat(0) < payment.amount_sat * 1_000);
+
+        customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
+        assert_eq!([customers.totals.failed, customers.totals.failed_htlcs], [0, 0]);
+    }
+}

@@ -1,0 +1,118 @@
+//! The payments of B12's customers. Every method gets the same ones.
+
+use crate::train::group::demand;
+use crate::train::group::world::Network;
+use clap::ValueEnum;
+use debal_plan::topology::random::{Weighted, normal, stream};
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+use serde::Serialize;
+
+const TRIPLES_PER_NODE: usize = 2;
+/// The log-normal amounts of the triples.
+const MEDIAN_SAT: f64 = 200_000.0;
+const SIGMA: f64 = 1.2;
+const LARGEST_SAT: f64 = 5_000_000.0;
+
+/// Who pays whom.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Demand {
+    /// No customers: the measures at rest
+    None,
+    /// One amount goes around a fixed triple of nodes, so no node's total drifts
+    Triples,
+    /// The real amounts of b11, a fifth of them one-way, so the nodes' totals drift
+    Drifting,
+    /// Like triples, but each amount goes around a new triple
+    Strangers,
+    /// Half triples and half strangers
+    Mixed,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Payment {
+    pub(super) sender: usize,
+    pub(super) recipient: usize,
+    pub(super) amount_sat: u64,
+}
+
+/// A node is drawn by the root of its capacity. At least three nodes have a channel.
+fn around_triples(network: &Network, demand: Demand, count: usize, seed: u64) -> Vec<Payment> {
+    let rng = &mut stream(seed, "b12 triples", 0);
+    let popularity = |arcs: &Vec<usize>| {
+        arcs.iter().map(|arc| network.arcs[*arc].capacity_sat as f64).sum::<f64>().sqrt()
+    };
+    let nodes = Weighted::new(network.leaving.iter().map(popularity));
+
+    let draw_triple = |rng: &mut ChaCha8Rng| {
+        let mut triple = Vec::new();
+        while triple.len() < 3 {
+            triple.extend(nodes.draw(rng).filter(|node| !triple.contains(node)));
+        }
+        triple
+    };
+    let recurring: Vec<_> =
+        (0..TRIPLES_PER_NODE * network.leaving.len()).map(|_| draw_triple(rng)).collect();
+
+    let around_one = || {
+        let recurs = demand == Demand::Triples || (demand == Demand::Mixed && rng.random());
+        let triple = if recurs {
+            &recurring[rng.random_range(0..recurring.len())]
+        } else {
+            &draw_triple(rng)
+        };
+        let amount_sat = (MEDIAN_SAT * (SIGMA * normal(rng)).exp()).min(LARGEST_SAT) as u64;
+        [0, 1, 2].map(|leg| Payment {
+            sender: triple[leg],
+            recipient: triple[(leg + 1) % 3],
+            amount_sat,
+        })
+    };
+    std::iter::repeat_with(around_one).flatten().take(count).collect()
+}
+
+fn drifting(network: &Network, count: usize, seed: u64) -> Vec<Payment> {
+    let untimed = |demand::Payment { sender, recipient, amount_sat, .. }| Payment {
+        sender,
+        recipient,
+        amount_sat,
+    };
+    demand::basic_payments(network, count, seed).into_iter().map(untimed).collect()
+}
+
+impl Demand {
+    pub(super) fn payments(self, network: &Network, count: usize, seed: u64) -> Vec<Payment> {
+        match self {
+            Self::None => Vec::new(),
+            Self::Triples | Self::Strangers | Self::Mixed => {
+                around_triples(network, self, count, seed)
+            }
+            Self::Drifting => drifting(network, count, seed),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::train::b12::{Cut, world};
+
+    #[test]
+    fn only_the_drifting_demand_changes_the_totals() {
+        let network = world::piece(&world::shipped_graph().unwrap(), Cut::Hubs, 12).unwrap();
+        let keeps_totals = |payments: Vec<Payment>| {
+            let mut net_sat = [0; 12];
+            for Payment { sender, recipient, amount_sat } in payments {
+                net_sat[sender] -= amount_sat.cast_signed();
+                net_sat[recipient] += amount_sat.cast_signed();
+            }
+            net_sat == [0; 12]
+        };
+
+        for demand in [Demand::Triples, Demand::Strangers, Demand::Mixed] {
+            assert!(keeps_totals(around_triples(&network, demand, 60, 1)));
+        }
+        assert!(!keeps_totals(drifting(&network, 60, 1)));
+    }
+}

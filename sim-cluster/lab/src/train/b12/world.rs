@@ -1,0 +1,146 @@
+//! The start of B12: a piece of a public graph, and its balances.
+
+use super::{Cut, Members, Start};
+use crate::train::group::world::{Network, World};
+use crate::train::world::{Channel, State};
+use crate::train::{Error, failure};
+use debal_plan::topology::Graph;
+use debal_plan::topology::random::stream;
+use rand::Rng;
+use rand::seq::SliceRandom;
+use std::borrow::Cow;
+use std::cmp::Reverse;
+
+/// `agent/plan/data/NOTICE` says where it is from.
+static SHIPPED: &[u8] =
+    include_bytes!("../../../../../agent/plan/data/ln-2026-02-03-0200-walk-1.jsonl.gz");
+
+/// The share of a channel's capacity that its full end holds.
+const FULL_PERCENT: u64 = 97;
+/// The share of channels whose cheaper end is the full one, as on mainnet.
+const CHEAPER_END_FULL: f64 = 0.8;
+/// The share of mainnet's channels that are within a tenth of one end.
+const MAINNET_DEPLETED: f64 = 0.6;
+
+pub(super) fn shipped_graph() -> Result<Graph, Error> {
+    let name = "ln-2026-02-03-0200-walk-1 (shipped)";
+    let text = debal_plan::topology::unpack(name, SHIPPED).map_err(failure)?;
+    debal_plan::topology::lngraph::parse(name, &text).map_err(failure)
+}
+
+/// A node without a channel to another hub is left out.
+fn hubs(graph: &Graph, nodes: usize) -> Graph {
+    let whole = Network::with_smallest(graph, 0);
+    let mut chosen: Vec<usize> = (0..graph.nodes.len()).collect();
+    chosen.sort_by_key(|node| Reverse(whole.leaving[*node].len()));
+    chosen.truncate(nodes);
+
+    let is_joined =
+        |node: &usize| whole.leaving[*node].iter().any(|arc| chosen.contains(&whole.arcs[*arc].to));
+    let mut joined: Vec<usize> = chosen.iter().copied().filter(is_joined).collect();
+    joined.sort_unstable();
+    graph.induced(&joined)
+}
+
+/// The same piece for every seed. Each end of a channel keeps a reserve of 1 %.
+pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Error> {
+    let available = graph.nodes.len();
+    if available < nodes {
+        return Err(failure(format!(
+            "the graph has {available} nodes, fewer than {nodes}; use a larger --graph or fewer \
+             --nodes"
+        )));
+    }
+
+    let piece = match cut {
+        Cut::Hubs => hubs(graph, nodes),
+        Cut::Walk => debal_plan::topology::cut(graph, nodes, 1).map_err(failure)?,
+    };
+    let mut network = Network::with_smallest(&piece, 0);
+    if network.arcs.is_empty() {
+        return Err(failure("the piece has no channel that is enabled in both directions"));
+    }
+
+    for arc in &mut network.arcs {
+        arc.reserve_msat = arc.capacity_sat * 10;
+    }
+    Ok(network)
+}
+
+/// The share of a channel's capacity that its emptier end holds.
+fn mainnet_share(rng: &mut impl Rng) -> f64 {
+    let depth: f64 = rng.random();
+    if rng.random_bool(MAINNET_DEPLETED) { 0.01 + 0.09 * depth * depth } else { 0.1 + 0.4 * depth }
+}
+
+impl Start {
+    /// Every node is a member.
+    pub(super) fn world(self, network: &Network, seed: u64) -> World<'_> {
+        let rng = &mut stream(seed, "b12 balances", 0);
+        let mut local_msat = Vec::new();
+
+        for [there, back] in network.arcs.as_chunks::<2>().0 {
+            let is_first_cheaper = there.policy.ppm < back.policy.ppm;
+            let is_first_full = rng.random_bool(CHEAPER_END_FULL) == is_first_cheaper;
+            let percent_sat = |percent: u64| there.capacity_sat * percent / 100;
+            let first_sat = match self {
+                Self::Balanced => percent_sat(50),
+                Self::Depleted if is_first_full => percent_sat(FULL_PERCENT),
+                Self::Depleted => percent_sat(100 - FULL_PERCENT),
+                Self::Mainnet => {
+                    let emptier_sat = (there.capacity_sat as f64 * mainnet_share(rng)) as u64;
+                    if is_first_full { there.capacity_sat - emptier_sat } else { emptier_sat }
+                }
+            };
+
+            local_msat.extend([first_sat * 1_000, (there.capacity_sat - first_sat) * 1_000]);
+        }
+
+        let members = (0..network.leaving.len()).collect();
+        World { network: Cow::Borrowed(network), members, local_msat }
+    }
+}
+
+impl Members {
+    /// `world` has every node as a member.
+    pub(super) fn select(self, mut world: World<'_>, seed: u64) -> World<'_> {
+        if self == Self::Third {
+            world.members.shuffle(&mut stream(seed, "b12 members", 0));
+            world.members.truncate(world.members.len().div_ceil(3));
+        }
+        world
+    }
+}
+
+/// The first arc of each channel between two members.
+fn inner_channels<'w>(world: &'w World<'_>) -> impl Iterator<Item = usize> + 'w {
+    let is_inner = |number: &usize| {
+        let arc = world.network.arcs[*number];
+        world.members.contains(&arc.from) && world.members.contains(&arc.to)
+    };
+    (0..world.local_msat.len()).step_by(2).filter(is_inner)
+}
+
+/// The channels between members, as the models of other methods take them.
+pub(super) fn state(world: &World<'_>) -> State {
+    let channel = |number: usize| {
+        let arc = world.network.arcs[number];
+        Channel {
+            ends: [arc.from as u32, arc.to as u32],
+            capacity_msat: arc.capacity_sat * 1_000,
+            held_msat: world.local_msat[number],
+        }
+    };
+    let channels = inner_channels(world).map(channel).collect();
+    State { nodes: world.network.leaving.len() as u32, channels }
+}
+
+/// `held_msat` has the balance of the first end of each channel of [`state`].
+pub(super) fn with_balances<'a>(world: &World<'a>, held_msat: &[u64]) -> World<'a> {
+    let mut changed = world.clone();
+    for (arc, first_msat) in inner_channels(world).zip(held_msat) {
+        changed.local_msat[arc] = *first_msat;
+        changed.local_msat[arc + 1] = world.network.arcs[arc].capacity_sat * 1_000 - first_msat;
+    }
+    changed
+}

@@ -1,0 +1,40 @@
+//! `debal learn ... --what demand`: the GNN that forecasts a group's forwards.
+
+use super::args::Evaluate;
+use super::balances::Recipe;
+use super::{Shown, files, show};
+use crate::train::Error;
+use crate::train::arcs::demand::{self, Divergences, STEPS};
+use crate::train::stats::Row;
+use debal_learn::gnn::demand::{DemandGnn, MODEL, NAME};
+
+/// The columns of an evaluation, each with its mean number of counted forwards for each arc.
+const HISTORIES: [(&str, f64); 2] = [("short_history", 0.3), ("long_history", 10.0)];
+
+pub(crate) const DEMAND: Recipe = Recipe {
+    name: NAME,
+    steps: STEPS,
+    fit: demand::train,
+    data: "generated graphs of 6 to 100 nodes, senders and payments; new counts in each step",
+    label: "a forward's arc",
+};
+
+pub(crate) fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
+    let path = given.model.as_deref();
+    let model = DemandGnn::new(&files::read_model(path, MODEL)?)
+        .map_err(|refused| files::content(path, &refused))?;
+
+    let mut rows = ["learned", "counts alone", "no forecast"].map(Row::new);
+    for seed in 0..given.seeds as u64 {
+        for (metric, history) in HISTORIES {
+            let Divergences { gnn, counts, uniform } = demand::evaluate(&model, history, seed)?;
+            for (row, divergence) in rows.iter_mut().zip([gnn, counts, uniform]) {
+                row.push(metric, divergence);
+            }
+        }
+    }
+
+    let table = show::table(&rows, &HISTORIES.map(|(metric, _)| metric));
+    let text = format!("Divergence from the true demand, in nats; lower is better:\n{table}");
+    Ok(Shown { json: show::json(NAME, given.seeds, &rows), text })
+}

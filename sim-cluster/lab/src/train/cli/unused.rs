@@ -1,0 +1,39 @@
+//! Finds the options that the chosen model does not use.
+//!
+//! An unused file is refused, because the figures would be taken for that file's. Other unused
+//! options get a warning.
+
+use super::args::{Command, DEFAULT_SEED, DEFAULT_SEEDS, Evaluate, What};
+use crate::train::Error;
+
+/// Refuses a file that the evaluation would not read.
+pub(super) fn check_files(given: &Evaluate) -> Result<(), Error> {
+    let reads_graph = matches!(given.what, What::Balances);
+    let has_no_samples = given.seeds == 0 && !given.announced;
+
+    let problem = if given.graph.is_some() && !reads_graph {
+        "only --what balances reads --graph; remove it to evaluate on generated \
+         networks"
+    } else if has_no_samples && (given.model.is_some() || given.graph.is_some()) {
+        "--seeds 0 takes no sample, so --model and --graph would not be evaluated"
+    } else {
+        return Ok(());
+    };
+    Err(Error::Usage(problem.to_owned()))
+}
+
+/// A sentence for each other option that has no effect.
+pub(super) fn warnings(command: &Command) -> Vec<&'static str> {
+    let cases = match command {
+        Command::Train(given) => vec![(
+            given.seed != DEFAULT_SEED && given.resume,
+            "--seed has no effect with --resume, which uses the checkpoint's seed",
+        )],
+        Command::Evaluate(given) => vec![(
+            given.seeds != DEFAULT_SEEDS && given.announced,
+            "--seeds has no effect with --announced",
+        )],
+        Command::Export { .. } => Vec::new(),
+    };
+    cases.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect()
+}

@@ -1,0 +1,224 @@
+//! A group with the goal `balance`, on the members' own managers, consent and planner. B12 measures
+//! it, and the tests check its properties.
+//!
+//! The members' own circular payments are left out, unless [`Settings::pays_alone`] is set.
+
+#[cfg(test)]
+mod bounds;
+pub(crate) mod exact;
+#[cfg(test)]
+mod networks;
+mod own_payments;
+#[cfg(test)]
+mod reasons;
+#[cfg(test)]
+mod tests;
+
+use super::history::Histories;
+use super::manager::{LiquidityManager, Quotes};
+use super::run::Run;
+use super::world::{World, key};
+use super::{EPOCH_S, START_S};
+use crate::train::Error;
+use crate::train::keeper::FIXED_FEES;
+use crate::train::ldk::PaymentAttempt;
+use debal_fees::learn::pricing::Tuning;
+use debal_liquidity::{Goal, Policy};
+use debal_protocol::cycles::demand::Forecaster;
+use debal_protocol::cycles::{CreditLimits, Member, NodeKey};
+use debal_rebalance::group::{Prior, Scoring};
+use debal_rebalance::keeper::{Advisor, GroupTerms, Terms};
+use std::collections::BTreeSet;
+
+/// The settings of every member.
+#[derive(Clone)]
+pub(crate) struct Settings {
+    pub(crate) policy: Policy,
+    pub(crate) prior: Prior,
+    pub(crate) scoring: Scoring,
+    pub(crate) credit: CreditLimits,
+    pub(crate) trusted_band_ppm: u32,
+    pub(crate) exposure_sat: u64,
+    /// Whether the world's other nodes are members whose agents are offline, or non-members.
+    pub(crate) are_others_offline: bool,
+    /// Whether the members send their own circular payments for the needs that cycles leave.
+    pub(crate) pays_alone: bool,
+}
+
+impl Default for Settings {
+    /// Those of `debal init` with the goal `balance` and shared counts. A network of members has
+    /// no balance to estimate.
+    fn default() -> Self {
+        let mut policy = Terms::default_policy();
+        policy.goal = Goal::Balance;
+        Self {
+            policy,
+            prior: Prior::Fixed,
+            scoring: Scoring { forecaster: Some(Forecaster::Gnn), ..Scoring::default() },
+            credit: CreditLimits::default(),
+            trusted_band_ppm: 0,
+            exposure_sat: GroupTerms::with_default_limits().exposure_sat,
+            are_others_offline: true,
+            pays_alone: false,
+        }
+    }
+}
+
+/// Members that all trust each other.
+pub(crate) struct Lenders<'a> {
+    pub(crate) run: Run<'a, LiquidityManager>,
+    epoch: u64,
+    /// The balances that the last passes have read.
+    passed_msat: Vec<u64>,
+    histories: Histories,
+    pays_alone: bool,
+    /// The fees of the members' own circular payments.
+    own_fees_msat: u64,
+}
+
+impl<'a> Lenders<'a> {
+    pub(crate) fn new(world: World<'a>, settings: &Settings) -> Result<Self, Error> {
+        let online: BTreeSet<NodeKey> = world.members.iter().copied().map(key).collect();
+        let mut roster = online.clone();
+        if settings.are_others_offline {
+            roster.extend((0..world.network.leaving.len()).map(key));
+        }
+
+        let manager = |node: &usize| {
+            let policy = settings.policy.clone();
+            let advisor = Advisor::default();
+            let tuning = Tuning::default();
+            let mut manager =
+                LiquidityManager::new(&world, *node, policy, advisor, FIXED_FEES, tuning)?;
+            manager.partners.trusted = &roster - &BTreeSet::from([key(*node)]);
+            manager.trusted_band_ppm = settings.trusted_band_ppm;
+            manager.exposure_sat = settings.exposure_sat;
+            Ok(manager)
+        };
+        let managers = world.members.iter().map(manager).collect::<Result<_, Error>>()?;
+
+        let mut run = Run::new(world, settings.prior, managers);
+        run.offline = &roster - &online;
+        run.now_s = START_S + EPOCH_S;
+        for agent in &mut run.agents {
+            agent.member = Member::new(key(agent.lone.node), settings.credit, []);
+            agent.planner = agent.planner.clone().with_scoring(settings.scoring.clone());
+        }
+
+        let mut histories = Histories::new(&run.world.network);
+        histories.begin(&run.world, run.now_s);
+
+        let mut lenders = Self {
+            run,
+            epoch: 0,
+            passed_msat: Vec::new(),
+            histories,
+            pays_alone: settings.pays_alone,
+            own_fees_msat: 0,
+        };
+        lenders.pass()?;
+        Ok(lenders)
+    }
+
+    /// Runs the next epoch, and returns whether a cycle has committed.
+    pub(crate) fn step(&mut self) -> Result<bool, Error> {
+        self.step_with(|_, _| Ok(Vec::new()))
+    }
+
+    /// The same while `customers` send the payments that are due at each time.
+    pub(crate) fn step_with(
+        &mut self,
+        mut customers: impl FnMut(&mut World<'a>, u64) -> Result<Vec<PaymentAttempt>, Error>,
+    ) -> Result<bool, Error> {
+        self.epoch += 1;
+        let moved_sat = self.run.tally.moved_sat;
+
+        while self.run.now_s < START_S + (self.epoch + 1) * EPOCH_S {
+            let wakeup = self.run.tick()?;
+            if wakeup.is_turn_over && self.has_use_for_bids() {
+                self.note_needed_prices();
+            }
+
+            let has_new_balances = self.passed_msat != self.run.world.local_msat;
+            let pays_alone = wakeup.is_turn_over && self.pays_alone;
+            if wakeup.needs_offers || pays_alone || (wakeup.is_turn_over && has_new_balances) {
+                self.pass()?;
+            }
+            if pays_alone {
+                self.send_own_payments()?;
+            }
+            self.run.advance();
+
+            let attempts = customers(&mut self.run.world, self.run.now_s)?;
+            self.record(&attempts);
+        }
+        Ok(self.run.tally.moved_sat > moved_sat)
+    }
+
+    /// Shows payments to the members that they have passed.
+    fn record(&mut self, attempts: &[PaymentAttempt]) {
+        let network = &self.run.world.network;
+        let mut passed = BTreeSet::new();
+        for PaymentAttempt { hops, failed_hop } in attempts {
+            self.histories.record(network, hops, *failed_hop, self.run.now_s);
+            let arcs = hops.iter().map(|(arc, _)| network.arcs[*arc]);
+            passed.extend(arcs.flat_map(|arc| [arc.from, arc.to]));
+        }
+
+        for place in 0..self.run.agents.len() {
+            if passed.contains(&self.run.world.members[place]) {
+                self.run.read_node(place);
+            }
+        }
+    }
+
+    /// The members' costs of cycles, of routing rebates, and of their own circular payments.
+    pub(crate) fn fees_msat(&self) -> u64 {
+        let cycles = self.run.agents.iter().flat_map(|agent| agent.member.committed_since(0));
+        let cycles_msat: u64 = cycles.map(|cycle| cycle.cost_msat().max(0).unsigned_abs()).sum();
+        cycles_msat + self.run.tally.rebate_fees_msat + self.own_fees_msat
+    }
+
+    /// The members that have used up `group.rebate_fees_sat`, and so forward no cycle (L8).
+    pub(crate) fn members_at_fee_limit(&self) -> usize {
+        self.run.agents.iter().filter(|agent| agent.member.offers().opens_only).count()
+    }
+
+    /// Saves the time of the planners that a run of `epochs` will not use.
+    pub(crate) fn mute_idle_planners(&mut self, epochs: u64) {
+        if !self.has_use_for_bids() && !self.pays_alone {
+            let leaders: BTreeSet<usize> =
+                (1..=epochs).map(|epoch| self.run.leader(epoch)).collect();
+            for (place, agent) in self.run.agents.iter_mut().enumerate() {
+                agent.follows_gossip = leaders.contains(&place);
+            }
+        }
+    }
+
+    /// A bid pays only nodes that do not lend.
+    fn has_use_for_bids(&self) -> bool {
+        self.run.agents.len() < self.run.world.network.leaving.len()
+    }
+
+    fn pass(&mut self) -> Result<(), Error> {
+        let run = &mut self.run;
+        self.histories.sample(&run.world, run.now_s);
+        for agent in &mut run.agents {
+            let history = &self.histories.nodes[agent.lone.node];
+            let member = Some(&agent.member);
+            let world = agent.cheating.view(&run.world);
+            agent.lone.pass(&world, history, member, Quotes::new(), run.now_s)?;
+        }
+        self.passed_msat.clone_from(&run.world.local_msat);
+        Ok(())
+    }
+
+    fn note_needed_prices(&mut self) {
+        let run = &mut self.run;
+        for agent in run.agents.iter_mut().filter(|agent| !agent.member.corrections().is_empty()) {
+            let leader = key(agent.lone.node);
+            let needed_ppm = agent.planner.needed_bids_in(&run.first_request, leader, run.now_s);
+            agent.member.note_needed_prices(&needed_ppm);
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The lenders' own circular payments, for the needs that no longer wait for cycles (L6).
+
+use super::Lenders;
+use crate::train::Error;
+use crate::train::group::world::World;
+use crate::train::ldk::PaymentAttempt;
+use debal_protocol::cycles::{Cycle, Outcome};
+use debal_rebalance::engine::node::Graph;
+
+/// The most that leaves an arc within the default band, and no further from half.
+fn harmless_msat(world: &World<'_>, arc: usize) -> u64 {
+    let band_msat = world.network.arcs[arc].capacity_sat * 10 * super::exact::FLOOR_PERCENT;
+    world.local_msat[arc].saturating_sub(world.local_msat[arc ^ 1].max(band_msat))
+}
+
+/// The graph in which HTLC limits keep `payer` from harming the other members' channels.
+fn permitted_graph(world: &World<'_>, payer: usize) -> Graph {
+    let mut graph = world.network.graph.clone();
+    for (number, arc) in world.network.arcs.iter().enumerate() {
+        let ends = [arc.from, arc.to];
+        let is_partners =
+            !ends.contains(&payer) && ends.iter().any(|node| world.members.contains(node));
+
+        if is_partners && let Some(policy) = &mut graph.edges[number / 2].policies[number % 2] {
+            policy.max_msat = policy.max_msat.min(harmless_msat(world, number));
+            policy.disabled |= policy.max_msat == 0;
+        }
+    }
+    graph
+}
+
+impl Lenders<'_> {
+    /// It follows a pass.
+    pub(super) fn send_own_payments(&mut self) -> Result<(), Error> {
+        let run = &mut self.run;
+        let mut attempts = Vec::new();
+
+        for agent in run.agents.iter_mut().filter(|agent| agent.lone.would_pay_alone()) {
+            let payer = agent.lone.node;
+            agent.planner.set_graph(&permitted_graph(&run.world, payer), run.now_s);
+
+            let send = |cycle: &Cycle| {
+                let outcome = run.world.pay(cycle, payer);
+                run.tally.count(cycle, outcome);
+
+                let failed_hop = match outcome {
+                    Outcome::RolledBack { hop, .. } => Some(hop.into()),
+                    _ => None,
+                };
+                if failed_hop.is_none() {
+                    self.own_fees_msat += cycle.fee_msat();
+                }
+
+                let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
+                let hops = run.world.arcs(cycle, payer).into_iter().zip(amounts).collect();
+                attempts.push(PaymentAttempt { hops, failed_hop });
+                outcome
+            };
+            agent.lone.rebalance(&mut agent.planner, send, run.now_s)?;
+            agent.planner.set_graph(&run.world.network.graph, run.now_s);
+        }
+
+        self.record(&attempts);
+        Ok(())
+    }
+}

@@ -1,0 +1,517 @@
+//! A member's liquidity manager: the agent's passes, and its book.
+//!
+//! A pass gets no graph, so it searches for no route. The planner, as a group of one, supplies
+//! the lone quotes and routes instead, within the pass's bids and asks.
+
+use super::history::{Histories, History};
+use super::run::Manager;
+use super::world::{World, channel, key};
+use super::{CYCLES_PER_PLAN, DAY_S, EPOCH_S, PLANS, START_S};
+use crate::train::fees::{self, FeeManager};
+use crate::train::keeper::{TERMS, node_state};
+use crate::train::{Error, failure};
+use async_trait::async_trait;
+use debal_fees::learn::pricing::Tuning;
+use debal_fees::learned::RefillCosts;
+use debal_fees::state::{Alternative, Peer};
+use debal_fees::{NodeState, Rules};
+use debal_liquidity::{
+    Limit, Method, Need, Policy, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
+};
+use debal_protocol::cycles::participant::PassReading;
+use debal_protocol::cycles::{
+    Attempt, ChannelSummary, Credit, Cycle, Member, NodeKey, Offers, Outcome, PaybackRoom, Summary,
+    Tiers,
+};
+use debal_rebalance::engine::node::{Channel, Graph, Info};
+use debal_rebalance::group::Planner;
+use debal_rebalance::keeper::NodeSnapshot;
+use debal_rebalance::keeper::lending::Partners;
+use debal_rebalance::keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory};
+use debal_rebalance::keeper::{
+    Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTerms, payback,
+};
+use debal_types::{Bounded, ChannelId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::task::{Context, Poll, Waker};
+
+const HEIGHT: u32 = 900_000;
+
+/// Lone quotes, by target channel.
+pub(crate) type Quotes = BTreeMap<u64, Vec<Quote>>;
+
+enum Purpose {
+    Fees,
+    Rebalancing(Quotes),
+}
+
+/// The fee learner and the route search of one pass.
+struct PassAdvisers<'a> {
+    fee_manager: &'a mut FeeManager,
+    sets_fees: bool,
+    quotes: Quotes,
+    /// The needs for which quotes were requested.
+    needs: BTreeMap<u64, Need>,
+}
+
+#[async_trait(?Send)]
+impl Advisers for PassAdvisers<'_> {
+    fn fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
+        if self.sets_fees {
+            self.fee_manager.decide(rules, state, costs)
+        } else {
+            self.fee_manager.unchanged()
+        }
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
+        self.needs.insert(need.channel, need.clone());
+        self.quotes.remove(&need.channel).unwrap_or_default().into_iter().map(Ok).collect()
+    }
+}
+
+/// The peer of an arc, with the other nodes' first rates towards it.
+fn peer(world: &World<'_>, arc: usize) -> Peer {
+    let network = &world.network;
+    let towards = network.leaving[network.arcs[arc].to].iter().map(|away| away ^ 1);
+    let alternatives = towards.filter(|other| *other != arc).map(|other| Alternative {
+        capacity: network.arcs[other].capacity_sat.cast_signed(),
+        fee_ppm: network.arcs[other].policy.ppm.cast_signed(),
+        disabled: false,
+    });
+    let alternatives = Some(alternatives.collect());
+    Peer { alias: String::new(), num_channels: 0, total_capacity: 0, alternatives }
+}
+
+fn cycle_costs(member: &Member, now_s: u64) -> Spent {
+    let over = |span_s: u64| member.spent_msat((now_s - span_s) * 1_000);
+    Spent::new(over(3_600), over(DAY_S))
+}
+
+/// The offers that a member makes to itself. Its payments use them up.
+struct LoneOffers(BTreeMap<ChannelId, ChannelSummary>);
+
+impl LoneOffers {
+    fn has_bids(&self) -> bool {
+        self.0.values().any(|channel| channel.receive.total_sat() > 0)
+    }
+
+    fn change(&mut self, id: u64, change: impl FnOnce(&mut ChannelSummary)) {
+        if let Some(channel) = self.0.get_mut(&ChannelId(id)) {
+            change(channel);
+        }
+    }
+
+    /// The target channel of a cycle, and its quote.
+    fn quote(&self, cycle: &Cycle) -> Option<(u64, Quote)> {
+        let first = cycle.hops.first()?;
+        let sat = cycle.amount_msat() / 1_000;
+        let loss_msat = self.0.get(&first.channel)?.send.price_msat(sat * 1_000)?;
+        let quote = Quote::new(Method::Circular, sat, cycle.fee_msat(), cycle.fee_msat());
+        let source = Source::new(first.channel.0, "", loss_msat);
+        Some((cycle.hops.last()?.channel.0, quote.with_source(source)))
+    }
+}
+
+pub(crate) struct LiquidityManager {
+    pub(crate) node: usize,
+    /// The other members, under the goal `balance`.
+    pub(crate) partners: Partners,
+    /// `group.trusted_band`.
+    pub(crate) trusted_band_ppm: u32,
+    /// The most that one pass offers in each direction of a peer.
+    pub(crate) exposure_sat: u64,
+    /// By peer: the forwards that it has counted before the run.
+    pub(crate) earlier_forwards: BTreeMap<NodeKey, u32>,
+    queue: ApprovalQueue,
+    memory: Memory,
+    rules: Rules,
+    fee_manager: FeeManager,
+    /// Without forwards.
+    state: NodeState,
+    /// The results of the last pass, and its time.
+    needs: BTreeMap<u64, Need>,
+    offers: GroupOffers,
+    awaiting_cycles: BTreeSet<u64>,
+    passed_s: u64,
+}
+
+impl LiquidityManager {
+    pub(crate) fn new(
+        world: &World<'_>,
+        node: usize,
+        policy: Policy,
+        advisor: Advisor,
+        rules: &str,
+        tuning: Tuning,
+    ) -> Result<Self, Error> {
+        let queue = ApprovalQueue::new(TERMS, Book::default());
+        queue.set_policy(policy);
+        queue.set_advisor(advisor);
+        let channels = world.network.leaving[node].iter().map(|number| {
+            let arc = &world.network.arcs[*number];
+            (channel(*number).0, arc.capacity_sat, arc.policy)
+        });
+        let mut state = node_state(channels, START_S).map_err(failure)?;
+        state.node.block_height = HEIGHT.into();
+        for (channel, arc) in state.channels.iter().zip(&world.network.leaving[node]) {
+            state.node.peers.insert(channel.remote_pubkey.clone(), peer(world, *arc));
+        }
+        let mut fee_manager = FeeManager::default();
+        fee_manager.tuning = tuning;
+        Ok(Self {
+            node,
+            partners: Partners::default(),
+            trusted_band_ppm: 0,
+            exposure_sat: GroupTerms::with_default_limits().exposure_sat,
+            earlier_forwards: BTreeMap::new(),
+            queue,
+            memory: Memory::default(),
+            rules: fees::compile(rules).map_err(failure)?,
+            fee_manager,
+            state,
+            needs: BTreeMap::new(),
+            offers: GroupOffers::default(),
+            awaiting_cycles: BTreeSet::new(),
+            passed_s: START_S,
+        })
+    }
+
+    fn snapshot(&self, world: &World<'_>, now_s: u64) -> NodeSnapshot {
+        let channels = world.network.leaving[self.node].iter().map(|number| Channel {
+            id: channel(*number).0,
+            peer: key(world.network.arcs[*number].to).into(),
+            name: String::new(),
+            capacity_sat: world.network.arcs[*number].capacity_sat,
+            local_sat: world.local_sat(*number),
+            commitment_sat: 0,
+            can_send_sat: world.spendable_msat(*number) / 1_000,
+            can_receive_sat: world.spendable_msat(number ^ 1) / 1_000,
+            usable: true,
+            htlcs: Vec::new(),
+            splice: None,
+        });
+        let info = Info { key: key(self.node).into(), name: String::new(), height: HEIGHT };
+        NodeSnapshot { info, channels: channels.collect(), graph: Graph::default(), now_s }
+    }
+
+    fn node_state(&self, world: &World<'_>, history: &History, now_s: u64) -> NodeState {
+        let mut state = self.state.clone();
+        for (channel, arc) in state.channels.iter_mut().zip(&world.network.leaving[self.node]) {
+            channel.funds.local_balance = world.local_sat(*arc).cast_signed();
+            channel.funds.remote_balance = world.local_sat(arc ^ 1).cast_signed();
+            channel.local_policy.fee_ppm = world.network.arcs[*arc].policy.ppm.cast_signed();
+        }
+        state.node.now = now_s.cast_signed();
+        let since_s = now_s - u64::from(TERMS.demand_days) * DAY_S;
+        state.node.forwards = history.forwards_since(since_s).to_vec();
+        state.node.failed_forwards = history.failed_since(since_s).to_vec();
+        state
+    }
+
+    /// Runs a pass that also decides fees, and sets them.
+    pub(crate) fn set_fees(
+        &mut self,
+        world: &mut World<'_>,
+        histories: &Histories,
+        member: Option<&Member>,
+        now_s: u64,
+    ) -> Result<(), Error> {
+        let history = &histories.nodes[self.node];
+        let arcs = world.network.leaving[self.node].clone();
+        let policies = self.decide(world, history, member, Purpose::Fees, now_s)?;
+        if let Some(fault) = &self.fee_manager.fault {
+            return Err(failure(fault));
+        }
+        for arc in arcs {
+            if let Some(policy) = policies.get(&channel(arc).0) {
+                world.set_fee(arc, policy.fee_ppm.unsigned_abs());
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a pass, which renews the needs and the offers.
+    pub(crate) fn pass(
+        &mut self,
+        world: &World<'_>,
+        history: &History,
+        member: Option<&Member>,
+        quotes: Quotes,
+        now_s: u64,
+    ) -> Result<(), Error> {
+        self.decide(world, history, member, Purpose::Rebalancing(quotes), now_s).map(drop)
+    }
+
+    fn decide(
+        &mut self,
+        world: &World<'_>,
+        history: &History,
+        member: Option<&Member>,
+        purpose: Purpose,
+        now_s: u64,
+    ) -> Result<FeePolicies, Error> {
+        let snapshot = self.snapshot(world, now_s);
+        let mut inputs =
+            Inputs::new(&snapshot, &self.rules, self.node_state(world, history, now_s));
+        inputs.demand = Some(self.fee_manager.read(&history.fees, &inputs.state));
+        inputs.income_msat = Some(history.income_msat(now_s));
+        let mut terms = GroupTerms::with_default_limits();
+        terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
+        terms.has_partners = member.is_some();
+        terms.trusted_band_ppm = self.trusted_band_ppm;
+        terms.exposure_sat = self.exposure_sat;
+        if let Some(member) = member {
+            terms.partners =
+                Partners { corrections: member.corrections(), ..self.partners.clone() };
+            let cost = |cycle: &Attempt| {
+                (cycle.peers[0], cycle.started_ms / 1_000, cycle.cost_msat().max(0).unsigned_abs())
+            };
+            terms.costs = member.committed_since(0).map(cost).collect();
+            inputs.cycle_fees = cycle_costs(member, now_s);
+            let noted = self
+                .queue
+                .update(|book| debal_rebalance::keeper::note_cycle_purchases(book, member));
+            noted.and_then(|()| self.mirror_cycles(member, now_s)).map_err(failure)?;
+        }
+        inputs.group = Some(terms);
+        let mut advisers = PassAdvisers {
+            fee_manager: &mut self.fee_manager,
+            sets_fees: matches!(purpose, Purpose::Fees),
+            quotes: if let Purpose::Rebalancing(quotes) = purpose { quotes } else { Quotes::new() },
+            needs: BTreeMap::new(),
+        };
+        // Without a graph nothing waits, so the pass needs no runtime.
+        let context = &mut Context::from_waker(Waker::noop());
+        let polled = std::pin::pin!(self.queue.run_pass(inputs, &mut self.memory, &mut advisers))
+            .poll(context);
+        let Poll::Ready(decision) = polled else {
+            return Err(failure("a pass of the liquidity manager has blocked"));
+        };
+        let decision = decision.map_err(failure)?;
+        self.needs = advisers.needs;
+        self.offers = decision.offers.unwrap_or_default();
+        for (peer, count) in
+            self.offers.lending.iter_mut().flat_map(|limits| &mut limits.forward_counts)
+        {
+            *count += self.earlier_forwards.get(peer).copied().unwrap_or(0);
+        }
+        let corrections = member.map(Member::corrections).unwrap_or_default();
+        self.awaiting_cycles = self.offers.awaiting_cycles(&corrections);
+        self.passed_s = now_s;
+        Ok(decision.fees)
+    }
+
+    /// Charges the member's cycles to the budget and to the payback limit.
+    fn mirror_cycles(&self, member: &Member, now_s: u64) -> Result<(), BookError> {
+        let policy = self.queue.policy();
+        self.queue.update(|book| {
+            book.mirror_cycle_fees(cycle_costs(member, now_s));
+            payback::mirror_cycles(book, member, &policy, now_s);
+            let is_trusted = |creditor| self.partners.trusted.contains(&creditor);
+            payback::mirror_rebate_fees(book, member, is_trusted, now_s);
+        })
+    }
+
+    pub(crate) fn has_needs(&self) -> bool {
+        !self.needs.is_empty()
+    }
+
+    /// Whether it bids for a need that does not wait for the group's cycles (L6).
+    pub(crate) fn would_pay_alone(&self) -> bool {
+        self.has_needs() && self.lone_offers().has_bids()
+    }
+
+    fn remaining(&self, now_s: u64) -> Remaining {
+        let limits = self.queue.policy().limits;
+        self.queue.book(|book| book.read().remaining(&limits, Method::Cycle, "", now_s))
+    }
+
+    /// Whether the hourly budget holds it up.
+    pub(crate) fn awaits_budget(&self, now_s: u64) -> bool {
+        let remaining = self.remaining(now_s);
+        remaining.limit == Limit::RoutingHour && remaining.msat < remaining.limit_msat / 10
+    }
+
+    /// The paid bids of the last pass, and the costs of its sources.
+    fn lone_offers(&self) -> LoneOffers {
+        let mut channels = BTreeMap::new();
+        self.queue.picture(|snapshot| {
+            for (channel, _) in &snapshot.channels {
+                let id = ChannelId(channel.id);
+                let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
+                let offer = self.offers.peers.get(&channel.peer.into());
+                if let Some(offer) = offer.filter(|_| !self.awaiting_cycles.contains(&channel.id)) {
+                    let paid = offer.receive.iter().filter(|tier| tier.price_ppm > 0);
+                    summary.receive = paid.copied().collect();
+                }
+                summary.send =
+                    self.offers.source_costs.get(&channel.id).cloned().unwrap_or_default();
+                channels.insert(id, summary);
+            }
+        });
+        LoneOffers(channels)
+    }
+
+    fn summary(&self, offers: &LoneOffers, now_s: u64) -> Summary {
+        Summary {
+            epoch: now_s / EPOCH_S,
+            channels: Bounded::first_of(offers.0.values().cloned()),
+            budget_sat: self.remaining(now_s).msat / 1_000,
+            min_amount_sat: self.offers.policy.min_payment_sat(),
+            max_amount_sat: u64::MAX,
+            credit: Some(Credit::default()),
+            ..Summary::default()
+        }
+    }
+
+    /// Gives its own planner the balances of the last pass.
+    pub(crate) fn share_balances(&self, planner: &mut Planner, now_s: u64) {
+        planner.learn_summary(key(self.node), &self.summary(&self.lone_offers(), now_s), now_s);
+    }
+
+    fn plan(
+        &self,
+        planner: &mut Planner,
+        offers: &LoneOffers,
+        round: u64,
+        now_s: u64,
+    ) -> Vec<Cycle> {
+        if !offers.has_bids() {
+            return Vec::new();
+        }
+        let summaries = BTreeMap::from([(key(self.node), self.summary(offers, now_s))]);
+        planner.plan(&summaries, &BTreeSet::new(), round, now_s)
+    }
+
+    /// The quotes for meeting the needs of the last pass alone. That pass had no quotes.
+    pub(crate) fn quotes(&self, planner: &mut Planner, now_s: u64) -> Quotes {
+        let offers = self.lone_offers();
+        let mut quotes = Quotes::new();
+        for cycle in self.plan(planner, &offers, 0, now_s) {
+            if let Some((target, quote)) = offers.quote(&cycle) {
+                quotes.entry(target).or_default().push(quote);
+            }
+        }
+        quotes
+    }
+
+    /// Sends circular payments with `send`, until no route is worth its price or the budget ends.
+    /// The last pass had no quotes. Returns whether any liquidity has moved.
+    pub(crate) fn rebalance(
+        &self,
+        planner: &mut Planner,
+        mut send: impl FnMut(&Cycle) -> Outcome,
+        now_s: u64,
+    ) -> Result<bool, Error> {
+        let mut offers = self.lone_offers();
+        let mut has_moved = false;
+        for round in 0..PLANS {
+            let cycles = self.plan(planner, &offers, round, now_s);
+            if cycles.is_empty() {
+                break;
+            }
+            for cycle in cycles {
+                let Some(reservation) = self.reserve(&cycle, &mut offers, now_s)? else { continue };
+                let outcome = send(&cycle);
+                planner.learn_unreported(&cycle, &outcome, now_s);
+                // One failed route is no failed rebalance, so it starts no cooldown.
+                let mut booked = debal_liquidity::Outcome::Released;
+                if outcome == Outcome::Committed {
+                    let first = cycle.hops[0];
+                    offers.change(first.channel.0, |source| source.send.take(first.amount_msat));
+                    let received_msat = cycle.amount_msat();
+                    offers.change(reservation.channel, |target| target.receive.take(received_msat));
+                    booked = debal_liquidity::Outcome::Moved { cost_msat: cycle.fee_msat() };
+                    has_moved = true;
+                }
+                let finished = self.queue.update(|book| {
+                    if outcome == Outcome::Committed {
+                        let amount_sat = cycle.amount_msat() / 1_000;
+                        book.note_purchase(
+                            reservation.channel,
+                            amount_sat,
+                            cycle.fee_msat(),
+                            now_s,
+                        );
+                    }
+                    book.finish(reservation.id, booked, now_s);
+                });
+                finished.map_err(failure)?;
+            }
+        }
+        Ok(has_moved)
+    }
+
+    /// Submits a cycle to the manager's choice and budget. A rejection changes the offers, so that
+    /// the cycle is not planned again.
+    fn reserve(
+        &self,
+        cycle: &Cycle,
+        offers: &mut LoneOffers,
+        now_s: u64,
+    ) -> Result<Option<Reservation>, Error> {
+        let Some((target, quote)) = offers.quote(cycle) else { return Ok(None) };
+        let policy = self.queue.policy();
+        let chosen = match self.needs.get(&target) {
+            Some(need) => self
+                .queue
+                .book(|book| choose(need, vec![quote.clone()], &policy, book.read(), now_s)),
+            None => Err(Vec::new()),
+        };
+        match chosen.as_deref().map_err(Vec::as_slice) {
+            Ok([proposal]) if proposal.quote.amount_sat == quote.amount_sat => {
+                let reserved = self.queue.update(|book| book.reserve(proposal, &policy, now_s));
+                return reserved.map_err(failure)?.map(Some).map_err(failure);
+            }
+            Ok([smaller]) => offers.change(target, |target| {
+                target.receive = target.receive.limited(smaller.quote.amount_sat);
+            }),
+            Err([Reason::Cooldown(_)]) => {
+                offers.change(quote.source_id(), |source| source.send = Tiers::default());
+            }
+            _ => offers.change(target, |target| target.receive = Tiers::default()),
+        }
+        Ok(None)
+    }
+}
+
+impl Manager for LiquidityManager {
+    fn offers(&self, _: &World<'_>, _: u64) -> Offers {
+        let mut offers = Offers::default();
+        offers.made_ms = self.passed_s * 1_000;
+        offers.peers = self.offers.peers.clone();
+        offers.min_amount_sat = self.offers.policy.min_payment_sat();
+        offers.max_cycles = CYCLES_PER_PLAN;
+        offers.opens_only = self.offers.opens_only;
+        offers
+    }
+
+    fn urgent_channels(&self) -> BTreeSet<ChannelId> {
+        self.offers.urgent.iter().copied().map(ChannelId).collect()
+    }
+
+    fn lending_pass(&self) -> Option<PassReading<'_>> {
+        let limits = self.offers.lending.as_ref()?;
+        Some(PassReading {
+            peers: &self.offers.peers,
+            made_ms: self.passed_s * 1_000,
+            lending: Some(limits),
+        })
+    }
+
+    fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {
+        self.mirror_cycles(member, now_s).map_or(0, |()| self.remaining(now_s).msat)
+    }
+
+    fn exceeds_rebate_fees(&self, now_s: u64) -> bool {
+        let policy = self.queue.policy();
+        self.queue.book(|book| book.read().exceeds_rebate_fees(&policy, now_s))
+    }
+
+    fn payback_room(&self, member: &Member, now_s: u64) -> PaybackRoom {
+        let policy = self.queue.policy();
+        let offers = member.offers().peers.iter().chain(&self.offers.peers);
+        self.queue.book(|book| payback::cycle_room(book.read(), &policy, offers, now_s))
+    }
+}

@@ -1,0 +1,350 @@
+//! The epochs of a simulated group: summaries, plans, consent, cycles and rebates.
+//!
+//! Each member has its own [`Participant`], and a planner that remembers its own failures. Each
+//! epoch draws the leader.
+
+mod actions;
+mod refreshes;
+
+use super::rebates::Router;
+use super::tally::Tally;
+use super::world::{World, channel, key};
+use super::{EPOCH_S, START_S, blank};
+use crate::train::Error;
+use debal_plan::topology::random::stream;
+use debal_protocol::cycles::participant::{Participant, PassReading, Terms};
+use debal_protocol::cycles::{
+    AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Forward, Input, Member,
+    NodeKey, NodeState, Observation, Offers, Outcome, PaybackRoom, PaymentHash, Plan, PlanRequest,
+    Summary, Task,
+};
+use debal_rebalance::group::{Planner, Prior, RouteError};
+use debal_types::ChannelId;
+use rand::Rng;
+use refreshes::Timeline;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+/// The time that a round of cycles takes over Tor.
+const ROUND_S: u64 = 30;
+
+/// A member's liquidity manager, which owns its offers and its budget.
+pub(crate) trait Manager {
+    fn offers(&self, world: &World<'_>, now_s: u64) -> Offers;
+    /// The remaining budget, after the cycles of `member`.
+    fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64;
+
+    /// The remainder of the payback limit. It follows [`Self::cycle_budget_msat`].
+    fn payback_room(&self, _member: &Member, _now_s: u64) -> PaybackRoom {
+        PaybackRoom::default()
+    }
+
+    /// Whether rebates have used up their fee limit. It follows [`Self::cycle_budget_msat`].
+    fn exceeds_rebate_fees(&self, _now_s: u64) -> bool {
+        false
+    }
+
+    /// The channels whose bids are urgent.
+    fn urgent_channels(&self) -> BTreeSet<ChannelId> {
+        BTreeSet::new()
+    }
+
+    /// `None` if the member does not lend.
+    fn lending_pass(&self) -> Option<PassReading<'_>> {
+        None
+    }
+}
+
+/// The ways in which a member cheats. The default is an honest one.
+#[derive(Default)]
+pub(crate) struct Cheating {
+    /// The balances that it reports in place of the true ones, by arc.
+    pub(crate) local_msat: Option<Vec<u64>>,
+    pub(crate) keeps_rebates: bool,
+}
+
+impl Cheating {
+    /// The world as the member's agent reads it.
+    pub(crate) fn view<'w, 'a>(&self, world: &'w World<'a>) -> Cow<'w, World<'a>> {
+        match self.local_msat.clone() {
+            Some(local_msat) => Cow::Owned(World { local_msat, ..world.clone() }),
+            None => Cow::Borrowed(world),
+        }
+    }
+}
+
+pub(crate) struct Agent<M> {
+    pub(crate) node: usize,
+    pub(crate) member: Member,
+    participant: Participant,
+    pub(crate) lone: M,
+    pub(crate) planner: Planner,
+    /// Whether policies may have changed since the planner read the graph.
+    pub(crate) has_old_graph: bool,
+    /// Whether its planner receives summaries and reports. One that never plans needs none.
+    pub(crate) follows_gossip: bool,
+    pub(crate) cheating: Cheating,
+    unpublished: Vec<Observation>,
+    /// The forwards that its node has not shown yet.
+    forwards: Vec<Forward>,
+}
+
+impl<M: Manager> Agent<M> {
+    pub(crate) fn budget_msat(&self, now_s: u64) -> u64 {
+        self.lone.cycle_budget_msat(&self.member, now_s)
+    }
+
+    /// Reading the graph runs the GNN, so a member does that only before it uses its planner.
+    pub(crate) fn update_graph(&mut self, world: &World<'_>, now_s: u64) {
+        if std::mem::take(&mut self.has_old_graph) {
+            self.planner.set_graph(&world.network.graph, now_s);
+        }
+    }
+
+    /// Queues the findings of its own circular payments for its next summary.
+    pub(crate) fn take_observations(&mut self, now_s: u64) {
+        let next_s = now_s.next_multiple_of(EPOCH_S);
+        let batches = std::iter::repeat_with(|| self.planner.observations(next_s));
+        self.unpublished.extend(batches.take_while(|batch| !batch.is_empty()).flatten());
+    }
+}
+
+pub(crate) struct Run<'a, M> {
+    pub(crate) world: World<'a>,
+    /// The present epoch.
+    epoch: u64,
+    /// In the order of the world's members.
+    pub(crate) agents: Vec<Agent<M>>,
+    places: BTreeMap<NodeKey, usize>,
+    /// The members whose agents do not run. Their nodes still forward.
+    pub(crate) offline: BTreeSet<NodeKey>,
+    /// The inputs of the last epoch's first plan.
+    pub(crate) first_request: PlanRequest,
+    planned: BTreeMap<CycleId, Cycle>,
+    /// By hash: the creditor and the amount.
+    invoices: BTreeMap<PaymentHash, (usize, u64)>,
+    hashes: u64,
+    router: Router,
+    is_turn_over: bool,
+    /// The first planned route that its opener has refused. All members have the same graph.
+    invalid_route: Option<RouteError>,
+    /// `None` until [`Self::tick`] runs the clock. Until then, a round includes its rebates.
+    timeline: Option<Timeline>,
+    pub(crate) now_s: u64,
+    pub(crate) tally: Tally,
+}
+
+fn tag(place: usize, epoch: u64) -> AmountTag {
+    AmountTag::draw(epoch * 389 + place as u64 * 97)
+}
+
+impl<'a, M: Manager> Run<'a, M> {
+    /// `managers` are in the order of the world's members.
+    pub(crate) fn new(world: World<'a>, prior: Prior, managers: Vec<M>) -> Self {
+        let blank = blank(&world, prior);
+        let agent = |(node, lone): (&usize, M)| Agent {
+            node: *node,
+            member: Member::new(key(*node), CreditLimits::default(), []),
+            participant: Participant::new(key(*node), None, 0),
+            lone,
+            planner: blank.fork(key(*node)),
+            has_old_graph: false,
+            follows_gossip: true,
+            cheating: Cheating::default(),
+            unpublished: Vec::new(),
+            forwards: Vec::new(),
+        };
+        Self {
+            epoch: 0,
+            agents: world.members.iter().zip(managers).map(agent).collect(),
+            places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
+            offline: BTreeSet::new(),
+            first_request: PlanRequest::default(),
+            planned: BTreeMap::new(),
+            invoices: BTreeMap::new(),
+            hashes: 0,
+            router: Router::default(),
+            is_turn_over: false,
+            invalid_route: None,
+            timeline: None,
+            now_s: START_S,
+            tally: Tally::default(),
+            world,
+        }
+    }
+
+    /// Skips to an epoch without a plan, in which the members receive each other's balances.
+    pub(crate) fn resume(&mut self, epoch: u64) {
+        self.now_s = START_S + epoch * EPOCH_S;
+        self.router = Router::default();
+        for place in 0..self.agents.len() {
+            self.agents[place].unpublished.clear();
+            let mut offers = self.terms(place).offers;
+            offers.tag = Some(tag(place, epoch));
+
+            let member = &mut self.agents[place].member;
+            member.set_offers(offers);
+            let summary = member.summary(epoch, self.now_s);
+            self.gossip_summary(key(self.agents[place].node), &summary);
+        }
+    }
+
+    fn gossip_summary(&mut self, member: NodeKey, summary: &Summary) {
+        for agent in self.agents.iter_mut().filter(|agent| agent.follows_gossip) {
+            agent.planner.learn_summary(member, summary, self.now_s);
+        }
+    }
+
+    /// Runs an epoch. Returns whether it has left the unserved needs to the members.
+    pub(crate) fn epoch(&mut self, epoch: u64) -> Result<bool, Error> {
+        self.now_s = START_S + epoch * EPOCH_S;
+        self.epoch = epoch;
+        self.tick_members(0..self.agents.len())?;
+        while self.tick_members([self.present_leader()])? {}
+        Ok(std::mem::take(&mut self.is_turn_over))
+    }
+
+    fn present_leader(&self) -> usize {
+        self.leader(self.epoch)
+    }
+
+    /// The place of the member whose planner leads.
+    pub(crate) fn leader(&self, epoch: u64) -> usize {
+        stream(0, "leader", epoch).random_range(0..self.agents.len())
+    }
+
+    fn plan(&mut self, request: &PlanRequest) -> Plan {
+        let PlanRequest { epoch, round, .. } = request;
+        if *round == 0 {
+            self.first_request = request.clone();
+        }
+
+        let place = self.leader(*epoch);
+        let leader = &mut self.agents[place];
+        leader.update_graph(&self.world, self.now_s);
+        let began = Instant::now();
+        let cycles =
+            leader.planner.plan_request(request, epoch << 8 | u64::from(*round), self.now_s);
+        let took_s = began.elapsed().as_secs_f64();
+        self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(took_s);
+        self.tally.planning_s += took_s;
+        self.tally.plans += 1;
+
+        if *epoch == 1 && *round == 0 {
+            let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();
+            self.tally.first_routes = cycles.iter().map(route).collect();
+        }
+        Plan::new(*epoch, *round, cycles)
+    }
+
+    /// Reads a member's node, and returns its manager's offers.
+    fn terms(&mut self, place: usize) -> Terms {
+        self.read_node(place);
+
+        let agent = &self.agents[place];
+        Terms {
+            offers: agent.lone.offers(&agent.cheating.view(&self.world), self.now_s),
+            lending: agent.lone.lending_pass().and_then(|pass| pass.lending.cloned()),
+            urgent: agent.lone.urgent_channels(),
+            ..Terms::default()
+        }
+    }
+
+    /// Gives a member its node's state and its remaining budget.
+    pub(crate) fn read_node(&mut self, place: usize) {
+        let agent = &mut self.agents[place];
+        let world = agent.cheating.view(&self.world);
+        let conditions = Conditions {
+            budget_msat: agent.budget_msat(self.now_s),
+            payback: agent.lone.payback_room(&agent.member, self.now_s),
+            opens_only: agent.lone.exceeds_rebate_fees(self.now_s),
+            online: self.places.keys().copied().collect(),
+            ..Conditions::default()
+        };
+        agent.member.set_conditions(conditions);
+        let channels = world.network.leaving[agent.node].iter().map(|number| {
+            let arc = world.network.arcs[*number];
+            ChannelState::new(
+                channel(*number),
+                key(arc.to),
+                arc.capacity_sat,
+                world.local_sat(*number),
+            )
+        });
+        let node = NodeState::new(900_000, channels.collect(), std::mem::take(&mut agent.forwards));
+        self.give(place, Input::Node(node));
+    }
+
+    fn hash(&mut self) -> PaymentHash {
+        self.hashes += 1;
+        let mut hash = [0; 32];
+        hash[..8].copy_from_slice(&self.hashes.to_be_bytes());
+        hash
+    }
+
+    fn pay(&mut self, id: CycleId, opener: usize) -> Outcome {
+        let cycle = &self.planned[&id];
+        let outcome = self.world.pay(cycle, self.agents[opener].node);
+        self.tally.count(cycle, outcome);
+        for party in cycle.forwarders().filter(|_| outcome == Outcome::Committed) {
+            let Some((into, out)) = cycle.hops_of(party) else { continue };
+            let amounts = [into.amount_msat, out.amount_msat];
+            let forward = Forward::new([into.channel, out.channel], amounts, self.now_s * 1_000);
+            self.agents[self.places[&party.node]].forwards.push(forward);
+        }
+        outcome
+    }
+
+    /// Bills and pays the rebates that are due.
+    fn settle(&mut self) {
+        (0..self.agents.len()).for_each(|place| self.give(place, Input::Tick));
+        // An invoice is created, paid, and if that fails, cancelled.
+        for place in (0..3).flat_map(|_| 0..self.places.len()).collect::<Vec<_>>() {
+            for task in self.agents[place].member.tasks() {
+                match task {
+                    Task::CreateInvoice(debtor, msat) => {
+                        let hash = self.hash();
+                        self.invoices.insert(hash, (place, msat));
+                        self.give(
+                            place,
+                            Input::InvoiceCreated(debtor, hash, self.hashes.to_string()),
+                        );
+                    }
+                    Task::CancelInvoice(hash) => {
+                        self.invoices.remove(&hash);
+                        self.give(place, Input::InvoiceCancelled(hash));
+                    }
+                    Task::PayInvoice { hash, max_fee_msat, .. } if self.has_rebate_ended(hash) => {
+                        self.pay_invoice(place, hash, max_fee_msat)
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn pay_invoice(&mut self, debtor: usize, hash: PaymentHash, max_fee_msat: u64) {
+        let pays = !self.agents[debtor].cheating.keeps_rebates;
+        let paid = self.invoices.remove(&hash).filter(|_| pays).and_then(|(creditor, msat)| {
+            let ends = [debtor, creditor].map(|place| self.agents[place].node);
+            let fee_msat =
+                self.router.pay(&mut self.world, ends, (msat, max_fee_msat), &mut self.tally);
+            Some((creditor, fee_msat?))
+        });
+        let Some((creditor, fee_msat)) = paid else {
+            self.tally.undelivered_rebates += 1;
+            return self.give(debtor, Input::RebateFailed(hash));
+        };
+        self.give(debtor, Input::RebatePaid(hash, fee_msat));
+        self.give(creditor, Input::InvoicePaid(hash));
+    }
+
+    /// After a day every debt is due.
+    pub(crate) fn settle_debts(&mut self) {
+        self.end_timeline();
+        self.now_s += 86_400;
+        (0..self.agents.len()).for_each(|place| self.read_node(place));
+        self.settle();
+    }
+}

@@ -1,0 +1,296 @@
+//! The world of a simulated group: a public graph, hidden balances and a group of members.
+
+use crate::train::Error;
+use clap::ValueEnum;
+use debal_learn::gnn::balances::Bimodal;
+use debal_plan::topology::generate::Generator;
+use debal_plan::topology::random::{beta, normal, stream};
+use debal_protocol::cycles::{Cycle, HopFailure, NodeKey, Outcome};
+use debal_rebalance::engine::node::Graph;
+use debal_rebalance::search::graph::{Edge, Policy};
+use debal_types::ChannelId;
+use petgraph::algo::ford_fulkerson;
+use petgraph::graph::{DiGraph, NodeIndex};
+use rand::Rng;
+use rand::seq::IndexedRandom;
+use serde::Serialize;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+const PEERS: std::ops::RangeInclusive<usize> = 5..=100;
+
+/// The distribution of hidden balances.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Balances {
+    /// Bimodal, and in four of five channels the dearer side is the depleted one, as on mainnet
+    Realistic,
+    /// Beta(0.25, 0.25)
+    Bimodal,
+    /// Bimodal, and in four of five channels the cheaper direction is the depleted one
+    Worn,
+    /// Half of the channels have 2 to 6 % on one side, the others 25 to 75 %; not in training
+    HalfDrained,
+}
+
+/// The selection of members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Group {
+    /// Chosen at random
+    Strangers,
+    /// Each is a channel peer of an earlier one
+    Invited,
+}
+
+/// One direction of a channel. Arc `2 i` leaves the first end of channel `i`, `2 i + 1` the other.
+#[derive(Clone, Copy)]
+pub(crate) struct Arc {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) capacity_sat: u64,
+    /// The part of its balance that the sender cannot spend.
+    pub(crate) reserve_msat: u64,
+    pub(crate) policy: Policy,
+}
+
+impl Arc {
+    pub(crate) const fn fee_msat(&self, msat: u64) -> u64 {
+        self.policy.base_msat + msat * self.policy.ppm / 1_000_000
+    }
+}
+
+/// Of each pair of nodes, the largest channel that is enabled both ways.
+#[derive(Clone)]
+pub(crate) struct Network {
+    pub(crate) name: String,
+    pub(crate) arcs: Vec<Arc>,
+    pub(crate) leaving: Vec<Vec<usize>>,
+    /// The public graph, as seen in gossip.
+    pub(crate) graph: Graph,
+}
+
+pub(crate) fn key(node: usize) -> NodeKey {
+    let mut bytes = [2; 33];
+    bytes[1..9].copy_from_slice(&(node as u64).to_be_bytes());
+    bytes.into()
+}
+
+pub(crate) fn channel(arc: usize) -> ChannelId {
+    ChannelId(arc as u64 / 2)
+}
+
+/// Draws the emptier end of a channel from the fee rates of both, as on mainnet: it is the dearer
+/// one in four of five channels.
+fn first_end_is_emptier([first_ppm, second_ppm]: [u64; 2], rng: &mut impl Rng) -> bool {
+    rng.random_bool(Bimodal::dearer_side_empty(first_ppm.cmp(&second_ppm)).below(0.5))
+}
+
+/// A graph for a clone without data.
+pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Error> {
+    let graph = Generator::BarabasiAlbert.graph(nodes, 1);
+    let (mut graph, rng) =
+        (graph.map_err(|it| Error::Usage(it.to_string()))?, &mut stream(1, "b10 fees", 0));
+    for channel in &mut graph.channels {
+        channel.capacity_sat = (15.0 + normal(rng)).exp() as u64;
+        for policy in &mut channel.policies {
+            policy.ppm = (4.3 + 1.8 * normal(rng)).exp() as u32;
+            (policy.max_msat, policy.cltv) = (channel.capacity_sat * 990, 80);
+        }
+    }
+    Ok(graph)
+}
+
+impl Network {
+    /// Channels below `smallest_sat` are left out.
+    pub(crate) fn with_smallest(graph: &debal_plan::topology::Graph, smallest_sat: u64) -> Self {
+        let mut widest = BTreeMap::new();
+        let usable = graph.channels.iter().filter(|it| it.enabled_both_ways());
+        for channel in usable.filter(|channel| channel.capacity_sat >= smallest_sat) {
+            let [one, other] = channel.ends;
+            let kept = widest.entry((one.min(other), one.max(other))).or_insert(channel);
+            let size = |it: &debal_plan::topology::Channel| {
+                (it.capacity_sat, it.policies.map(|it| it.ppm))
+            };
+            *kept = if size(channel) > size(kept) { channel } else { kept };
+        }
+        Self::of_channels(graph.nodes.len(), widest.into_values())
+    }
+
+    /// No two of the channels join the same nodes.
+    pub(crate) fn of_channels<'a>(
+        nodes: usize,
+        channels: impl Iterator<Item = &'a debal_plan::topology::Channel>,
+    ) -> Self {
+        let (mut arcs, mut edges) = (Vec::new(), Vec::new());
+        let mut leaving = vec![Vec::new(); nodes];
+        for (id, channel) in (0..).zip(channels) {
+            let policies = channel.policies.map(|policy| Policy {
+                base_msat: policy.base_msat.into(),
+                ppm: policy.ppm.into(),
+                delta: policy.cltv.into(),
+                min_msat: policy.min_msat,
+                max_msat: policy.max_msat,
+                ..Policy::default()
+            });
+            let (ends, capacity_sat) = (channel.ends, channel.capacity_sat);
+            for end in 0..2 {
+                leaving[ends[end]].push(arcs.len());
+                arcs.push(Arc {
+                    from: ends[end],
+                    to: ends[1 - end],
+                    capacity_sat,
+                    reserve_msat: 0,
+                    policy: policies[end],
+                });
+            }
+            let ends = ends.map(|end| key(end).into());
+            edges.push(Edge { id, capacity_sat, ends, policies: policies.map(Some) });
+        }
+        let name = format!("{nodes} nodes, {} usable channels", edges.len());
+        Self { name, arcs, leaving, graph: Graph { edges, names: Vec::new() } }
+    }
+
+    /// The arcs of a route with their amounts, if `msat` arrive.
+    pub(crate) fn hops(&self, arcs: &[usize], mut msat: u64) -> Vec<(usize, u64)> {
+        let mut hops = Vec::new();
+        for arc in arcs.iter().rev() {
+            hops.push((*arc, msat));
+            msat += self.arcs[*arc].fee_msat(msat);
+        }
+        hops.reverse();
+        hops
+    }
+
+    pub(crate) fn routers(&self) -> Vec<usize> {
+        (0..self.leaving.len()).filter(|node| PEERS.contains(&self.leaving[*node].len())).collect()
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct World<'a> {
+    /// Copied when a fee first changes.
+    pub(crate) network: Cow<'a, Network>,
+    pub(crate) members: Vec<usize>,
+    /// The sender's balance on each arc.
+    pub(crate) local_msat: Vec<u64>,
+}
+
+impl<'a> World<'a> {
+    /// The network has at least `size` routers.
+    pub(crate) fn new(
+        network: &'a Network,
+        balances: Balances,
+        group: Group,
+        size: usize,
+        seed: u64,
+    ) -> Self {
+        let rng = &mut stream(seed, "b10 balances", 0);
+        let mut local_msat = Vec::new();
+        for [there, back] in network.arcs.as_chunks::<2>().0 {
+            let (share, flip) = match balances {
+                Balances::Bimodal => (beta(rng, 0.25), false),
+                Balances::Realistic => {
+                    let share = beta(rng, 0.25);
+                    let rates = [there.policy.ppm, back.policy.ppm];
+                    (share.min(1.0 - share), !first_end_is_emptier(rates, rng))
+                }
+                Balances::Worn => {
+                    let (share, cheaper) = (beta(rng, 0.25), there.policy.ppm < back.policy.ppm);
+                    (share.min(1.0 - share), cheaper != rng.random_bool(0.8))
+                }
+                Balances::HalfDrained if rng.random() => {
+                    (rng.random_range(0.02..0.06), rng.random())
+                }
+                Balances::HalfDrained => (rng.random_range(0.25..0.75), false),
+            };
+            let sat = (there.capacity_sat as f64 * if flip { 1.0 - share } else { share }) as u64;
+            local_msat.extend([sat * 1_000, (there.capacity_sat - sat) * 1_000]);
+        }
+        let (rng, mut members) = (&mut stream(seed, "b10 members", 0), Vec::<usize>::new());
+        let mut free = network.routers();
+        while members.len() < size {
+            let peers = members
+                .iter()
+                .flat_map(|it| &network.leaving[*it])
+                .map(|arc| network.arcs[*arc].to);
+            let invitable =
+                |node: &usize| group == Group::Invited && free.binary_search(node).is_ok();
+            let near: Vec<usize> = peers.filter(invitable).collect();
+            let Some(next) = near.choose(rng).or_else(|| free.choose(rng)).copied() else { break };
+            free.retain(|node| *node != next);
+            members.push(next);
+        }
+        Self { network: Cow::Borrowed(network), members, local_msat }
+    }
+
+    pub(crate) fn set_fee(&mut self, arc: usize, ppm: u64) {
+        self.set_policy(arc, Policy { ppm, ..self.network.arcs[arc].policy });
+    }
+
+    pub(crate) fn set_policy(&mut self, arc: usize, policy: Policy) {
+        let network = self.network.to_mut();
+        network.arcs[arc].policy = policy;
+        network.graph.edges[arc / 2].policies[arc % 2] = Some(policy);
+    }
+
+    pub(crate) fn local_share(&self, arc: usize) -> f64 {
+        self.local_sat(arc) as f64 / self.network.arcs[arc].capacity_sat as f64
+    }
+
+    pub(crate) fn local_sat(&self, arc: usize) -> u64 {
+        self.local_msat[arc] / 1_000
+    }
+
+    pub(crate) fn spendable_msat(&self, arc: usize) -> u64 {
+        self.local_msat[arc].saturating_sub(self.network.arcs[arc].reserve_msat)
+    }
+
+    pub(crate) fn funds_msat(&self, node: usize) -> u64 {
+        self.network.leaving[node].iter().map(|arc| self.local_msat[*arc]).sum()
+    }
+
+    pub(crate) fn members_funds_msat(&self) -> u64 {
+        self.members.iter().map(|node| self.funds_msat(*node)).sum()
+    }
+
+    /// Whether any flow could carry an amount, whatever its fees and its number of parts.
+    pub(crate) fn can_carry(&self, sender: usize, recipient: usize, msat: u64) -> bool {
+        let arcs = self.network.arcs.iter().enumerate();
+        let arcs = arcs.map(|(number, arc)| (arc.from, arc.to, self.spendable_msat(number)));
+
+        // One more node before the sender, so that the search ends at the amount.
+        let source = self.network.leaving.len();
+        let graph = DiGraph::<(), u64, usize>::from_edges(arcs.chain([(source, sender, msat)]));
+        ford_fulkerson(&graph, NodeIndex::new(source), NodeIndex::new(recipient)).0 == msat
+    }
+
+    /// The arcs of a cycle that `opener` sends.
+    pub(crate) fn arcs(&self, cycle: &Cycle, opener: usize) -> Vec<usize> {
+        let step = |at: &mut usize, hop: &debal_protocol::cycles::Hop| {
+            let first = 2 * hop.channel.0 as usize;
+            let arc = first + usize::from(self.network.arcs[first].from != *at);
+            *at = self.network.arcs[arc].to;
+            Some(arc)
+        };
+        cycle.hops.iter().scan(opener, step).collect()
+    }
+
+    /// Sends an HTLC over arcs with amounts. Returns the first hop that lacks the balance.
+    pub(crate) fn send(&mut self, hops: &[(usize, u64)]) -> Option<usize> {
+        let failed = hops.iter().position(|(arc, msat)| self.spendable_msat(*arc) < *msat);
+        for (arc, msat) in hops.iter().filter(|_| failed.is_none()) {
+            self.local_msat[*arc] -= msat;
+            self.local_msat[arc ^ 1] += msat;
+        }
+        failed
+    }
+
+    pub(crate) fn pay(&mut self, cycle: &Cycle, opener: usize) -> Outcome {
+        let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
+        let hops: Vec<(usize, u64)> = self.arcs(cycle, opener).into_iter().zip(amounts).collect();
+        let failure = HopFailure::Liquidity;
+        self.send(&hops)
+            .map_or(Outcome::Committed, |hop| Outcome::RolledBack { hop: hop as u8, failure })
+    }
+}

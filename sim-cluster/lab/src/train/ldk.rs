@@ -1,0 +1,370 @@
+//! Senders with LDK's own router and scorer, over simulated balances. B6 and B12 use them.
+//!
+//! A search sees only the public graph, the sender's own channels and its earlier results. Arc
+//! `2 i` leaves the first end of channel `i`, and `2 i + 1` the other.
+
+use crate::train::{Error, failure};
+use bitcoin::constants::ChainHash;
+use bitcoin::secp256k1::{PublicKey, Secp256k1, SecretKey};
+use debal_rebalance::search::graph::Policy;
+use lightning::ln::channel_state::{ChannelCounterparty, ChannelDetails};
+use lightning::ln::msgs::UnsignedChannelUpdate;
+use lightning::ln::types::ChannelId;
+use lightning::routing::gossip::{NetworkGraph, NodeId};
+use lightning::routing::router::{
+    InFlightHtlcs, Path, PaymentParameters, Route, RouteParameters,
+    ScorerAccountingForInFlightHtlcs, find_route,
+};
+use lightning::routing::scoring::{
+    ProbabilisticScorer, ProbabilisticScoringDecayParameters, ProbabilisticScoringFeeParameters,
+    ScoreUpdate as _,
+};
+use lightning::types::features::{Bolt11InvoiceFeatures, ChannelFeatures, InitFeatures};
+use lightning::util::logger::{Logger, Record};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Blocks until a payment expires at its recipient.
+const FINAL_CLTV: u32 = 18;
+
+struct Quiet;
+
+impl Logger for Quiet {
+    fn log(&self, _: Record) {}
+}
+
+type Graph = NetworkGraph<&'static Quiet>;
+
+/// A channel as it is announced.
+pub struct PublicChannel {
+    /// The numbers of its nodes.
+    pub ends: [usize; 2],
+    /// The channel's size.
+    pub capacity_sat: u64,
+    /// The policy of each end, in the order of `ends`.
+    pub policies: [Policy; 2],
+}
+
+/// A customer's payment.
+pub struct Payment {
+    /// The number of the node that pays.
+    pub sender: usize,
+    /// The number of the node that is paid.
+    pub recipient: usize,
+    /// The amount that must arrive.
+    pub amount_msat: u64,
+    /// The most that the sender pays for routing.
+    pub max_fee_msat: u64,
+    /// The most route searches. Each may split what is still missing.
+    pub searches: u32,
+    /// Scorers forget by this clock.
+    pub at: Duration,
+}
+
+/// One route that a payment has tried.
+pub struct PaymentAttempt {
+    /// The arcs, with their amounts.
+    pub hops: Vec<(usize, u64)>,
+    /// The index of the hop that has refused the HTLC, if one has.
+    pub failed_hop: Option<usize>,
+}
+
+/// The attempts that have not failed are the parts of a delivered payment, and its caller settles
+/// them. Those of an undelivered payment are left out.
+#[derive(Default)]
+pub struct Outcome {
+    /// The routes that were tried, in order.
+    pub attempts: Vec<PaymentAttempt>,
+    /// Whether the whole amount has arrived.
+    pub is_delivered: bool,
+}
+
+impl Outcome {
+    /// The arcs and amounts of each route that has not failed.
+    pub fn parts(&self) -> impl Iterator<Item = &[(usize, u64)]> {
+        let parts = self.attempts.iter().filter(|attempt| attempt.failed_hop.is_none());
+        parts.map(|part| part.hops.as_slice())
+    }
+
+    /// The routing fees of the parts.
+    #[must_use]
+    pub fn fee_msat(&self) -> u64 {
+        self.parts().map(|hops| hops[0].1 - hops[hops.len() - 1].1).sum()
+    }
+
+    fn locked_msat(&self, arc: usize) -> u64 {
+        self.parts().flatten().filter(|(used, _)| *used == arc).map(|(_, msat)| msat).sum()
+    }
+}
+
+/// The true state of the arcs.
+pub(crate) trait Arcs {
+    fn spendable_msat(&self, arc: usize) -> u64;
+
+    /// The largest HTLC that the arc's sender accepts.
+    fn enforced_limit_msat(&self, _arc: usize) -> u64 {
+        u64::MAX
+    }
+}
+
+/// One sender at each node, all with the same graph.
+pub struct Senders {
+    channels: Vec<PublicChannel>,
+    /// By node, as are the next two.
+    leaving: Vec<Vec<usize>>,
+    keys: Vec<PublicKey>,
+    scorers: Vec<ProbabilisticScorer<Arc<Graph>, &'static Quiet>>,
+    graph: Arc<Graph>,
+    /// Of the last update. LDK takes only those within the two weeks before the real time.
+    timestamp: u32,
+}
+
+const fn short_channel_id(arc: usize) -> u64 {
+    // Blocks start at 1, and a funding transaction is never a block's first.
+    ((arc as u64 / 2 + 1) << 40) | (1 << 16)
+}
+
+const fn first_arc(short_channel_id: u64) -> usize {
+    2 * ((short_channel_id >> 40) as usize - 1)
+}
+
+fn rejected(cause: impl std::fmt::Display) -> Error {
+    failure(format!("LDK rejected the graph: {cause}"))
+}
+
+impl Senders {
+    /// Senders that have learned nothing yet.
+    ///
+    /// # Errors
+    /// LDK rejects a channel.
+    pub fn new(nodes: usize, channels: Vec<PublicChannel>) -> Result<Self, Error> {
+        let curve = Secp256k1::new();
+        let key = |node: usize| {
+            let mut secret = [1; 32];
+            secret[..8].copy_from_slice(&(node as u64).to_be_bytes());
+            Ok(SecretKey::from_slice(&secret).map_err(rejected)?.public_key(&curve))
+        };
+
+        let graph = Arc::new(Graph::new(bitcoin::Network::Regtest, &Quiet));
+        let decay = ProbabilisticScoringDecayParameters::default();
+        let scorer = |_| ProbabilisticScorer::new(decay, Arc::clone(&graph), &Quiet);
+        let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+
+        let mut senders = Self {
+            channels: Vec::new(),
+            leaving: vec![Vec::new(); nodes],
+            keys: (0..nodes).map(key).collect::<Result<_, Error>>()?,
+            scorers: (0..nodes).map(scorer).collect(),
+            graph,
+            timestamp: now_s.saturating_sub(12 * 86_400) as u32,
+        };
+        for channel in channels {
+            senders.add_channel(channel, now_s)?;
+        }
+        Ok(senders)
+    }
+
+    fn add_channel(&mut self, channel: PublicChannel, now_s: u64) -> Result<(), Error> {
+        let first = 2 * self.channels.len();
+        let PublicChannel { ends, capacity_sat, policies } = channel;
+        self.channels.push(channel);
+
+        let [one, other] = ends.map(|end| NodeId::from_pubkey(&self.keys[end]));
+        let added = self.graph.add_channel_from_partial_announcement(
+            short_channel_id(first),
+            Some(capacity_sat),
+            now_s,
+            ChannelFeatures::empty(),
+            one.min(other),
+            one.max(other),
+        );
+        added.map_err(|error| rejected(error.err))?;
+
+        for end in 0..2 {
+            self.leaving[ends[end]].push(first + end);
+            self.announce_limit(first + end, policies[end].max_msat)?;
+        }
+        Ok(())
+    }
+
+    /// Gives all senders an arc's policy with this largest HTLC.
+    ///
+    /// # Errors
+    /// LDK rejects the update.
+    pub(crate) fn announce_limit(&mut self, arc: usize, max_msat: u64) -> Result<(), Error> {
+        let channel = &self.channels[arc / 2];
+        let policy = channel.policies[arc % 2];
+        let [from, to] =
+            [arc, arc ^ 1].map(|arc| NodeId::from_pubkey(&self.keys[self.sender(arc)]));
+
+        self.timestamp += 1;
+        let update = UnsignedChannelUpdate {
+            chain_hash: ChainHash::REGTEST,
+            short_channel_id: short_channel_id(arc),
+            timestamp: self.timestamp,
+            message_flags: 1,
+            channel_flags: u8::from(from > to),
+            cltv_expiry_delta: u16::try_from(policy.delta).map_err(rejected)?,
+            htlc_minimum_msat: policy.min_msat,
+            htlc_maximum_msat: max_msat.min(channel.capacity_sat * 1_000),
+            fee_base_msat: u32::try_from(policy.base_msat).map_err(rejected)?,
+            fee_proportional_millionths: u32::try_from(policy.ppm).map_err(rejected)?,
+            excess_data: Vec::new(),
+        };
+        self.graph.update_channel_unsigned(&update).map(drop).map_err(|error| rejected(error.err))
+    }
+
+    fn sender(&self, arc: usize) -> usize {
+        self.channels[arc / 2].ends[arc % 2]
+    }
+
+    /// Each search routes what is still missing, without the channels at which this payment has
+    /// failed. No balance changes.
+    pub(crate) fn pay(&mut self, payment: &Payment, arcs: &impl Arcs) -> Outcome {
+        let mut outcome = Outcome::default();
+        let Some(mut request) = self.request(payment) else { return outcome };
+        let mut in_flight = Vec::new();
+        self.scorers[payment.sender].time_passed(payment.at);
+
+        for _ in 0..payment.searches {
+            // The routers of lnd and Core Lightning know their own node's limits.
+            let sendable_msat = |arc| {
+                let free_msat = arcs.spendable_msat(arc).saturating_sub(outcome.locked_msat(arc));
+                free_msat.min(arcs.enforced_limit_msat(arc))
+            };
+            let found = self.search(payment.sender, &request, &in_flight, sendable_msat);
+            let Some(route) = found else { break };
+
+            for path in route.paths {
+                let hops = self.hops(payment.sender, &path);
+                let failed_hop = hops.iter().position(|(arc, msat)| {
+                    msat + outcome.locked_msat(*arc) > arcs.spendable_msat(*arc)
+                        || *msat > arcs.enforced_limit_msat(*arc)
+                });
+                outcome.attempts.push(PaymentAttempt { hops, failed_hop });
+
+                let scorer = &mut self.scorers[payment.sender];
+                if let Some(hop) = failed_hop {
+                    let channel = path.hops[hop].short_channel_id;
+                    scorer.payment_path_failed(&path, channel, payment.at);
+                    request.payment_params.previously_failed_channels.push(channel);
+                    continue;
+                }
+
+                request.final_value_msat =
+                    request.final_value_msat.saturating_sub(path.final_value_msat());
+                request.max_total_routing_fee_msat =
+                    Some(payment.max_fee_msat.saturating_sub(outcome.fee_msat()));
+                // As in a node, the scorer learns of a part only once the whole payment has arrived.
+                in_flight.push(path);
+            }
+
+            if request.final_value_msat == 0 {
+                for path in &in_flight {
+                    self.scorers[payment.sender].payment_path_successful(path, payment.at);
+                }
+                return Outcome { is_delivered: true, ..outcome };
+            }
+        }
+
+        outcome.attempts.retain(|attempt| attempt.failed_hop.is_some());
+        outcome
+    }
+
+    fn request(&self, payment: &Payment) -> Option<RouteParameters> {
+        let mut features = Bolt11InvoiceFeatures::empty();
+        features.set_variable_length_onion_required();
+        features.set_payment_secret_required();
+        features.set_basic_mpp_optional();
+
+        let recipient = PaymentParameters::from_node_id(self.keys[payment.recipient], FINAL_CLTV);
+        Some(RouteParameters {
+            payment_params: recipient.with_bolt11_features(features).ok()?,
+            final_value_msat: payment.amount_msat,
+            max_total_routing_fee_msat: Some(payment.max_fee_msat),
+        })
+    }
+
+    fn search(
+        &self,
+        sender: usize,
+        request: &RouteParameters,
+        in_flight: &[Path],
+        sendable_msat: impl Fn(usize) -> u64,
+    ) -> Option<Route> {
+        let own = self.leaving[sender].iter().map(|arc| self.details(*arc, sendable_msat(*arc)));
+        let own: Vec<ChannelDetails> = own.collect();
+
+        let mut htlcs = InFlightHtlcs::new();
+        for path in in_flight {
+            htlcs.process_path(path, self.keys[sender]);
+        }
+
+        let found = find_route(
+            &self.keys[sender],
+            request,
+            &self.graph,
+            Some(&own.iter().collect::<Vec<_>>()),
+            &Quiet,
+            &ScorerAccountingForInFlightHtlcs::new(&self.scorers[sender], &htlcs),
+            &ProbabilisticScoringFeeParameters::default(),
+            &[0; 32],
+        );
+        found.ok()
+    }
+
+    /// LDK lists each hop's fee, and the delivered amount as that of the last.
+    fn hops(&self, sender: usize, path: &Path) -> Vec<(usize, u64)> {
+        let mut node = sender;
+        let mut hops = Vec::new();
+        for (position, hop) in path.hops.iter().enumerate() {
+            let first = first_arc(hop.short_channel_id);
+            let arc = first + usize::from(self.sender(first) != node);
+            hops.push((arc, path.hops[position..].iter().map(|hop| hop.fee_msat).sum()));
+            node = self.sender(arc ^ 1);
+        }
+        hops
+    }
+
+    /// One of the sender's own channels, as its node would list it.
+    fn details(&self, arc: usize, sendable_msat: u64) -> ChannelDetails {
+        ChannelDetails {
+            channel_id: ChannelId([0; 32]),
+            counterparty: ChannelCounterparty {
+                node_id: self.keys[self.sender(arc ^ 1)],
+                features: InitFeatures::empty(),
+                unspendable_punishment_reserve: 0,
+                forwarding_info: None,
+                outbound_htlc_minimum_msat: None,
+                outbound_htlc_maximum_msat: None,
+            },
+            funding_txo: None,
+            channel_type: None,
+            short_channel_id: Some(short_channel_id(arc)),
+            outbound_scid_alias: None,
+            inbound_scid_alias: None,
+            channel_value_satoshis: self.channels[arc / 2].capacity_sat,
+            unspendable_punishment_reserve: None,
+            user_channel_id: 0,
+            feerate_sat_per_1000_weight: None,
+            outbound_capacity_msat: sendable_msat,
+            next_outbound_htlc_limit_msat: sendable_msat,
+            next_outbound_htlc_minimum_msat: 1,
+            inbound_capacity_msat: 0,
+            confirmations_required: None,
+            confirmations: None,
+            force_close_spend_delay: None,
+            is_outbound: true,
+            is_channel_ready: true,
+            channel_shutdown_state: None,
+            is_usable: true,
+            is_announced: true,
+            inbound_htlc_minimum_msat: None,
+            inbound_htlc_maximum_msat: None,
+            config: None,
+            pending_inbound_htlcs: Vec::new(),
+            pending_outbound_htlcs: Vec::new(),
+            funding_redeem_script: None,
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! One episode: a month of forwards and rebalances, within the agent's default limits.
+//!
+//! It replaces the route search by a list of routes, the fee rules by formulas, and the demand
+//! model by fading means per day in stock. That makes it hundreds of times faster than B9. The
+//! policy is the product's own code.
+
+use super::case::{Case, Fees, HISTORY_DAYS, Payment};
+use debal_fees::learn::pricing::RateCurve;
+use debal_learn::needs::{ExpectedFlow, Flow, NeedModel, Observation, RECENT_DAYS};
+
+/// The target balance, and the floor of a source.
+const TARGET: f64 = 0.5;
+const BAND: f64 = 0.05;
+const MARGIN: f64 = 0.2;
+const FEE_MAX_PPM: f64 = 1_000.0;
+const DAY_BUDGET_SAT: f64 = 5_000.0;
+const MIN_PAYMENT_SAT: f64 = 50_000.0;
+/// The valuation's limit on demand that consists of failed forwards, and its least value.
+const DEMAND_PER_SETTLED: f64 = 10.0;
+const LEAST_SHARE: f64 = 0.15;
+/// Requests of one channel in a pass.
+const REQUESTS_MAX: usize = 3;
+
+/// A mean fades by this share a day, and by that for each payment.
+const DAILY_FADING: f64 = 0.023;
+const PAYMENT_FADING: f64 = 0.02;
+/// The days without payments that a mean begins with.
+const PRIOR_DAYS: f64 = 1.5;
+
+/// The amount of one direction's payments per day in stock.
+#[derive(Clone, Copy, Default)]
+struct DailyMean {
+    sat: f64,
+    days: f64,
+}
+
+impl DailyMean {
+    fn fade(&mut self, share: f64) {
+        self.sat *= 1.0 - share;
+        self.days *= 1.0 - share;
+    }
+
+    fn add(&mut self, sat: f64) {
+        self.fade(PAYMENT_FADING);
+        self.sat += sat;
+    }
+
+    fn wait(&mut self, days: f64, stock_sat: f64, payment_sat: f64) {
+        self.fade(DAILY_FADING * days);
+        self.days += days * stock_sat.max(0.0) / (stock_sat.max(0.0) + 0.6 * payment_sat);
+    }
+
+    fn sat_per_day(self) -> f64 {
+        self.sat / (self.days + PRIOR_DAYS)
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Estimate {
+    outgoing: DailyMean,
+    incoming: DailyMean,
+    /// The amount and the fees of the latest sales.
+    paid_sat: f64,
+    paid_fees_sat: f64,
+}
+
+/// The result of a month.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Income {
+    pub earned_sat: f64,
+    pub spent_sat: f64,
+}
+
+impl Income {
+    pub fn net_sat(&self) -> f64 {
+        self.earned_sat - self.spent_sat
+    }
+}
+
+struct Node<'a> {
+    case: &'a Case,
+    local_sat: Vec<f64>,
+    fee_ppm: Vec<f64>,
+    liquidity_sat: Vec<f64>,
+    /// Each channel's payments since the start.
+    flows: Vec<Flow>,
+    /// `flows` before each step.
+    history: Vec<Flow>,
+    estimates: Vec<Estimate>,
+    budget_sat: f64,
+    income: Income,
+}
+
+impl Node<'_> {
+    fn fee_at(&self, channel: usize, local_sat: f64) -> f64 {
+        let channel = &self.case.channels[channel];
+        match channel.fees {
+            Fees::Fixed { ppm } => ppm,
+            Fees::Proportional => 1_000.0 - 950.0 * local_sat / channel.capacity_sat,
+            Fees::Learned { anchor_ppm, anchor_sat } => {
+                RateCurve::new(anchor_ppm, anchor_sat, channel.capacity_sat).ppm_at(local_sat)
+            }
+        }
+    }
+
+    fn flow(&self, channel: usize, days: usize) -> Flow {
+        let back = days * self.case.steps_per_day * self.flows.len();
+        self.flows[channel].since(&self.history[self.history.len() - back + channel])
+    }
+
+    fn forward(&mut self, &Payment { from, to, sat, max_ppm, probe }: &Payment) {
+        let case = self.case;
+        let capacity = |channel: usize| case.channels[channel].capacity_sat;
+        if self.fee_ppm[to] > max_ppm || self.local_sat[from] + sat > 0.99 * capacity(from) {
+            return;
+        }
+        if self.local_sat[to] - sat < 0.01 * capacity(to) {
+            self.flows[to].add_outgoing(sat, true);
+        } else if !probe {
+            self.flows[to].add_outgoing(sat, false);
+            self.flows[from].add_incoming(sat);
+            self.local_sat[to] -= sat;
+            self.local_sat[from] += sat;
+            let fee_sat = sat * self.fee_ppm[to] / 1e6;
+            self.income.earned_sat += fee_sat;
+            self.estimates[from].incoming.add(sat);
+            let estimate = &mut self.estimates[to];
+            estimate.outgoing.add(sat);
+            let kept = 1.0 / (1.0 + 2.0 * sat / capacity(to));
+            estimate.paid_sat = kept * estimate.paid_sat + sat;
+            estimate.paid_fees_sat = kept * estimate.paid_fees_sat + fee_sat;
+        }
+    }
+
+    fn observe(&self, channel: usize) -> Option<Observation> {
+        let capacity = self.case.channels[channel].capacity_sat;
+        let (local, target) = (self.local_sat[channel], TARGET * capacity);
+        if target - local < MIN_PAYMENT_SAT.max(BAND * capacity) {
+            return None;
+        }
+        let mut seen = Observation::default();
+        (seen.capacity_sat, seen.local_sat) = (capacity as u64, local as u64);
+        (seen.deficit_sat, seen.min_payment_sat) =
+            ((target - local) as u64, MIN_PAYMENT_SAT as u64);
+        seen.fee_ppm = [local, target].map(|sat| self.fee_at(channel, sat) as u64);
+        let Estimate { outgoing, incoming, .. } = self.estimates[channel];
+        seen.expect(&ExpectedFlow {
+            seen: self.flows[channel],
+            out_sat_per_day: outgoing.sat_per_day(),
+            in_sat_per_day: incoming.sat_per_day(),
+        });
+        seen.recent = self.flow(channel, RECENT_DAYS as usize);
+        Some(seen)
+    }
+
+    /// A source's lost revenue within a week from giving up `sat`, as a rate.
+    fn loss_ppm(&self, source: usize, sat: f64) -> f64 {
+        let local_sat = self.local_sat[source];
+        let Estimate { outgoing, incoming, .. } = self.estimates[source];
+        let outflow_sat = 7.0 * (outgoing.sat_per_day() - incoming.sat_per_day());
+        let unsold_sat = (outflow_sat - (local_sat - sat)).clamp(0.0, sat);
+        self.fee_at(source, local_sat) * (unsold_sat / sat).max(LEAST_SHARE)
+    }
+
+    /// The mean value of `sat` more, where only the least value counts beyond the credible demand.
+    fn credible_ppm(&self, channel: usize, sat: f64, asked_ppm: f64) -> f64 {
+        let flow = self.flows[channel];
+        let local_sat = self.local_sat[channel];
+        let credible_sat = DEMAND_PER_SETTLED * (flow.out_sat - flow.failed_sat) - local_sat;
+        let credible = (credible_sat / sat).clamp(0.0, 1.0);
+        let least_ppm = asked_ppm.min(LEAST_SHARE * self.fee_at(channel, local_sat));
+        let Estimate { paid_sat, paid_fees_sat, .. } = self.estimates[channel];
+        let proven_ppm = asked_ppm.min(1e6 * paid_fees_sat / paid_sat.max(1.0));
+        credible * proven_ppm + (1.0 - credible) * least_ppm
+    }
+
+    /// Sets a channel's rate, and lets the time of a step pass for its estimate.
+    fn begin_step(&mut self, channel: usize) {
+        let local_sat = self.local_sat[channel];
+        self.fee_ppm[channel] = self.fee_at(channel, local_sat);
+        let capacity_sat = self.case.channels[channel].capacity_sat;
+        let days = 1.0 / self.case.steps_per_day as f64;
+        let Estimate { outgoing, incoming, .. } = &mut self.estimates[channel];
+        outgoing.wait(days, local_sat - 0.01 * capacity_sat, self.case.payment_sat);
+        incoming.wait(days, 0.99 * capacity_sat - local_sat, self.case.payment_sat);
+    }
+
+    /// Buys up to `wanted` over the cheapest routes; whether anything moved.
+    fn rebalance(&mut self, target: usize, wanted: f64, value_ppm: f64) -> bool {
+        let mut left = wanted;
+        for index in Case::routes_into(target) {
+            let (source, ppm) = (self.case.routes[index].source, self.case.routes[index].ppm);
+            if ppm > FEE_MAX_PPM.min((1.0 - MARGIN) * value_ppm) {
+                break;
+            }
+            let spare = self.local_sat[source] - TARGET * self.case.channels[source].capacity_sat;
+            let sat = left.min(spare).min(self.liquidity_sat[index]);
+            let sat = sat.min(self.budget_sat * 1e6 / ppm);
+            if sat < MIN_PAYMENT_SAT
+                || ppm > (1.0 - MARGIN) * (value_ppm - self.loss_ppm(source, sat))
+            {
+                continue;
+            }
+            left -= sat;
+            self.liquidity_sat[index] -= sat;
+            self.local_sat[source] -= sat;
+            self.local_sat[target] += sat;
+            self.budget_sat -= sat * ppm / 1e6;
+            self.income.spent_sat += sat * ppm / 1e6;
+        }
+        left < wanted
+    }
+
+    fn pass(&mut self, model: &NeedModel) {
+        for channel in 0..self.flows.len() {
+            // No request is worth more than the fee rate, so the network need not be asked.
+            let cheapest_ppm = self.case.routes[Case::routes_into(channel).start].ppm;
+            if cheapest_ppm > (1.0 - MARGIN) * self.fee_at(channel, self.local_sat[channel]) {
+                continue;
+            }
+            for _ in 0..REQUESTS_MAX {
+                let Some(asked) = self.observe(channel).and_then(|it| model.decide(&it)) else {
+                    break;
+                };
+                let sat = asked.amount_sat as f64;
+                let fee_after_ppm = self.fee_at(channel, self.local_sat[channel] + sat);
+                let value_ppm = self.credible_ppm(channel, sat, asked.value_ppm as f64);
+                if !self.rebalance(channel, sat, fee_after_ppm.min(value_ppm)) {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// Plays a case; without a model nothing is rebalanced.
+pub(super) fn run(case: &Case, model: Option<&NeedModel>) -> Income {
+    let count = case.channels.len();
+    let mut node = Node {
+        case,
+        local_sat: case.channels.iter().map(|channel| channel.local_sat).collect(),
+        fee_ppm: vec![0.0; count],
+        liquidity_sat: vec![0.0; case.routes.len()],
+        flows: vec![Flow::default(); count],
+        history: Vec::with_capacity(count * case.steps.len()),
+        estimates: vec![Estimate::default(); count],
+        budget_sat: 0.0,
+        income: Income::default(),
+    };
+    let first = HISTORY_DAYS * case.steps_per_day;
+    for (index, step) in case.steps.iter().enumerate() {
+        if index == first {
+            node.income = Income::default();
+        }
+        if index.is_multiple_of(case.steps_per_day) {
+            node.budget_sat = DAY_BUDGET_SAT;
+        }
+        step.liquidity.iter().for_each(|(route, sat)| node.liquidity_sat[*route] = *sat);
+        if let Some(model) = model.filter(|_| index >= first) {
+            node.pass(model);
+        }
+        (0..count).for_each(|channel| node.begin_step(channel));
+        node.history.extend_from_slice(&node.flows);
+        step.payments.iter().for_each(|payment| node.forward(payment));
+    }
+    node.income
+}

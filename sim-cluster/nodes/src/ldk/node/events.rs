@@ -1,0 +1,216 @@
+//! What LDK tells, and who has to know.
+//!
+//! LDK repeats an event until its handler has returned and the manager is written: every step here
+//! can be taken twice.
+
+use super::books::Entry;
+use super::legs::Outgoing;
+use super::{Node, pay, since_epoch};
+use debal_crypto::{LockHash, Secret};
+use debal_lightning::ldk::wire::Closed;
+use debal_lightning::ldk::wire::routing::{PaymentStatus, SettledForward};
+use debal_lightning::node::LightningKey;
+use lightning::events::{
+    ClosureReason, Event, EventsProvider as _, HTLCHandlingFailureReason, HTLCHandlingFailureType,
+};
+use lightning::ln::LocalHTLCFailureReason;
+use lightning::ln::types::ChannelId as LdkChannel;
+use std::sync::Arc;
+
+/// LDK's maximum is what the channel can send at present, and not an announced limit.
+const LACK_OF_BALANCE: HTLCHandlingFailureReason =
+    HTLCHandlingFailureReason::Local { reason: LocalHTLCFailureReason::HTLCMaximum };
+
+impl Node {
+    /// Takes in everything that LDK has to tell.
+    pub(super) fn take_events(self: &Arc<Self>) {
+        let take = |event: Event| {
+            match event {
+                Event::PaymentClaimable { .. } | Event::PaymentClaimed { .. } => self.came(event),
+                Event::PaymentSent { .. }
+                | Event::PaymentFailed { .. }
+                | Event::PaymentPathFailed { .. }
+                | Event::PaymentPathSuccessful { .. } => self.went(event),
+                Event::PaymentForwarded {
+                    prev_channel_id,
+                    next_channel_id,
+                    outbound_amount_forwarded_msat,
+                    total_fee_earned_msat,
+                    ..
+                } => self.forwarded(
+                    [prev_channel_id, next_channel_id],
+                    outbound_amount_forwarded_msat,
+                    total_fee_earned_msat.unwrap_or_default(),
+                ),
+                Event::HTLCHandlingFailed {
+                    prev_channel_id,
+                    failure_type: HTLCHandlingFailureType::Forward { channel_id, .. },
+                    failure_reason: Some(LACK_OF_BALANCE),
+                } => {
+                    self.forward_failed(prev_channel_id, channel_id);
+                }
+                other => self.channel_event(other),
+            }
+            Ok(())
+        };
+        self.manager.process_pending_events(&take);
+        self.monitors.process_pending_events(&take);
+    }
+
+    fn forwarded(&self, channels: [Option<LdkChannel>; 2], out_msat: Option<u64>, fee_msat: u64) {
+        let settled_us = u64::try_from(since_epoch().as_micros()).unwrap_or(u64::MAX);
+        self.count(&match (channels.map(|id| self.short_id(&id?)), out_msat) {
+            ([Some(channel_in), Some(channel_out)], Some(amount_out_msat)) => {
+                Entry::Forwarded(SettledForward {
+                    channel_in,
+                    channel_out,
+                    amount_out_msat,
+                    fee_msat,
+                    settled_us,
+                })
+            }
+            _ => Entry::Earned { msat: fee_msat },
+        });
+    }
+
+    /// Somebody pays this node.
+    fn came(&self, event: Event) {
+        match event {
+            Event::PaymentClaimable {
+                payment_hash,
+                amount_msat,
+                purpose,
+                receiving_channel_ids,
+                claim_deadline,
+                ..
+            } => {
+                let channels: Vec<_> = receiving_channel_ids.iter().map(|(id, _)| *id).collect();
+                let hash = LockHash(payment_hash.0);
+                if self.leg_came(hash, amount_msat, &channels, claim_deadline) {
+                    return;
+                }
+                match purpose.preimage().or_else(|| self.accept_invoice_payment(hash)) {
+                    Some(preimage) => self.manager.claim_funds(preimage),
+                    None => self.manager.fail_htlc_backwards(&payment_hash),
+                }
+            }
+            Event::PaymentClaimed { payment_hash, amount_msat, .. } => {
+                let hash = LockHash(payment_hash.0);
+                self.count(&Entry::Received { hash, msat: amount_msat });
+                self.leg_claimed(hash);
+            }
+            _ => {}
+        }
+    }
+
+    /// This node pays somebody.
+    fn went(&self, event: Event) {
+        match event {
+            Event::PaymentSent {
+                payment_hash,
+                payment_preimage,
+                amount_msat,
+                fee_paid_msat,
+                ..
+            } => {
+                let (hash, secret) = (LockHash(payment_hash.0), Secret::new(payment_preimage.0));
+                let (msat, fee) =
+                    (amount_msat.unwrap_or_default(), fee_paid_msat.unwrap_or_default());
+                self.count(&Entry::Paid { hash, msat, fee_msat: fee });
+                self.invoice_payment_ended(hash, PaymentStatus::Succeeded { fee_msat: fee });
+                if !self.leg_ended(hash, Outgoing::Paid { secret }) {
+                    self.payment_ended(hash, Ok(fee));
+                }
+            }
+            Event::PaymentFailed { payment_id, reason, .. } => {
+                let (hash, reason) = (LockHash(payment_id.0), pay::reason(reason));
+                self.invoice_payment_ended(hash, PaymentStatus::Failed { reason: reason.clone() });
+                if !self.leg_ended(hash, Outgoing::Failed { reason: reason.clone() }) {
+                    self.payment_ended(hash, Err(reason));
+                }
+            }
+            Event::PaymentPathSuccessful { path, .. } => self.routes.arrived(&path),
+            Event::PaymentPathFailed {
+                payment_hash,
+                payment_failed_permanently,
+                failure,
+                path,
+                short_channel_id,
+                ..
+            } => {
+                if let Some(channel) = short_channel_id {
+                    self.routes.failed(&path, channel);
+                }
+                let hash = LockHash(payment_hash.0);
+                self.route_failed(hash, &path, &failure, payment_failed_permanently);
+                let failure =
+                    pay::failure(&path, short_channel_id, &failure, payment_failed_permanently);
+                // A leg is one part and never tried again, so that this is its end.
+                if !self.leg_ended(hash, Outgoing::Failed { reason: failure.reason.clone() }) {
+                    self.part_failed(hash, failure);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn channel_event(self: &Arc<Self>, event: Event) {
+        match event {
+            Event::FundingGenerationReady {
+                temporary_channel_id,
+                counterparty_node_id,
+                channel_value_satoshis,
+                output_script,
+                user_channel_id,
+            } => {
+                tokio::spawn(Arc::clone(self).fund(
+                    temporary_channel_id,
+                    counterparty_node_id,
+                    output_script,
+                    channel_value_satoshis,
+                    user_channel_id,
+                ));
+            }
+            Event::ChannelPending { user_channel_id, funding_txo, .. } => {
+                tokio::spawn(Arc::clone(self).signed(user_channel_id, funding_txo.to_string()));
+            }
+            Event::ChannelClosed {
+                channel_id,
+                user_channel_id,
+                reason,
+                counterparty_node_id,
+                channel_funding_txo,
+                last_local_balance_msat,
+                ..
+            } => {
+                let waited = self.opening_failed(user_channel_id, reason.to_string());
+                if waited || channel_funding_txo.is_none() {
+                    return;
+                }
+                let closed = Closed {
+                    channel: channel_id.to_string(),
+                    peer: counterparty_node_id.map(|key| LightningKey(key.serialize())),
+                    by_force: by_force(&reason),
+                    reason: reason.to_string(),
+                    local_msat: last_local_balance_msat,
+                };
+                if let Err(error) = self.remember_closed(closed) {
+                    self.end(format!("disk write failed: {error}"));
+                }
+            }
+            Event::SpendableOutputs { outputs, .. } => {
+                tokio::spawn(Arc::clone(self).sweep(outputs));
+            }
+            _ => {}
+        }
+    }
+}
+
+const fn by_force(reason: &ClosureReason) -> bool {
+    !matches!(
+        reason,
+        ClosureReason::LegacyCooperativeClosure
+            | ClosureReason::CounterpartyInitiatedCooperativeClosure
+            | ClosureReason::LocallyInitiatedCooperativeClosure
+    )
+}

@@ -1,0 +1,252 @@
+//! BOLT 11 invoices that the node issues and pays. LDK keeps no record of either, so each change
+//! is written here before LDK acts on it.
+
+use super::{Node, lock, refused, since_epoch};
+use bitcoin::hashes::Hash as _;
+use debal_crypto::{LockHash, Secret};
+use debal_ldk_parts::store::{Log, Store};
+use debal_lightning::ldk::wire::routing::{History, InvoiceStatus, InvoiceTerms, PaymentStatus};
+use debal_lightning::ldk::wire::{Refusal, hex32};
+use debal_lightning::node::LightningKey;
+use lightning::bolt11_invoice::{Bolt11Invoice, Bolt11InvoiceDescription, Description};
+use lightning::ln::channelmanager::{
+    Bolt11InvoiceParameters, Bolt11PaymentError, PaymentId, Retry, RetryableSendFailure,
+};
+use lightning::routing::router::RouteParametersConfig;
+use lightning::types::payment::{PaymentHash, PaymentPreimage};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::io;
+use std::time::Duration;
+
+const FILE: &str = "invoices";
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Issued {
+    #[serde(with = "hex32")]
+    preimage: Secret,
+    text: String,
+    amount_msat: u64,
+    expires_s: u64,
+    status: InvoiceStatus,
+}
+
+impl Issued {
+    fn status(&self) -> InvoiceStatus {
+        match self.status {
+            InvoiceStatus::Open if since_epoch().as_secs() >= self.expires_s => {
+                InvoiceStatus::Cancelled
+            }
+            status => status,
+        }
+    }
+}
+
+/// A line of the file. A later one replaces an earlier one of the same hash.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Change {
+    Issued(Issued),
+    /// A payment of this many msat begins.
+    Paying(#[serde(with = "hex32")] LockHash, u64),
+    Payment(#[serde(with = "hex32")] LockHash, PaymentStatus),
+    RefuseToPay,
+}
+
+pub(super) struct InvoiceStore {
+    issued: HashMap<LockHash, Issued>,
+    payments: HashMap<LockHash, PaymentStatus>,
+    amounts_msat: HashMap<LockHash, u64>,
+    refuses_to_pay: bool,
+    log: Log,
+}
+
+impl InvoiceStore {
+    pub(super) fn read(store: &Store) -> io::Result<Self> {
+        let changes: Vec<Change> = store.lines(FILE)?;
+        let (issued, payments, amounts_msat, refuses_to_pay) = Default::default();
+        let log = store.append(FILE)?;
+        let mut invoices = Self { issued, payments, amounts_msat, refuses_to_pay, log };
+        changes.into_iter().for_each(|change| invoices.apply(change));
+        Ok(invoices)
+    }
+
+    fn write(&mut self, change: Change) -> io::Result<()> {
+        let mut line = serde_json::to_vec(&change)?;
+        line.push(b'\n');
+        self.log.add(&line)?;
+        self.apply(change);
+        Ok(())
+    }
+
+    fn apply(&mut self, change: Change) {
+        match change {
+            Change::Issued(issued) => drop(self.issued.insert(issued.preimage.lock_hash(), issued)),
+            Change::Paying(hash, amount_msat) => {
+                self.amounts_msat.insert(hash, amount_msat);
+                self.payments.insert(hash, PaymentStatus::Pending);
+            }
+            Change::Payment(hash, status) => drop(self.payments.insert(hash, status)),
+            Change::RefuseToPay => self.refuses_to_pay = true,
+        }
+    }
+
+    pub(super) fn refuse_to_pay(&mut self) -> io::Result<()> {
+        self.write(Change::RefuseToPay)
+    }
+
+    /// The sent and received payments.
+    pub(super) fn totals(&self) -> History {
+        let paid = self.issued.values().filter(|issued| issued.status == InvoiceStatus::Paid);
+        let invoices_received_msat = paid.map(|issued| issued.amount_msat).sum();
+        let mut totals = History { invoices_received_msat, ..History::default() };
+        for (hash, amount_msat) in &self.amounts_msat {
+            if let Some(PaymentStatus::Succeeded { fee_msat }) = self.payments.get(hash) {
+                totals.invoices_paid_msat += amount_msat;
+                totals.invoice_fees_msat += fee_msat;
+            }
+        }
+        totals
+    }
+
+    /// Gives an open invoice its final state; returns the invoice as it is afterwards.
+    fn close(&mut self, hash: LockHash, status: InvoiceStatus) -> io::Result<Option<&Issued>> {
+        let open = self.issued.get(&hash).filter(|issued| issued.status() == InvoiceStatus::Open);
+        if let Some(issued) = open.cloned() {
+            self.write(Change::Issued(Issued { status, ..issued }))?;
+        }
+        Ok(self.issued.get(&hash))
+    }
+}
+
+pub(super) fn parse(text: &str) -> Result<Bolt11Invoice, Refusal> {
+    text.parse().or_else(|error| refused(format!("not a valid BOLT 11 invoice: {error}")))
+}
+
+pub(super) fn terms(invoice: &Bolt11Invoice) -> InvoiceTerms {
+    InvoiceTerms {
+        payee: LightningKey(invoice.get_payee_pub_key().serialize()),
+        hash: LockHash(invoice.payment_hash().to_byte_array()),
+        amount_msat: invoice.amount_milli_satoshis().unwrap_or_default(),
+        expires_s: invoice.expires_at().map_or(u64::MAX, |at| at.as_secs()),
+    }
+}
+
+impl Node {
+    pub(super) fn create_invoice(
+        &self,
+        preimage: Secret,
+        amount_msat: u64,
+        description: String,
+        expiry_s: u32,
+    ) -> Result<String, Refusal> {
+        let (hash, mut store) = (preimage.lock_hash(), lock(&self.invoices));
+        if let Some(issued) = store.issued.get(&hash) {
+            return Ok(issued.text.clone());
+        }
+        let description = Description::new(description).or_else(|it| refused(it.to_string()))?;
+        let invoice = self.manager.create_bolt11_invoice(Bolt11InvoiceParameters {
+            amount_msats: Some(amount_msat),
+            description: Bolt11InvoiceDescription::Direct(description),
+            invoice_expiry_delta_secs: Some(expiry_s),
+            min_final_cltv_expiry_delta: None,
+            payment_hash: Some(PaymentHash(hash.0)),
+        });
+        let invoice = invoice.or_else(|error| refused(error.to_string()))?;
+        let (text, expires_s) = (invoice.to_string(), terms(&invoice).expires_s);
+        let status = InvoiceStatus::Open;
+        let issued = Issued { preimage, text: text.clone(), amount_msat, expires_s, status };
+        self.written(store.write(Change::Issued(issued))).map(|()| text)
+    }
+
+    pub(super) fn invoice_state(
+        &self,
+        hash: LockHash,
+        cancel: bool,
+    ) -> Result<Option<InvoiceStatus>, Refusal> {
+        let mut store = lock(&self.invoices);
+        if cancel {
+            self.written(store.close(hash, InvoiceStatus::Cancelled))?;
+        }
+        let status = store.issued.get(&hash).map(Issued::status);
+        drop(store);
+
+        // The parts that have arrived would wait a minute for the rest. A leg has its own rules.
+        let is_leg = lock(&self.legs).get(hash).is_some();
+        if cancel && status != Some(InvoiceStatus::Paid) && !is_leg {
+            self.manager.fail_htlc_backwards(&PaymentHash(hash.0));
+            self.send_out();
+        }
+        Ok(status)
+    }
+
+    /// The preimage for a payment that has arrived in full. A paid invoice takes its payment again
+    /// after a crash, so it would also take a second one, as LDK's own invoices do.
+    pub(super) fn accept_invoice_payment(&self, hash: LockHash) -> Option<PaymentPreimage> {
+        let mut store = lock(&self.invoices);
+        let issued = self.written(store.close(hash, InvoiceStatus::Paid)).ok()??;
+        (issued.status == InvoiceStatus::Paid).then(|| PaymentPreimage(*issued.preimage.expose()))
+    }
+
+    /// Starts a payment, unless its hash is pending or paid.
+    pub(super) fn pay_invoice(
+        &self,
+        invoice: &Bolt11Invoice,
+        max_fee_msat: u64,
+        max_cltv_delta: u32,
+        retry_s: u32,
+    ) -> Result<(), Refusal> {
+        let InvoiceTerms { hash, amount_msat, .. } = terms(invoice);
+        {
+            let mut store = lock(&self.invoices);
+            if !matches!(store.payments.get(&hash), None | Some(PaymentStatus::Failed { .. })) {
+                return Ok(());
+            }
+            if store.refuses_to_pay {
+                return refused("paying invoices is disabled on this node");
+            }
+            self.written(store.write(Change::Paying(hash, amount_msat)))?;
+        }
+        let limits = RouteParametersConfig {
+            max_total_routing_fee_msat: Some(max_fee_msat),
+            max_total_cltv_expiry_delta: max_cltv_delta,
+            ..RouteParametersConfig::default()
+        };
+        let (id, retry) = (PaymentId(hash.0), Retry::Timeout(Duration::from_secs(retry_s.into())));
+        match self.manager.pay_for_bolt11_invoice(invoice, id, None, limits, retry) {
+            Ok(())
+            | Err(Bolt11PaymentError::SendingFailed(RetryableSendFailure::DuplicatePayment)) => {
+                self.send_out();
+            }
+            Err(error) => {
+                let reason = format!("{error:?}");
+                self.invoice_payment_ended(hash, PaymentStatus::Failed { reason });
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn payment_state(&self, hash: LockHash) -> Option<PaymentStatus> {
+        lock(&self.invoices).payments.get(&hash).cloned()
+    }
+
+    /// Records the result of a payment, if it was one of these. Success is final.
+    pub(super) fn invoice_payment_ended(&self, hash: LockHash, status: PaymentStatus) {
+        let mut store = lock(&self.invoices);
+        if !matches!(store.payments.get(&hash), None | Some(PaymentStatus::Succeeded { .. })) {
+            // A failed write ends the node.
+            let _ = self.written(store.write(Change::Payment(hash, status)));
+        }
+    }
+
+    /// After a restart, a pending payment that LDK does not know never left.
+    pub(super) fn resume_invoices(&self, known: &[[u8; 32]]) {
+        let payments = lock(&self.invoices).payments.clone();
+        for (hash, status) in payments {
+            if status == PaymentStatus::Pending && !known.contains(&hash.0) {
+                let reason = "the node stopped before the payment left".to_owned();
+                self.invoice_payment_ended(hash, PaymentStatus::Failed { reason });
+            }
+        }
+    }
+}

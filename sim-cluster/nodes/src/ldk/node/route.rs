@@ -1,0 +1,145 @@
+//! Payments over a given route whose result is kept over restarts, as that of a leg is.
+
+use super::graph::policy;
+use super::legs::Outgoing;
+use super::pay::public_key;
+use super::{Node, lock, refused};
+use debal_crypto::LockHash;
+use debal_lightning::ldk::wire::Refusal;
+use debal_lightning::ldk::wire::routing::{
+    ChannelPolicy, FailureCause, History, RouteFailure, RouteHtlc,
+};
+use debal_types::PaymentSecret;
+use lightning::events::PathFailure;
+use lightning::routing::gossip::{NetworkUpdate, NodeId};
+use lightning::routing::router::{Path, RouteHop};
+use lightning::types::features::{ChannelFeatures, NodeFeatures};
+
+impl Node {
+    /// Once this returns the payment is on disk and on its way, now or from an earlier request.
+    pub(super) fn send_to_route(
+        &self,
+        hash: LockHash,
+        payment_secret: &PaymentSecret,
+        htlcs: &[RouteHtlc],
+    ) -> Result<(), Refusal> {
+        let mut hops = Vec::new();
+        // LDK expects each hop's fee, and the full amount for the payee.
+        let next = htlcs.iter().skip(1).map(|next| (next.amount_msat, next.cltv_delta));
+        for (htlc, (next_msat, next_delta)) in htlcs.iter().zip(next.chain([(0, 0)])) {
+            let (Some(fee_msat), Some(cltv_expiry_delta)) =
+                (htlc.amount_msat.checked_sub(next_msat), htlc.cltv_delta.checked_sub(next_delta))
+            else {
+                return refused("amounts and expiries must not increase along a route");
+            };
+            hops.push(RouteHop {
+                pubkey: public_key(&htlc.to)?,
+                node_features: NodeFeatures::empty(),
+                short_channel_id: htlc.channel.0,
+                channel_features: ChannelFeatures::empty(),
+                fee_msat,
+                cltv_expiry_delta,
+                maybe_announced_channel: true,
+            });
+        }
+        if hops.is_empty() {
+            return refused("a route needs at least one hop");
+        }
+        match self.send_once(hash, payment_secret, hops, htlcs) {
+            Ok(()) | Err(Refusal::HashUsed { .. }) => self.send_out(),
+            Err(refusal) => return Err(refusal),
+        }
+        Ok(())
+    }
+
+    /// These payments, and those of BOLT 11 invoices.
+    pub(super) fn history(&self) -> History {
+        let mut history = lock(&self.invoices).totals();
+        for (_, leg) in lock(&self.legs).iter().filter(|(_, leg)| !leg.route.is_empty()) {
+            match leg.outgoing {
+                Some(Outgoing::Paid { .. }) => history.succeeded.push(leg.route.clone()),
+                Some(Outgoing::Failed { .. }) => history.failed += 1,
+                Some(Outgoing::Asked) | None => history.pending.push(leg.route.clone()),
+            }
+        }
+        history
+    }
+
+    /// Records where such a payment failed, before the failure itself is recorded.
+    pub(super) fn route_failed(
+        &self,
+        hash: LockHash,
+        path: &Path,
+        failure: &PathFailure,
+        by_payee: bool,
+    ) {
+        let outgoing = lock(&self.legs).get(hash).and_then(|leg| leg.outgoing.clone());
+        if path.hops.len() > 1 && matches!(outgoing, Some(Outgoing::Asked)) {
+            let failure = Some(self.locate(path, failure, by_payee));
+            // A failed write ends the node.
+            let _ = self.record(|legs| legs.change(hash, |leg| leg.failure = failure));
+        }
+    }
+
+    fn locate(&self, path: &Path, failure: &PathFailure, by_payee: bool) -> RouteFailure {
+        let at = |hop, cause| RouteFailure { hop, cause };
+        let update = match failure {
+            PathFailure::OnPath { .. } if by_payee => {
+                return at(path.hops.len(), FailureCause::Payee);
+            }
+            PathFailure::OnPath { network_update } => network_update,
+            PathFailure::InitialSend { .. } => {
+                let first = path.hops.first().map(|hop| hop.short_channel_id);
+                let usable = self.manager.list_usable_channels();
+                return match usable.iter().any(|channel| channel.short_channel_id == first) {
+                    true => at(0, FailureCause::Liquidity),
+                    false => at(0, FailureCause::Offline),
+                };
+            }
+        };
+        let located = match update {
+            Some(NetworkUpdate::ChannelFailure { short_channel_id, is_permanent }) => {
+                let hop = path.hops.iter().position(|it| it.short_channel_id == *short_channel_id);
+                hop.map(|hop| match is_permanent {
+                    true => at(hop, FailureCause::Offline),
+                    false => at(hop, self.temporary_cause(path, hop)),
+                })
+            }
+            Some(NetworkUpdate::NodeFailure { node_id, .. }) => {
+                let received = path.hops.iter().position(|hop| hop.pubkey == *node_id);
+                received.map(|hop| at(hop.saturating_add(1), FailureCause::Other))
+            }
+            None => None,
+        };
+        located.unwrap_or(at(0, FailureCause::Other))
+    }
+
+    fn temporary_cause(&self, path: &Path, hop: usize) -> FailureCause {
+        let Some([before, failed, ..]) = hop.checked_sub(1).and_then(|at| path.hops.get(at..))
+        else {
+            return FailureCause::Liquidity;
+        };
+        let graph = self.graph.read_only();
+        let update = graph.channel(failed.short_channel_id).and_then(|channel| {
+            let forwards = channel.node_one == NodeId::from_pubkey(&before.pubkey);
+            if forwards { channel.one_to_two.as_ref() } else { channel.two_to_one.as_ref() }
+        });
+        let amounts = path.hops.iter().skip(hop).map(|hop| hop.fee_msat);
+        match update.map(policy) {
+            Some(policy) if policy.disabled => FailureCause::Offline,
+            Some(policy) if !meets(&policy, before, amounts.fold(0, u64::saturating_add)) => {
+                FailureCause::Policy(policy)
+            }
+            _ => FailureCause::Liquidity,
+        }
+    }
+}
+
+/// Whether the HTLC offered to a forwarding node meets its policy.
+fn meets(policy: &ChannelPolicy, offered: &RouteHop, amount_msat: u64) -> bool {
+    let fee_msat = (amount_msat.saturating_mul(policy.ppm.into()) / 1_000_000)
+        .saturating_add(policy.base_msat.into());
+    offered.fee_msat >= fee_msat
+        && offered.cltv_expiry_delta >= policy.cltv_delta.into()
+        && amount_msat >= policy.min_msat
+}

@@ -1,0 +1,178 @@
+//! The node behind its port.
+
+use super::{Node, invoices, lock};
+use crate::ldk::serve::{Reply, Service, answer};
+use debal_lightning::ldk::wire::peers::PeerRequest;
+use debal_lightning::ldk::wire::routing::RoutingRequest;
+use debal_lightning::ldk::wire::{Announced, Network, NodeRequest, Refusal};
+use debal_lightning::ldk::{Hint, Hints};
+use debal_lightning::node::LightningKey;
+use debal_types::ChannelId;
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A node that can be asked.
+pub(crate) struct NodeService(pub(crate) Arc<Node>);
+
+impl Service for NodeService {
+    async fn handle(&self, line: &str) -> Reply {
+        if let Ok(request) = serde_json::from_str(line) {
+            return self.peers(request);
+        }
+
+        match serde_json::from_str(line) {
+            Ok(request) => Reply::Once(self.act(request).await),
+            Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
+                self.routing(request).await
+            } else if let Ok(Hints { hints }) = serde_json::from_str(line) {
+                self.hint(hints)
+            } else {
+                Err(refusal(error))
+            }),
+        }
+    }
+}
+
+fn refusal(error: impl std::fmt::Display) -> Refusal {
+    Refusal::Refused { message: error.to_string() }
+}
+
+impl NodeService {
+    async fn act(&self, request: NodeRequest) -> Result<Value, Refusal> {
+        let node = &self.0;
+        match request {
+            NodeRequest::Info {} => answer(&node.about()),
+            NodeRequest::Channels {} => answer(&node.channels()),
+            NodeRequest::Claim { secret } => answer(&node.claim(&secret)?),
+            NodeRequest::GiveBack { hash } => answer(&node.give_back(hash)?),
+            NodeRequest::State { hash } => answer(&node.leg_state(hash)),
+            NodeRequest::Sign { text } => answer(&node.sign(&text)),
+            NodeRequest::Connect { peer, address } => answer(&node.connect(&peer, address).await?),
+            NodeRequest::Open { peer, capacity_sat, peer_msat } => {
+                answer(&node.open(&peer, capacity_sat, peer_msat).await?)
+            }
+            NodeRequest::Policy { channel, base_msat, ppm, cltv } => {
+                answer(&node.set_policy(channel, (base_msat, ppm), cltv)?)
+            }
+            NodeRequest::Network {} => answer(&node.network()),
+            NodeRequest::Invoice { amount_msat } => answer(&node.invoice(amount_msat)?),
+            NodeRequest::Pay { invoice, limit_ms, max_fee_msat } => {
+                let limit = Duration::from_millis(limit_ms);
+                answer(&node.pay(&invoice, limit, max_fee_msat).await?)
+            }
+            NodeRequest::PayRoute { invoice, hops } => {
+                answer(&node.pay_route(&invoice, &hops).await?)
+            }
+            NodeRequest::Ledger {} => answer(&lock(&node.books).ledger),
+            NodeRequest::Legs { open } => answer(&lock(&node.legs).list(open)),
+            NodeRequest::Stop {} => {
+                node.send_out();
+                node.end(String::new());
+                answer(&())
+            }
+        }
+    }
+
+    async fn routing(&self, request: RoutingRequest) -> Result<Value, Refusal> {
+        let node = &self.0;
+        match request {
+            RoutingRequest::ChannelDetails {} => answer(&node.channel_details()),
+            RoutingRequest::Graph {} => answer(&node.public_graph()),
+            RoutingRequest::Forwards { since_ms } => {
+                let forwards = &lock(&node.books).forwards;
+                let first = forwards.partition_point(|it| it.settled_us / 1_000 < since_ms);
+                answer(&forwards.get(first..).unwrap_or_default())
+            }
+            RoutingRequest::FailedForwards { since_us } => {
+                answer(&node.failed_forwards.after(since_us).await)
+            }
+            RoutingRequest::IsAbandoned { hash } => answer(&node.is_abandoned(hash)),
+            RoutingRequest::HoldFromPeer(hold) => answer(&node.hold(hold, true)?),
+            RoutingRequest::SendToRoute { hash, payment_secret, htlcs } => {
+                if let Some(first) = htlcs.first() {
+                    node.interceptor.pass(*first).await;
+                }
+                answer(&node.send_to_route(hash, &payment_secret, &htlcs)?)
+            }
+            RoutingRequest::RouteFailure { hash } => {
+                let first = lock(&node.legs).get(hash).and_then(|leg| leg.route.first().copied());
+                if let Some(first) = first {
+                    node.interceptor.pass(first).await;
+                }
+                answer(&lock(&node.legs).get(hash).and_then(|leg| leg.failure))
+            }
+            RoutingRequest::CreateInvoice { preimage, amount_msat, description, expiry_s } => {
+                answer(&node.create_invoice(preimage, amount_msat, description, expiry_s)?)
+            }
+            RoutingRequest::InvoiceState { hash, cancel } => {
+                answer(&node.invoice_state(hash, cancel)?)
+            }
+            RoutingRequest::DecodeInvoice { invoice } => {
+                answer(&invoices::terms(&invoices::parse(&invoice)?))
+            }
+            RoutingRequest::PayInvoice { invoice, max_fee_msat, max_cltv_delta, retry_s } => {
+                let invoice = invoices::parse(&invoice)?;
+                answer(&node.pay_invoice(&invoice, max_fee_msat, max_cltv_delta, retry_s)?)
+            }
+            RoutingRequest::PaymentState { hash } => answer(&node.payment_state(hash)),
+            RoutingRequest::History {} => answer(&node.history()),
+            RoutingRequest::Disconnect { duration_ms } => {
+                answer(&node.disconnect(Duration::from_millis(duration_ms)))
+            }
+            RoutingRequest::RefuseToPay {} => {
+                answer(&node.written(lock(&node.invoices).refuse_to_pay())?)
+            }
+            RoutingRequest::Intercept { enabled } => answer(&node.interceptor.set_enabled(enabled)),
+            RoutingRequest::Intercepted {} => answer(&node.interceptor.held()),
+            RoutingRequest::Resume { amount_msat } => answer(&node.interceptor.resume(amount_msat)),
+            RoutingRequest::SetMaxHtlc { channel, max_msat } => {
+                answer(&node.set_max_htlc(channel, max_msat)?)
+            }
+            RoutingRequest::ClockScale {} => answer(&node.routes.clock_scale()),
+            RoutingRequest::ResetScorer {} => answer(&node.routes.reset_scorer()),
+        }
+    }
+
+    fn peers(&self, request: PeerRequest) -> Reply {
+        let node = &self.0;
+        match request {
+            PeerRequest::ConnectedPeers {} => Reply::Once(answer(&node.connected_peers())),
+            PeerRequest::SendFrame(frame) => Reply::Once(node.send_frame(frame).map(Value::from)),
+            PeerRequest::SubscribeFrames {} => Reply::Lines(node.frames.subscribe()),
+        }
+    }
+
+    fn hint(&self, hints: Vec<Hint>) -> Result<Value, Refusal> {
+        for Hint { channel, to, least_msat, most_msat } in hints {
+            self.0.routes.heard(channel.0, super::pay::public_key(&to)?, least_msat, most_msat);
+        }
+        answer(&())
+    }
+}
+
+impl Node {
+    /// A signature for people: the key's owner wrote this text.
+    fn sign(&self, text: &str) -> String {
+        let key = self.keys.get_node_secret_key();
+        lightning::util::message_signing::sign(text.as_bytes(), &key)
+    }
+
+    /// Channels that gossip has brought here.
+    fn network(&self) -> Network {
+        let graph = self.graph.read_only();
+        let announced = graph.channels().unordered_iter().filter_map(|(id, channel)| {
+            let end = |node: &lightning::routing::gossip::NodeId| {
+                <[u8; 33]>::try_from(node.as_slice()).ok().map(LightningKey)
+            };
+            let told = [channel.one_to_two.as_ref(), channel.two_to_one.as_ref()];
+            let fees = told.map(|way| way.map(|way| way.fees));
+            Some(Announced {
+                channel: ChannelId(*id),
+                ends: [end(&channel.node_one)?, end(&channel.node_two)?],
+                fees: fees.map(|fees| fees.map(|f| (f.base_msat, f.proportional_millionths))),
+            })
+        });
+        Network { channels: announced.collect() }
+    }
+}

@@ -1,0 +1,4 @@
+//! The LDK node as a program.
+
+mod cli;
+mod nodes;

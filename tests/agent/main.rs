@@ -1,0 +1,10 @@
+//! One `debal` program at a time: its process, its commands, and the agent beside one node.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+#[path = "../common/mod.rs"]
+mod common;
+mod fees;
+mod import;
+mod node;
+mod process;

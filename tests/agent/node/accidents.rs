@@ -1,0 +1,196 @@
+//! No accident widens a limit: a damaged configuration file, a restart, a second agent.
+
+use super::{found, now_s, wait_for_polls};
+use crate::common::{Agent, free_address};
+use debal_lightning::node::permission::Task;
+use debal_tests::lnd_fake::{Fake, lopsided};
+use serde_json::json;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+
+const PAY: &str = "/routerrpc.Router/SendToRouteV2";
+
+/// A scripted lnd with a channel that is worth a rebalance, and the `[lightning]` table for it.
+async fn lnd(agent: &Agent) -> (Fake, String) {
+    let fake = Fake::start(lopsided(now_s())).await;
+    let table = format!("[lightning]\n{}\n", found(&fake, agent.directory(), &Task::ALL));
+    (fake, table)
+}
+
+fn wait_for_warning(agent: &Agent, part: &str) {
+    agent.until("status", |status| status["warnings"].to_string().contains(part));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_file_lifts_no_limit_at_a_reload_or_at_the_start() {
+    let mut agent = Agent::new();
+    let (fake, lightning) = lnd(&agent).await;
+    let settings = "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n\
+                    [rebalancing]\ninterval_s = 1\nmode = \"act\"\n";
+    let whole = format!("{lightning}{settings}# Nothing for now.\nbudget_day_sat = 0\n");
+    let cut_off = whole.split(" for now").next().unwrap();
+    agent.write("debal.toml", &whole);
+    agent.start();
+    agent.until("why alias-peer2", |why| why["reason"] == "budget_total");
+    for (text, cause) in [
+        ("", "has lost all its settings"),
+        ("[caps]\nfee_max_ppm = 5000\n", "no longer names a Lightning node"),
+        (cut_off, "ends early"),
+    ] {
+        agent.write("debal.toml", text);
+        wait_for_warning(&agent, cause);
+        wait_for_polls(&agent, 1);
+        let status = agent.json("status");
+        assert_eq!((&status["mode"], &status["budget_day_msat"]), (&json!("act"), &json!(0)));
+    }
+    agent.kill();
+    agent.spawn_agent(&[]);
+    assert_eq!(agent.wait_for_exit().code(), Some(3));
+    // In a container, the node is often named outside the file.
+    agent.write("debal.toml", "");
+    let refusal = agent.refusal(&format!("agent --check --set lightning.grpc={}", fake.grpc()));
+    assert!(refusal.contains("last-config.toml"), "{refusal}");
+    assert_eq!((agent.read("last-config.toml"), fake.count(PAY)), (whole.clone(), 0));
+
+    agent.write("debal.toml", &whole);
+    agent.start();
+    wait_for_polls(&agent, 1);
+    agent.write("debal.toml", &format!("{lightning}{settings}# No limit.\n"));
+    let removed = "No longer in the file: rebalancing.budget_day_sat";
+    agent.until("events --kind settings_reloaded", |rows| rows.to_string().contains(removed));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pause_outlasts_a_crash_and_a_drain_and_holds_fees_too() {
+    let mut agent = Agent::new();
+    let (fake, lightning) = lnd(&agent).await;
+    agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
+    let settings = "[fees]\nmargin = 0.1\nrules = \"rules.conf\"\n[caps]\nfee_max_ppm = 5000\n\
+                    [rebalancing]\ninterval_s = 1\n";
+    agent.write("debal.toml", &(lightning + settings));
+    agent.start();
+    assert!(agent.text("pause").contains("also after a restart"));
+    agent.kill();
+    agent.start_with(&["rebalancing.mode=act"]);
+    wait_for_polls(&agent, 2);
+    assert_eq!(agent.json("events --kind fee_changed"), json!([]));
+    agent.text("drain");
+    assert!(agent.text("drain --off").contains("still paused"));
+    wait_for_polls(&agent, 2);
+    assert_eq!((&agent.json("status")["rebalancing"], fake.count(PAY)), (&json!(false), 0));
+    for command in ["status", "why alias-peer2", "agent --check"] {
+        let text = agent.text(command);
+        assert!(text.contains("paused"), "{command}: {text}");
+    }
+
+    agent.text("pause --off");
+    agent.until("events --kind fee_changed", |rows| !rows[0].is_null());
+    agent.until("events --kind refill", |rows| !rows[0].is_null());
+    agent.text("drain");
+    agent.stop();
+    agent.start();
+    assert_eq!(agent.json("status")["rebalancing"], true, "a drain is not stored");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_program_finds_its_pause_again() {
+    let place = Agent::new();
+    let (_fake, lightning) = lnd(&place).await;
+    place.write("debal.toml", &lightning);
+    let start = || debal::Daemon::builder().config_file(place.path("debal.toml")).start();
+    let daemon = start().await.unwrap();
+    assert!(!daemon.status().paused);
+    daemon.pause().unwrap();
+    daemon.stop().await;
+    // A command that another test is starting can briefly share the directory's lock.
+    let daemon =
+        debal_test_support::wait_for_async("the lock", place.limit, async || start().await.ok())
+            .await;
+    assert!(daemon.status().paused);
+    daemon.resume().unwrap();
+    assert!(!daemon.status().paused);
+    daemon.stop().await;
+}
+
+/// Posts to the dashboard's API, and returns the whole response.
+fn post(address: SocketAddr, name: &str, cookie: &str, body: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    let request = format!(
+        "POST /api/{name} HTTP/1.1\r\nHost: {address}\r\nOrigin: http://{address}\r\n\
+         Cookie: {cookie}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut response = Vec::new();
+    // The server may reset a connection whose body it has not read.
+    let _ = stream.read_to_end(&mut response);
+    String::from_utf8(response).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_login_outlasts_a_restart_but_not_a_logout_or_a_new_password() {
+    let mut agent = Agent::new();
+    agent.text("init");
+    let (_fake, lightning) = lnd(&agent).await;
+    let address = free_address();
+    agent.write("debal.toml", &format!("{lightning}[web]\nlisten = \"{address}\"\n"));
+    let mut restart = |password: &str| {
+        agent.kill();
+        agent.start_with(&[&format!("web.password={password}")]);
+    };
+    let log_in = || {
+        let response = post(address, "enter", "", r#"{"password":"the first password"}"#);
+        response.split("set-cookie: ").nth(1).unwrap().split(';').next().unwrap().to_owned()
+    };
+    let is_valid = |cookie: &str| post(address, "ask", cookie, "[]").starts_with("HTTP/1.1 200");
+    restart("the first password");
+    let cookie = log_in();
+    restart("the first password");
+    assert!(is_valid(&cookie));
+    post(address, "leave", &cookie, "{}");
+    restart("the first password");
+    assert!(!is_valid(&cookie));
+    let cookie = log_in();
+    assert!(is_valid(&cookie));
+    restart("the second password");
+    assert!(!is_valid(&cookie));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_misspelt_variable_is_named_and_an_empty_mode_allows_no_payment() {
+    let mut agent = Agent::new();
+    let (_fake, lightning) = lnd(&agent).await;
+    agent.write("debal.toml", &format!("{lightning}[rebalancing]\nmode = \"act\"\n"));
+    let [mut check, mut doctor, start] = ["agent --check", "doctor", "agent"].map(|line| {
+        let mut command = agent.command();
+        command.args(line.split(' ')).env("DEBAL_REBALANCING_MODE", "").env("DEBAL_BUDGET", "50");
+        command
+    });
+    let names_it = |text: &str| text.contains("(rebalancing.budget_day_sat)");
+
+    for command in [&mut check, &mut doctor] {
+        let output = command.output().unwrap();
+        assert!(
+            output.status.success() && names_it(&String::from_utf8_lossy(&output.stdout)),
+            "{output:?}"
+        );
+    }
+
+    agent.spawn(start);
+    agent.until("status", |status| names_it(&status["todo"].to_string()));
+    assert_eq!(agent.json("status")["mode"], "observe");
+    agent.stop();
+    assert!(names_it(&agent.log()), "{}", agent.log());
+}
+
+#[test]
+fn a_list_on_standard_input_is_read_to_its_end() {
+    let agent = Agent::new();
+    let keys = ["aa", "bb", "cc"].map(|byte| format!("02{}", byte.repeat(32)));
+    agent.write("debal.toml", "");
+    agent.write("ring.txt", &format!("{},{}\n{}\n", keys[0], keys[1], keys[2]));
+
+    let input = std::fs::File::open(agent.path("ring.txt")).unwrap();
+    let output = agent.command().args(["set", "group.members", "-"]).stdin(input).output().unwrap();
+    assert!(agent.read("debal.toml").contains(&format!("{keys:?}")), "{output:?}");
+}

@@ -1,0 +1,355 @@
+//! `debal agent` beside one lnd, in no network: what it says, what it asks, what it pays.
+//!
+//! First beside a scripted lnd, then beside real ones where `tests/lnd/build.sh` made them. It must
+//! never end a process that it did not start.
+
+mod accidents;
+mod announced_limits;
+mod books;
+mod changes;
+mod connection;
+mod defaults;
+mod fee_pass;
+mod health;
+mod moves;
+mod node_matrix;
+mod precedence;
+mod real;
+mod rings;
+mod soak;
+mod todo;
+mod unattended;
+
+use crate::common::{Agent, unix_time};
+use debal::daemon::ChannelId;
+use debal_lightning::node::permission::{Task, bake_macaroon};
+use debal_test_support::{run_concurrently, wait_for};
+use debal_tests::lnd_fake::{Fake, chan_id, lopsided};
+use debal_web::{Activity, Request, Socket, Source};
+use serde_json::Value;
+use std::path::Path;
+
+/// Starts an agent with these `[lightning]` and `[rebalancing]` tables.
+fn start(lightning: &str, rebalancing: &str) -> Agent {
+    start_with(lightning, rebalancing, &[])
+}
+
+/// The same with rules that set every channel to 2,345 ppm.
+fn start_with_rules(lightning: &str, rebalancing: &str, place: &Path) -> Agent {
+    let rules = place.join("rules.conf");
+    std::fs::write(&rules, "[default]\nstrategy = static\nfee_ppm = 2345\nfee_pmm = 1\n").unwrap();
+    start_with(lightning, rebalancing, &[&format!("fees.rules={}", rules.display())])
+}
+
+fn start_with(lightning: &str, rebalancing: &str, settings: &[&str]) -> Agent {
+    let mut agent = Agent::new();
+    let text = format!(
+        "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n\
+         [rebalancing]\ninterval_s = 1\n{rebalancing}\n[lightning]\n{lightning}\n"
+    );
+    agent.write("debal.toml", &text);
+    agent.environment = vec![("DEBAL_STATE_DIR", agent.path("state").display().to_string())];
+    agent.start_with(settings);
+    agent
+}
+
+/// The fee changes in a list of `debal approvals`, once there are any.
+fn fee_changes(agent: &Agent, list: &str) -> Vec<Value> {
+    let fees = |answer: &Value| -> Vec<Value> {
+        let all = answer[list].as_array().into_iter().flatten();
+        all.filter(|one| one["kind"] == "fee").cloned().collect()
+    };
+    fees(&agent.until(&["approvals"], |answer| !fees(answer).is_empty()))
+}
+
+/// Waits until the agent has polled its node `count` more times, for checks that it did nothing.
+fn wait_for_polls(agent: &Agent, count: usize) {
+    let polled_at = |status: &Value| status["looked_unix_ms"].as_u64();
+    let mut last = polled_at(&agent.json("status"));
+    for _ in 0..count {
+        last = polled_at(&agent.until("status", |status| polled_at(status) > last));
+    }
+}
+
+fn now_s() -> u64 {
+    unix_time().as_secs()
+}
+
+/// What a configuration says to find a scripted node, with exactly the rights of these tasks.
+fn found(fake: &Fake, place: &Path, tasks: &[Task]) -> String {
+    let line = bake_macaroon(tasks);
+    let uris = line.split(' ').filter_map(|word| word.strip_prefix("uri:"));
+    let grants: Vec<(&str, &str)> = uris.chain(books_methods()).map(|uri| ("uri", uri)).collect();
+    std::fs::write(place.join("tls.cert"), fake.certificate_pem()).unwrap();
+    std::fs::write(place.join("debal.macaroon"), fake.bake(&grants)).unwrap();
+    format!("grpc = \"{}\"\nlnddir = \"{}\"", fake.grpc(), place.display())
+}
+
+/// The reads that `debal permissions` adds to an observer's.
+fn books_methods<'a>() -> Vec<&'a str> {
+    debal_lightning::lnd::circular::allow_list()
+        .chain([debal_lightning::lnd::records::LIST_INVOICES])
+        .collect()
+}
+
+/// An agent that may pay tests in the background whether lnd has these services.
+const SERVICE_PROBES: [&str; 2] =
+    ["/invoicesrpc.Invoices/SubscribeSingleInvoice", "/routerrpc.Router/TrackPaymentV2"];
+
+/// Asserts that every call is one that an observer may make, or one of `probes`.
+fn only_read(fake: &Fake, probes: &[&'static str]) {
+    let mut reads = books_methods();
+    reads.extend(Task::Observe.lnd_methods().into_iter().map(|(name, _)| name));
+    reads.extend(probes);
+
+    let calls = fake.calls();
+    assert!(calls.len() > 5);
+    for call in calls {
+        assert!(reads.contains(&call.method.as_str()), "{}", call.method);
+    }
+}
+
+/// Each of these waits for 15 to 20 seconds.
+#[test]
+fn a_node_or_agent_that_fails_is_reported_after_its_timeout() {
+    run_concurrently(&[
+        unattended::each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows,
+        unattended::an_unsynced_node_is_one_warning,
+        unattended::a_failed_attempt_is_explained_by_its_cooldown,
+        health::a_pause_is_stored_even_if_the_agent_does_not_respond,
+    ]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    // The rights to pay are there, and not used.
+    let lightning = found(&fake, place.path(), &Task::ALL);
+    let agent = start(&lightning, "");
+    let told = agent.until(&["approvals"], |told| !told["would"][0].is_null());
+    assert_eq!(
+        (told["mode"].as_str(), told["approvals"].as_array().unwrap().len()),
+        (Some("observe"), 0)
+    );
+    let would = &told["would"][0];
+    assert!(
+        would["what"].as_str().unwrap().ends_with(" sat from alias-peer1 to alias-peer2"),
+        "{would}"
+    );
+    assert!(would["gain_msat"].as_u64() > would["cost_msat"].as_u64(), "{would}");
+    let status = agent.json(&["status"]);
+    assert_eq!((&status["alias"], &status["mode"]), (&"home".into(), &"observe".into()));
+    let said = agent.refusal(&["approve", "r1"]);
+    assert!(said.contains("not awaiting approval"), "{said}");
+    let why = agent.text(&["why", &chan_id(2).to_string()]);
+    assert!(why.contains("reason     observe: Move ") && why.contains("next       "), "{why}");
+    let why = agent.text(&["why", &debal_tests::lnd_fake::channel_point(0)]);
+    assert!(why.contains("no rebalance needed, and "), "{why}");
+    wait_for_polls(&agent, 3);
+    only_read(&fake, &[]);
+    agent.text("stop");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_suggested_refill_is_made_once_it_is_approved() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let lightning = found(&fake, place.path(), &[Task::Observe, Task::Settle]);
+    let agent = start(&lightning, "mode = \"suggest\"");
+    let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
+    only_read(&fake, &SERVICE_PROBES);
+    let refill = &told["approvals"][0];
+    let id = refill["id"].as_str().unwrap();
+    let before = fake.with(|node| node.channel(chan_id(2)).channel.local_balance);
+    // As the page does it.
+    let page = Socket::new(agent.path("control.sock"));
+    let agreed = page.ask(Request::Approve { id: id.to_owned() }).await.unwrap();
+    assert!(agreed["what"].as_str().unwrap().starts_with("Move "), "{agreed}");
+    assert_eq!(
+        page.ask(Request::Approve { id: id.to_owned() }).await.unwrap_err().kind,
+        "not_found"
+    );
+    let status = agent.until(&["status"], |status| status["fees_day_msat"].as_u64() > Some(0));
+    assert!(status["fees_day_msat"].as_u64() <= refill["cost_msat"].as_u64(), "{status}");
+    let moved = || fake.with(|node| node.channel(chan_id(2)).channel.local_balance) - before;
+    wait_for("the payment", agent.limit, || moved() != 0);
+    let (moved, agreed) =
+        (u64::try_from(moved()).unwrap(), refill["amount_msat"].as_u64().unwrap());
+    // The lender keeps room for the fee.
+    assert!(
+        (agreed / 100 * 99..=agreed).contains(&(moved * 1_000)),
+        "{moved} sat of {agreed} msat"
+    );
+    // What it cost is in the books.
+    agent.until(&["profit"], |told| !told[0].is_null());
+    let into = refill["to"].as_str().unwrap();
+    let cycles = agent.until(&["cycles", "--channel", into], |rows| !rows[0].is_null());
+    let sent = agent.json(&["payments", "--direction", "sent"]);
+    assert_eq!(sent[0]["fee_msat"], -cycles[0]["net_msat"].as_i64().unwrap());
+    assert_eq!(agent.json(&["cycles", "--channel", "1x1x1"]), Value::Array(Vec::new()));
+    assert_eq!(agent.text(&["forwards", "--last", "1", "--csv"]).lines().count(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let lightning = found(&fake, place.path(), &Task::ALL);
+    let observer = start_with_rules(&lightning, "", place.path());
+    let would = fee_changes(&observer, "would");
+    observer.refusal(&["approve", would[0]["id"].as_str().unwrap()]);
+    drop(observer);
+
+    let agent = start_with_rules(&lightning, "mode = \"suggest\"", place.path());
+    let waiting = fee_changes(&agent, "approvals");
+    only_read(&fake, &SERVICE_PROBES);
+    assert!(agent.text(&["approvals"]).lines().all(|line| line.chars().count() <= 80));
+    agent.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
+    agent.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
+    let rate = |at| fake.with(|node| node.policy(chan_id(at)).fee_rate_milli_msat);
+    assert_eq!([0, 2].map(|at| rate(at) == 2_345), [true, false]);
+    assert_eq!(fee_changes(&agent, "approvals"), waiting[1..]);
+    agent.text(&["decline", waiting[1]["id"].as_str().unwrap()]);
+    let looked = agent.json(&["status"])["looked_unix_ms"].as_u64().unwrap();
+    agent.until(&["status"], |status| status["looked_unix_ms"].as_u64() > Some(looked + 1_000));
+    assert!(rate(2) != 2_345 && !agent.text(&["approvals"]).contains("fee_ppm"));
+
+    let scraped = agent.metrics();
+    assert!(scraped.contains("\ndebal_fees_changes_total{origin=\"rules\"} 1\n"), "{scraped}");
+    let log = agent.log();
+    for once in ["Changed ", "fee_pmm", "approve f2"] {
+        assert_eq!(log.lines().filter(|line| line.contains(once)).count(), 1, "{once}\n{log}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_budget_that_holds_a_refill_up_is_an_event() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let lightning = found(&fake, place.path(), &Task::ALL);
+    let agent = start_with(&lightning, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
+    let events = agent.until(&["events", "--kind", "budget"], |events| !events[0].is_null());
+    assert!(events[0]["what"].as_str().unwrap().contains("this hour's budget"), "{events}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let lightning = found(&fake, place.path(), &Task::ALL);
+    let (damaged, channel) = (place.path().join("tls.cert"), chan_id(2).to_string());
+    for (file, cause) in
+        [(damaged, "not a model file"), (place.path().join("none"), "No such file")]
+    {
+        let settings = format!("policy = \"learned\"\nmodel = {file:?}");
+        let agent = start(&lightning, &settings);
+        let told = agent.until(&["why", &channel], |why| why["reason"] == "observe");
+        assert!(told["advice"].is_null(), "{told}");
+        let log = agent.log();
+        assert!(log.contains("falling back to the rule") && log.contains(cause), "{log}");
+    }
+}
+
+fn local_sat(fake: &Fake, channel: u64) -> i64 {
+    fake.with(|node| node.channel(chan_id(channel)).channel.local_balance)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let agent = start(&found(&fake, place.path(), &Task::ALL), "");
+    agent.until(&["status"], |status| status["alias"] == "home");
+    let line = ["rebalance", "--from", "alias-peer1", "--to", "alias-peer2", "--amount", "100,000"];
+    let before = local_sat(&fake, 2);
+    let through = agent.json(&line)["fee_msat"].as_u64().unwrap();
+    assert!(through > 0 && local_sat(&fake, 2) == before + 100_000);
+
+    // A run that names the node itself is not limited by the agent, but counted by it.
+    let (grpc, state) = (fake.grpc().to_string(), agent.path("state"));
+    let (lnd, state) = (place.path().to_str().unwrap(), state.to_str().unwrap());
+    let named = ["--max-ppm", "5000", "--grpc", &grpc, "--lnddir", lnd, "--state-dir", state];
+    let spent = through + agent.json(&[&line[..], &named].concat())["fee_msat"].as_u64().unwrap();
+    let page = Socket::new(agent.path("control.sock"));
+    let profit = agent.json(&["profit", "--state-dir", state]);
+    let profit = profit.as_array().unwrap().iter().filter_map(|row| row["spent_msat"].as_u64());
+    assert_eq!(profit.sum::<u64>(), spent);
+    assert_eq!(agent.json(&["status"])["fees_day_msat"], spent);
+    assert_eq!(page.ask(Request::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
+
+    let config = agent.path("debal.toml");
+    let text = std::fs::read_to_string(&config).unwrap();
+    let budget = format!("[rebalancing]\nbudget_day_sat = {}\n", spent / 1_000);
+    std::fs::write(&config, text.replace("[rebalancing]\n", &budget)).unwrap();
+    agent.until(&["status"], |status| status["budget_day_msat"] == spent / 1_000 * 1_000);
+    let over_budget: Value = serde_json::from_slice(&agent.run_json(&line).stdout).unwrap();
+    assert_eq!(over_budget["moved_sat"], 0);
+    let id = ChannelId(chan_id(2));
+    std::fs::write(&config, format!("{text}[channels.{id}]\nmanaged = false\n")).unwrap();
+    agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
+    let said = agent.refusal(&line);
+    assert!(said.contains("unmanaged"), "{said}");
+    assert_eq!(local_sat(&fake, 2), before + 200_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let mut agent = start(&found(&fake, place.path(), &Task::ALL), "# a comment");
+    let status = agent.until(&["status"], |status| status["channels"][0]["fee_ppm"].is_i64());
+    let ours = fake.with(|node| node.policy(chan_id(0)).fee_rate_milli_msat);
+    assert_eq!(status["channels"][0]["fee_ppm"], ours);
+    assert!(status["channels"][0]["peer_fee_ppm"].is_i64(), "{status}");
+
+    let page = Socket::new(agent.path("control.sock"));
+    let (id, before) = (ChannelId(chan_id(2)).to_string(), local_sat(&fake, 2));
+    let order = |dry_run| {
+        let (to, amount_sat) = (id.clone(), 100_000);
+        page.ask(Request::RunRebalance { from: None, to, amount_sat, max_ppm: 5_000, dry_run })
+    };
+    let quote = order(true).await.unwrap();
+    assert!(quote["moved_sat"] == 100_000 && local_sat(&fake, 2) == before, "{quote}");
+    let fee_msat = order(false).await.unwrap()["fee_msat"].as_i64().unwrap();
+    assert!(fee_msat > 0 && local_sat(&fake, 2) == before + 100_000);
+    assert_eq!(agent.json(&["status"])["fees_day_msat"], fee_msat);
+    let list = |kind| page.ask(Request::Activity { kind, channel: Some(id.clone()), limit: 2 });
+    let rebalances = list(Activity::Rebalances).await.unwrap();
+    assert_eq!(rebalances["rows"].as_array().unwrap().len(), 1, "{rebalances}");
+    assert_eq!(rebalances["rows"][0]["net_msat"], -fee_msat);
+    agent.until(&["forwards", "--channel", "alias-peer2"], |rows| !rows[0].is_null());
+    assert_eq!(list(Activity::Forwards).await.unwrap()["rows"][1]["alias_out"], "alias-peer2");
+
+    let config = agent.path("debal.toml");
+    let text = std::fs::read_to_string(&config).unwrap();
+    let text = text.replace("# a comment", "budget_day_sat = 0 # a comment");
+    std::fs::write(&config, &text).unwrap();
+    agent.until(&["status"], |status| status["budget_day_msat"] == 0);
+    let refused = order(false).await.unwrap();
+    assert!(refused["moved_sat"] == 0 && refused["limited_by"] == "rebalancing.budget_day_sat");
+
+    let changes = [("managed".to_owned(), Some("false".to_owned()))].into();
+    let saved = page.ask(Request::SetChannelSettings { channel: id.clone(), changes }).await;
+    assert_eq!(saved.unwrap()["own"]["managed"], "false");
+    assert!(std::fs::read_to_string(&config).unwrap().starts_with(&text));
+    agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
+    assert!(order(false).await.unwrap_err().message.contains("unmanaged"));
+    assert_eq!(local_sat(&fake, 2), before + 100_000);
+
+    // The books and their aliases need no agent.
+    let earned = page.ask(Request::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
+    agent.stop();
+    let profit = agent.json(&["profit"]);
+    let each = profit.as_array().unwrap().iter().map(|row| row["earned_msat"].as_u64());
+    assert!(earned > Some(0) && each.sum::<Option<u64>>() == earned, "{profit}");
+    for command in ["profit", "forwards", "cycles"] {
+        let table = agent.text(&[command]);
+        assert!(table.contains("alias-peer2") && table.lines().all(|it| it.len() <= 80), "{table}");
+    }
+    agent.refusal(&["forwards", "--channel", "nobody"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_permission_is_reported_at_the_start_and_refuses_approval() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let agent = start(&found(&fake, place.path(), &[Task::Observe]), "mode = \"suggest\"");
+    let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
+    let said = agent.refusal(&["approve", told["approvals"][0]["id"].as_str().unwrap()]);
+    assert!(said.contains("does not allow payments"), "{said}");
+    agent.until(&["events", "--kind", "permission_missing"], |events| !events[0].is_null());
+    assert!(agent.text("permissions rebalance").contains("SendToRouteV2"));
+}

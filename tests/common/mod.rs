@@ -1,0 +1,274 @@
+//! One operator's directory and agent process, driven through the command line and the sockets.
+
+// Each test program uses a part of this module.
+#![allow(dead_code)]
+
+pub mod plugins;
+pub mod released;
+
+use debal_test_support::wait_for;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+pub const CURRENT_PROGRAM: &str = env!("CARGO_BIN_EXE_debal");
+
+/// The released `debal` that `DEBAL_OLD_BIN` names.
+pub fn old_program() -> PathBuf {
+    let path = std::env::var_os("DEBAL_OLD_BIN").expect("DEBAL_OLD_BIN is set");
+    std::fs::canonicalize(path).expect("DEBAL_OLD_BIN is the absolute path of a file")
+}
+
+pub fn unix_time() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap()
+}
+
+pub fn free_address() -> SocketAddr {
+    ([127, 0, 0, 1], debal_lightning::ports::reserve().unwrap()).into()
+}
+
+/// The arguments of a command: a list, or one line that is split at spaces.
+pub trait Arguments {
+    fn to_list(&self) -> Vec<&str>;
+}
+
+impl Arguments for str {
+    fn to_list(&self) -> Vec<&str> {
+        self.split_whitespace().collect()
+    }
+}
+
+impl Arguments for String {
+    fn to_list(&self) -> Vec<&str> {
+        self.as_str().to_list()
+    }
+}
+
+impl Arguments for [&str] {
+    fn to_list(&self) -> Vec<&str> {
+        self.to_vec()
+    }
+}
+
+impl<const N: usize> Arguments for [&str; N] {
+    fn to_list(&self) -> Vec<&str> {
+        self.to_vec()
+    }
+}
+
+impl Arguments for Vec<&str> {
+    fn to_list(&self) -> Vec<&str> {
+        self.clone()
+    }
+}
+
+/// Dropping it kills the process, and prints the log if the test has failed.
+pub struct Agent {
+    pub program: PathBuf,
+    /// Variables for the agent process, but not for commands.
+    pub environment: Vec<(&'static str, String)>,
+    /// The longest wait for one condition, on a busy machine.
+    pub limit: Duration,
+    metrics_address: SocketAddr,
+    process: Option<Child>,
+    directory: tempfile::TempDir,
+}
+
+impl Drop for Agent {
+    fn drop(&mut self) {
+        self.kill();
+        if std::thread::panicking() {
+            let program = self.program.display();
+            println!("--- {program} in {}\n{}", self.directory().display(), self.log());
+        }
+    }
+}
+
+impl Agent {
+    /// An empty directory; nothing runs yet.
+    pub fn new() -> Self {
+        Self::with_limit(Duration::from_secs(90))
+    }
+
+    pub fn with_limit(limit: Duration) -> Self {
+        Self {
+            program: CURRENT_PROGRAM.into(),
+            environment: Vec::new(),
+            limit,
+            metrics_address: free_address(),
+            process: None,
+            directory: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory().join(name)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    pub fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.path(name), text).unwrap();
+    }
+
+    /// The log of all runs.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.path("log")).unwrap_or_default()
+    }
+
+    /// `debal`, isolated from the user's own agent, node and settings.
+    pub fn command(&self) -> Command {
+        let mut command = debal_test_support::command(&self.program, self.directory());
+        command.stdin(Stdio::null()).env("DEBAL_DATA_DIR", self.directory());
+        command
+    }
+
+    /// Starts the agent with `debal.toml`, and waits until it responds.
+    pub fn start(&mut self) {
+        self.start_with(&[]);
+    }
+
+    /// The same with `KEY=VALUE` settings.
+    pub fn start_with(&mut self, settings: &[&str]) {
+        self.spawn_agent(settings);
+        self.until("status", |_| true);
+    }
+
+    /// Starts the agent without waiting for it.
+    pub fn spawn_agent(&mut self, settings: &[&str]) {
+        let mut command = self.command();
+        // The data directory defaults to that of the configuration file.
+        command.env_remove("DEBAL_DATA_DIR").envs(self.environment.clone());
+        command.env("DEBAL_METRICS_LISTEN", self.metrics_address.to_string());
+        command.arg("agent").arg("--config").arg(self.path("debal.toml"));
+        command.args(settings.iter().flat_map(|setting| ["--set", setting]));
+        self.spawn(command);
+    }
+
+    /// Runs `command` as the agent process.
+    pub fn spawn(&mut self, mut command: Command) {
+        assert!(self.process.is_none(), "the agent is already running");
+        let log = File::options().create(true).append(true).open(self.path("log")).unwrap();
+        self.process = Some(command.stdout(Stdio::null()).stderr(log).spawn().unwrap());
+    }
+
+    pub fn is_started(&self) -> bool {
+        self.process.is_some()
+    }
+
+    pub fn pid(&self) -> Pid {
+        Pid::from_child(self.process.as_ref().unwrap())
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        kill_process(self.pid(), signal).unwrap();
+    }
+
+    pub fn wait_for_exit(&mut self) -> ExitStatus {
+        let process = self.process.as_mut().unwrap();
+        let status = wait_for("the agent to exit", self.limit, || process.try_wait().unwrap());
+        self.process = None;
+        status
+    }
+
+    /// As `debal stop`.
+    pub fn stop(&mut self) {
+        self.text("stop");
+        assert!(self.wait_for_exit().success());
+    }
+
+    /// As `kill -9`.
+    pub fn kill(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            // It may have exited already.
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+
+    pub fn run(&self, arguments: &(impl Arguments + ?Sized)) -> Output {
+        self.command().args(arguments.to_list()).output().unwrap()
+    }
+
+    pub fn run_json(&self, arguments: &(impl Arguments + ?Sized)) -> Output {
+        self.command().arg("--json").args(arguments.to_list()).output().unwrap()
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    #[track_caller]
+    pub fn text(&self, arguments: &(impl Arguments + ?Sized)) -> String {
+        let output = self.run(arguments);
+        assert!(output.status.success(), "{:?}: {output:?}", arguments.to_list());
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    #[track_caller]
+    pub fn json(&self, arguments: &(impl Arguments + ?Sized)) -> Value {
+        let output = self.run_json(arguments);
+        assert!(output.status.success(), "{:?}: {output:?}", arguments.to_list());
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    /// Runs a command that must fail, and returns its error message.
+    #[track_caller]
+    pub fn refusal(&self, arguments: &(impl Arguments + ?Sized)) -> String {
+        let output = self.run(arguments);
+        assert!(!output.status.success(), "{:?} succeeded", arguments.to_list());
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    }
+
+    /// Repeats a command until it succeeds with JSON that is as wanted.
+    #[track_caller]
+    pub fn until(
+        &self,
+        arguments: &(impl Arguments + ?Sized),
+        is_wanted: impl Fn(&Value) -> bool,
+    ) -> Value {
+        wait_for(&format!("debal {}", arguments.to_list().join(" ")), self.limit, || {
+            let output = self.run_json(arguments);
+            let json = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let is_done = output.status.success() && is_wanted(&json);
+            if is_done { Ok(json) } else { Err(format!("{output:?}")) }
+        })
+    }
+
+    /// Sends a request on the control socket, and returns the whole response.
+    pub fn exchange(&self, mut request: Value) -> Value {
+        request["id"] = json!(1);
+        let mut socket = UnixStream::connect(self.path("control.sock")).unwrap();
+        writeln!(socket, "{request}").unwrap();
+        serde_json::from_str(&BufReader::new(socket).lines().next().unwrap().unwrap()).unwrap()
+    }
+
+    /// The result of a request that must succeed.
+    #[track_caller]
+    pub fn request(&self, request: Value) -> Value {
+        let response = self.exchange(request);
+        assert!(response.get("ok").is_some(), "{response}");
+        response["ok"].clone()
+    }
+
+    pub fn metrics(&self) -> String {
+        let mut stream = TcpStream::connect(self.metrics_address).unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
+        std::io::read_to_string(stream).unwrap()
+    }
+
+    /// The value of a series, which is named with its labels.
+    pub fn metric(&self, series: &str) -> Option<u64> {
+        let prefix = format!("{series} ");
+        Some(self.metrics().lines().find_map(|line| line.strip_prefix(&prefix))?.parse().unwrap())
+    }
+}

@@ -1,0 +1,206 @@
+//! What the scripted node answers to each method, in lightningd's shapes.
+//!
+//! A parameter it does not know must never pass.
+
+use crate::cln_fake::model::{Node, OpenChannel};
+use crate::cln_fake::setchannel::set_channel;
+use serde_json::{Map, Value, json};
+
+/// A result, or an error with its code.
+pub(crate) type Answer = Result<Value, (i64, String)>;
+
+/// JSON-RPC: wrong parameters.
+pub(crate) const WRONG_PARAMETERS: i64 = -32_602;
+
+/// Refuses parameters that the method does not have.
+pub(crate) fn known<'a>(
+    params: &'a Value,
+    names: &[&str],
+) -> Result<&'a Map<String, Value>, (i64, String)> {
+    let object = params.as_object();
+    let object = object.ok_or((WRONG_PARAMETERS, "params is no object".to_owned()))?;
+    match object.keys().find(|name| !names.contains(&name.as_str())) {
+        Some(name) => Err((WRONG_PARAMETERS, format!("unknown parameter: {name}"))),
+        None => Ok(object),
+    }
+}
+
+pub(crate) fn answer(node: &mut Node, method: &str, params: &Value) -> Answer {
+    match method {
+        "getinfo" => known(params, &[]).map(|_| info(node)),
+        "listpeerchannels" => {
+            let params = known(params, &["id"])?;
+            let peer = params.get("id").and_then(Value::as_str);
+            let asked = |it: &&OpenChannel| peer.is_none_or(|peer| peer == it.peer);
+            let channels = node.channels.iter().filter(asked);
+            let channels: Vec<Value> = channels.map(|it| listed(node, it)).collect();
+            Ok(json!({"channels": channels}))
+        }
+        "listforwards" => forwards(node, params),
+        "listchannels" => halves(node, params),
+        "listnodes" => {
+            let params = known(params, &["id"])?;
+            let key = params.get("id").and_then(Value::as_str);
+            let asked = node.nodes.iter().filter(|(id, _)| key.is_none_or(|key| key == *id));
+            let found = asked.map(|(id, alias)| json!({"nodeid": id, "alias": alias}));
+            Ok(json!({"nodes": found.collect::<Vec<_>>()}))
+        }
+        "feerates" => {
+            let params = known(params, &["style"])?;
+            if params.get("style") != Some(&json!("perkw")) {
+                return Err((WRONG_PARAMETERS, "style: should be 'perkb' or 'perkw'".to_owned()));
+            }
+            let estimate = |(blocks, rate): (&u32, &u32)| json!({"blockcount": blocks, "feerate": rate, "smoothed_feerate": rate});
+            let estimates: Vec<Value> = node.estimates.iter().map(estimate).collect();
+            Ok(json!({"perkw": {"estimates": estimates, "floor": 253, "min_acceptable": 253,
+                                "max_acceptable": 100_000}}))
+        }
+        "bkpr-listincome" if node.bookkeeper => {
+            let params = known(params, &["consolidate_fees", "start_time", "end_time"])?;
+            let second = |name: &str| params.get(name).and_then(Value::as_u64);
+            let span = second("start_time").unwrap_or(0)..=second("end_time").unwrap_or(u64::MAX);
+            let within = |event: &&Value| span.contains(&event["timestamp"].as_u64().unwrap());
+            let events: Vec<&Value> = node.income.iter().filter(within).collect();
+            Ok(json!({"income_events": events}))
+        }
+        "setchannel" => set_channel(node, params),
+        other => Err((-32_601, format!("Unknown command '{other}'"))),
+    }
+}
+
+fn info(node: &Node) -> Value {
+    let mut info = json!({
+        "id": node.key, "alias": "HOME", "color": "02aa00", "num_peers": 2,
+        "num_pending_channels": 0, "num_active_channels": 2, "num_inactive_channels": 1,
+        "version": node.version, "blockheight": node.block_height, "network": "regtest",
+        "fees_collected_msat": msat(node, 153_000), "lightning-dir": "/nowhere",
+    });
+    if !node.synced {
+        info["warning_bitcoind_sync"] = "Bitcoind is not up-to-date with network.".into();
+    }
+    info
+}
+
+/// An amount as this node's version writes it.
+pub(crate) fn msat(node: &Node, amount: u64) -> Value {
+    if node.texts { format!("{amount}msat").into() } else { amount.into() }
+}
+
+/// Whether the node is at least of a version; one without a number is a build of today.
+fn at_least(node: &Node, version: (u32, u32)) -> bool {
+    let mut parts = node.version.trim_start_matches('v').split(['.', '-', 'r']).map(str::parse);
+    match (parts.next(), parts.next()) {
+        (Some(Ok(year)), Some(Ok(month))) => (year, month) >= version,
+        _ => true,
+    }
+}
+
+fn listed(node: &Node, channel: &OpenChannel) -> Value {
+    let mut shown = told(node, channel);
+    if !at_least(node, (25, 2)) {
+        // Until then only the limit of the other direction was told.
+        shown.as_object_mut().unwrap().remove("their_max_htlc_value_in_flight_msat");
+    }
+    shown
+}
+
+fn told(node: &Node, channel: &OpenChannel) -> Value {
+    let in_force = json!({
+        "fee_base_msat": msat(node, channel.base_msat),
+        "fee_proportional_millionths": channel.ppm,
+        "cltv_expiry_delta": node.cltv_delta,
+        "htlc_minimum_msat": msat(node, channel.least_msat),
+        "htlc_maximum_msat": msat(node, channel.most_msat),
+    });
+    let mut updates = json!({"local": in_force});
+    if let Some(remote) = &channel.remote {
+        updates["remote"] = remote.clone();
+    }
+    let under_way = |direction: &str| -> u64 {
+        let some = channel.htlcs.iter().filter(|htlc| htlc["direction"] == direction);
+        some.filter_map(|htlc| htlc["amount_msat"].as_u64()).sum()
+    };
+    let reserve = channel.reserve_msat;
+    // Unlike the short id and the funding transaction, it survives a splice.
+    let index = node.channels.iter().position(|other| other.scid == channel.scid).unwrap();
+    let channel_id = format!("{:064x}", 0xc0 + index);
+    let spendable = channel.to_us_msat.saturating_sub(under_way("out") + reserve);
+    let theirs = channel.total_msat - channel.to_us_msat;
+    let receivable = theirs.saturating_sub(under_way("in") + reserve);
+    json!({
+        "spendable_msat": msat(node, spendable), "receivable_msat": msat(node, receivable),
+        "peer_id": channel.peer, "peer_connected": channel.connected,
+        "reestablished": channel.connected, "state": channel.state,
+        "channel_type": {"bits": [12], "names": ["static_remotekey/even"]}, "updates": updates,
+        "ignore_fee_limits": true, "lost_state": false, "owner": "channeld",
+        "short_channel_id": channel.scid, "direction": 0, "channel_id": channel_id,
+        "funding_txid": channel.funding_txid, "funding_outnum": 1, "private": channel.private,
+        "opener": channel.opener, "alias": {"local": "16000000x1x1"}, "features": [],
+        "to_us_msat": msat(node, channel.to_us_msat), "total_msat": msat(node, channel.total_msat),
+        "fee_base_msat": msat(node, channel.base_msat),
+        "fee_proportional_millionths": channel.ppm,
+        "dust_limit_msat": msat(node, 546_000),
+        "our_reserve_msat": msat(node, channel.reserve_msat),
+        "their_reserve_msat": msat(node, channel.reserve_msat),
+        "their_max_htlc_value_in_flight_msat": msat(node, channel.in_flight_msat),
+        "minimum_htlc_in_msat": msat(node, 0),
+        "minimum_htlc_out_msat": msat(node, channel.least_msat),
+        "maximum_htlc_out_msat": msat(node, channel.most_msat),
+        "htlcs": channel.htlcs, "state_changes": channel.changes, "status": [],
+    })
+}
+
+fn forwards(node: &Node, params: &Value) -> Answer {
+    let names = ["status", "in_channel", "out_channel", "index", "start", "limit"];
+    let params = known(params, &names)?;
+    let number = |name: &str| params.get(name).and_then(Value::as_u64);
+    if params.get("index").is_none() && (number("start").is_some() || number("limit").is_some()) {
+        return Err((WRONG_PARAMETERS, "Can only specify {start} with {index}".to_owned()));
+    }
+    if params.get("index") == Some(&json!("updated")) {
+        return Ok(updated(node, params));
+    }
+    let start = number("start").unwrap_or(0);
+    let limit = usize::try_from(number("limit").unwrap_or(u64::from(u32::MAX))).unwrap();
+    let status = params.get("status");
+    let found = node
+        .forwards
+        .range(start..)
+        .filter(|(_, it)| status.is_none_or(|status| it["status"] == *status));
+    let numbered = found.take(limit).map(|(number, forward)| {
+        let mut forward = forward.clone();
+        forward["created_index"] = (*number).into();
+        forward
+    });
+    Ok(json!({"forwards": numbered.collect::<Vec<_>>()}))
+}
+
+/// Forwards in the order in which they changed last; one that never changed is not among them.
+fn updated(node: &Node, params: &Map<String, Value>) -> Value {
+    let number = |name: &str| params.get(name).and_then(Value::as_u64);
+    let start = number("start").unwrap_or(0);
+    let limit = usize::try_from(number("limit").unwrap_or(u64::from(u32::MAX))).unwrap();
+    let status = params.get("status");
+    let of = |(created, forward): (&u64, &Value)| {
+        let index = forward["updated_index"].as_u64().filter(|index| *index >= start.max(1))?;
+        let mut forward = forward.clone();
+        forward["created_index"] = (*created).into();
+        status.is_none_or(|status| forward["status"] == *status).then_some((index, forward))
+    };
+    let found: std::collections::BTreeMap<u64, Value> =
+        node.forwards.iter().filter_map(of).collect();
+    json!({"forwards": found.into_values().take(limit).collect::<Vec<_>>()})
+}
+
+fn halves(node: &Node, params: &Value) -> Answer {
+    let params = known(params, &["short_channel_id", "source", "destination"])?;
+    if params.len() > 1 {
+        let message = "Can only specify one of `short_channel_id`, `source` or `destination`";
+        return Err((WRONG_PARAMETERS, message.to_owned()));
+    }
+    let found = node
+        .halves
+        .iter()
+        .filter(|half| params.iter().all(|(name, value)| half[name.as_str()] == *value));
+    Ok(json!({"channels": found.collect::<Vec<_>>()}))
+}

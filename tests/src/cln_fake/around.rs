@@ -1,0 +1,180 @@
+//! Payments over several hops that come back to the scripted node that sent them.
+//!
+//! The nodes between are only names in the graph: they take what they announced to ask, and pass on
+//! what they were told, unless a test gives them a policy that the graph does not show or makes the
+//! last one a thief ([`Network::tamper`]).
+
+use crate::cln_fake::model::{Node, OWN_KEY, OpenChannel, PEERS, sample};
+use crate::cln_fake::pay::{Network, State};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The channel between the two peers of [`circle`].
+pub const BETWEEN: &str = "700000x1x1";
+
+/// Changes what lightningd tells its plugins about an HTLC that came back.
+pub(crate) type Tamper = Box<dyn Fn(&mut Value) + Send>;
+
+/// The behaviour of other nodes that `listchannels` does not show.
+#[derive(Default)]
+pub(crate) struct Hidden {
+    /// Fee rates that gossip has not delivered, by channel and sender.
+    fee_ppm: BTreeMap<(String, String), u64>,
+    /// Inbound fee rates, by channel and receiver.
+    inbound_ppm: BTreeMap<(String, String), i64>,
+    /// By the channel that a route ends in: the one that the peer takes instead.
+    parallel: BTreeMap<String, String>,
+    pub(crate) omits_raw_message: bool,
+}
+
+impl Hidden {
+    /// The channel on which a route that ends in `named` arrives.
+    pub(crate) fn arrival(&self, named: &str) -> String {
+        self.parallel.get(named).map_or(named, String::as_str).to_owned()
+    }
+}
+
+/// A failure on the way.
+#[derive(Clone)]
+pub(crate) struct Failure {
+    /// The index of the node that failed the HTLC.
+    pub(crate) at: usize,
+    pub(crate) name: &'static str,
+    /// The BOLT 4 message in hex, for failures with a `channel_update`.
+    pub(crate) raw_message: Option<String>,
+}
+
+/// A node with a full channel to its first peer and an empty one from its second; the peers have a
+/// channel, too. All channels are announced.
+pub fn circle() -> Node {
+    let mut node = sample();
+    let channel = |index: usize, to_us_msat: u64| OpenChannel {
+        peer: PEERS[index].to_owned(),
+        scid: format!("800000x{}x1", 101 + index),
+        connected: true,
+        private: false,
+        total_msat: 2_000_000_000,
+        most_msat: 1_980_000_000,
+        to_us_msat,
+        ..node.channels[0].clone()
+    };
+    let channels = vec![channel(0, 1_900_000_000), channel(1, 100_000_000)];
+    let half = |source: &str, destination: &str, scid: &str, ppm: u64| {
+        json!({
+            "source": source, "destination": destination, "short_channel_id": scid,
+            "direction": u8::from(source > destination), "public": true,
+            "amount_msat": 2_000_000_000_u64, "message_flags": 1, "channel_flags": 0,
+            "active": true, "last_update": 1_700_000_000, "base_fee_millisatoshi": 0,
+            "fee_per_millionth": ppm, "delay": 40, "htlc_minimum_msat": 1,
+            "htlc_maximum_msat": 1_980_000_000_u64, "features": "",
+        })
+    };
+    let edges = [
+        (OWN_KEY, PEERS[0], channels[0].scid.clone()),
+        (PEERS[0], PEERS[1], BETWEEN.to_owned()),
+        (PEERS[1], OWN_KEY, channels[1].scid.clone()),
+    ];
+    node.halves = edges
+        .iter()
+        .flat_map(|(one, two, scid)| [half(one, two, scid, 100), half(two, one, scid, 100)])
+        .collect();
+    node.channels = channels;
+    node
+}
+
+impl Network {
+    /// What the last node on a way does to an HTLC before it reaches its payer again.
+    pub fn tamper(&self, tamper: impl Fn(&mut Value) + Send + 'static) {
+        self.with(|state| state.tamper = Some(Box::new(tamper)));
+    }
+
+    /// `sender` charges this rate on a channel, and gossip has not delivered it.
+    pub fn set_unannounced_fee(&self, scid: &str, sender: &str, ppm: u64) {
+        self.with(|state| state.hidden.fee_ppm.insert((scid.into(), sender.into()), ppm));
+    }
+
+    /// `receiver` has this inbound fee rate on a channel. lightningd's graph never shows one.
+    pub fn set_inbound_fee(&self, scid: &str, receiver: &str, ppm: i64) {
+        self.with(|state| state.hidden.inbound_ppm.insert((scid.into(), receiver.into()), ppm));
+    }
+
+    /// Routes that end in the channel `named` arrive on the parallel channel `taken`, as from lnd.
+    pub fn forward_over(&self, named: &str, taken: &str) {
+        self.with(|state| state.hidden.parallel.insert(named.into(), taken.into()));
+    }
+
+    /// `waitsendpay` has no `raw_message`, as when the payment failed before the call.
+    pub fn omit_raw_message(&self) {
+        self.with(|state| state.hidden.omits_raw_message = true);
+    }
+}
+
+/// What a hop carries, and how long it may.
+fn figures(hop: &Value) -> (u64, u64) {
+    (hop["amount_msat"].as_u64().unwrap(), hop["delay"].as_u64().unwrap())
+}
+
+/// A `channel_update` after its length, without a valid signature.
+fn channel_update(half: &Value, ppm: u64) -> String {
+    let number = |name: &str| half[name].as_u64().unwrap_or_default();
+    let update = format!(
+        "0102{}01{:02x}{:04x}{:016x}{:08x}{ppm:08x}{:016x}",
+        "00".repeat(64 + 32 + 8 + 4),
+        number("direction"),
+        number("delay"),
+        number("htlc_minimum_msat"),
+        number("base_fee_millisatoshi"),
+        number("htlc_maximum_msat"),
+    );
+    format!("{:04x}{update}", update.len() / 2)
+}
+
+impl State {
+    /// Who gives a payment back on its way, and why; `None` if it gets to its last hop.
+    pub(crate) fn stops(&self, payer: &str, route: &[Value]) -> Option<Failure> {
+        let stops = |node: &mut Node| {
+            route.windows(2).zip(1..).find_map(|(pair, at)| {
+                let (name, raw_message) = self.refusal(node, &pair[0], &pair[1])?;
+                Some(Failure { at, name, raw_message })
+            })
+        };
+        self.node(payer, stops).unwrap()
+    }
+
+    /// The failure, if any, of the node between two hops.
+    fn refusal(
+        &self,
+        node: &Node,
+        into: &Value,
+        out: &Value,
+    ) -> Option<(&'static str, Option<String>)> {
+        let (came, until) = figures(into);
+        let (goes, after) = figures(out);
+        let is = |half: &&Value| {
+            half["short_channel_id"] == out["channel"]
+                && half["source"] == into["id"]
+                && half["destination"] == out["id"]
+        };
+        let Some(half) = node.halves.iter().find(is) else {
+            return Some(("WIRE_UNKNOWN_NEXT_PEER", None));
+        };
+        let number = |name: &str| half[name].as_u64().unwrap();
+        let text = |value: &Value| value.as_str().unwrap().to_owned();
+        let side = |hop: &Value| (text(&hop["channel"]), text(&into["id"]));
+        let ppm = self.hidden.fee_ppm.get(&side(out)).copied();
+        let ppm = ppm.unwrap_or_else(|| number("fee_per_millionth"));
+        let fee = number("base_fee_millisatoshi") + goes * ppm / 1_000_000;
+        let inbound_ppm = self.hidden.inbound_ppm.get(&side(into)).copied().unwrap_or(0);
+        let fee = fee.saturating_add_signed((goes + fee).cast_signed() * inbound_ppm / 1_000_000);
+        let update = channel_update(half, ppm);
+        if came < goes + fee {
+            Some(("WIRE_FEE_INSUFFICIENT", Some(format!("100c{came:016x}{update}"))))
+        } else if until < after + number("delay") {
+            Some(("WIRE_INCORRECT_CLTV_EXPIRY", Some(format!("100d{until:08x}{update}"))))
+        } else if node.thin.get(&text(&out["channel"])).is_some_and(|most| *most < goes) {
+            Some(("WIRE_TEMPORARY_CHANNEL_FAILURE", Some(format!("1007{update}"))))
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,464 @@
+//! The network that scripted nodes share: their invoices, their payments, their channels' money.
+//!
+//! A payment is decided at once, on the network's own lock. Lock order: the network, then one node.
+
+use super::rules::{MAX_CLTV, failure};
+use crate::lnd_fake::Inner;
+use crate::lnd_fake::answer::{Refusal, unknown};
+use crate::lnd_fake::model::Node;
+use crate::lnd_fake::proto::invoicesrpc::AddHoldInvoiceRequest;
+use crate::lnd_fake::proto::lnrpc::htlc_attempt::HtlcStatus;
+use crate::lnd_fake::proto::lnrpc::invoice::InvoiceState;
+use crate::lnd_fake::proto::lnrpc::payment::PaymentStatus;
+use crate::lnd_fake::proto::lnrpc::{self, FailureCode};
+use sha2::Digest as _;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+use tokio::sync::watch;
+
+type Hash = [u8; 32];
+
+/// Nodes that can pay each other. Every [`crate::lnd_fake::Fake`] is in one; alone unless it was started in
+/// another's.
+#[derive(Clone)]
+pub struct Network(Arc<Shared>);
+
+struct Shared {
+    state: Mutex<State>,
+    version: watch::Sender<u64>,
+}
+
+#[derive(Default)]
+struct State {
+    nodes: BTreeMap<String, Weak<Inner>>,
+    invoices: BTreeMap<(String, Hash), lnrpc::InvoiceRecord>,
+    payments: BTreeMap<(String, Hash), Paying>,
+    refusals: BTreeMap<u64, lnrpc::Failure>,
+    /// What satoshis cannot say, by node, channel and side.
+    below_sat: BTreeMap<(String, u64, bool), i64>,
+}
+
+struct Paying {
+    payment: lnrpc::Payment,
+    /// Payee's key while the payment is held there.
+    payee: String,
+}
+
+impl Default for Network {
+    fn default() -> Self {
+        let version = watch::Sender::new(0);
+        Self(Arc::new(Shared { state: Mutex::default(), version }))
+    }
+}
+
+fn not_found(message: &str) -> Refusal {
+    Refusal { code: 5, message: message.to_owned() }
+}
+
+impl State {
+    fn node<T>(&self, key: &str, act: impl FnOnce(&mut Node) -> T) -> Option<T> {
+        let inner = self.nodes.get(key)?.upgrade()?;
+        let answer = act(&mut inner.node.lock().unwrap());
+        Some(answer)
+    }
+
+    /// Changes one side of a channel, as `key` sees it, by so many msat.
+    fn shift(&mut self, key: &str, channel: u64, ours: bool, msat: i64) {
+        let below = self.below_sat.entry((key.to_owned(), channel, ours)).or_default();
+        let total = *below + msat;
+        *below = total.rem_euclid(1_000);
+        let sat = total.div_euclid(1_000);
+        self.node(key, |node| {
+            let channel = &mut node.channel(channel).channel;
+            let side = if ours { &mut channel.local_balance } else { &mut channel.remote_balance };
+            *side += sat;
+        });
+    }
+
+    /// Puts an HTLC into a channel, as `key` sees it, or takes it out.
+    fn pending(&self, key: &str, channel: u64, htlc: lnrpc::Htlc, there: bool) {
+        self.node(key, |node| {
+            let channel = &mut node.channel(channel).channel;
+            if there {
+                channel.unsettled_balance += htlc.amount;
+                channel.pending_htlcs.push(htlc);
+            } else {
+                channel.unsettled_balance -= htlc.amount;
+                let same = |other: &lnrpc::Htlc| other.hash_lock == htlc.hash_lock;
+                let at = channel.pending_htlcs.iter().position(same).unwrap();
+                channel.pending_htlcs.remove(at);
+            }
+        });
+    }
+
+    /// Why the payer's own node or one on the way refuses.
+    fn refused(&self, payer: &str, route: &lnrpc::Route) -> Option<lnrpc::Failure> {
+        for (index, hop) in route.hops.iter().enumerate() {
+            if let Some(refusal) = self.refusals.get(&hop.chan_id) {
+                let failure_source_index = index as u32;
+                return Some(lnrpc::Failure { failure_source_index, ..*refusal });
+            }
+        }
+        let first = route.hops[0].chan_id;
+        let (height, room) = self.node(payer, |node| {
+            let open = node.channels.iter().find(|open| open.channel.chan_id == first);
+            let room = open.filter(|open| open.channel.active).map(|open| {
+                let reserve = open.channel.local_constraints.unwrap_or_default().chan_reserve_sat;
+                (open.channel.local_balance - reserve as i64) * 1_000
+            });
+            (node.block_height, room)
+        })?;
+        let code = match room {
+            None => FailureCode::UnknownNextPeer,
+            Some(room) if room < route.total_amt_msat => FailureCode::TemporaryChannelFailure,
+            _ if route.total_time_lock > height + MAX_CLTV => FailureCode::ExpiryTooFar,
+            _ if route.total_time_lock <= height => FailureCode::ExpiryTooSoon,
+            _ => return None,
+        };
+        Some(failure(code, 0))
+    }
+
+    /// The payee's node holds what fits its invoice by LND's rules.
+    fn delivered(&mut self, hash: Hash, route: &lnrpc::Route) -> Result<(), lnrpc::Failure> {
+        let (last, at) = (route.hops.last().unwrap(), route.hops.len() as u32);
+        let payee = last.pub_key.clone();
+        let known = self.node(&payee, |node| {
+            (
+                node.block_height,
+                node.channels.iter().any(|open| open.channel.chan_id == last.chan_id),
+            )
+        });
+        let Some((height, true)) = known else {
+            return Err(failure(FailureCode::UnknownNextPeer, at - 1));
+        };
+        let record = last.mpp_record.clone().unwrap_or_default();
+        let fits = |invoice: &&mut lnrpc::InvoiceRecord| {
+            invoice.state() == InvoiceState::Open
+                && invoice.payment_addr == record.payment_addr
+                && last.amt_to_forward_msat >= invoice.value_msat
+                && u64::from(last.expiry) >= u64::from(height) + invoice.cltv_expiry
+        };
+        let invoice = self.invoices.get_mut(&(payee, hash)).filter(fits);
+        let wrong = failure(FailureCode::IncorrectOrUnknownPaymentDetails, at);
+        let invoice = invoice.ok_or(wrong)?;
+        invoice.set_state(InvoiceState::Accepted);
+        invoice.htlcs.push(lnrpc::InvoiceHtlcRecord {
+            chan_id: last.chan_id,
+            htlc_index: 0,
+            amt_msat: last.amt_to_forward_msat as u64,
+            expiry_height: last.expiry as i32,
+            state: lnrpc::InvoiceHtlcState::Accepted.into(),
+            mpp_total_amt_msat: last.amt_to_forward_msat as u64,
+        });
+        Ok(())
+    }
+
+    /// The HTLCs that both ends of a payment see: first and last hop.
+    fn ends(&mut self, payer: &str, payee: &str, hash: Hash, route: &lnrpc::Route, there: bool) {
+        let (first, last) = (&route.hops[0], route.hops.last().unwrap());
+        let htlc = |incoming, msat: i64, expiration_height| lnrpc::Htlc {
+            incoming,
+            amount: msat / 1_000,
+            hash_lock: hash.to_vec(),
+            expiration_height,
+        };
+        let out = htlc(false, route.total_amt_msat, route.total_time_lock);
+        let sign = if there { -1 } else { 1 };
+        self.pending(payer, first.chan_id, out, there);
+        self.shift(payer, first.chan_id, true, sign * route.total_amt_msat);
+        self.pending(payee, last.chan_id, htlc(true, last.amt_to_forward_msat, last.expiry), there);
+        self.shift(payee, last.chan_id, false, sign * last.amt_to_forward_msat);
+    }
+
+    /// A held payment ends at its payee.
+    fn end(&mut self, payee: &str, hash: Hash, preimage: Option<Hash>) {
+        let held = |((_, of), paying): &(&(String, Hash), &mut Paying)| {
+            *of == hash
+                && paying.payee == payee
+                && paying.payment.status() == PaymentStatus::InFlight
+        };
+        let Some(((payer, _), paying)) = self.payments.iter_mut().find(held) else { return };
+        let payer = payer.clone();
+        let attempt = paying.payment.htlcs.last_mut().unwrap();
+        let route = attempt.route.clone().unwrap();
+        match preimage {
+            Some(preimage) => {
+                attempt.set_status(HtlcStatus::Succeeded);
+                attempt.preimage = preimage.to_vec();
+                paying.payment.payment_preimage = hex(&preimage);
+                paying.payment.fee_msat = route.total_fees_msat;
+                paying.payment.set_status(PaymentStatus::Succeeded);
+            }
+            None => {
+                let at = route.hops.len() as u32;
+                attempt.set_status(HtlcStatus::Failed);
+                attempt.failure = Some(failure(FailureCode::IncorrectOrUnknownPaymentDetails, at));
+                paying.payment.set_status(PaymentStatus::Failed);
+            }
+        }
+        self.ends(&payer, payee, hash, &route, false);
+        if preimage.is_some() {
+            let (first, last) = (&route.hops[0], route.hops.last().unwrap());
+            for (key, channel, payer_side, msat) in [
+                (payer.as_str(), first.chan_id, true, route.total_amt_msat),
+                (payee, last.chan_id, false, last.amt_to_forward_msat),
+            ] {
+                self.shift(key, channel, payer_side, -msat);
+                self.shift(key, channel, !payer_side, msat);
+            }
+        }
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+impl Network {
+    pub(crate) fn join(&self, inner: &Arc<Inner>) {
+        let key = inner.node.lock().unwrap().key.clone();
+        self.0.state.lock().unwrap().nodes.insert(key, Arc::downgrade(inner));
+    }
+
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+        self.0.version.subscribe()
+    }
+
+    fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
+        let answer = act(&mut self.0.state.lock().unwrap());
+        self.0.version.send_modify(|version| *version += 1);
+        answer
+    }
+
+    /// More blocks for every node. What is held too near its expiry goes back.
+    pub fn mine(&self, blocks: u32) {
+        self.with(|state| {
+            let deadlines: Vec<(String, u32)> = state
+                .nodes
+                .keys()
+                .cloned()
+                .collect::<Vec<_>>()
+                .into_iter()
+                .filter_map(|key| {
+                    let deadline = state.node(&key, |node| {
+                        node.block_height += blocks;
+                        node.block_height + node.hold_expiry_delta()
+                    })?;
+                    Some((key, deadline))
+                })
+                .collect();
+            for (key, deadline) in deadlines {
+                let late = |(of, invoice): (&(String, Hash), &lnrpc::InvoiceRecord)| {
+                    let near =
+                        |htlc: &lnrpc::InvoiceHtlcRecord| htlc.expiry_height as u32 <= deadline;
+                    let held = invoice.state() == InvoiceState::Accepted;
+                    (of.0 == key && held && invoice.htlcs.iter().any(near)).then_some(of.1)
+                };
+                let late: Vec<Hash> = state.invoices.iter().filter_map(late).collect();
+                for hash in late {
+                    cancelled(state, &key, hash);
+                }
+            }
+        });
+    }
+
+    /// Changes a node's invoice as a payer or lnd's own cleanup could; `None` deletes it.
+    pub fn edit_invoice(
+        &self,
+        key: &str,
+        hash: [u8; 32],
+        edit: impl FnOnce(lnrpc::InvoiceRecord) -> Option<lnrpc::InvoiceRecord>,
+    ) {
+        self.with(|state| {
+            let place = (key.to_owned(), hash);
+            let edited = edit(state.invoices.remove(&place).expect("an invoice"));
+            state.invoices.extend(edited.map(|invoice| (place, invoice)));
+        });
+    }
+
+    /// From now on payments over this channel are refused with this, by the node before it.
+    pub fn refuse(&self, channel: u64, refusal: lnrpc::Failure) {
+        self.with(|state| state.refusals.insert(channel, refusal));
+    }
+
+    /// Payments over this channel pass again.
+    pub fn allow(&self, channel: u64) {
+        self.with(|state| state.refusals.remove(&channel));
+    }
+
+    pub(super) fn add(
+        &self,
+        key: &str,
+        hash: Hash,
+        asked: &AddHoldInvoiceRequest,
+    ) -> Result<Vec<u8>, Refusal> {
+        self.with(|state| {
+            let (delta, least) = (asked.cltv_expiry, state.node(key, |node| node.min_cltv_delta()));
+            if let Some(least) = least.filter(|least| delta < u64::from(*least)) {
+                let text = format!("CLTV delta of {delta} must be greater than minimum of {least}");
+                return Err(unknown(&text));
+            }
+            let place = (key.to_owned(), hash);
+            if state.invoices.contains_key(&place) {
+                return Err(unknown("invoice with payment hash already exists"));
+            }
+            let seed = sha2::Sha256::new().chain_update(key).chain_update(hash);
+            let payment_addr = seed.finalize().to_vec();
+            let invoice = lnrpc::InvoiceRecord {
+                memo: asked.memo.clone(),
+                r_hash: hash.to_vec(),
+                expiry: asked.expiry,
+                cltv_expiry: asked.cltv_expiry,
+                value_msat: asked.value_msat,
+                payment_addr: payment_addr.clone(),
+                ..Default::default()
+            };
+            state.invoices.insert(place, invoice);
+            Ok(payment_addr)
+        })
+    }
+
+    pub(super) fn invoice(&self, key: &str, hash: Hash) -> Result<lnrpc::InvoiceRecord, Refusal> {
+        let state = self.0.state.lock().unwrap();
+        let found = state.invoices.get(&(key.to_owned(), hash)).cloned();
+        found.ok_or_else(|| not_found("unable to locate invoice"))
+    }
+
+    pub(super) fn settle(&self, key: &str, preimage: Hash) -> Result<(), Refusal> {
+        let hash: Hash = sha2::Sha256::digest(preimage).into();
+        self.with(|state| {
+            let invoice = state.invoices.get_mut(&(key.to_owned(), hash));
+            let invoice = invoice.ok_or_else(|| unknown("unable to locate invoice"))?;
+            match invoice.state() {
+                InvoiceState::Open => return Err(unknown("invoice still open")),
+                InvoiceState::Canceled => return Err(unknown("invoice already canceled")),
+                InvoiceState::Settled => return Ok(()),
+                InvoiceState::Accepted => invoice.set_state(InvoiceState::Settled),
+            }
+            invoice.htlcs.iter_mut().for_each(|h| h.set_state(lnrpc::InvoiceHtlcState::Settled));
+            state.end(key, hash, Some(preimage));
+            Ok(())
+        })
+    }
+
+    pub(super) fn cancel(&self, key: &str, hash: Hash) -> Result<(), Refusal> {
+        self.with(|state| {
+            let invoice = state.invoices.get(&(key.to_owned(), hash));
+            match invoice.map(lnrpc::InvoiceRecord::state) {
+                None => Err(unknown("unable to locate invoice")),
+                Some(InvoiceState::Settled) => Err(unknown("invoice already settled")),
+                Some(_) => {
+                    cancelled(state, key, hash);
+                    Ok(())
+                }
+            }
+        })
+    }
+
+    pub(super) fn send(&self, key: &str, hash: Hash, route: lnrpc::Route) -> Result<(), Refusal> {
+        self.with(|state| {
+            let place = (key.to_owned(), hash);
+            match state.payments.get(&place).map(|paying| paying.payment.status()) {
+                // A failed payment is sent again, as LND does.
+                None | Some(PaymentStatus::Failed) => {}
+                Some(PaymentStatus::Succeeded) => return Err(unknown("invoice is already paid")),
+                Some(_) => return Err(unknown("attempted value exceeds payment amount")),
+            }
+            let route = Self::without_alias(state, key, route);
+            let payee = route.hops.last().map(|hop| hop.pub_key.clone()).unwrap_or_default();
+            let refused = state.refused(key, &route);
+            let failed = refused.or_else(|| state.delivered(hash, &route).err());
+            let held = failed.is_none();
+            let (status, paid) = if held {
+                (HtlcStatus::InFlight, PaymentStatus::InFlight)
+            } else {
+                (HtlcStatus::Failed, PaymentStatus::Failed)
+            };
+            let attempt = lnrpc::HtlcAttempt {
+                status: status.into(),
+                route: Some(route.clone()),
+                failure: failed,
+                preimage: Vec::new(),
+            };
+            let payment = lnrpc::Payment {
+                payment_hash: hex(&hash),
+                value_msat: route.total_amt_msat - route.total_fees_msat,
+                status: paid.into(),
+                htlcs: vec![attempt],
+                ..Default::default()
+            };
+            state.payments.insert(place, Paying { payment, payee: payee.clone() });
+            if held {
+                state.ends(key, &payee, hash, &route, true);
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn payment(&self, key: &str, hash: Hash) -> Result<lnrpc::Payment, Refusal> {
+        let state = self.0.state.lock().unwrap();
+        let found = state.payments.get(&(key.to_owned(), hash));
+        let found = found.map(|paying| paying.payment.clone());
+        found.ok_or_else(|| not_found("payment isn't initiated"))
+    }
+
+    /// Like LND, it also deletes a payment that succeeded.
+    pub(super) fn delete_payment(&self, key: &str, hash: Hash) -> Result<(), Refusal> {
+        if self.payment(key, hash)?.status() == PaymentStatus::InFlight {
+            return Err(unknown("payment has inflight HTLCs"));
+        }
+        self.with(|state| state.payments.remove(&(key.to_owned(), hash)));
+        Ok(())
+    }
+
+    pub(super) fn delete_invoice(&self, key: &str, hash: Hash) -> Result<(), Refusal> {
+        if self.invoice(key, hash)?.state() != InvoiceState::Canceled {
+            return Err(unknown("invoice not canceled"));
+        }
+        self.with(|state| state.invoices.remove(&(key.to_owned(), hash)));
+        Ok(())
+    }
+
+    /// How many payments and invoices a node has in its database.
+    pub fn records(&self, key: &str) -> (usize, usize) {
+        let state = self.0.state.lock().unwrap();
+        let own = |place: &&(String, Hash)| place.0 == key;
+        (state.payments.keys().filter(own).count(), state.invoices.keys().filter(own).count())
+    }
+
+    /// The route with our own id on the last hop of a circular payment. A peer that assigned an
+    /// alias forwards over a private or unconfirmed channel by that alias only.
+    fn without_alias(state: &State, key: &str, mut route: lnrpc::Route) -> lnrpc::Route {
+        let Some(last) = route.hops.last_mut().filter(|hop| hop.pub_key == key) else {
+            return route;
+        };
+        state.node(key, |node| {
+            for channel in node.channels.iter().map(|open| &open.channel) {
+                let unconfirmed = channel.zero_conf && channel.zero_conf_confirmed_scid == 0;
+                let hidden = channel.peer_scid_alias != 0 && (channel.private || unconfirmed);
+                let real = [channel.chan_id, channel.zero_conf_confirmed_scid];
+                if last.chan_id == channel.peer_scid_alias {
+                    last.chan_id = channel.chan_id;
+                    return;
+                } else if real.contains(&last.chan_id) {
+                    last.chan_id = if hidden { u64::MAX } else { channel.chan_id };
+                    return;
+                }
+            }
+        });
+        route
+    }
+
+    pub(super) fn ended(&self, key: &str, hash: Hash) -> Option<lnrpc::HtlcAttempt> {
+        let attempt = self.payment(key, hash).ok()?.htlcs.pop()?;
+        (attempt.status() != HtlcStatus::InFlight).then_some(attempt)
+    }
+}
+
+fn cancelled(state: &mut State, key: &str, hash: Hash) {
+    if let Some(invoice) = state.invoices.get_mut(&(key.to_owned(), hash)) {
+        invoice.set_state(InvoiceState::Canceled);
+        invoice.htlcs.iter_mut().for_each(|h| h.set_state(lnrpc::InvoiceHtlcState::Canceled));
+        state.end(key, hash, None);
+    }
+}

@@ -1,0 +1,251 @@
+//! Real lnd nodes on a private btcd chain: two with two channels between them, or a ring of any
+//! size in which every node's channels are lopsided.
+//!
+//! Everything listens on 127.0.0.1 only and ends with the [`Lab`]. It must never touch a node that
+//! it did not start.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+use debal_lightning::lnd::{Certificate, Config, Macaroon, Prefer};
+use debal_nodes::lnd::Ground;
+use serde_json::Value;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// Capacity of each channel, satoshis.
+pub const CAPACITY_SAT: u64 = 1_000_000;
+/// Longest wait for one step, on a busy machine.
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// Where `tests/lnd/build.sh` puts the programs; `None` if it did not run.
+pub fn programs() -> Option<PathBuf> {
+    debal_nodes::lnd::programs().ok()
+}
+
+/// Ports nobody uses: from `DEBAL_TEST_PORTS` on, or any that are free.
+fn ports(count: usize) -> Vec<u16> {
+    if let Ok(first) = std::env::var("DEBAL_TEST_PORTS") {
+        let first: u16 = first.parse().unwrap();
+        return (first..).take(count).collect();
+    }
+    debal_lightning::ports::reserve_many(count).unwrap()
+}
+
+/// A channel to open.
+#[derive(Clone, Copy)]
+struct Wanted {
+    from: usize,
+    to: usize,
+    /// What the other end starts with.
+    pushed_sat: u64,
+}
+
+/// Nodes, their chain and their directory, which ends last.
+pub struct Lab {
+    ground: Ground,
+    nodes: usize,
+    channels: Vec<Wanted>,
+    directory: tempfile::TempDir,
+}
+
+impl Lab {
+    /// Starts two nodes with two channels, each half full; both are usable when it returns.
+    pub fn start(programs: &Path) -> Self {
+        let half = Wanted { from: 0, to: 1, pushed_sat: CAPACITY_SAT / 2 };
+        Self::with(programs, 2, vec![half, half])
+    }
+
+    /// Starts a ring: each node has most of the channel to the next one, and little of the one from
+    /// the node before. One cycle mends all.
+    pub fn ring(programs: &Path, nodes: usize) -> Self {
+        let channel = |from| Wanted { from, to: (from + 1) % nodes, pushed_sat: CAPACITY_SAT / 10 };
+        Self::with(programs, nodes, (0..nodes).map(channel).collect())
+    }
+
+    /// Starts four nodes with two circular routes for node 0: over nodes 1 and 2, where the channel
+    /// between them is depleted, and the longer one over 1, 3 and 2.
+    pub fn detour(programs: &Path) -> Self {
+        let channel =
+            |from, to, percent| Wanted { from, to, pushed_sat: CAPACITY_SAT * percent / 100 };
+        let channels = [
+            channel(0, 1, 10),
+            channel(0, 2, 90),
+            channel(2, 1, 2),
+            channel(1, 3, 10),
+            channel(3, 2, 10),
+        ];
+        Self::with(programs, 4, channels.into())
+    }
+
+    fn with(programs: &Path, nodes: usize, channels: Vec<Wanted>) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let ports = ports(Ground::ports(nodes));
+        let ground = Ground::start(programs, directory.path(), nodes, ports, &[]).unwrap();
+        let lab = Self { ground, nodes, channels, directory };
+        lab.connect();
+        lab
+    }
+
+    fn node_ports(&self, node: usize) -> [u16; 3] {
+        self.ground.node_ports(node)
+    }
+
+    /// `lncli` on one node; `None` if it refuses.
+    pub fn try_cli(&self, node: usize, arguments: &[&str]) -> Option<Value> {
+        self.ground.cli(node, arguments).ok()
+    }
+
+    /// More blocks; returns when all nodes know them.
+    pub fn mine(&self, blocks: u32) {
+        self.ground.chain(&["generate", &blocks.to_string()]).expect("btcd makes blocks");
+        let height: u64 = self.ground.chain(&["getblockcount"]).unwrap().parse().unwrap();
+        for node in (0..self.nodes).filter(|node| self.ground.runs(*node)) {
+            until("the new blocks", || {
+                let info = self.try_cli(node, &["getinfo"])?;
+                let there = info["block_height"].as_u64()? >= height;
+                (there && info["synced_to_chain"].as_bool()?).then_some(())
+            });
+        }
+    }
+
+    fn key(&self, node: usize) -> String {
+        until("a node's key", || {
+            let info = self.try_cli(node, &["getinfo"])?;
+            let synced = info["synced_to_chain"].as_bool()?;
+            synced.then(|| info["identity_pubkey"].as_str().unwrap().to_owned())
+        })
+    }
+
+    fn connect(&self) {
+        let keys: Vec<String> = (0..self.nodes).map(|node| self.key(node)).collect();
+        self.share_coins();
+        for wanted in &self.channels {
+            let Wanted { from, to, pushed_sat } = *wanted;
+            // Refused once they are connected, which is as good.
+            let place = format!("{}@127.0.0.1:{}", keys[to], self.node_ports(to)[2]);
+            self.try_cli(from, &["connect", &place]);
+            let (all, pushed) = (CAPACITY_SAT.to_string(), pushed_sat.to_string());
+            until("an opened channel", || {
+                self.try_cli(from, &["openchannel", "--sat_per_vbyte=2", &keys[to], &all, &pushed])
+            });
+            self.mine(6);
+        }
+        self.until_usable();
+        (0..self.nodes).for_each(|node| self.until_priced(node));
+    }
+
+    /// A channel can be used before it is in its node's graph, and its policies come later yet.
+    /// In between, lnd refuses even its fee report.
+    fn until_priced(&self, node: usize) {
+        until("both policies of every channel", || {
+            let own = self.try_cli(node, &["listchannels"])?;
+            let graph = self.try_cli(node, &["describegraph", "--include_unannounced"])?;
+            let edges = graph["edges"].as_array()?;
+            let priced = |channel: &Value| {
+                let edge = edges.iter().find(|edge| edge["chan_point"] == channel["channel_point"]);
+                edge.is_some_and(|it| {
+                    it["node1_policy"].is_object() && it["node2_policy"].is_object()
+                })
+            };
+            own["channels"].as_array()?.iter().all(priced).then_some(())
+        });
+    }
+
+    /// The first node has the coins of all blocks; whoever else opens a channel gets some.
+    fn share_coins(&self) {
+        until("coins", || {
+            let balance = self.try_cli(0, &["walletbalance"])?;
+            let sat: u64 = balance["confirmed_balance"].as_str()?.parse().ok()?;
+            (sat > 10 * CAPACITY_SAT).then_some(())
+        });
+        for node in 1..self.nodes {
+            if self.channels.iter().any(|wanted| wanted.from == node) {
+                let made = self.try_cli(node, &["newaddress", "p2wkh"]).unwrap();
+                let address = made["address"].as_str().unwrap().to_owned();
+                let coins = (2 * CAPACITY_SAT).to_string();
+                until("coins for all", || {
+                    self.try_cli(
+                        0,
+                        &["sendcoins", "--force", "--sat_per_vbyte=2", &address, &coins],
+                    )
+                });
+            }
+        }
+        self.mine(6);
+    }
+
+    /// Waits until every node sees all its channels usable.
+    pub fn until_usable(&self) {
+        let mut asked = Instant::now();
+        until("usable channels", || {
+            let usable = |node: usize| {
+                let all = self.channels.iter();
+                let own = all.filter(|wanted| wanted.from == node || wanted.to == node).count();
+                let answer = self.try_cli(node, &["listchannels", "--active_only"])?;
+                Some(answer["channels"].as_array()?.len() == own)
+            };
+            if (0..self.nodes).all(|node| usable(node) == Some(true)) {
+                return Some(());
+            }
+            // Left alone, lnd may take a minute to be connected again after a restart.
+            if asked.elapsed() > Duration::from_secs(2) {
+                asked = Instant::now();
+                for Wanted { from, to, .. } in &self.channels {
+                    let place = format!("{}@127.0.0.1:{}", self.key(*to), self.node_ports(*to)[2]);
+                    self.try_cli(*from, &["connect", &place]);
+                }
+            }
+            None
+        });
+    }
+
+    /// Kills a node and starts it again; returns when both channels are usable.
+    pub fn restart(&mut self, node: usize) {
+        self.without(node, || {});
+    }
+
+    /// The same, with something done while the node is away.
+    pub fn without(&mut self, node: usize, meanwhile: impl FnOnce()) {
+        self.ground.end(node);
+        meanwhile();
+        self.ground.begin(node).unwrap();
+        self.until_usable();
+    }
+
+    /// A node's directory, and the port of its gRPC.
+    pub fn place(&self, node: usize) -> (PathBuf, u16) {
+        (self.ground.node_directory(node), self.node_ports(node)[0])
+    }
+
+    /// A node's listening address for peers.
+    pub fn peer_address(&self, node: usize) -> String {
+        format!("127.0.0.1:{}", self.node_ports(node)[2])
+    }
+
+    /// Pays the next node of a ring directly.
+    pub fn pay_next(&self, node: usize, sat: u64) {
+        let next = self.key((node + 1) % self.nodes);
+        let (to, amount) = (format!("--dest={next}"), format!("--amt={sat}"));
+        let pay = ["sendpayment", "--keysend", "--force", "--json", "--timeout=30s", &to, &amount];
+        self.ground.cli(node, &pay).expect("a direct payment");
+    }
+
+    /// What a client needs, with a macaroon that grants exactly `grants`.
+    pub fn config(&self, node: usize, grants: &[&str]) -> Config {
+        let directory = self.ground.node_directory(node);
+        let file = self.directory.path().join(format!("node{node}.macaroon"));
+        let save = format!("--save_to={}", file.display());
+        let bake = [&["bakemacaroon", &save][..], grants].concat();
+        self.try_cli(node, &bake).expect("lnd bakes the macaroon");
+        let certificate = Certificate::read(&directory.join("tls.cert")).unwrap();
+        let [rpc, rest, _] = self.node_ports(node);
+        let address = |port: u16| Some(format!("127.0.0.1:{port}").parse().unwrap());
+        let config = Config::new(certificate, Macaroon::read(&file).unwrap(), Prefer::Grpc);
+        Config { grpc: address(rpc), rest: address(rest), ..config }
+    }
+}
+
+#[track_caller]
+fn until<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
+    debal_test_support::wait_for(what, LIMIT, poll)
+}

@@ -1,7 +1,5 @@
 //! Amounts and rates: saturating arithmetic, and their text.
 
-use std::fmt::Write as _;
-
 /// 100 %, in parts per million.
 pub(crate) const WHOLE_PPM: u64 = 1_000_000;
 
@@ -58,8 +56,5 @@ pub(crate) fn sat_up(msat: u64) -> String {
 /// A key or hash in lower-case hex.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(66), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    hex::encode(bytes)
 }

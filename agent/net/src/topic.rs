@@ -61,12 +61,7 @@ pub(crate) struct Names {
 impl Names {
     /// The names of the network with this id.
     pub(crate) fn new(network: &[u8; 32]) -> Self {
-        use fmt::Write as _;
-        let mut network_hex = String::with_capacity(64);
-        for byte in network {
-            // Writing to a String cannot fail.
-            let _ = write!(network_hex, "{byte:02x}");
-        }
+        let network_hex = hex::encode(network);
         // Every copy of a message carries its topic, so that is short. 128 bits of the id still
         // bind a signed message to its network.
         let topics = std::array::from_fn(|index| format!("{index}{network_hex:.32}"));

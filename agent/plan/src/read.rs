@@ -55,12 +55,10 @@ pub fn whole(path: &Path) -> Result<Value, Failure> {
     }
     debal_text::check_json_size(&text)
         .map_err(|error| refused("invalid_document", error.to_string()))?;
-    debal_text::json(&text, parse_json, |_| true).map_err(|found| {
-        let reason = match found.cause(found.error.line) {
-            Some((line, cause)) => format!("line {line}: {cause}"),
-            None => found.error.to_string(),
-        };
-        refused("invalid_document", reason)
+    parse_json(&text).map_err(|error| {
+        let line = text.lines().nth(error.line.saturating_sub(1)).unwrap_or_default();
+        let odd = debal_text::odd_letter(line).map(|odd| format!("line {}: {odd}", error.line));
+        refused("invalid_document", odd.unwrap_or_else(|| error.to_string()))
     })
 }
 

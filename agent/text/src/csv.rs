@@ -27,26 +27,14 @@ fn escaped_cell(cell: &str) -> String {
 
 /// A header and its rows.
 pub fn write(header: &[&str], rows: impl Iterator<Item = Vec<Field>>) -> String {
-    let (mut writer, mut out) = (csv_core::Writer::new(), Vec::new());
+    let mut writer = csv::WriterBuilder::new().flexible(true).from_writer(Vec::new());
     let header = header.iter().map(|name| Field::Text((*name).to_owned())).collect();
-    for row in std::iter::once(header).chain(rows) {
-        for (index, text) in row.into_iter().map(Field::escaped).enumerate() {
-            if index > 0 {
-                append(&mut out, 2, |room| writer.delimiter(room).1);
-            }
-            append(&mut out, 2 + 2 * text.len(), |room| writer.field(text.as_bytes(), room).2);
-        }
-        append(&mut out, 4, |room| writer.terminator(room).1);
-    }
-    String::from_utf8(out).unwrap_or_default()
-}
 
-/// Gives `write` room for the most that it can write, and keeps the bytes that it reports.
-fn append(out: &mut Vec<u8>, most: usize, write: impl FnOnce(&mut [u8]) -> usize) {
-    let start = out.len();
-    out.resize(start + most, 0);
-    let written = write(&mut out[start..]);
-    out.truncate(start + written);
+    // Writing text to memory cannot fail, and its result is text.
+    for row in std::iter::once(header).chain(rows) {
+        let _ = writer.write_record(row.into_iter().map(Field::escaped));
+    }
+    String::from_utf8(writer.into_inner().unwrap_or_default()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,36 +1,22 @@
-//! From bytes to text: gzip, byte-order marks, UTF-16, line ends, code fences.
-//!
-//! It must never drop or replace a letter: bytes that are no text refuse the file.
+//! Reads a user's file as text, within a size limit.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
 use flate2::read::MultiGzDecoder;
 
-use crate::TextError;
+use crate::{LineIndex, TextError};
 
-/// What files start with that are no text, and what to do with them.
-const OTHER_FILES: &[(&[u8], &str, &str)] = &[
-    (
-        b"PK\x03\x04",
-        "a spreadsheet workbook or a zip archive",
-        "save the sheet as CSV, or unpack it",
-    ),
-    (b"\xd0\xcf\x11\xe0", "an old Office document", "save the sheet as CSV"),
-    (b"%PDF", "a PDF", "use the original text file"),
-    (b"SQLite format 3", "an SQLite database", "export the data as text"),
-    (b"\x28\xb5\x2f\xfd", "compressed with zstd", "decompress it, or compress it with gzip"),
-    (b"\xfd7zXZ", "compressed with xz", "decompress it, or compress it with gzip"),
-    (b"BZh", "compressed with bzip2", "decompress it, or compress it with gzip"),
-];
-
-/// The text of a file of at most `max_bytes`, before and after unpacking.
+/// Reads a file as text. One whose name ends in `.gz` is decompressed first.
 ///
 /// # Errors
-/// A file that is missing, unreadable, longer, or no text.
+/// The file is missing, unreadable or no text, or has more than `max_bytes` in either form.
 pub fn read(path: &Path, max_bytes: u64) -> Result<String, TextError> {
-    decode(bytes(path, max_bytes)?, max_bytes)
+    let bytes = bytes(path, max_bytes)?;
+    let is_gzip = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("gz"));
+    decode(&if is_gzip { gunzip(&bytes, max_bytes)? } else { bytes })
 }
 
 /// The bytes of a file of at most `max_bytes`.
@@ -63,37 +49,37 @@ fn size(bytes: u64) -> String {
     if bytes >= 1 << 20 { format!("{} MiB", bytes >> 20) } else { format!("{} KiB", bytes >> 10) }
 }
 
-/// The text in some bytes: unpacked if they are gzip (of at most `max_bytes` then), by its
-/// byte-order mark or as UTF-8, with line feeds at its line ends, without a code fence around it.
+/// Decodes UTF-8, or the encoding that a byte-order mark names. Every line then ends in `\n`.
 ///
 /// # Errors
-/// Damaged gzip, another kind of file, bytes that are no text.
-pub fn decode(bytes: Vec<u8>, max_bytes: u64) -> Result<String, TextError> {
-    let bytes = if bytes.starts_with(&[0x1f, 0x8b]) { unpack(&bytes, max_bytes)? } else { bytes };
-    if let Some((_, what, fix)) = OTHER_FILES.iter().find(|(start, ..)| bytes.starts_with(start)) {
-        return Err(TextError::whole(format!("this is {what}, not text"), *fix));
-    }
-    let text = match bytes.as_slice() {
-        [0xef, 0xbb, 0xbf, ..] => utf8(bytes)?,
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(TextError::whole("this is UTF-32", "save it as UTF-8"));
-        }
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        // Without a mark, a letter with a zero beside it tells.
-        [1..=255, 0, 1..=255, 0, ..] => utf16(&bytes, u16::from_le_bytes)?,
-        [0, 1..=255, 0, 1..=255, ..] => utf16(&bytes, u16::from_be_bytes)?,
-        _ => utf8(bytes)?,
+/// The bytes are invalid in that encoding. None is ever replaced, as an alias would silently miss.
+pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
+    let (encoding, mark_length) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
+    let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark_length..]);
+
+    // UTF-16 without its mark is valid UTF-8, but full of zeros.
+    let Some(text) = text.filter(|text| !text.contains('\0')) else {
+        let fix = "save it as UTF-8, or a workbook as CSV; a gzip file's name must end in .gz";
+        return Err(TextError::whole(format!("it is not {} text", encoding.name()), fix));
     };
-    let text = line_feeds(text)?;
-    if let Some(at) = text.find('\0') {
-        let fix = "the file is damaged or not text: copy or save it again";
-        return Err(TextError::at(line_of(text.as_bytes(), at), "unexpected zero byte", fix));
+
+    // A mark within joined files would become an invisible part of the next line's first word.
+    if let Some(offset) = text.find("\n\u{feff}") {
+        let line = LineIndex::new(&text).line(offset + 1);
+        return Err(TextError::at(line, "a second byte-order mark", "delete that character"));
     }
-    Ok(without_fence(without_marks(text)))
+    Ok(if text.contains('\r') {
+        text.replace("\r\n", "\n").replace('\r', "\n")
+    } else {
+        text.into_owned()
+    })
 }
 
-fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<u8>, TextError> {
+/// Decompresses gzip data to at most `max_bytes`.
+///
+/// # Errors
+/// The data is damaged, or too large.
+pub fn gunzip(bytes: &[u8], max_bytes: u64) -> Result<Vec<u8>, TextError> {
     let damaged = |error: io::Error| {
         let problem = match error.kind() {
             io::ErrorKind::UnexpectedEof => "the gzip data is truncated".to_owned(),
@@ -115,88 +101,13 @@ fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<u8>, TextError> {
     Ok(content)
 }
 
-fn utf8(bytes: Vec<u8>) -> Result<String, TextError> {
-    String::from_utf8(bytes).map_err(|error| {
-        let at = error.utf8_error().valid_up_to();
-        let bytes = error.as_bytes();
-        let byte = bytes.get(at).copied().unwrap_or_default();
-        let problem =
-            format!("the byte 0x{byte:02x} is not UTF-8; the file may use a legacy code page");
-        TextError::at(line_of(bytes, at), problem, "save the file as UTF-8")
-    })
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
-    let cut = || {
-        TextError::whole("this is UTF-16 with an incomplete character at its end", "copy it again")
-    };
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    if !rest.is_empty() {
-        return Err(cut());
-    }
-    let mut text = String::with_capacity(pairs.len());
-    for letter in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
-        text.push(letter.map_err(|_| {
-            let line = line_of(text.as_bytes(), text.len());
-            TextError::at(
-                line,
-                "this is UTF-16 with an incomplete character in it",
-                "save it as UTF-8",
-            )
-        })?);
-    }
-    Ok(text)
-}
-
-/// The line of a byte, from 1.
-fn line_of(bytes: &[u8], at: usize) -> usize {
-    bytes.iter().take(at).filter(|byte| **byte == b'\n').count() + 1
-}
-
-/// Works in place, because a copy of the largest graph file would double the memory.
-fn line_feeds(text: String) -> Result<String, TextError> {
-    if !text.contains('\r') {
-        return Ok(text);
-    }
-
-    let mut bytes = text.into_bytes();
-    let mut follows_return = false;
-    bytes.retain_mut(|byte| {
-        let is_redundant = follows_return && *byte == b'\n';
-        follows_return = *byte == b'\r';
-        if follows_return {
-            *byte = b'\n';
-        }
-        !is_redundant
-    });
-    utf8(bytes)
-}
-
-/// Without byte-order marks, at the start and where files were put one behind the other.
-fn without_marks(mut text: String) -> String {
-    let marks = text.len() - text.trim_start_matches('\u{feff}').len();
-    text.drain(..marks);
-    if text.contains('\u{feff}') { text.replace("\n\u{feff}", "\n") } else { text }
-}
-
-/// Without the code fence that a text brings along from a chat or a README; its lines stay, empty,
-/// so that all others keep their numbers.
-fn without_fence(text: String) -> String {
-    let trimmed = text.trim();
-    if !trimmed.starts_with("```") || !trimmed.ends_with("\n```") {
-        return text;
-    }
-    let is_fence = |line: &str| line.trim_start().starts_with("```");
-    text.lines().flat_map(|line| [if is_fence(line) { "" } else { line }, "\n"]).collect()
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod tests {
     use super::*;
 
     fn read(bytes: &[u8]) -> Result<String, String> {
-        decode(bytes.to_vec(), 1 << 20).map_err(|error| error.to_string())
+        decode(bytes).map_err(|error| error.to_string())
     }
 
     fn utf16(text: &str, mark: bool, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -214,25 +125,22 @@ mod tests {
             ("mac", text.replace('\n', "\r").into_bytes()),
             ("powershell", utf16(&text.replace('\n', "\r\n"), true, u16::to_le_bytes)),
             ("big end first", utf16(text, true, u16::to_be_bytes)),
-            ("no mark", utf16(text, false, u16::to_le_bytes)),
-            ("no mark, big end first", utf16(text, false, u16::to_be_bytes)),
         ] {
             assert_eq!(read(&bytes).as_deref(), Ok(text), "{name}");
         }
-        assert_eq!(read("a\n\u{feff}b".as_bytes()).as_deref(), Ok("a\nb"), "one behind the other");
-        assert_eq!(read(b"```toml\na\n```\n").as_deref(), Ok("\na\n\n"));
         assert_eq!(read(b"").as_deref(), Ok(""));
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_line_and_cause() {
+    fn what_is_no_text_is_refused_with_its_cause() {
         for (bytes, words) in [
-            (&b"a\nb\xe9\n"[..], "line 2: the byte 0xe9 is not UTF-8"),
-            (b"PK\x03\x04rest", "save the sheet as CSV"),
-            (b"a\nb\n\0\0", "line 3: unexpected zero byte"),
-            (b"\xff\xfea", "UTF-16 with an incomplete character"),
-            (b"\xff\xfe\x00\xd8a\0", "UTF-16 with an incomplete character"),
-            (b"\x1f\x8b\x08", "gzip data is"),
+            (&b"a\nb\xe9\n"[..], "it is not UTF-8 text"),
+            (b"PK\x03\x04\0", "a workbook as CSV"),
+            (b"a\0b\0", "it is not UTF-8 text"),
+            (b"\xff\xfea", "it is not UTF-16LE text"),
+            (b"\xff\xfe\x00\xd8a\0", "it is not UTF-16LE text"),
+            (b"a\n\xef\xbb\xbfb", "line 2: a second byte-order mark"),
+            (b"\x1f\x8b\x08", "must end in .gz"),
         ] {
             let error = read(bytes).unwrap_err();
             assert!(error.contains(words), "{error}");
@@ -251,8 +159,8 @@ mod tests {
         let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         std::io::Write::write_all(&mut packer, &[b'x'; 3000]).unwrap();
         let packed = packer.finish().unwrap();
-        let long = decode(packed.clone(), 2048).unwrap_err().to_string();
+        let long = gunzip(&packed, 2048).unwrap_err().to_string();
         assert!(long.contains("decompresses to more than 2 KiB"), "{long}");
-        assert_eq!(decode(packed, 4096).map(|text| text.len()), Ok(3000));
+        assert_eq!(gunzip(&packed, 4096).map(|text| text.len()), Ok(3000));
     }
 }

@@ -23,8 +23,8 @@ mod table;
 pub use command::Parsed;
 #[cfg(feature = "commands")]
 pub use command::command;
-pub use decode::{bytes, decode, read};
-pub use json::{NotJson, check_json_size, json};
+pub use decode::{bytes, decode, gunzip, read};
+pub use json::check_json_size;
 pub use lines::{LineIndex, stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
 pub use replace::replace;

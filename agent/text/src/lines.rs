@@ -14,25 +14,13 @@ const WIDTH: usize = 80;
 /// ```
 #[must_use]
 pub fn wrapped(text: &str, indent: usize) -> String {
-    let mut out = String::new();
-    for line in text.lines() {
-        let mut width = 0;
-        for (at, word) in line.split(' ').enumerate() {
-            let letters = word.chars().count();
-            if width > indent && width + 1 + letters > WIDTH {
-                out.push('\n');
-                out.extend(std::iter::repeat_n(' ', indent));
-                width = indent;
-            } else if at > 0 {
-                out.push(' ');
-                width += 1;
-            }
-            out += word;
-            width += letters;
-        }
-        out.push('\n');
-    }
-    out
+    let indent = " ".repeat(indent);
+    let options = textwrap::Options::new(WIDTH)
+        .subsequent_indent(&indent)
+        .break_words(false)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+
+    text.lines().map(|line| textwrap::fill(line, &options) + "\n").collect()
 }
 
 /// Standard error. A terminal gets its lines [`wrapped`]; a log or a script gets them whole, to

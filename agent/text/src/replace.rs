@@ -1,50 +1,20 @@
 //! Atomic replacement of a state file.
 
-use std::fs::File;
+use atomic_write_file::AtomicWriteFile;
+use atomic_write_file::unix::OpenOptionsExt as _;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 /// Replaces the content of a file that only its owner can read. A crash leaves the old content or
-/// the new, and the new content is on disk when this returns. Writers of one file take turns.
+/// the new, and the new content is on disk when this returns.
 ///
 /// # Errors
 /// The operating system's.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    // The whole name, because files such as `group.state` and `group.listed` share a stem.
-    let mut draft = path.as_os_str().to_owned();
-    draft.push(".new");
-
-    let mut file = lock_draft(draft.as_ref())?;
-    file.set_len(0)?;
+    let mut file = AtomicWriteFile::options().preserve_mode(false).mode(0o600).open(path)?;
     file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(&draft, path)?;
-
-    // The rename is durable only once the directory is.
-    File::open(path.with_file_name("."))?.sync_all()
-}
-
-/// Opens the draft for this writer alone. Its name is fixed, so that crashes leave only one.
-///
-/// A file system without locks or stable inode numbers still gets a draft, to store the state.
-fn lock_draft(draft: &Path) -> io::Result<File> {
-    const ATTEMPTS: u32 = 1_000;
-    let open = || File::options().write(true).create(true).truncate(false).mode(0o600).open(draft);
-
-    for _ in 0..ATTEMPTS {
-        let file = open()?;
-        if file.lock().is_err() {
-            return Ok(file);
-        }
-
-        // The previous holder may have renamed this very file, which is then no longer a draft.
-        let locked = file.metadata()?.ino();
-        if std::fs::metadata(draft).is_ok_and(|named| named.ino() == locked) {
-            return Ok(file);
-        }
-    }
-    open()
+    file.commit()
 }
 
 #[cfg(test)]
@@ -78,17 +48,5 @@ mod tests {
     #[test]
     fn writers_of_one_file_all_succeed_and_leave_it_whole() {
         write_concurrently(&[("paused", b"a long content"), ("paused", b"short"), ("paused", b"")]);
-    }
-
-    #[test]
-    fn a_draft_that_a_crash_left_is_overwritten() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("keeper.json");
-        std::fs::write(directory.path().join("keeper.json.new"), "half of a longer text").unwrap();
-
-        replace(&path, b"{}").unwrap();
-
-        assert_eq!(std::fs::read(&path).unwrap(), b"{}");
-        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
     }
 }

@@ -25,12 +25,12 @@ impl From<NodeKey> for [u8; 33] {
 
 impl fmt::Display for NodeKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        <[u8; 33]>::from(*self).iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(<[u8; 33]>::from(*self)))
     }
 }
 
 impl fmt::Debug for NodeKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        <[u8; 33]>::from(*self).iter().take(4).try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{:.8}", self.to_string())
     }
 }

@@ -93,11 +93,8 @@ fn claimed(request: &Value, preimage: &str) -> Value {
 
 /// SHA-256 of 32 bytes in hex, in hex.
 fn hash_of(preimage: &str) -> Option<String> {
-    let digits =
-        (0..64).step_by(2).map(|at| u8::from_str_radix(preimage.get(at..at + 2)?, 16).ok());
-    let bytes: Vec<u8> = digits.collect::<Option<_>>()?;
-    let hash = sha2::Sha256::digest(bytes);
-    Some(hash.iter().map(|byte| format!("{byte:02x}")).collect())
+    let bytes = hex::decode(preimage.get(..64)?).ok()?;
+    Some(hex::encode(sha2::Sha256::digest(bytes)))
 }
 
 impl Program {

@@ -83,28 +83,15 @@ fn status(headers: &HeaderMap) -> Option<Failure> {
     match text("grpc-status").and_then(|status| status.parse().ok()) {
         Some(0) => None,
         Some(code) => {
-            let words = percent_decoded(text("grpc-message").unwrap_or_default());
+            let words =
+                percent_encoding::percent_decode_str(text("grpc-message").unwrap_or_default())
+                    .decode_utf8_lossy()
+                    .into_owned();
             let words = words.chars().filter(|c| !c.is_control()).take(400).collect();
             Some(Failure::Answered(code, words))
         }
         None => Some(Failure::Malformed("the gRPC status is not a number")),
     }
-}
-
-/// gRPC writes what is not plain in a message as `%` and two digits.
-fn percent_decoded(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let digits = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        match digits {
-            Some(byte) => bytes.push(byte),
-            None => bytes.push(b'%'),
-        }
-        let rest = if digits.is_some() { part.get(2..).unwrap_or_default() } else { part };
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Reads a whole answer; the trailers decide whether it counts.

@@ -38,7 +38,7 @@ pub(crate) fn named(value: &str) -> Option<String> {
 
 /// Writes bytes as lower-case hex.
 pub(crate) fn write_hex(f: &mut std::fmt::Formatter<'_>, bytes: &[u8]) -> std::fmt::Result {
-    bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    f.write_str(&hex::encode(bytes))
 }
 
 /// Reads exactly `N` bytes of hex.

@@ -15,6 +15,7 @@ use hyper::client::conn::http2::{self, SendRequest};
 use hyper::header::{HeaderMap, HeaderValue};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use percent_encoding::percent_decode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -224,24 +225,11 @@ fn status(headers: &HeaderMap) -> Option<Failure> {
     let message = headers.get("grpc-message").map_or(&b""[..], HeaderValue::as_bytes);
     match number {
         Some(0) => None,
-        Some(number) => Some(Failure::answered(number, &percent_decoded(message))),
+        Some(number) => {
+            Some(Failure::answered(number, &percent_decode(message).decode_utf8_lossy()))
+        }
         None => Some(Failure::Malformed("the gRPC status is not a number".into())),
     }
-}
-
-fn percent_decoded(text: &[u8]) -> String {
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((first, tail)) = rest.split_first() {
-        let escaped = tail
-            .get(..2)
-            .filter(|_| *first == b'%')
-            .and_then(|pair| std::str::from_utf8(pair).ok())
-            .and_then(|pair| u8::from_str_radix(pair, 16).ok());
-        decoded.push(escaped.unwrap_or(*first));
-        rest = if escaped.is_some() { tail.get(2..).unwrap_or_default() } else { tail };
-    }
-    String::from_utf8_lossy(&decoded).into_owned()
 }
 
 /// The length a frame declares, if its prefix is there.
@@ -338,12 +326,6 @@ impl GrpcStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn messages_are_percent_decoded_and_bad_escapes_stay() {
-        assert_eq!(percent_decoded(b"a%20b%2"), "a b%2");
-        assert_eq!(percent_decoded(b"100%%zz"), "100%%zz");
-    }
 
     #[test]
     fn a_frame_over_the_limit_is_refused_by_its_prefix_alone() {

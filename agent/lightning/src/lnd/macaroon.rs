@@ -4,7 +4,7 @@
 
 use crate::lnd::error::{Error, Result};
 use crate::lnd::{encoded, files};
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
@@ -59,11 +59,7 @@ impl Macaroon {
         if bytes.is_empty() || bytes.len() as u64 > MAX_BYTES {
             return Err(Error::Invalid("the macaroon is empty or too long".into()));
         }
-        // Reserved at once: a growing string would leave copies behind.
-        let mut hex = Zeroizing::new(String::with_capacity(2 * bytes.len()));
-        for byte in bytes.iter() {
-            let _ = write!(hex, "{byte:02x}");
-        }
+        let hex = Zeroizing::new(hex::encode(&*bytes));
         Ok(Self { bytes, hex, source: None, file: None })
     }
 

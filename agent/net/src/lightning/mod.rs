@@ -10,7 +10,6 @@ mod tests;
 
 use std::{
     collections::HashMap,
-    fmt::Write as _,
     hash::{BuildHasher, Hasher, RandomState},
     io::{self, ErrorKind},
     pin::Pin,
@@ -58,9 +57,7 @@ impl LightningPeer {
     /// The address at which the agent beside this node is dialled.
     #[must_use]
     pub fn address(self) -> Multiaddr {
-        let mut name = ADDRESS_PREFIX.to_owned();
-        // Writing to a String cannot fail.
-        self.0.iter().for_each(|byte| write!(name, "{byte:02x}").unwrap_or_default());
+        let name = format!("{ADDRESS_PREFIX}{}", hex::encode(self.0));
         Protocol::Unix(name.into()).into()
     }
 

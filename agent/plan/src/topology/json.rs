@@ -131,23 +131,21 @@ pub(crate) fn deserialize<T: DeserializeOwned>(
     text: &str,
     fix: &str,
 ) -> Result<T, InputError> {
-    let strict = |text: &str| {
-        let mut json = serde_json::Deserializer::from_str(text);
-        let document: T = serde_path_to_error::deserialize(&mut json)
-            .map_err(|error| (error.path().to_string(), error.into_inner()))?;
-        json.end().map_err(|error| (".".to_owned(), error))?;
-        Ok(document)
-    };
-    debal_text::json(text, strict, |(_, error)| !error.is_data()).map_err(|refused| {
-        let (path, error) = &refused.error;
+    let refused = |path: String, error: &serde_json::Error| {
         let field = if path == "." { String::new() } else { format!(", field {path}") };
-        let (line, problem) = match refused.cause(error.line()) {
-            Some((line, cause)) => (line, cause.to_owned()),
-            None if error.is_eof() => (error.line(), format!("the file is truncated ({error})")),
-            None => (error.line(), error.to_string()),
+        let problem = if error.is_eof() {
+            format!("the file is truncated ({error})")
+        } else {
+            error.to_string()
         };
-        InputError::new(file, format!("line {line}{field}"), problem, fix)
-    })
+        InputError::new(file, format!("line {}{field}", error.line()), problem, fix)
+    };
+
+    let mut json = serde_json::Deserializer::from_str(text);
+    let document = serde_path_to_error::deserialize(&mut json)
+        .map_err(|error| refused(error.path().to_string(), error.inner()))?;
+    json.end().map_err(|error| refused(".".to_owned(), &error))?;
+    Ok(document)
 }
 
 /// Parses a whole file.

@@ -49,12 +49,13 @@ pub fn read_bounded(path: &Path, limit: u64) -> Result<Vec<u8>, InputError> {
     debal_text::bytes(path, limit).map_err(|error| InputError::of_text(&name, error))
 }
 
-/// The text in some bytes, plain or gzip, in any encoding that says what it is.
+/// The text of a gzip file that is part of a program.
 ///
 /// # Errors
 /// Damaged or truncated gzip, content above the limit, no text.
 pub fn unpack(name: &str, bytes: &[u8]) -> Result<String, InputError> {
-    let text = debal_text::decode(bytes.to_vec(), MAX_CONTENT_BYTES);
+    let text =
+        debal_text::gunzip(bytes, MAX_CONTENT_BYTES).and_then(|bytes| debal_text::decode(&bytes));
     text.map_err(|error| InputError::of_text(name, error))
 }
 

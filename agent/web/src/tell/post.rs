@@ -121,15 +121,7 @@ async fn post(
 
 /// The `Authorization` for the percent-encoded `user:password` of a URL.
 fn basic(login: &str) -> String {
-    let mut parts = login.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let escape = part.split_at_checked(2);
-        match escape.and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest))) {
-            Some((byte, rest)) => bytes.extend([byte].into_iter().chain(rest.bytes())),
-            None => bytes.extend([b'%'].into_iter().chain(part.bytes())),
-        }
-    }
+    let mut bytes: Vec<u8> = percent_encoding::percent_decode_str(login).collect();
     bytes.extend((!login.contains(':')).then_some(b':'));
     format!("Basic {}", STANDARD.encode(bytes))
 }

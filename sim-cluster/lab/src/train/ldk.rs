@@ -255,7 +255,8 @@ impl Senders {
                     request.final_value_msat.saturating_sub(path.final_value_msat());
                 request.max_total_routing_fee_msat =
                     Some(payment.max_fee_msat.saturating_sub(outcome.fee_msat()));
-                // As in a node, the scorer learns of a part only once the whole payment has arrived.
+                // As in a node, the scorer learns of a part only once the whole payment has
+                // arrived.
                 in_flight.push(path);
             }
 

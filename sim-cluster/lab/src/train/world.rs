@@ -5,8 +5,7 @@
 
 pub mod search;
 
-use debal_plan::topology::balances::StartingBalances;
-use debal_plan::topology::{Graph, InputError};
+use debal_plan::topology::InputError;
 
 /// Why there is no such network.
 #[derive(Debug, thiserror::Error)]

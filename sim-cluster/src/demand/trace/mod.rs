@@ -31,7 +31,8 @@ const RECIPIENT: &[&str] = &[
 const NODE_SUFFIXES: &[&str] = &["", "id", "node", "node_id", "pubkey", "pub", "name", "alias"];
 
 pub(crate) fn read_text(path: &Path) -> Result<String, InputError> {
-    unpack(&path.display().to_string(), &read_bounded(path, MAX_FILE_BYTES)?)
+    let text = debal_text::read(path, MAX_FILE_BYTES);
+    text.map_err(|error| InputError::of_text(&path.display().to_string(), error))
 }
 
 /// A row whose ends are nodes of the network.

@@ -18,8 +18,8 @@ use tokio::sync::watch;
 
 type Hash = [u8; 32];
 
-/// Nodes that can pay each other. Every [`crate::lnd_fake::Fake`] is in one; alone unless it was started in
-/// another's.
+/// Nodes that can pay each other. Every [`crate::lnd_fake::Fake`] is in one; alone unless it was
+/// started in another's.
 #[derive(Clone)]
 pub struct Network(Arc<Shared>);
 

@@ -60,8 +60,7 @@ pub fn compile(path: &Path, text: &str, dialect: Option<DialectName>) -> Result<
     let mut files = read::named(path);
     let rules = Rules::compile(text, &path.display().to_string(), &mut files, options(dialect))
         .map_err(|fault| Failure::invalid("config_syntax", fault.to_string()))?;
-    let digest = Sha256::digest(text.as_bytes());
-    let digest = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest = hex::encode(Sha256::digest(text.as_bytes()));
     Ok(RuleFile { rules, digest })
 }
 

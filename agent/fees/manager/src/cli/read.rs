@@ -4,8 +4,8 @@
 
 use std::path::{Path, PathBuf};
 
+use debal_fees::NodeState;
 use debal_fees::limits::{LIST_FILE_MAX_BYTES, RULE_FILE_MAX_BYTES, STATE_MAX_BYTES};
-use debal_fees::{NodeState, StateError};
 use debal_text::TextError;
 
 use crate::cli::failure::Failure;
@@ -22,17 +22,7 @@ pub fn state(path: &Path) -> Result<NodeState, Failure> {
     if text.trim().is_empty() {
         return Err(Failure::invalid("invalid_state", format!("{shown}: the file is empty")));
     }
-    let is_syntax =
-        |error: &StateError| matches!(error, StateError::Json(error) if !error.is_data());
-    debal_text::json(&text, NodeState::from_json, is_syntax).map_err(|refused| {
-        let stopped = match &refused.error {
-            StateError::Json(error) => error.line(),
-            _ => 0,
-        };
-        let why = match refused.cause(stopped) {
-            Some((line, cause)) => format!("invalid state file: line {line}: {cause}"),
-            None => refused.error.to_string(),
-        };
+    NodeState::from_json(&text).map_err(|why| {
         let fix = "create one with `debal fees snapshot`";
         Failure::invalid("invalid_state", format!("{shown}: {why}; {fix}"))
     })

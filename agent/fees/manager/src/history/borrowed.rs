@@ -5,6 +5,7 @@
 //! without a place to write. It must never change the file that it copies from.
 
 use crate::history::{FeeHistory, HistoryError, schema};
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use rusqlite::{Connection, OpenFlags, params};
 use std::path::Path;
 
@@ -93,14 +94,8 @@ impl FeeHistory {
 /// Where nobody may write beside it and nobody has it open, SQLite wants to be told that it does
 /// not change.
 pub(crate) fn read_only_names(path: &Path) -> Vec<String> {
-    let mut name = "file:".to_owned();
-    for byte in std::os::unix::ffi::OsStrExt::as_bytes(path.as_os_str()) {
-        match byte {
-            b'%' | b'?' | b'#' => name += &format!("%{byte:02x}"),
-            byte if byte.is_ascii_graphic() => name.push(char::from(*byte)),
-            byte => name += &format!("%{byte:02x}"),
-        }
-    }
+    const RESERVED: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b'?').add(b'#');
+    let name = format!("file:{}", percent_encode(path.as_os_str().as_encoded_bytes(), RESERVED));
     let mut log = path.as_os_str().to_owned();
     log.push("-wal");
     let mut names = vec![format!("{name}?mode=ro")];

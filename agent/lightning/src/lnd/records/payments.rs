@@ -198,7 +198,7 @@ fn payment(raw: records::Payment) -> Payment {
 }
 
 fn hash_text(hash: &[u8]) -> String {
-    hash.iter().take(32).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(hash.get(..32).unwrap_or(hash))
 }
 
 fn receipt(raw: records::Invoice) -> Receipt {

@@ -25,8 +25,7 @@ pub enum Value {
     Null,
     /// True or false.
     Bool(bool),
-    /// A number as it was written, `NaN` and `Infinity` included so that the reader can name the
-    /// field.
+    /// A number as it was written, also `NaN` and `Infinity`.
     Number(String),
     /// A string.
     Text(String),
@@ -92,7 +91,7 @@ impl fmt::Display for Value {
             Value::Null => write!(f, "null"),
             Value::Bool(truth) => write!(f, "{truth}"),
             Value::Number(digits) => write!(f, "{digits}"),
-            Value::Text(text) => json::write_text(f, text),
+            Value::Text(text) => write!(f, "{}", serde_json::Value::from(text.as_str())),
             Value::List(values) => {
                 write!(f, "[")?;
                 for (index, value) in values.iter().enumerate() {
@@ -105,8 +104,7 @@ impl fmt::Display for Value {
                 write!(f, "{{")?;
                 for (index, (key, value)) in entries.iter().enumerate() {
                     write!(f, "{}", if index == 0 { "" } else { "," })?;
-                    json::write_text(f, key)?;
-                    write!(f, ":{value}")?;
+                    write!(f, "{}:{value}", serde_json::Value::from(key.as_str()))?;
                 }
                 write!(f, "}}")
             }

@@ -38,7 +38,7 @@ fn variants_of_a_table_with_names_read_like_the_clean_one() {
         "member1\tnode2\tnode1\tbalance2\tcapacity\tfee1\tfee2\tnote\n\
              x\tb\t\"Café A\"\t1,000,000\t3M\t5 ppm\t0\tnew\n\tCafé A\tb\u{200b}\t\t4000000 sat\t7\t9",
     ] {
-        let text = crate::topology::unpack("f", text.as_bytes()).unwrap();
+        let text = debal_text::decode(text.as_bytes()).unwrap();
         let mut read = topology(&text);
         // The note on the parallel channel names its line.
         assert_eq!(read.graph.notes.len(), 1, "{text}");

@@ -220,7 +220,10 @@ fn text_of(path: &Path) -> Result<String, Failure> {
     let read = std::io::Read::take(std::io::stdin(), MAX_BYTES + 1);
     let read = std::io::Read::read_to_end(&mut { read }, &mut bytes);
     read.map_err(|error| Failure::invalid(error.to_string()))?;
-    debal_text::decode(bytes, MAX_BYTES).map_err(named)
+    if bytes.len() as u64 > MAX_BYTES {
+        return Err(Failure::invalid("the list on standard input is too large".to_owned()));
+    }
+    debal_text::decode(&bytes).map_err(named)
 }
 
 fn runtime() -> Result<tokio::runtime::Runtime, Failure> {

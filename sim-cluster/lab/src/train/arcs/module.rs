@@ -6,7 +6,7 @@
 use crate::train::Error;
 use crate::train::draw::Draw;
 use candle_core::{Device, Tensor, Var};
-use debal_learn::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES, OUTPUTS, WIDTH, shapes};
+use debal_learn::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES, OUTPUTS, shapes};
 use debal_learn::model;
 
 /// Stream of first weights; steps of a training use the streams from 0.

@@ -3,7 +3,7 @@
 //! A pass that changed nothing and found no new fault must never write a line.
 
 use crate::events::{Entry, Feed, FeedEvent, report};
-use debal_fees_manager::{Applied, ChannelRun, FeeMetrics, Manager, Outcome, Pass, Proposal};
+use debal_fees_manager::{Applied, ChannelRun, FeeManager, FeeMetrics, Outcome, Pass, Proposal};
 use debal_types::ChannelId;
 use debal_web::words::plain;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,7 +52,7 @@ impl Report {
     }
 
     /// Counts a pass and tells its changes; returns what went wrong in it, each cause once.
-    pub fn applied(&self, manager: &Manager<'_>, applied: &Applied, now_s: i64) -> Vec<String> {
+    pub fn applied(&self, manager: &FeeManager<'_>, applied: &Applied, now_s: i64) -> Vec<String> {
         self.metrics.applied(applied, manager.budget_left(applied, now_s).unwrap_or(0));
         self.metrics.pass_done();
         for channel in applied.foreign.iter().copied().map(ChannelId) {

@@ -6,7 +6,7 @@
 use crate::clock;
 use debal_fees::Needs;
 use debal_fees_manager::history::{Change, ChangeId, FeeHistory, Policy};
-use debal_fees_manager::{FeeNode, Manager, ManagerError, Outcome, Pace};
+use debal_fees_manager::{FeeManager, FeeNode, ManagerError, Outcome, Pace};
 use std::path::Path;
 
 /// Changes looked through.
@@ -55,7 +55,7 @@ pub(crate) async fn take_back(
     let now_s = i64::try_from(clock::unix_ms() / 1_000).unwrap_or(i64::MAX);
     let history = FeeHistory::open(history).map_err(ManagerError::from)?;
     let change = find(&history, id)?;
-    let mut manager = Manager::new(node, history, Pace::MANUAL);
+    let mut manager = FeeManager::new(node, history, Pace::MANUAL);
     let state = manager.snapshot(now_s, &Needs::default()).await?;
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel

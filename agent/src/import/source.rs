@@ -26,7 +26,10 @@ pub(crate) fn file(path: &Path) -> Result<Vec<Found>, TextError> {
         let read = std::io::Read::take(std::io::stdin(), MAX_BYTES + 1);
         let read = std::io::Read::read_to_end(&mut { read }, &mut bytes);
         read.map_err(|error| TextError::whole(error.to_string(), "pass a file"))?;
-        debal_text::decode(bytes, MAX_BYTES)?
+        if bytes.len() as u64 > MAX_BYTES {
+            return Err(TextError::whole("it is larger than 32 MiB", "use a smaller file"));
+        }
+        debal_text::decode(&bytes)?
     } else {
         debal_text::read(path, MAX_BYTES)?
     };
@@ -60,18 +63,12 @@ fn json(text: &str) -> Result<Option<Value>, TextError> {
         return Ok(None);
     }
     debal_text::check_json_size(text)?;
-    let parsed = debal_text::json(text, |text| serde_json::from_str::<Value>(text), |_| true);
-    parsed.map(Some).or_else(|failed| {
+    serde_json::from_str(text).map(Some).or_else(|error| {
         if text.trim_start().starts_with('[') {
             // A table of TOML begins so, too.
             return Ok(None);
         }
-        let line = failed.error.line();
-        let (line, problem) = match failed.cause(line) {
-            Some((line, cause)) => (line, cause.to_owned()),
-            None => (line, failed.error.to_string()),
-        };
-        Err(TextError::at(line, problem, "correct the line"))
+        Err(TextError::at(error.line(), error.to_string(), "correct the line"))
     })
 }
 

@@ -17,7 +17,7 @@ use debal_fees::{Needs, NodeState, Options, Rules};
 use debal_fees_manager::cli::read_rule_file;
 use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError, ManagerLock};
 use debal_fees_manager::{
-    AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Outcome, Pace, Plan,
+    AutoRollback, ChannelRun, FeeManager, FeeNode, Listener, ManagerError, Outcome, Pace, Plan,
     Reading, RecentForwards,
 };
 use debal_liquidity::capacity::Direction;
@@ -102,7 +102,7 @@ pub(super) struct FeeReading<'a> {
     now_s: i64,
     /// The mode under which the changes are decided.
     mode: Mode,
-    manager: Manager<'a>,
+    manager: FeeManager<'a>,
     node: NodeReading,
     pub(super) demand: Arc<NodeDemand>,
     /// `None` until the pass has decided, and if no rules run in it.
@@ -304,7 +304,8 @@ impl<'a> FeeRules<'a> {
         self.claim_fees(mode).map_err(|error| error.to_string())?;
         let options = self.shared.reloaded.borrow().fee_options.clone();
         self.warn_of_keys(&rules, &options);
-        let mut manager = Manager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
+        let mut manager =
+            FeeManager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
         manager.recent_forwards().demand_model().set_window(options.window_days);
         let seen = self.shared.approvals.book(|book| book.channel_ids().clone());

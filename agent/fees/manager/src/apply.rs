@@ -9,7 +9,7 @@ use crate::limits::LimitRun;
 use crate::past_changes::PastChanges;
 use crate::policy::wanted;
 use crate::recover::{Found, resolve};
-use crate::{Manager, Reading, Target};
+use crate::{FeeManager, Reading, Target};
 use debal_fees::learn::DAY_S;
 use debal_fees::state::{Channel, Node, NodeState};
 use debal_fees::{Decision, ErrorKind, Evaluation, PolicyUpdate, Rules, Safety, Status, explain};
@@ -135,7 +135,7 @@ impl Applied {
     }
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Changes channel by channel, until the node goes away or somebody asks to end.
     pub(crate) async fn go_through(
         &self,

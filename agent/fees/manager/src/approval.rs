@@ -4,7 +4,7 @@
 //! figures that the person saw.
 
 use crate::policy::{changed, restoring};
-use crate::{ChannelRun, Manager, Outcome};
+use crate::{ChannelRun, FeeManager, Outcome};
 use debal_fees::state::Policy;
 use debal_fees::{Decision, PolicyUpdate};
 use serde::{Deserialize, Serialize};
@@ -69,7 +69,7 @@ impl ChannelRun {
     }
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Lets runs send these changes, as far as they still stand, and hold back all others.
     pub fn only_approved(&mut self, approved: Vec<Proposal>) {
         self.approved = Some(approved);

@@ -4,7 +4,7 @@
 use crate::announcer::largest_msat;
 use crate::error::{ManagerError, NodeError};
 use crate::history::{HistoryError, Intent};
-use crate::{Manager, Target};
+use crate::{FeeManager, Target};
 use debal_fees::announced::{LimitRecord, is_lowered, is_marked, marked_from};
 use debal_fees::state::{Channel, NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate};
@@ -53,7 +53,7 @@ fn unreadable(error: HistoryError) -> NodeError {
     NodeError::Refused(format!("the channel's own limit is unknown: {error}"))
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     pub(crate) async fn state_at_ceilings(
         &mut self,
         now_s: i64,

@@ -3,7 +3,7 @@
 use crate::error::ManagerError;
 use crate::history::{FeeHistory, HistoryError};
 use crate::lineage::Lineage;
-use crate::{Manager, Reading};
+use crate::{FeeManager, Reading};
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::demand::Reign;
 use debal_fees::learn::span::Span;
@@ -81,7 +81,7 @@ impl History for StoredHistory<'_> {
     }
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// The demand of the channels of the last [`Self::snapshot`], whose state has the failed
     /// forwards of `failed_s` seconds.
     ///

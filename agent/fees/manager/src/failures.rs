@@ -6,7 +6,7 @@
 
 use crate::error::{ManagerError, NodeError};
 use crate::history::{FailedForward, FeeHistory};
-use crate::{FeeNode, Manager};
+use crate::{FeeManager, FeeNode};
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::span::Span;
 use futures::StreamExt;
@@ -110,7 +110,7 @@ impl Listener {
     /// [`ManagerError::History`].
     pub fn take(
         &mut self,
-        manager: &mut Manager<'_>,
+        manager: &mut FeeManager<'_>,
         now_s: i64,
         whole: bool,
     ) -> Result<Vec<String>, ManagerError> {

@@ -1,6 +1,6 @@
 //! Applies, records and reverts the fee decisions of `debal-fees`.
 //!
-//! Start with [`Manager`]. It reads a node through [`FeeNode`], which lnd and Core Lightning
+//! Start with [`FeeManager`]. It reads a node through [`FeeNode`], which lnd and Core Lightning
 //! implement, has the rules decide, and sends the changes. [`Announcer`] does the same for
 //! announced limits. [`history`] is the SQLite file of changes, forwards and books, and [`cli`] has
 //! the commands `debal fees` and `debal charge-lnd`.
@@ -69,7 +69,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A node, and the memory of what was done to it.
-pub struct Manager<'a> {
+pub struct FeeManager<'a> {
     node: &'a dyn FeeNode,
     history: FeeHistory,
     pace: Pace,
@@ -92,13 +92,13 @@ pub struct Manager<'a> {
     lineage: lineage::Lineage,
 }
 
-impl std::fmt::Debug for Manager<'_> {
+impl std::fmt::Debug for FeeManager<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Manager").field("history", &self.history.path()).finish_non_exhaustive()
     }
 }
 
-impl<'a> Manager<'a> {
+impl<'a> FeeManager<'a> {
     /// Takes a node and its history together; channels change at most at this pace.
     #[must_use]
     pub const fn new(node: &'a dyn FeeNode, history: FeeHistory, pace: Pace) -> Self {

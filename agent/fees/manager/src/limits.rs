@@ -6,7 +6,7 @@
 use crate::apply::Outcome;
 use crate::error::ManagerError;
 use crate::history::{ChangeState, PeerLimit, RunId};
-use crate::{Manager, NodeError};
+use crate::{FeeManager, NodeError};
 use debal_fees::BreakerChange;
 use debal_fees::state::{CircuitBreaker, Limit};
 use debal_lightning::breaker::{Breaker, Error, Limits};
@@ -64,7 +64,7 @@ impl From<Error> for NodeError {
     }
 }
 
-impl<'a> Manager<'a> {
+impl<'a> FeeManager<'a> {
     /// Changes limits at a circuit breaker too.
     #[must_use]
     pub fn with_breaker(self, breaker: Option<Breaker>) -> Self {

@@ -1,7 +1,7 @@
 //! The earlier ids of the open channels. A splice or a confirmation gives a channel a new short id,
 //! and its history must follow it.
 
-use crate::Manager;
+use crate::FeeManager;
 use crate::error::ManagerError;
 use crate::history::{FeeHistory, HistoryError};
 use debal_fees::ids::{Funding, IdMap, ListedChannel};
@@ -92,7 +92,7 @@ fn graph_id(channel: &Channel) -> u64 {
     channel.switches.confirmed_id.unwrap_or(channel.chan_id)
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// The ids of the node's channels, as of the last [`Self::snapshot`].
     #[must_use]
     pub const fn channel_ids(&self) -> &IdMap {

@@ -3,7 +3,7 @@
 //! An update carries the whole policy, also what no rule asks for. That part must never be the
 //! reason why a fee is refused.
 
-use crate::Manager;
+use crate::FeeManager;
 use crate::past_changes::PastChanges;
 use crate::policy::{opening, restoring};
 use debal_fees::state::{Channel, Node, Policy};
@@ -19,7 +19,7 @@ pub(crate) fn is_lnd(node: &Node) -> bool {
     node.lacks.is_empty()
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Puts a decision right for its node.
     pub(crate) fn mend(
         &self,

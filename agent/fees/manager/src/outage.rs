@@ -1,6 +1,6 @@
 //! Time in which the node was not seen running. It says nothing about demand.
 
-use crate::Manager;
+use crate::FeeManager;
 use crate::history::{HistoryError, SampleRow};
 use debal_fees::NodeState;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ const OUTAGE_GAPS: i64 = 3;
 const SHORTEST_OUTAGE_S: i64 = 7 * HOUR_S;
 const LONGEST_GAP_S: i64 = 36 * HOUR_S;
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Marks the channels as unusable from the start of an outage since the last pass. A balance
     /// holds until the next sample, so the outage would otherwise count as time without customers.
     pub(crate) fn note_outage(

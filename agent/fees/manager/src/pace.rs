@@ -3,7 +3,7 @@
 //! Peers limit how much gossip they pass on. Fees and the switch are counted apart: a channel that
 //! a node switches by itself must never use up what its fees may change.
 
-use crate::Manager;
+use crate::FeeManager;
 use crate::apply::ChannelRun;
 use crate::history::{Change, Origin, Part};
 use crate::past_changes::{LastChange, PastChanges};
@@ -48,7 +48,7 @@ fn repeats(last: &Change, wanted: &ChannelRun, part: Part) -> bool {
     }
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Why a channel that would change does not change now.
     pub(crate) fn held_back(
         &self,

@@ -1,13 +1,13 @@
 //! One pass of the fee rules: read, decide, execute. `debal fees` and the agent both run it.
 //!
-//! Only [`Manager::execute`] changes anything on the node or the circuit breaker.
+//! Only [`FeeManager::execute`] changes anything on the node or the circuit breaker.
 
 use crate::demand::learner_memory;
 use crate::error::ManagerError;
 use crate::history::RunEnd;
 use crate::past_changes::PastChanges;
 use crate::rollback::{Loss, Rollback};
-use crate::{Applied, ChannelRun, LimitRun, Manager, Outcome};
+use crate::{Applied, ChannelRun, FeeManager, LimitRun, Outcome};
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::{self, Curves, LearnedFees, Memory, RefillCosts};
 use debal_fees::{Evaluation, Needs, NodeState, Property, Rules, Strategy, evaluate_advised};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// The node at the start of a pass.
 #[derive(Debug)]
 pub struct Reading {
-    /// The input of the rules. [`Manager::execute`] updates the policies that it changes.
+    /// The input of the rules. [`FeeManager::execute`] updates the policies that it changes.
     pub state: NodeState,
     /// Absent unless the rules learn.
     pub demand: Option<Arc<NodeDemand>>,
@@ -37,7 +37,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// The learner's decisions; `None` unless the rules learn. See [`Manager::decide`] for `state`.
+    /// The learner's decisions; `None` unless the rules learn. See [`FeeManager::decide`] for `state`.
     #[must_use]
     pub fn learn(
         &self,
@@ -110,7 +110,7 @@ pub struct Run {
     pub advice: Vec<String>,
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Runs rules over the node. `digest` names the rule file's content.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use crate::history::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees::learn::traffic::{DemandModel, WINDOW_DAYS};
 use debal_fees::state::Forward;
 
-/// A cache for [`crate::Manager::snapshot`]. It belongs to one history.
+/// A cache for [`crate::FeeManager::snapshot`]. It belongs to one history.
 #[derive(Debug, Default)]
 pub struct RecentForwards {
     /// Oldest first.

@@ -3,7 +3,7 @@
 //! A node may show a change a moment late, so it is asked more than once before a change is given
 //! up. It must never send anything.
 
-use crate::Manager;
+use crate::FeeManager;
 use crate::error::{ManagerError, NodeError};
 use crate::history::{Change, ChangeState, Policy};
 use crate::policy::changed;
@@ -23,7 +23,7 @@ pub enum Found {
     NotInForce(&'static str),
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Resolves every open change, oldest first; returns what was found.
     ///
     /// # Errors
@@ -55,7 +55,7 @@ impl Manager<'_> {
 /// Reads a channel back until it shows the new policy, or long enough. Only a node that is away is
 /// an error.
 pub(crate) async fn resolve(
-    manager: &Manager<'_>,
+    manager: &FeeManager<'_>,
     chan_id: u64,
     old: &Policy,
     new: &Policy,

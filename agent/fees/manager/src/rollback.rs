@@ -6,7 +6,7 @@ use crate::approval::WAITS;
 use crate::error::ManagerError;
 use crate::history::Change;
 use crate::policy::changed;
-use crate::{ChannelRun, Manager, Outcome, Pass, Proposal};
+use crate::{ChannelRun, FeeManager, Outcome, Pass, Proposal};
 use debal_fees::learn::guard::{Verdict, Watch};
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(crate) struct Rollback {
     run: ChannelRun,
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// The recent changes after which revenue has fallen by more than chance explains. Each
     /// channel's threshold is known only once the rules have run.
     pub(crate) fn read_losses(&self, now_s: i64) -> Result<Vec<Loss>, ManagerError> {

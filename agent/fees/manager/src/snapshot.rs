@@ -3,7 +3,7 @@
 //!
 //! It must never make up what a node did not tell.
 
-use crate::Manager;
+use crate::FeeManager;
 use crate::error::{ManagerError, NodeError};
 use crate::history::{FailedForward, OpeningRow, Owner, Policy, SampleRow};
 use crate::node::Place;
@@ -26,7 +26,7 @@ const READ_AFTER: &str = "forwards_after";
 /// The whole node is written down this often, seconds.
 const STATE_EVERY_S: i64 = 3_600;
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// The node as the rules see it: its state now, its forwards from the history. The node is
     /// asked for nothing that is not needed.
     ///

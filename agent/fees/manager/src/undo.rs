@@ -8,7 +8,7 @@ use crate::effects::{CHANGES_MAX, above_reserve, baseline_from_s, changed_s, nod
 use crate::error::ManagerError;
 use crate::history::{Change, ChangeId, Intent, Origin, Policy};
 use crate::policy::restoring;
-use crate::{Manager, Target};
+use crate::{FeeManager, Target};
 use debal_fees::Status;
 use debal_fees::announced::is_marked;
 use debal_fees::learn::DAY_S;
@@ -49,7 +49,7 @@ pub fn hides_old_limit(change: &Change) -> bool {
     old_msat != change.new.max_htlc_msat && is_marked(old_msat.unsigned_abs())
 }
 
-impl Manager<'_> {
+impl FeeManager<'_> {
     /// Judges every change of ours that is the newest of its channel and still watched, each by
     /// what `watch_of` says of its channel; nothing leaves it unwatched. The node's forwards are
     /// read once for all of them.

@@ -10,7 +10,7 @@ use debal_fees::learned::LearningStart;
 use debal_fees::{Needs, Options, Rules};
 use debal_fees_manager::cli::{compile_rule_file, read_rule_file};
 use debal_fees_manager::history::FeeHistory;
-use debal_fees_manager::{ChannelRun, Manager, Outcome, Pace};
+use debal_fees_manager::{ChannelRun, FeeManager, Outcome, Pace};
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -120,7 +120,7 @@ impl Admin {
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
         let history = FeeHistory::borrow(&self.store.directory.fee_history(), since_s);
         let mut manager =
-            Manager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::DAEMON);
+            FeeManager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::DAEMON);
         let applied = manager.apply(&file.rules, &file.digest, true, now_s).await;
         let applied = applied.map_err(ApiError::failed)?;
         let change = |run: &ChannelRun| {
@@ -154,7 +154,7 @@ impl Admin {
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
         let history = FeeHistory::open(&self.store.directory.fee_history());
         let mut manager =
-            Manager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::MANUAL);
+            FeeManager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::MANUAL);
         let state = manager.snapshot(now_s, &Needs::default()).await.map_err(ApiError::failed)?;
         let found = state.channels.iter().find(|known| known.is_named(channel.0));
         let found = found.ok_or_else(|| ApiError::unknown_channel(channel))?;

@@ -6,7 +6,7 @@ mod time;
 use self::amount::AmountColumn;
 use self::time::TimeColumn;
 use crate::error::InputError;
-use debal_plan::topology::{NodeNames, read_bounded, unpack};
+use debal_plan::topology::NodeNames;
 use debal_text::{CheckedRow, Header, Row, RowNotes, Table};
 use std::path::Path;
 

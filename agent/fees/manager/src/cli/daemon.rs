@@ -13,7 +13,8 @@ use crate::cli::live::{RuleFile, block, rule_file};
 use crate::cli::metrics::{bind, serve};
 use crate::cli::show;
 use crate::{
-    AutoRollback, FIRST_PAUSE, FeeMetrics, FeeNode, Listener, Manager, ManagerError, Pace, listen,
+    AutoRollback, FIRST_PAUSE, FeeManager, FeeMetrics, FeeNode, Listener, ManagerError, Pace,
+    listen,
 };
 use debal_fees::Rules;
 use std::io::Write;
@@ -94,7 +95,7 @@ pub fn run(
         let node = node.as_ref();
         warning += &unused_settings(&file.rules);
         let _ = err.write_all(warning.as_bytes());
-        let mut manager = Manager::new(node, history, Pace::DAEMON).with_breaker(breaker);
+        let mut manager = FeeManager::new(node, history, Pace::DAEMON).with_breaker(breaker);
         let stop = Arc::new(AtomicBool::new(false));
         manager.stop_on(Arc::clone(&stop));
         let metrics = FeeMetrics::default();
@@ -134,7 +135,7 @@ pub fn run(
 
 /// A running daemon.
 struct Passes<'a, 'e> {
-    manager: Manager<'a>,
+    manager: FeeManager<'a>,
     node: &'a dyn FeeNode,
     file: RuleFile,
     signals: Signals,
@@ -247,7 +248,7 @@ fn pass_failed(error: &ManagerError) -> String {
 
 /// Runs one pass, and returns its lines for the log.
 async fn pass(
-    manager: &mut Manager<'_>,
+    manager: &mut FeeManager<'_>,
     node: &dyn FeeNode,
     file: &RuleFile,
     metrics: &FeeMetrics,

@@ -8,7 +8,7 @@ use crate::cli::evaluate::{options, passed_over};
 use crate::cli::failure::Failure;
 use crate::cli::show::Reader;
 use crate::cli::{Shown, read, show};
-use crate::{Manager, ManagerError, Pace, Run};
+use crate::{FeeManager, ManagerError, Pace, Run};
 use debal_fees::learned::RefillCosts;
 use debal_fees::{Needs, NodeHistory, NodeState, Rules};
 use serde_json::json;
@@ -114,7 +114,8 @@ fn apply_for(
         }
         notes += &passed_over(&file.rules);
         let breaker = breaker(access, &mut notes)?;
-        let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
+        let mut manager =
+            FeeManager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
         let run = manager.run(&file.rules, &file.digest, dry_run, now_s()).await;
         let Run { mut applied, mut advice, .. } = run.map_err(|error| stopped(&error))?;
         if reader == Reader::Mail && common.verbose == 0 {
@@ -166,7 +167,8 @@ pub fn state(
     block(async {
         let (node, mut notes) = connect(access).await?;
         let breaker = breaker(access, &mut notes)?;
-        let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
+        let mut manager =
+            FeeManager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
         let now_s = now_s();
         let mut learned = None;
         let mut state = match file.filter(|file| file.rules.learns()) {

@@ -10,7 +10,7 @@ use crate::cli::failure::Failure;
 use crate::cli::live::{LEARNED_S, block, rule_file, stopped};
 use crate::cli::show;
 use crate::history::{Change, FeeHistory};
-use crate::{Candidate, Manager, Outcome, Pace, Undone};
+use crate::{Candidate, FeeManager, Outcome, Pace, Undone};
 use debal_fees::learn::guard::{Verdict, Watch};
 use debal_fees::{Decision, Needs, NodeState, Rules, evaluate, scid};
 use serde_json::json;
@@ -35,7 +35,7 @@ pub fn last_run(access: &NodeOptions, as_json: bool, execute: bool) -> Result<Sh
     let (_writer, history) = memory(access, execute)?;
     block(async {
         let (node, notes) = connect(access).await?;
-        let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL);
+        let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
         let now_s = now_s();
         manager.recover(now_s).await.map_err(|error| stopped(&error))?;
         let state = manager.snapshot(now_s, &Needs::default()).await;
@@ -62,7 +62,7 @@ pub fn last_run(access: &NodeOptions, as_json: bool, execute: bool) -> Result<Sh
 /// Judges each recent change by the section that now applies to its channel, or else by `default`.
 /// The changes of channels whose rules fail are listed in `notes` instead.
 fn judge(
-    manager: &Manager<'_>,
+    manager: &FeeManager<'_>,
     rules: Option<&Rules>,
     state: &NodeState,
     default: Watch,
@@ -107,7 +107,7 @@ pub fn rollback(
     let (_writer, history) = memory(access, execute)?;
     block(async {
         let (node, mut notes) = connect(access).await?;
-        let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL);
+        let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
         let now_s = now_s();
         manager.recover(now_s).await.map_err(|error| stopped(&error))?;
         // Forwards up to now, and where the channels are.
@@ -131,7 +131,7 @@ pub fn rollback(
 
 /// Takes back what the guard says, each once.
 async fn undo(
-    manager: &Manager<'_>,
+    manager: &FeeManager<'_>,
     judged: &[Candidate],
     points: &BTreeMap<u64, String>,
     now_s: i64,

@@ -7,7 +7,7 @@ use crate::{compiled, outcomes};
 use debal_fees::state::{Lack, NodeState};
 use debal_fees::{Needs, Options, Severity, lint};
 use debal_fees_manager::history::{FeeHistory, Origin};
-use debal_fees_manager::{Applied, ClnNode, FeeNode, Manager, ManagerError, Outcome, Pace};
+use debal_fees_manager::{Applied, ClnNode, FeeManager, FeeNode, ManagerError, Outcome, Pace};
 use debal_lightning::cln::{Cln, Limits};
 use debal_test_support::wait_for_async;
 use debal_tests::cln_fake::{Door, Fake, Fault, PEERS, chan_id, sample};
@@ -32,9 +32,9 @@ impl World {
         Self { fake, node, directory: tempfile::tempdir().unwrap() }
     }
 
-    fn manager(&self) -> Manager<'_> {
+    fn manager(&self) -> FeeManager<'_> {
         let history = FeeHistory::open(&self.directory.path().join("fees.db")).unwrap();
-        Manager::new(&self.node, history, Pace::MANUAL)
+        FeeManager::new(&self.node, history, Pace::MANUAL)
     }
 
     async fn try_apply(&self, rules: &str, now_s: i64) -> Result<Applied, ManagerError> {

@@ -5,7 +5,7 @@
 use crate::{compiled, connected};
 use debal_fees::learn::span::Span;
 use debal_fees_manager::history::FeeHistory;
-use debal_fees_manager::{Heard, Listener, Manager, Outcome, Pace, listen};
+use debal_fees_manager::{FeeManager, Heard, Listener, Outcome, Pace, listen};
 use debal_tests::lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
@@ -53,7 +53,7 @@ async fn a_failed_forward_told_on_two_streams_counts_once_and_decides() {
     let node = connected(&fake).await;
     let directory = tempfile::tempdir().unwrap();
     let history = FeeHistory::open(&directory.path().join("fees.db")).unwrap();
-    let mut manager = Manager::new(&node, history, Pace::MANUAL);
+    let mut manager = FeeManager::new(&node, history, Pace::MANUAL);
     let (tell, mut heard) = mpsc::channel(100);
     let (pass_on, queue) = mpsc::channel(100);
     let mut listener = Listener::new(queue);
@@ -95,7 +95,7 @@ async fn what_nobody_heard_is_said_when_the_stream_is_back() {
     let node = connected(&fake).await;
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("fees.db");
-    let mut manager = Manager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
+    let mut manager = FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
     let (tell, queue) = mpsc::channel(100);
     let mut listener = Listener::new(queue);
     tell.send(Heard::Open).await.unwrap();
@@ -103,7 +103,7 @@ async fn what_nobody_heard_is_said_when_the_stream_is_back() {
     listener.take(&mut manager, NOW_S + 600, true).unwrap();
     drop((manager, listener));
     // Killed; started again two hours later.
-    let mut manager = Manager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
+    let mut manager = FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
     let (tell, queue) = mpsc::channel(100);
     let mut listener = Listener::new(queue);
     tell.send(Heard::Open).await.unwrap();

@@ -7,7 +7,7 @@ use crate::{compiled, connected};
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::market::{Earned, Kind, Market, View};
 use debal_fees_manager::history::{ChangeState, FeeHistory, Origin};
-use debal_fees_manager::{ChannelRun, LndNode, Manager, Outcome, Pace};
+use debal_fees_manager::{ChannelRun, FeeManager, LndNode, Outcome, Pace};
 use debal_test_support::wait_for_async;
 use debal_tests::lnd_fake::proto::lnrpc::ForwardingEvent;
 use debal_tests::lnd_fake::{Fake, Sample, chan_id, sample};
@@ -86,7 +86,7 @@ impl World {
 
     async fn pass(&self, history: &str, dry_run: bool, now_s: i64) -> ChannelRun {
         let history = FeeHistory::open(&self.path(history)).unwrap();
-        let mut manager = Manager::new(&self.node, history, Pace::DAEMON);
+        let mut manager = FeeManager::new(&self.node, history, Pace::DAEMON);
         let rules = compiled(RULES);
         let mut applied = manager.apply(&rules, "digest", dry_run, now_s).await.unwrap();
         assert!(applied.foreign.is_empty() && applied.stopped.is_none(), "{applied:?}");
@@ -249,7 +249,7 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_answer_does_not_ch
     assert_eq!(history.confirmed(CHANNEL, 1).unwrap()[0].origin, Origin::Learning);
     // What was taken back is not tried again, not even a little beside it, for two weeks.
     let change = history.confirmed(CHANNEL, 1).unwrap().remove(0);
-    let manager = Manager::new(&world.node, history, Pace::DAEMON);
+    let manager = FeeManager::new(&world.node, history, Pace::DAEMON);
     manager.undo(&change, &due.point, "revenue fell", now_s + 1_200).await.unwrap();
     drop(manager);
     for days in 1..14 {

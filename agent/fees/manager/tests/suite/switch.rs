@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use debal_fees::state::{NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_manager::history::{Change, ChangeState, FeeHistory, ForwardRow, Intent, Origin};
-use debal_fees_manager::{FeeNode, Manager, NodeError, Outcome, Pace, Target, recorded};
+use debal_fees_manager::{FeeManager, FeeNode, NodeError, Outcome, Pace, Target, recorded};
 use std::sync::Mutex;
 
 /// Takes every policy; answers the switch as told.
@@ -65,7 +65,7 @@ async fn a_node_that_goes_away_between_policy_and_switch_leaves_the_change_to_th
     let directory = tempfile::tempdir().unwrap();
     let open = || FeeHistory::open(&directory.path().join("fees.db")).unwrap();
     let (node, change) = made(&open(), Err(NodeError::Unavailable("gone".to_owned())));
-    let manager = Manager::new(&node, open(), Pace::MANUAL);
+    let manager = FeeManager::new(&node, open(), Pace::MANUAL);
     assert!(manager.undo(&change, "point", "revenue fell", 20).await.is_err());
     // The fees are in force already: "nothing was sent" would be false.
     assert_eq!(manager.history().open_changes().unwrap().len(), 1);
@@ -79,7 +79,7 @@ async fn a_refused_switch_is_told_and_the_fees_that_were_taken_count() {
     let directory = tempfile::tempdir().unwrap();
     let open = || FeeHistory::open(&directory.path().join("fees.db")).unwrap();
     let (node, change) = made(&open(), Err(NodeError::Refused("the link is down".to_owned())));
-    let manager = Manager::new(&node, open(), Pace::MANUAL);
+    let manager = FeeManager::new(&node, open(), Pace::MANUAL);
     let undone = manager.undo(&change, "point", "revenue fell", 20).await.unwrap();
     assert!(matches!(undone.outcome, Outcome::Refused(_)), "{undone:?}");
     assert!(manager.history().is_undone(change.id).unwrap());

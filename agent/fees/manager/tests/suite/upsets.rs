@@ -4,7 +4,7 @@
 
 use crate::{compiled, connected, outcomes};
 use debal_fees_manager::history::{FeeHistory, Intent, Origin, Owner, Part, Policy};
-use debal_fees_manager::{Applied, FeeNode, LndNode, Manager, Outcome, Pace, Proposal};
+use debal_fees_manager::{Applied, FeeManager, FeeNode, LndNode, Outcome, Pace, Proposal};
 use debal_tests::lnd_fake::{Fake, Fault, Node, Sample, chan_id, sample};
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ impl World {
     }
 
     async fn paced(&self, pace: Pace, rules: &str, now_s: i64) -> Applied {
-        let mut manager = Manager::new(&self.node, self.history(), pace);
+        let mut manager = FeeManager::new(&self.node, self.history(), pace);
         manager.apply(&compiled(rules), "digest", false, now_s).await.unwrap()
     }
 
@@ -168,7 +168,7 @@ async fn what_no_rule_asks_for_is_never_why_a_fee_is_refused() {
     assert_eq!(outcomes(&world.apply(&zero, NOW_S + 90).await), vec![Outcome::Unchanged; 3]);
     // The way back must be open too.
     let change = world.history().confirmed(chan_id(0), 1).unwrap().remove(0);
-    let mut manager = Manager::new(&world.node, world.history(), Pace::MANUAL);
+    let mut manager = FeeManager::new(&world.node, world.history(), Pace::MANUAL);
     manager.snapshot(NOW_S + 99, &debal_fees::Needs::default()).await.unwrap();
     let point = debal_tests::lnd_fake::channel_point(0);
     let undone = manager.undo(&change, &point, "why not", NOW_S + 99).await.unwrap();
@@ -217,7 +217,7 @@ async fn one_history_serves_one_node() {
     })
     .await;
     let node = connected(&other).await;
-    let mut manager = Manager::new(&node, world.history(), Pace::MANUAL);
+    let mut manager = FeeManager::new(&node, world.history(), Pace::MANUAL);
     let refused = manager.snapshot(NOW_S, &debal_fees::Needs::default()).await.unwrap_err();
     let why = refused.to_string();
     assert!(why.contains("home (02f6") && why.contains("away (03aa"), "{why}");
@@ -265,7 +265,7 @@ async fn another_node_resolves_nothing_that_was_left_open() {
         new: Policy { fee_ppm: 6, ..Policy::default() },
     };
     history.sent(history.decide(&intent).unwrap()).unwrap();
-    let mut manager = Manager::new(&world.node, history, Pace::MANUAL);
+    let mut manager = FeeManager::new(&world.node, history, Pace::MANUAL);
     let refused = manager.apply(&compiled(RULES), "digest", false, NOW_S).await.unwrap_err();
     assert!(refused.to_string().contains("other (0202"), "{refused}");
     assert_eq!(world.history().open_changes().unwrap().len(), 1);
@@ -275,7 +275,7 @@ async fn another_node_resolves_nothing_that_was_left_open() {
 async fn what_is_sent_is_what_was_approved_while_it_stands() {
     let world = World::new(|_| {}).await;
     let run = async |ppm: &str, approved: Vec<Proposal>| {
-        let mut manager = Manager::new(&world.node, world.history(), Pace::DAEMON);
+        let mut manager = FeeManager::new(&world.node, world.history(), Pace::DAEMON);
         manager.only_approved(approved);
         manager.apply(&compiled(&RULES.replace("777", ppm)), "digest", false, NOW_S).await.unwrap()
     };

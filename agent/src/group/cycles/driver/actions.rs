@@ -66,7 +66,7 @@ impl<'a> GroupService<'a> {
 
     pub(super) fn receive(&mut self, Inbound { from, payload }: Inbound) {
         // Shows an operator all that the group tells this node.
-        let in_hex = || debal_liquidity::hex(payload);
+        let in_hex = || debal_liquidity::hex(&payload);
         tracing::trace!(target: "group_payloads", ?from, payload = in_hex(), "received a payload");
 
         let Some(payload) = Payload::decode(&payload) else {

@@ -4,7 +4,7 @@
 use debal_protocol::cycles::participant::*;
 use debal_protocol::cycles::*;
 use debal_fuzz::{seed, step, steps};
-use debal_types::{ChannelId, Now};
+use debal_types::{NodeKey, ChannelId, Now};
 use std::collections::BTreeMap;
 
 const START_MS: u64 = 1_800_000_000_000;
@@ -14,7 +14,7 @@ const RING: [u8; 4] = [1, 2, 3, 4];
 const RELEASED: &str = include_str!("../../protocol/src/cycles/released.txt");
 
 fn key(node: u8) -> NodeKey {
-    [node; 33].into()
+    NodeKey([node; 33])
 }
 
 fn node_state() -> NodeState {

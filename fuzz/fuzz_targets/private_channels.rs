@@ -3,9 +3,9 @@
 
 use debal_protocol::cycles::participant::{Participant, Payload};
 use debal_protocol::cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
-use debal_protocol::cycles::{Extension, Member, NodeKey};
+use debal_protocol::cycles::{Extension, Member, };
 use debal_fuzz::{seed, step, steps};
-use debal_types::{ChannelId, Now};
+use debal_types::{NodeKey, ChannelId, Now};
 
 const START_MS: u64 = 1_800_000_000_000;
 const EPOCH_MS: u64 = 600_000;
@@ -13,7 +13,7 @@ const EPOCH_MS: u64 = 600_000;
 const MEMBERS: [u8; 3] = [0, 1, 2];
 
 fn key(node: u8) -> NodeKey {
-    [node; 33].into()
+    NodeKey([node; 33])
 }
 
 fn view(node: u8, now_ms: u64) -> PrivateView {

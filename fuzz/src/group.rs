@@ -76,7 +76,7 @@ pub fn now(elapsed_ms: u64) -> Now {
 /// A member's profile for a group.
 pub fn profile(member: u8, charter: &Charter) -> Profile {
     let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
-    Profile::new(&crypto(member), &charter.id(), [member; 33].into(), signatures, START_MS)
+    Profile::new(&crypto(member), &charter.id(), NodeKey([member; 33]), signatures, START_MS)
 }
 
 /// A message that member 0 received.
@@ -120,8 +120,8 @@ pub fn honest_run() -> HonestRun {
         let now = now(second * 1_000);
         match second {
             100 => groups[1].set_contact("bob", &addresses, now),
-            150 => groups[1].promote([3; 33].into(), now).unwrap(),
-            160 => groups[2].promote([3; 33].into(), now).unwrap(),
+            150 => groups[1].promote(NodeKey([3; 33]), now).unwrap(),
+            160 => groups[2].promote(NodeKey([3; 33]), now).unwrap(),
             250 => groups[3].leave(now),
             _ => {}
         }

@@ -4,10 +4,9 @@ use crate::cluster::LIMIT;
 use debal_lightning::ldk::LdkNode;
 use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
 use debal_lightning::ldk::wire::{ChannelFields, Hop};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::status::{GroupStatus, Scid, Status};
 use debal_protocol::cycles::Scorer;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -21,7 +20,7 @@ static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
 pub struct Member {
     pub alias: String,
-    pub key: LightningKey,
+    pub key: NodeKey,
     node: LdkNode,
     socket: PathBuf,
 }

@@ -3,18 +3,18 @@
 use debal_protocol::cycles::demand::{Forecaster, ForwardCount, ForwardCounts, RoughCount};
 use debal_protocol::cycles::lending::{Band, LendingLimits};
 use debal_protocol::cycles::{
-    ChannelState, CreditLimits, Input, Member, NodeKey, NodeState, Offer, Offers, PlanRequest,
+    ChannelState, CreditLimits, Input, Member, NodeState, Offer, Offers, PlanRequest,
 };
 use debal_rebalance::engine::node::Graph;
 use debal_rebalance::group::{Planner, Scoring};
 use debal_rebalance::search::graph::{Edge, Policy};
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 
 const NODES: u64 = 12;
 const NOW_S: u64 = 1_800_000_000;
 
 fn key(node: u64) -> NodeKey {
-    [(node % NODES) as u8 + 1; 33].into()
+    NodeKey([(node % NODES) as u8 + 1; 33])
 }
 
 fn edge(id: u64) -> Edge {
@@ -31,7 +31,7 @@ fn edge(id: u64) -> Edge {
 /// One end of each channel has 95 %.
 fn channels(me: NodeKey, graph: &Graph) -> Vec<ChannelState> {
     let own = |edge: &Edge| {
-        let end = edge.ends.iter().position(|end| NodeKey::from(*end) == me)?;
+        let end = edge.ends.iter().position(|end| *end == me)?;
         let is_full = (end == 0) == (edge.id * edge.id % 13 > 3);
         let local_sat = edge.capacity_sat / 100 * if is_full { 95 } else { 5 };
         Some(ChannelState::new(

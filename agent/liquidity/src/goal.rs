@@ -1,6 +1,7 @@
 //! What the operator's goal changes for the channels with one peer.
 
 use crate::policy::{Goal, Policy};
+use debal_types::NodeKey;
 
 /// The channels whose purchases follow the goal `balance`. Loans are made on all shared channels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,13 +62,13 @@ impl Policy {
 
     /// Whether the goal decides the purchases for the channels with `peer`.
     #[must_use]
-    pub fn balances(&self, peer: &[u8; 33]) -> bool {
+    pub fn balances(&self, peer: &NodeKey) -> bool {
         self.lends() && (self.goal_scope == GoalScope::All || self.members.contains(peer))
     }
 
     /// The effects of the goal and of `rebalancing.policy` on the channels with `peer`.
     #[must_use]
-    pub fn effects(&self, peer: &[u8; 33]) -> GoalEffects {
+    pub fn effects(&self, peer: &NodeKey) -> GoalEffects {
         if self.balances(peer) {
             GoalEffects::BALANCE
         } else {

@@ -1,9 +1,10 @@
 //! A channel's deficit or surplus, and the value of rebalancing it.
 
-use crate::amount::{WHOLE_PPM, hex, part, rate_ppm, scale};
+use crate::amount::{WHOLE_PPM, part, rate_ppm, scale};
 use crate::policy::Policy;
 use crate::quote::Method;
 use crate::reason::Reason;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -13,7 +14,7 @@ pub struct ChannelState {
     /// Short channel id.
     pub id: u64,
     /// The peer's public key.
-    pub peer: [u8; 33],
+    pub peer: NodeKey,
     /// The peer's alias.
     pub alias: String,
     /// Capacity.
@@ -39,7 +40,7 @@ pub struct ChannelState {
 impl ChannelState {
     /// An online channel without reserves or pending HTLCs.
     #[must_use]
-    pub const fn new(id: u64, peer: [u8; 33], capacity_sat: u64, local_sat: u64) -> Self {
+    pub const fn new(id: u64, peer: NodeKey, capacity_sat: u64, local_sat: u64) -> Self {
         Self {
             id,
             peer,
@@ -163,7 +164,7 @@ impl Need {
 impl Policy {
     /// The setting under which a channel is rebalanced whatever it earns, if there is one.
     #[must_use]
-    pub fn target_setting(&self, channel: u64, peer: &[u8; 33]) -> Option<TargetSetting> {
+    pub fn target_setting(&self, channel: u64, peer: &NodeKey) -> Option<TargetSetting> {
         let settings = self.settings.channel(channel, peer);
         if settings.target_ppm.is_some() || settings.target_sat.is_some() {
             Some(TargetSetting::Target)
@@ -178,7 +179,7 @@ impl Policy {
 
     /// The motive that a need of this channel has.
     #[must_use]
-    pub fn origin(&self, channel: u64, peer: &[u8; 33]) -> Origin {
+    pub fn origin(&self, channel: u64, peer: &NodeKey) -> Origin {
         self.target_setting(channel, peer).map_or(Origin::Demand, |_| Origin::Target)
     }
 
@@ -233,7 +234,7 @@ impl Policy {
         let settings = self.settings.channel(channel.id, &channel.peer);
 
         Need {
-            peer: hex(&channel.peer),
+            peer: channel.peer.to_string(),
             alias: channel.alias.clone(),
             origin,
             fee_limit_ppm: settings.fee_limit_ppm(self.fee_max_ppm.into(), channel.fee_rate_ppm),

@@ -7,6 +7,7 @@ use crate::payback::PaybackLimits;
 use crate::quote::{Method, Quote};
 use crate::request::Thresholds;
 use crate::settings::Settings;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -108,13 +109,13 @@ pub struct Policy {
     /// The node's own payments, if the operator has declared them.
     pub role: Option<Role>,
     /// The nodes that swaps out are paid to.
-    pub swap_providers: Vec<[u8; 33]>,
+    pub swap_providers: Vec<NodeKey>,
     /// See [`Self::set_goal`].
     pub goal: Goal,
     /// The channels whose purchases follow the goal.
     pub goal_scope: GoalScope,
     /// The trusted members of the group, if the goal's scope depends on them.
-    pub members: BTreeSet<[u8; 33]>,
+    pub members: BTreeSet<NodeKey>,
     /// The most that routing rebates to trusted members may cost in 30 days.
     pub rebate_fees_msat: u64,
     /// Values per channel and peer, which override the ones above.

@@ -110,12 +110,13 @@ impl Thresholds {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_types::NodeKey;
 
     const THRESHOLDS: Thresholds = Thresholds::new(100_000, 200_000, Duration::from_secs(7_200));
 
     /// Channels of 1,000 sat, with their local balance as their id.
     fn channels<const N: usize>(local_sat: [u64; N]) -> [ChannelState; N] {
-        local_sat.map(|local_sat| ChannelState::new(local_sat, [2; 33], 1_000, local_sat))
+        local_sat.map(|local_sat| ChannelState::new(local_sat, NodeKey([2; 33]), 1_000, local_sat))
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The operator's settings per channel and per peer, shared by the agent and `debal rebalance`.
 
-use crate::amount::{hex, part};
+use crate::amount::part;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -166,10 +167,10 @@ impl Settings {
     /// Sets the values of all channels with one peer and returns those it had.
     pub fn insert_peer(
         &mut self,
-        key: &[u8; 33],
+        key: &NodeKey,
         values: ChannelSettings,
     ) -> Option<ChannelSettings> {
-        self.peers.insert(hex(key), values)
+        self.peers.insert(key.to_string(), values)
     }
 
     /// The channels that have settings of their own.
@@ -190,8 +191,8 @@ impl Settings {
 
     /// The settings in force for a channel: its own, then its peer's, then the defaults.
     #[must_use]
-    pub fn channel(&self, id: u64, peer: &[u8; 33]) -> ChannelSettings {
-        let of_peer = if self.peers.is_empty() { None } else { self.peers.get(&hex(peer)) };
+    pub fn channel(&self, id: u64, peer: &NodeKey) -> ChannelSettings {
+        let of_peer = if self.peers.is_empty() { None } else { self.peers.get(&peer.to_string()) };
         let own = self.channels.get(&id).copied().unwrap_or_default();
         own.inherit(of_peer.copied().unwrap_or_default()).inherit(self.defaults)
     }
@@ -202,7 +203,7 @@ mod tests {
     use super::*;
 
     const ID: u64 = 800_000 << 40;
-    const PEER: [u8; 33] = [2; 33];
+    const PEER: NodeKey = NodeKey([2; 33]);
 
     fn unset() -> ChannelSettings {
         ChannelSettings::default()

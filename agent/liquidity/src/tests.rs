@@ -3,10 +3,11 @@
 #![allow(clippy::indexing_slicing)]
 
 use super::*;
+use debal_types::NodeKey;
 use proptest::prelude::*;
 
 const NOW: u64 = 1_800_000_000;
-const PEER: [u8; 33] = [2; 33];
+const PEER: NodeKey = NodeKey([2; 33]);
 
 fn policy(mode: Mode) -> Policy {
     let limits = Limits {

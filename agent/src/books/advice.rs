@@ -10,8 +10,7 @@ use debal_fees_manager::history::books::{ChannelRow, Forwards};
 use debal_liquidity::Settings;
 use debal_liquidity::status::Scid;
 use debal_liquidity::status::todo::{IdleChannel, STAKE_DAYS};
-use debal_rebalance::search::graph::Key;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 
 /// The period of a channel's yield.
@@ -170,7 +169,7 @@ impl Advice {
 }
 
 /// Whether the operator's settings keep a channel out of the advice.
-pub(crate) fn is_excluded_by(settings: &Settings, channel: u64, peer: &Key) -> bool {
+pub(crate) fn is_excluded_by(settings: &Settings, channel: u64, peer: &NodeKey) -> bool {
     let own = settings.channel(channel, peer);
     own.managed == Some(false) || own.never_source == Some(true)
 }

@@ -4,7 +4,6 @@ use crate::books::peers::Candidate;
 use crate::books::update::OpenChannel;
 use crate::node::{Identity, NodeClient};
 use debal_fees::state::{Channel, Policy};
-use debal_rebalance::search::names::hex;
 use debal_text::shell_word;
 use debal_types::ChannelId;
 use std::net::SocketAddr;
@@ -75,7 +74,7 @@ impl Commands {
     /// Opens a channel that charges the peer's price.
     pub(crate) fn open(&self, peer: &Candidate, addresses: &[String], sat: u64) -> Vec<String> {
         let Self { is_lnd, program } = self;
-        let key = hex(&peer.key);
+        let key = peer.key.to_string();
         let ppm = peer.price_ppm;
         if !is_lnd {
             return vec![
@@ -111,11 +110,12 @@ pub(crate) fn folded(command: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_types::NodeKey;
 
     #[test]
     fn a_peers_address_cannot_add_to_a_command() {
         let peer = Candidate {
-            key: [2; 33],
+            key: NodeKey([2; 33]),
             price_ppm: 700,
             own_rate_ppm: 0.0,
             channels: 5,

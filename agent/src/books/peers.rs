@@ -1,6 +1,7 @@
 //! Ranks nodes as new peers, by the public fee rates of their channels.
 
-use debal_rebalance::search::graph::{Edge, Key};
+use debal_rebalance::search::graph::Edge;
+use debal_types::NodeKey;
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 
@@ -12,7 +13,7 @@ const PRICE_PPM: RangeInclusive<u64> = 50..=2_500;
 /// A possible peer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Candidate {
-    pub(crate) key: Key,
+    pub(crate) key: NodeKey,
     /// The median rate that others charge towards it, weighted by capacity.
     pub(crate) price_ppm: u64,
     /// The median of its own rates, which payments towards us would pay.
@@ -37,7 +38,7 @@ fn median(values: impl Iterator<Item = u64>) -> f64 {
     (at(values.len().saturating_sub(1) / 2) + at(values.len() / 2)) / 2.0
 }
 
-fn candidate(key: Key, mut links: Vec<Link>) -> Option<Candidate> {
+fn candidate(key: NodeKey, mut links: Vec<Link>) -> Option<Candidate> {
     let capacity_sat = links.iter().map(|link| link.capacity_sat).fold(0, u64::saturating_add);
     if links.len() < CHANNELS_MIN || capacity_sat < CAPACITY_MIN_SAT {
         return None;
@@ -62,16 +63,16 @@ fn candidate(key: Key, mut links: Vec<Link>) -> Option<Candidate> {
 
 /// The nodes other than `known` that are large enough, the best first. A channel counts if it is
 /// enabled both ways, and its other end has a second channel over which payments can continue.
-pub(crate) fn rank(edges: &[Edge], known: &BTreeSet<Key>) -> Vec<Candidate> {
+pub(crate) fn rank(edges: &[Edge], known: &BTreeSet<NodeKey>) -> Vec<Candidate> {
     let rates = |edge: &Edge| {
         edge.policies
             .map(|policy| policy.filter(|policy| !policy.disabled).map(|policy| policy.ppm))
     };
-    let mut degrees = HashMap::<&Key, usize>::new();
+    let mut degrees = HashMap::<&NodeKey, usize>::new();
     for edge in edges.iter().filter(|edge| rates(edge) != [None, None]) {
         edge.ends.iter().for_each(|end| *degrees.entry(end).or_default() += 1);
     }
-    let mut links = HashMap::<Key, Vec<Link>>::new();
+    let mut links = HashMap::<NodeKey, Vec<Link>>::new();
     for edge in edges.iter().filter(|edge| edge.ends.iter().all(|end| degrees.get(end) > Some(&1)))
     {
         let [Some(first_ppm), Some(second_ppm)] = rates(edge) else { continue };
@@ -100,7 +101,7 @@ mod tests {
         let edge = |(other, ppm): (u8, &u64)| Edge {
             id: 0,
             capacity_sat: 5_000_000,
-            ends: [[node; 33], [other; 33]],
+            ends: [NodeKey([node; 33]), NodeKey([other; 33])],
             policies: [policy(own_ppm), policy(*ppm)],
         };
         (100..).zip(towards_ppm).map(edge).collect()
@@ -117,11 +118,11 @@ mod tests {
         .concat();
         // The weight of one large channel decides the price.
         edges[3].capacity_sat = 50_000_000;
-        let ranked = rank(&edges, &[[3; 33]].into());
-        let found: Vec<_> = ranked.iter().map(|peer| (peer.key[0], peer.price_ppm)).collect();
+        let ranked = rank(&edges, &[NodeKey([3; 33])].into());
+        let found: Vec<_> = ranked.iter().map(|peer| (peer.key.0[0], peer.price_ppm)).collect();
         assert_eq!(found, [(2, 2_500), (1, 600)]);
         assert_eq!(ranked[1].margin, 500.0 * 5_f64.sqrt());
         edges[5].policies[1] = Some(Policy { disabled: true, ..Policy::default() });
-        assert_eq!(rank(&edges, &[[3; 33]].into()).len(), 1);
+        assert_eq!(rank(&edges, &[NodeKey([3; 33])].into()).len(), 1);
     }
 }

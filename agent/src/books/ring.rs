@@ -7,8 +7,7 @@ use super::failed_forwards::FailureCounts;
 use super::{Books, DAY_MS, Result};
 use crate::store::reader::{ON_CHAIN, REBATES, Selection, net_msat, signed};
 use debal_liquidity::status::{RingCorrection, RingWeek};
-use debal_protocol::cycles::NodeKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeSet;
 
 const WEEK_DAYS: u64 = 7;

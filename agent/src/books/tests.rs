@@ -7,6 +7,7 @@ use crate::store::DataDir;
 use debal_fees_manager::history::books::{EntryKind, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, Owner};
 use debal_store::history::{MoveKind, MoveRow};
+use debal_types::NodeKey;
 
 const NOW_MS: u64 = 1_000 * DAY_MS;
 const ALWAYS: Range<u64> = 0..u64::MAX;
@@ -192,7 +193,7 @@ fn verdicts(million_sat: &[u64], history_days: u64, failed: Option<Part>) -> Vec
     node.forward(1, [1, 2], 1_000, 9_000_000);
     let open = |id| OpenChannel {
         id,
-        peer: [2; 33],
+        peer: NodeKey([2; 33]),
         close_id: String::new(),
         is_active: true,
         is_private: false,

@@ -4,7 +4,6 @@ use super::args::Target;
 use super::{client, typed};
 use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::status::{ChannelStatus, Status};
 use debal_liquidity::{GoalScope, Policy, thousands};
 use debal_web::words::plain;
@@ -35,7 +34,7 @@ pub(super) fn notes(config: &AgentConfig, liquidity: &LiquidityConfig) -> Vec<St
 fn outside_requests<'a>(status: &'a Status, policy: &Policy) -> Vec<&'a ChannelStatus> {
     let members = || status.groups.iter().flat_map(|group| &group.members);
     let would_buy = |channel: &&ChannelStatus| {
-        let Ok(LightningKey(peer)) = channel.peer.parse() else { return false };
+        let Ok(peer) = channel.peer.parse() else { return false };
         let settings = policy.settings.channel(channel.channel.0, &peer);
         let theta_sat = policy.thresholds.theta_sat(channel.capacity_msat / 1_000);
 

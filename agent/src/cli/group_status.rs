@@ -3,9 +3,9 @@
 use super::Shown;
 use super::show::table;
 use debal_liquidity::status::{GroupMember, GroupState, GroupStatus, MemberTrust};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::certificate::VerifiedCertificate;
 use debal_text::wrapped;
+use debal_types::NodeKey;
 use serde_json::{Value, json};
 
 /// Width of the column of labels.

@@ -12,12 +12,10 @@ use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::store::reader::{HistoryReader, ReadError, Selection};
 use crate::store::{DataDir, manual};
-use debal_lightning::node::LightningKey;
-use debal_rebalance::search::graph::Key;
 use debal_rebalance::search::names::{Named, Names};
 use debal_rebalance::search::run::usual_state;
 use debal_store::history::{Direction, HistoryRow, MoveKind, MoveRow, PaymentRow};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -77,13 +75,9 @@ pub fn channels(
     word: &str,
 ) -> Result<Vec<ChannelId>, Failure> {
     let known = records.peers().into_values().filter_map(|row| {
-        Some((
-            row.channel.parse::<ChannelId>().ok()?,
-            row.peer.parse::<LightningKey>().ok()?.0,
-            row.alias,
-        ))
+        Some((row.channel.parse::<ChannelId>().ok()?, row.peer.parse::<NodeKey>().ok()?, row.alias))
     });
-    let known: Vec<(ChannelId, Key, String)> = known.collect();
+    let known: Vec<(ChannelId, NodeKey, String)> = known.collect();
     let aliases: Vec<_> = known.iter().map(|(_, key, alias)| (*key, alias.clone())).collect();
     let ids: Vec<u64> = known.iter().map(|(id, ..)| id.0).collect();
     let keys = known.iter().map(|(_, key, _)| *key).collect();
@@ -189,7 +183,7 @@ mod tests {
     #[test]
     fn what_was_typed_is_in_the_books_of_its_node() {
         let (data, state) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let place = moves::place(state.path(), &[2; 33]);
+        let place = moves::place(state.path(), &NodeKey([2; 33]));
         moves::write(&place, &moves::paid((1 << 40, 2 << 40), 500, 70)).unwrap();
         let all = Selection { time_ms: 0..u64::MAX, limit: 9, ..Selection::default() };
         let since = since(data.path(), Some(state.path()));

@@ -11,7 +11,7 @@ use super::{Failure, Shown, agent, client, typed};
 use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig, RingName, SavedRing, SettingsFile};
 use crate::group::RingState;
-use crate::store::{DataDir, StoredKey};
+use crate::store::DataDir;
 use clap::CommandFactory;
 use debal_lightning::access::selection::{Inputs, Precedence, select};
 use debal_liquidity::status::Status;
@@ -163,7 +163,7 @@ impl Host {
     fn ring_state(&self) -> Result<RingState, Failure> {
         let goal = LiquidityConfig::load(self.file.sources())?.goal;
         let node = self.status.as_ref().and_then(|status| status.node.clone());
-        let own_key = node.and_then(|key| StoredKey::try_from(key).ok()).map(|key| key.0);
+        let own_key = node.and_then(|key| key.parse().ok());
         Ok(RingState::read(&DataDir::new(&self.config.data_dir), self.rings.clone(), goal, own_key))
     }
 }

@@ -6,9 +6,8 @@
 use super::Sources;
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::table::{Kind, Knob};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::{ChannelSettings, Settings};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
@@ -73,7 +72,7 @@ pub(crate) const KEYS: &[Knob] = &[
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Channel(ChannelId),
-    Peer(LightningKey),
+    Peer(NodeKey),
 }
 
 impl Subject {
@@ -180,7 +179,7 @@ pub(crate) fn read(sources: &Sources) -> Result<Settings, ConfigError> {
         }
         match subject {
             Subject::Channel(id) => all.insert_channel(id.0, settings(&values)),
-            Subject::Peer(key) => all.insert_peer(&key.0, settings(&values)),
+            Subject::Peer(key) => all.insert_peer(&key, settings(&values)),
         };
     }
     Ok(all)
@@ -231,7 +230,7 @@ mod tests {
         );
         let settings = load(&text, &["channels.800000x4x0.fee_max_ppm=450"]).unwrap();
         let id = "800000x4x0".parse::<ChannelId>().unwrap().0;
-        let merged = settings.channel(id, &[0xab; 33]);
+        let merged = settings.channel(id, &NodeKey([0xab; 33]));
         assert_eq!((merged.target_ppm, merged.fee_max_ppm), (Some(400_000), Some(450)));
         assert_eq!((merged.never_source, merged.fee_ratio_ppm), (Some(true), Some(500_000)));
     }

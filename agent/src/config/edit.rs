@@ -10,10 +10,9 @@ use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
 use super::{LiquidityConfig, RingName, SavedRing, rings, table, telling, value};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -199,12 +198,12 @@ impl SettingsFile {
         Ok(changes)
     }
 
-    pub(crate) fn read(&self, id: ChannelId, peer: [u8; 33]) -> Result<ChannelValues, EditError> {
+    pub(crate) fn read(&self, id: ChannelId, peer: NodeKey) -> Result<ChannelValues, EditError> {
         let (mut written, node) = (channels::written(&self.sources)?, Reader::of(&self.sources)?);
         let mut of = |subject| texts(&written.remove(&subject).unwrap_or_default());
         let node_wide = INHERITED.iter().filter_map(|(key, name)| Some((*key, node.value(name)?)));
         let mut inherited: BTreeMap<_, _> = node_wide.map(|(key, it)| (key, literal(it))).collect();
-        inherited.extend(of(Subject::Peer(LightningKey(peer))));
+        inherited.extend(of(Subject::Peer(peer)));
         let file = self.sources.file.as_ref().map(|path| path.display().to_string());
         Ok(ChannelValues { file, own: of(Subject::Channel(id)), inherited })
     }

@@ -3,11 +3,11 @@
 use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, ModelFiles, Ring};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::{Goal, Mode};
-use debal_protocol::cycles::{CreditLimits, NodeKey};
+use debal_protocol::cycles::CreditLimits;
 use debal_rebalance::group::Prior;
 use debal_rebalance::ring::{ListedMember, MemberList};
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ pub(crate) struct ListedNode {
 
 impl ListedNode {
     fn new(member: &ListedMember) -> Option<Self> {
-        let LightningKey(key) = member.key.parse().ok()?;
+        let key: NodeKey = member.key.parse().ok()?;
         let address = member.address.clone();
         address.as_deref().is_none_or(is_node_address).then(|| Self { key: key.into(), address })
     }

@@ -7,11 +7,10 @@ use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
 use super::{AgentConfig, FeeOptions, GOAL, OWN_NODES, Ring, Sources, rings};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +30,7 @@ pub(crate) struct LiquidityConfig {
     pub(crate) rings: Arc<[Ring]>,
     own_nodes: Arc<BTreeSet<NodeKey>>,
     role: Option<Role>,
-    pub(crate) swap_providers: Vec<[u8; 33]>,
+    pub(crate) swap_providers: Vec<NodeKey>,
     payback: Scope,
     /// The configuration sources, for reloading.
     pub(crate) sources: Sources,
@@ -46,10 +45,10 @@ fn role(read: &Reader) -> Result<Option<Role>, ConfigError> {
     }
 }
 
-fn node_keys(read: &Reader, key: &str) -> Result<Vec<[u8; 33]>, ConfigError> {
+fn node_keys(read: &Reader, key: &str) -> Result<Vec<NodeKey>, ConfigError> {
     let Some(Value::List(texts)) = read.value(key) else { return Ok(Vec::new()) };
     let parse = |text: &String| match text.trim().parse() {
-        Ok(LightningKey(key)) => Ok(key),
+        Ok(key) => Ok(key),
         Err(_) => Err(ConfigError::Invalid(format!(
             "{key} must list node keys of 66 hex digits, found {:?}",
             debal_lightning::lnd::redacted(text)
@@ -90,9 +89,7 @@ impl LiquidityConfig {
             rings: Ring::read_all(sources)?,
             role: role(&read)?,
             swap_providers: node_keys(&read, "policy.swap_providers")?,
-            own_nodes: Arc::new(
-                node_keys(&read, OWN_NODES)?.into_iter().map(NodeKey::from).collect(),
-            ),
+            own_nodes: Arc::new(node_keys(&read, OWN_NODES)?.into_iter().collect()),
             fee_options,
             payback,
             sources: sources.clone(),

@@ -77,7 +77,7 @@ impl Builder {
     /// Adds a ring: these nodes, with this one among them, form a group by themselves, and trust
     /// each other under [`Goal::Balance`]. `name` has lower-case letters, digits and hyphens.
     ///
-    /// A member is a [`NodeKey`](super::NodeKey), or the text `KEY` or `KEY@HOST:PORT`.
+    /// A member is a [`NodeKey`](NodeKey), or the text `KEY` or `KEY@HOST:PORT`.
     pub fn ring(self, name: &str, members: impl IntoIterator<Item = impl ToString>) -> Self {
         let keys: Vec<String> = members.into_iter().map(|key| key.to_string()).collect();
         self.set(&format!("group.rings.{name}"), keys.join(","))

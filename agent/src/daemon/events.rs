@@ -1,7 +1,8 @@
 //! The daemon's events, as typed values.
 
-use super::{CycleReport, Daemon, NodeKey};
+use super::{CycleReport, Daemon};
 use crate::events::{AGENT_FAILED, Entry, Feed, FeedEvent, PASS_OVERDUE, TASK_FAILED};
+use debal_types::NodeKey;
 use std::time::{Duration, SystemTime};
 
 /// Something that happened in the daemon.

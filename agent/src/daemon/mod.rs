@@ -22,7 +22,6 @@ pub use debal_liquidity::status::RingState;
 #[doc(inline)]
 pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use debal_liquidity::{Mode, Request};
-pub use debal_protocol::cycles::NodeKey;
 pub use debal_protocol::group::Invitation;
 pub use debal_types::ChannelId;
 pub use error::{Error, ErrorKind};

@@ -1,10 +1,10 @@
 //! The daemon's state, as typed values.
 
-use super::{ChannelId, Daemon, NodeKey, Request, RingState};
+use super::{ChannelId, Daemon, Request, RingState};
 use crate::group::Membership;
 use crate::group::cycles::Handle;
-use debal_lightning::node::LightningKey;
 use debal_liquidity::status::{NetworkChannel, NetworkStatus, RingVerdict};
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -237,7 +237,7 @@ fn group_status(cycles: &Handle, membership: &Membership) -> Option<GroupStatus>
 }
 
 fn network(status: &NetworkStatus) -> Network {
-    let key = |text: &str| text.parse().ok().map(|LightningKey(key)| NodeKey::from(key));
+    let key = |text: &str| text.parse().ok();
     let channel = |channel: &NetworkChannel| {
         Some(MemberChannel {
             from: key(&channel.from)?,

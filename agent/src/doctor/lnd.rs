@@ -8,6 +8,7 @@ use debal_lightning::lnd::{
 };
 use debal_lightning::node::lnd::hold_expiry_delta;
 use debal_text::TextError;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -144,14 +145,14 @@ fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
 
 async fn inbound_slots(doctor: &Doctor, place: &LndConfig, lnd: &Lnd) -> Option<Finding> {
     let nodes = doctor.rings.iter().flat_map(|ring| ring.members.iter());
-    let mut listed: BTreeSet<[u8; 33]> = nodes.map(|node| node.key.into()).collect();
+    let mut listed: BTreeSet<NodeKey> = nodes.map(|node| node.key.into()).collect();
     if listed.is_empty() {
         return None;
     }
 
     // If the channels or the file cannot be read, all listed nodes count against lnd's default.
     for channel in lnd.list_channels().await.unwrap_or_default() {
-        listed.remove(&channel.peer.0);
+        listed.remove(&channel.peer);
     }
     let conf = LndConf::read(&conf_path(doctor, place));
     let slots = conf.and_then(|conf| conf.number(slots::SETTING)).unwrap_or_default();

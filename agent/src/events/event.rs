@@ -2,8 +2,7 @@
 
 use crate::clock;
 use debal_crypto::NodeId;
-use debal_protocol::cycles::NodeKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde_json::{Value, json};
 
 /// An event with its time.

@@ -6,9 +6,8 @@ use crate::events::report;
 use crate::events::{Entry, Feed, FeedEvent};
 use crate::node::NodeClient;
 use debal_crypto::NodeId;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::{Group, MemberStatus};
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 

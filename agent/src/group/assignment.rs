@@ -1,6 +1,6 @@
 //! Divides the node's peers among its groups (M3).
 
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
 /// A group's access to our channels with one peer.

@@ -4,11 +4,10 @@
 use super::addresses::AddressPolicy;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use debal_crypto::NodeId;
-use debal_lightning::node::LightningKey;
 use debal_lightning::node::peers::PeerLink;
 use debal_net::{LightningPeer, Multiaddr, NetHandle, PeerKey};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::limits::LINKS;
+use debal_types::NodeKey;
 use futures::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -224,7 +223,7 @@ impl Dialer {
 
     async fn near(&self) -> BTreeSet<NodeKey> {
         let Some(node) = &self.node else { return BTreeSet::new() };
-        node.peers().await.unwrap_or_default().into_keys().map(|key| key.0.into()).collect()
+        node.peers().await.unwrap_or_default().into_keys().collect()
     }
 
     /// Dials a member. Where both transports are possible, they take turns.
@@ -239,7 +238,7 @@ impl Dialer {
         else {
             return self.net.dial(identity, tcp);
         };
-        let key = LightningKey(peer.node.into());
+        let key = peer.node;
         let result = match is_near {
             true => Ok(()),
             false => self.nodes.connect(node, key, peer.addresses, self.address_policy).await,
@@ -256,7 +255,7 @@ mod tests {
     fn peers(count: u8) -> Vec<Peer> {
         let peer = |number| Peer {
             identity: NodeId([number; 32]),
-            node: [number; 33].into(),
+            node: NodeKey([number; 33]),
             addresses: KnownAddresses::default(),
             online: true,
             connected: false,
@@ -266,7 +265,7 @@ mod tests {
 
     fn dialled(policy: &mut Policy, peers: &[Peer], near: &[u8], now: Instant) -> Vec<u8> {
         let wanted = BTreeSet::new();
-        let near = near.iter().map(|number| [*number; 33].into()).collect();
+        let near = near.iter().map(|number| NodeKey([*number; 33])).collect();
         let due = policy.due(peers, &wanted, now);
         let chosen = policy.choose(peers, due, (&wanted, &near), now);
         let mut numbers: Vec<u8> = chosen.iter().map(|(peer, _)| peer.identity.0[0]).collect();

@@ -12,9 +12,8 @@ use super::list_link::ListRouter;
 use super::node::Node;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use super::settings::Settings;
-use debal_lightning::node::LightningKey;
 use debal_lightning::node::peers::PeerLink;
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use std::collections::BTreeMap;
@@ -210,7 +209,7 @@ impl DirectLink {
     pub(super) fn is_dialling(&self) -> bool {
         let contacts = self.contacts();
         let mut sought = contacts.iter().filter(|(_, contact)| contact.next_ping.is_some());
-        sought.any(|(node, _)| self.node_dialer.is_dialling(LightningKey((*node).into())))
+        sought.any(|(node, _)| self.node_dialer.is_dialling(*node))
     }
 
     /// Sends a payload, best effort.
@@ -307,8 +306,8 @@ impl DirectLink {
     }
 
     async fn listen_once(&self, peers: &dyn PeerLink) {
-        let received = |from: LightningKey, frame: &[u8]| {
-            let node = NodeKey::from(from.0);
+        let received = |from: NodeKey, frame: &[u8]| {
+            let node = from;
             if !self.receive(node, frame) && !self.lists.receive(node, frame) {
                 self.groups.receive(node, frame);
             }
@@ -362,7 +361,7 @@ fn take_dial(contacts: &Contacts, node: NodeKey, pause: Duration) -> Option<Know
 }
 
 async fn send_frame(peers: &dyn PeerLink, to: NodeKey, frame: &[u8]) -> Result<(), String> {
-    peers.send_frame(LightningKey(to.into()), frame).await.map_err(|error| error.to_string())
+    peers.send_frame(to, frame).await.map_err(|error| error.to_string())
 }
 
 /// Connects to a node at its known addresses, and at those in the channel graph.
@@ -377,7 +376,7 @@ async fn dial(
     let mut own_addresses = peers.addresses_of(own.info.key).await.unwrap_or_default();
     own_addresses.extend_from_slice(&settings.transport.announce);
     let policy = AddressPolicy::new(settings.transport.is_local_group, &own_addresses);
-    dialer.connect(peers, LightningKey(node.into()), known, policy).await
+    dialer.connect(peers, node, known, policy).await
 }
 
 #[cfg(test)]
@@ -388,7 +387,7 @@ mod tests {
     fn only_a_node_with_an_account_is_heard_and_answered() {
         let link = DirectLink::new();
         let mut inbound = link.take_inbound().unwrap();
-        let [creditor, stranger] = [1, 2].map(|byte| NodeKey::from([byte; 33]));
+        let [creditor, stranger] = [1, 2].map(|byte| NodeKey([byte; 33]));
         link.set_contacts(&[(creditor, false)].into());
         for node in [stranger, creditor] {
             assert!(link.receive(node, &[0x40]) && link.receive(node, &[0x42, 7]));
@@ -407,7 +406,7 @@ mod tests {
     fn a_flood_from_one_contact_does_not_displace_another() {
         let link = DirectLink::new();
         let mut inbound = link.take_inbound().unwrap();
-        let [flooder, creditor] = [1, 2].map(|byte| NodeKey::from([byte; 33]));
+        let [flooder, creditor] = [1, 2].map(|byte| NodeKey([byte; 33]));
         link.set_contacts(&[(flooder, false), (creditor, false)].into());
         for _ in 0..1_000 {
             link.receive(flooder, &[0x42, 7]);

@@ -4,10 +4,9 @@
 //! Other nodes get no response, so they neither learn that this one runs DEBAL nor cost it memory.
 
 use debal_crypto::Digest;
-use debal_lightning::node::LightningKey;
 use debal_lightning::node::peers::PeerLink;
 use debal_net::{LightningLink, LightningPeer, LightningTransport, Opening};
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
@@ -97,7 +96,7 @@ impl FrameRouter {
             let peers = Arc::clone(&peers);
             Box::pin(async move {
                 let frame = labelled(group, frame);
-                peers.send_frame(LightningKey(to.key()), &frame).await.map_err(io::Error::other)
+                peers.send_frame(NodeKey(to.key()), &frame).await.map_err(io::Error::other)
             })
         });
 
@@ -114,7 +113,7 @@ impl FrameRouter {
         }
 
         let routes = self.routes();
-        let peer = LightningPeer::new(from.into());
+        let peer = LightningPeer::new(from.0);
         if let Some((group, _)) =
             routes.iter().find(|(_, route)| route.link.has_stream_of(peer, frame))
         {
@@ -138,7 +137,7 @@ impl FrameRouter {
             && let Some(route) = self.routes().get_mut(&group)
             && route.senders.admits(from, frame.len(), Instant::now())
         {
-            route.link.receive(LightningPeer::new(from.into()), frame);
+            route.link.receive(LightningPeer::new(from.0), frame);
         }
     }
 

@@ -6,7 +6,7 @@ use crate::events::{Feed, report};
 use debal_crypto::Digest;
 use debal_liquidity::status::{CycleStatus, RingVerdict};
 pub(crate) use debal_net::Topic;
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

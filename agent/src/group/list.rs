@@ -10,11 +10,11 @@ use super::node::{self, Node};
 use crate::clock::Clock;
 use crate::error::ApiError;
 use crate::supervisor::Task;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::MemberStatus;
 use debal_protocol::group::list::{
     Absence, FORMING_MS, Formation, JoinFailure, ListEffect, Position, Situation,
 };
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -165,7 +165,7 @@ impl Follower {
         let node = Node::connect(&settings.node).await.map_err(|error| unusable(&error))?;
         let peers = node.peers.ok_or_else(|| unusable(&"this node has no custom messages"))?;
 
-        let me = NodeKey::from(node.info.key.0);
+        let me = node.info.key;
         let list = member_list(&self.role.listed);
         let entropy = getrandom::u64().map_err(|error| unusable(&error))?;
         let formation = Formation::new(me, list, entropy, self.now_ms()).ok_or_else(|| {

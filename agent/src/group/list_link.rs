@@ -5,8 +5,8 @@ use super::direct::{Contact, Contacts, DirectLink, Outbound, QUEUE, Subscription
 use super::link::Inbound;
 use crate::config::ListedNode;
 use debal_crypto::Digest;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::list::{MemberList, list_of};
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

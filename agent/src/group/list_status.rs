@@ -4,9 +4,9 @@ use super::joining::JoinError;
 use super::link::Role;
 use super::status::{list, name_of};
 use crate::error::ApiError;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::MemberStatus;
 use debal_protocol::group::list::{Absence, Position, Situation};
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// The digits by which the status names a listed node. Nobody can find another key that has them.

@@ -290,7 +290,7 @@ impl Membership {
         let node = Node::connect(&self.settings.node).await?;
         let member = group.profile().node;
         let key = node.info.key;
-        if member != key.0.into() {
+        if member != key {
             return Err(ApiError::failed(format!(
                 "the membership belongs to node {member}, but the agent is connected to {key}"
             )));
@@ -415,7 +415,7 @@ impl Membership {
     }
 
     pub(super) fn check_invitation(invitation: &Invitation, node: &Node) -> Result<(), ApiError> {
-        if invitation.inviter_node == node.info.key.0.into() {
+        if invitation.inviter_node == node.info.key {
             return Err(ApiError::invalid("this invitation was issued by this node"));
         }
         if invitation.expires_ms.saturating_add(EXPIRY_SLACK_MS) < clock::unix_ms() {

@@ -5,8 +5,8 @@ use crate::clock;
 use crate::node::{Marker, MarkerError, NodeClient};
 use crate::store::DataDir;
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
+use debal_lightning::node::KeyBinding;
 use debal_lightning::node::peers::PeerLink;
-use debal_lightning::node::{KeyBinding, LightningKey};
 use debal_lightning::node::{LightningNode, MemberNode};
 use debal_protocol::group::certificate::{self, CertificateError, VerifiedCertificate};
 use debal_protocol::group::{Crypto, Profile};
@@ -52,7 +52,7 @@ impl Node {
             .signature
             .parse()
             .map_err(|error| debal_lightning::node::Error::Refused(format!("{error}")))?;
-        let node = self.info.key.0.into();
+        let node = self.info.key;
         let signatures = (binding.node_signature, own);
         Ok(Profile::new(&keys.crypto(), group, node, signatures, clock::unix_ms()))
     }
@@ -120,7 +120,7 @@ impl Keys {
 
 fn verify_binding(group: &Digest, profile: &Profile) -> bool {
     let binding = KeyBinding {
-        key: LightningKey(profile.node.into()),
+        key: profile.node,
         node_signature: profile.node_signature.clone(),
         signature: profile.binding_signature.to_string(),
     };

@@ -1,8 +1,8 @@
 //! Has the Lightning node connect to another member's node.
 
 use super::addresses::AddressPolicy;
-use debal_lightning::node::LightningKey;
 use debal_lightning::node::peers::PeerLink;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -19,11 +19,11 @@ pub(super) struct KnownAddresses {
 /// and over Tor a dial takes half a minute.
 #[derive(Default)]
 pub(super) struct NodeDialer {
-    running: Mutex<BTreeMap<LightningKey, Weak<tokio::sync::Mutex<()>>>>,
+    running: Mutex<BTreeMap<NodeKey, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 impl NodeDialer {
-    fn lock_of(&self, key: LightningKey) -> Arc<tokio::sync::Mutex<()>> {
+    fn lock_of(&self, key: NodeKey) -> Arc<tokio::sync::Mutex<()>> {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         running.retain(|_, lock| lock.strong_count() > 0);
         let lock = running.get(&key).and_then(Weak::upgrade).unwrap_or_default();
@@ -31,7 +31,7 @@ impl NodeDialer {
         lock
     }
 
-    pub(super) fn is_dialling(&self, key: LightningKey) -> bool {
+    pub(super) fn is_dialling(&self, key: NodeKey) -> bool {
         let running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         running.get(&key).is_some_and(|lock| lock.strong_count() > 0)
     }
@@ -40,7 +40,7 @@ impl NodeDialer {
     pub(super) async fn connect(
         &self,
         node: &dyn PeerLink,
-        key: LightningKey,
+        key: NodeKey,
         known: KnownAddresses,
         policy: AddressPolicy,
     ) -> Result<(), String> {

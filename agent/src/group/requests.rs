@@ -5,9 +5,8 @@ use super::memberships::Memberships;
 use super::settings::check_addresses;
 use super::status::{find, list, name_of};
 use crate::error::ApiError;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::{Group, GroupError, Invitation};
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

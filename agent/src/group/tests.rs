@@ -14,11 +14,10 @@ use crate::events::Feed;
 use crate::store::DataDir;
 use async_trait::async_trait;
 use debal_crypto::{Identity, Signature};
-use debal_lightning::node::LightningKey;
 use debal_lightning::node::peers::{OnFrame, PeerLink};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::{Capabilities, Charter, Crypto, Group, Invitation, Profile};
 use debal_test_support::wait_for_async;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -56,19 +55,13 @@ fn pair(one: u8, other: u8) -> [u8; 2] {
 
 #[async_trait]
 impl PeerLink for WiredNode {
-    async fn peers(
-        &self,
-    ) -> debal_lightning::node::Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
+    async fn peers(&self) -> debal_lightning::node::Result<BTreeMap<NodeKey, Option<SocketAddr>>> {
         let wires = self.1.lock().unwrap();
         let peers = (0..=u8::MAX).filter(|other| wires.connected.contains(&pair(self.0, *other)));
-        Ok(peers.map(|other| (LightningKey([other; 33]), None)).collect())
+        Ok(peers.map(|other| (NodeKey([other; 33]), None)).collect())
     }
 
-    async fn send_frame(
-        &self,
-        peer: LightningKey,
-        frame: &[u8],
-    ) -> debal_lightning::node::Result<()> {
+    async fn send_frame(&self, peer: NodeKey, frame: &[u8]) -> debal_lightning::node::Result<()> {
         let mut wires = self.1.lock().unwrap();
         let to = peer.0[0];
         if !wires.connected.contains(&pair(self.0, to)) {
@@ -86,12 +79,12 @@ impl PeerLink for WiredNode {
         self.1.lock().unwrap().subscribers.insert(self.0, sender);
         while let Some((due, from, frame)) = frames.recv().await {
             sleep_until(due).await;
-            received(LightningKey([from; 33]), &frame);
+            received(NodeKey([from; 33]), &frame);
         }
         Ok(())
     }
 
-    async fn addresses_of(&self, _: LightningKey) -> debal_lightning::node::Result<Vec<String>> {
+    async fn addresses_of(&self, _: NodeKey) -> debal_lightning::node::Result<Vec<String>> {
         Ok(self
             .1
             .lock()
@@ -102,7 +95,7 @@ impl PeerLink for WiredNode {
             .collect())
     }
 
-    async fn connect_to(&self, node: LightningKey, _: &str) -> debal_lightning::node::Result<()> {
+    async fn connect_to(&self, node: NodeKey, _: &str) -> debal_lightning::node::Result<()> {
         let setup = {
             let mut wires = self.1.lock().unwrap();
             wires.dials += 1;
@@ -126,7 +119,7 @@ struct Member {
 }
 
 pub(super) fn node(number: u8) -> NodeKey {
-    [number; 33].into()
+    NodeKey([number; 33])
 }
 
 pub(super) fn listed(numbers: &[u8]) -> Arc<[ListedNode]> {
@@ -354,7 +347,7 @@ async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
         let size = if number % 100 == 0 { 65_533 } else { number as usize % 40 };
         let frame: Vec<u8> =
             [0x81].into_iter().chain(number.to_be_bytes()).cycle().take(size).collect();
-        stranger.send_frame(LightningKey([1; 33]), &frame).await.unwrap();
+        stranger.send_frame(NodeKey([1; 33]), &frame).await.unwrap();
     }
     let link = members[0].link.clone();
     let payload = vec![7; 8 << 10];

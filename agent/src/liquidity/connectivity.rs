@@ -105,6 +105,7 @@ impl Connectivity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_types::NodeKey;
 
     #[test]
     fn only_a_long_and_wide_outage_is_reported_and_then_its_end() {
@@ -125,7 +126,7 @@ mod tests {
         ] {
             let channels = [0, 1, 2].map(|id| Channel {
                 id,
-                peer: [2; 33],
+                peer: NodeKey([2; 33]),
                 name: String::new(),
                 capacity_sat: 1_000,
                 local_sat: 0,

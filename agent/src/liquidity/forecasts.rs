@@ -191,13 +191,14 @@ impl Forecasts {
 mod tests {
     use super::*;
     use debal_fees::learn::traffic::{ChannelState, DemandModel, RecordedHistory};
+    use debal_types::NodeKey;
 
     const NOW_S: i64 = 2 * 86_400;
 
     fn channel(id: u64, local_sat: u64) -> Channel {
         Channel {
             id,
-            peer: [2; 33],
+            peer: NodeKey([2; 33]),
             name: String::new(),
             capacity_sat: 6_000_000,
             local_sat,

@@ -7,10 +7,8 @@ use crate::store::reader::HistoryReader;
 use debal_liquidity::Proposal;
 use debal_rebalance::engine::node::Channel;
 use debal_rebalance::keeper::runner::Done;
-use debal_rebalance::search::graph::Key;
-use debal_rebalance::search::names::hex;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -19,7 +17,7 @@ pub(super) struct RebalanceHistory {
     /// The aliases that were recorded, by channel.
     aliases: BTreeMap<u64, String>,
     /// The same by peer.
-    peer_aliases: BTreeMap<Key, String>,
+    peer_aliases: BTreeMap<NodeKey, String>,
     has_closed_peers: bool,
 }
 
@@ -43,8 +41,8 @@ impl RebalanceHistory {
         let known = HistoryReader::open(directory).map(|books| books.peers()).unwrap_or_default();
         let mut rows = Vec::new();
         for channel in closed.iter().filter(|channel| channel.channel_id != 0) {
-            let peer = hex(&channel.peer.0);
-            let alias = self.peer_aliases.get(&channel.peer.0).cloned();
+            let peer = channel.peer.to_string();
+            let alias = self.peer_aliases.get(&channel.peer).cloned();
             let alias = alias.unwrap_or_else(|| debal_web::words::short(&peer));
             let ids = channel.confirmed_id.into_iter().chain([channel.channel_id]);
             let ids = ids.map(|id| ChannelId(id).to_string()).filter(|id| !known.contains_key(id));
@@ -65,7 +63,12 @@ impl RebalanceHistory {
         let row = |channel: &Channel| {
             self.peer_aliases.insert(channel.peer, channel.name.clone());
             let id = ChannelId(channel.id).to_string();
-            ChannelPeerRow::new(id, hex(&channel.peer), channel.name.clone(), clock::unix_ms())
+            ChannelPeerRow::new(
+                id,
+                channel.peer.to_string(),
+                channel.name.clone(),
+                clock::unix_ms(),
+            )
         };
         let rows: Vec<ChannelPeerRow> = changed.map(row).collect();
         self.history.insert_all(&rows);

@@ -19,14 +19,14 @@ use debal_rebalance::engine::node::ChannelAliases;
 use debal_rebalance::keeper::ApprovalQueue;
 use debal_rebalance::ring::{AcceptedQuote, RingPaid, RingQuote};
 use debal_rebalance::search::RunNode;
-use debal_rebalance::search::graph::{Key, Map};
+use debal_rebalance::search::graph::Map;
 use debal_rebalance::search::names::Names;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::{self, execute_ask, usual_state};
 use debal_rebalance::search::session::{Budget, Try};
 use debal_rebalance::search::targets::{Aim, Ask};
 use debal_store::history::MoveRow;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -97,7 +97,7 @@ pub(crate) struct Manual {
     node: NodeClient,
     directory: PathBuf,
     settings_file: SettingsFile,
-    key: OnceLock<Key>,
+    key: OnceLock<NodeKey>,
     /// The sizes of the two payment logs when they were last read.
     read_bytes: Mutex<[u64; 2]>,
 }
@@ -136,7 +136,7 @@ impl Manual {
     }
 
     /// The peer of an open channel.
-    pub(crate) fn peer_of(&self, id: ChannelId) -> Option<Key> {
+    pub(crate) fn peer_of(&self, id: ChannelId) -> Option<NodeKey> {
         self.approvals.current_channels(|own| own.id == id.0).first().map(|own| own.peer)
     }
 

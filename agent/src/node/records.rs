@@ -4,6 +4,7 @@ use super::{NodeClient, lnd_config, lnd_reader};
 use crate::config::{ConfigError, NodeAccess};
 use debal_lightning::cln::payments::around::Around;
 use debal_lightning::cln::{Cln, Limits};
+use debal_types::NodeKey;
 
 /// The confirmation target of the nodes' own commands for opening and closing, in blocks.
 const TARGET_BLOCKS: u32 = 6;
@@ -107,9 +108,9 @@ impl Records {
     }
 
     /// The addresses that a command needs to reach a node. Core Lightning looks them up itself.
-    pub(crate) async fn addresses(&self, node: &[u8; 33]) -> Vec<String> {
+    pub(crate) async fn addresses(&self, node: &NodeKey) -> Vec<String> {
         let Self::Lnd(lnd) = self else { return Vec::new() };
-        lnd.announcement(&debal_lightning::lnd::NodeKey(*node)).await.unwrap_or_default().addresses
+        lnd.announcement(&NodeKey(node.0)).await.unwrap_or_default().addresses
     }
 }
 
@@ -184,17 +185,17 @@ impl Records {
     }
 
     /// The peers of the channels that await confirmations; none if the node does not list them.
-    pub(crate) async fn opening_peers(&self) -> Vec<[u8; 33]> {
+    pub(crate) async fn opening_peers(&self) -> Vec<NodeKey> {
         match self {
             Self::Lnd(lnd) => {
                 let opening = lnd.opening_channels().await.unwrap_or_default();
-                opening.iter().filter_map(|channel| Some(channel.peer?.0)).collect()
+                opening.iter().filter_map(|channel| Some(channel.peer?)).collect()
             }
             Self::Cln(cln) => {
                 let all = cln.channels().await.unwrap_or_default();
                 let opening = all.iter().filter(|channel| channel.is_opening);
                 let keys = opening.filter_map(|channel| channel.peer.parse().ok());
-                keys.map(|debal_lightning::node::LightningKey(key)| key).collect()
+                keys.collect()
             }
         }
     }

@@ -1,8 +1,9 @@
 //! The files of the node's groups: the state of each, and their order and rings (G34).
 
-use super::{DataDir, StoredKey};
+use super::DataDir;
 use crate::config::RingName;
 use debal_text::replace;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -28,7 +29,7 @@ pub(crate) struct StoredGroup {
 pub(crate) struct StoredRing {
     pub(crate) name: RingName,
     /// Empty for the list of release 0.1.5, which stored none.
-    pub(crate) keys: BTreeSet<StoredKey>,
+    pub(crate) keys: BTreeSet<NodeKey>,
 }
 
 /// The files of one membership.

@@ -3,8 +3,8 @@
 //! The budget, `debal profit` and the dashboard all read them here, so that they agree.
 
 use debal_rebalance::engine::moves::{self, Move};
-use debal_rebalance::search::graph::Key;
 use debal_store::history::{MoveKind, MoveRow};
+use debal_types::NodeKey;
 use std::path::Path;
 
 /// The nodes that the agent in `directory` has run beside, as their state directories are named.
@@ -42,7 +42,7 @@ fn is_same(one: &Path, other: &Path) -> bool {
 }
 
 /// The size of a node's payment log in `state`, which changes with every payment.
-pub(crate) fn log_bytes(state: &Path, node: &Key) -> u64 {
+pub(crate) fn log_bytes(state: &Path, node: &NodeKey) -> u64 {
     let log = moves::place(state, node).join("moves.jsonl");
     std::fs::metadata(log).map_or(0, |metadata| metadata.len())
 }

@@ -12,7 +12,7 @@ mod writer;
 
 pub(crate) use group_state::{GroupFiles, MAX_GROUPS, StateFile, StoredGroup, StoredRing};
 pub(crate) use held_fees::HeldFees;
-pub(crate) use trusted::{GroupTrust, StoredKey, Trusted};
+pub(crate) use trusted::{GroupTrust, Trusted};
 pub(crate) use writer::HistoryWriter;
 
 use debal_crypto::SeedFile;

@@ -1,49 +1,28 @@
 //! The members that the operator trusts, and the goal under which that was last decided.
 
 use super::DataDir;
-use debal_lightning::node::LightningKey;
 use debal_liquidity::Goal;
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
-
-/// A node's key, which the file has in hex.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub(crate) struct StoredKey(pub(crate) NodeKey);
-
-impl TryFrom<String> for StoredKey {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        let LightningKey(key) = text.parse().map_err(|_| "a key must have 66 hex digits")?;
-        Ok(Self(key.into()))
-    }
-}
-
-impl From<StoredKey> for String {
-    fn from(StoredKey(key): StoredKey) -> Self {
-        key.to_string()
-    }
-}
 
 /// The members that the operator has confirmed in one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupTrust {
     /// The group's id. Earlier releases stored it only once the group was running.
     pub(crate) group: Option<String>,
-    pub(crate) members: BTreeSet<StoredKey>,
+    pub(crate) members: BTreeSet<NodeKey>,
     /// The ids of their profiles and of ours. A node that leaves and returns has another.
     #[serde(default)]
-    pub(crate) profiles: BTreeMap<StoredKey, String>,
+    pub(crate) profiles: BTreeMap<NodeKey, String>,
     /// The keys of the group's list as it was last in force.
     #[serde(default)]
-    pub(crate) listed: BTreeSet<StoredKey>,
+    pub(crate) listed: BTreeSet<NodeKey>,
     /// The members whose keys the operator has deleted from that list.
     #[serde(default)]
-    pub(crate) delisted: BTreeSet<StoredKey>,
+    pub(crate) delisted: BTreeSet<NodeKey>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,13 +36,13 @@ pub(crate) struct Trusted {
     pub(crate) other_groups: Vec<GroupTrust>,
     /// The nodes whose trust the operator has ended. Only `debal group trust` renews it.
     #[serde(default)]
-    pub(crate) revoked: BTreeSet<StoredKey>,
+    pub(crate) revoked: BTreeSet<NodeKey>,
     /// The trusted nodes as the operator was last told of them; `None` in a file of 0.1.5.
     #[serde(default)]
-    pub(crate) reported: Option<BTreeSet<StoredKey>>,
+    pub(crate) reported: Option<BTreeSet<NodeKey>>,
     /// The keys of all lists. They come from the configuration alone.
     #[serde(skip)]
-    pub(crate) all_listed: BTreeSet<StoredKey>,
+    pub(crate) all_listed: BTreeSet<NodeKey>,
     /// Whether the goal has been `balance` and was then left.
     #[serde(default)]
     pub(crate) has_left_goal: bool,

@@ -1,11 +1,11 @@
 //! The unpaid rebates between this member and one other.
 
 use crate::cycles::PaymentHash;
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{DUE_AFTER_MS, OVERDUE_AFTER_MS};
 use crate::cycles::message::Statement;
 use crate::cycles::mutant::{Mutant, planted};
 use crate::cycles::plan::CycleId;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

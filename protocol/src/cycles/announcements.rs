@@ -6,7 +6,6 @@
 
 use crate::cycles::demand::{Demand, ForwardCounts, PlanScores};
 use crate::cycles::epoch::{EpochView, PlanRequest};
-use crate::cycles::key::NodeKey;
 use crate::cycles::leader::Leader;
 use crate::cycles::lending::{Lending, PartialLoans, WAIT_EPOCHS};
 use crate::cycles::participation::Participation;
@@ -14,6 +13,7 @@ use crate::cycles::plan::Cycle;
 use crate::cycles::refresh::Refresh;
 use crate::cycles::summary::Summary;
 use crate::cycles::urgency::Urgency;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 

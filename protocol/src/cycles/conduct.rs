@@ -3,9 +3,9 @@
 //! The record holds only this member's own results, so nobody can be suspended by a report about
 //! it.
 
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{SUSPENSION_EPOCHS, SUSPENSION_EPOCHS_MAX};
 use crate::cycles::state::signed;
+use debal_types::NodeKey;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_small_commit_does_not_excuse_a_large_cycle_that_was_wasted_after_a_small_one() {
-        let member = NodeKey::from([2; 33]);
+        let member = NodeKey([2; 33]);
         let unpaid = |sat: u64, epoch| Incident {
             waste: Waste::Unpaid,
             amount_msat: sat * 1_000,
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn one_outage_a_day_suspends_nobody_however_many_cycles_it_wastes() {
-        let member = NodeKey::from([2; 33]);
+        let member = NodeKey([2; 33]);
         let mut conduct = Conduct::default();
         let mut suspends = |epoch, round| {
             let incident = Incident {

@@ -1,7 +1,6 @@
 //! The leader's bookkeeping in one epoch: the remaining offers and the time of the next plan
 //! (F8, L11).
 
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::Lending;
 use crate::cycles::limits::{REDUCED_CREDITS, ROUNDS, START_WITHIN_MS};
 use crate::cycles::participation::Participation;
@@ -9,7 +8,7 @@ use crate::cycles::plan::{Cycle, CycleId, Plan};
 use crate::cycles::refresh::{ALL_ROUNDS, ReceivedRefresh};
 use crate::cycles::report::{Outcome, Refusal};
 use crate::cycles::summary::{Summary, Tiers};
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The spoiled rounds after which a member that has served no cycle loses its offers (F10).

@@ -1,11 +1,10 @@
 //! The extension by which a member lends to those that it trusts (L1 to L8).
 
 use crate::cycles::extension::{Capability, Extension};
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::SUMMARY_CHANNELS;
 use crate::cycles::plan::Cycle;
 use crate::cycles::summary::Summary;
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -130,7 +129,7 @@ pub struct Lending {
 }
 
 fn short_key(member: NodeKey) -> [u8; 8] {
-    <[u8; 33]>::from(member).last_chunk().copied().unwrap_or_default()
+    member.0.last_chunk().copied().unwrap_or_default()
 }
 
 impl Lending {

@@ -1,14 +1,13 @@
 //! Messages between members. The group layer signs every payload.
 
 use crate::cycles::PaymentHash;
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{ACCOUNT_ITEMS, BATCH, INVOICE_BYTES};
 use crate::cycles::plan::{CycleId, Plan};
 use crate::cycles::report::{Outcome, Refusal};
 use crate::cycles::summary::Summary;
 use debal_types::codec;
 use debal_types::codec::ENVELOPE_MAX_BYTES;
-use debal_types::{Bounded, Reject};
+use debal_types::{Bounded, NodeKey, Reject};
 use serde::{Deserialize, Serialize};
 
 /// A forwarding member's terms for one attempt (F5).
@@ -129,7 +128,7 @@ mod tests {
     const RELEASED: &str = include_str!("released.txt");
 
     fn one_of_each_kind() -> Vec<Message> {
-        let node = NodeKey::from([2; 33]);
+        let node = NodeKey([2; 33]);
         let channel = ChannelSummary {
             receive: [Tier::new(3, 4, true)].into_iter().collect(),
             ..ChannelSummary::new(ChannelId(5), 6, 10)
@@ -154,7 +153,7 @@ mod tests {
         let id: CycleId = codec::decode(&[25; 32], 32).unwrap();
         let consent = Consent {
             cycle: id,
-            peers: [node, [3; 33].into()],
+            peers: [node, NodeKey([3; 33])],
             amount_msat: 26,
             fee_msat: 27,
             cost_msat: -28,

@@ -27,7 +27,6 @@ mod cycle_limit;
 pub mod demand;
 mod epoch;
 mod extension;
-mod key;
 mod leader;
 pub mod lending;
 pub mod limits;
@@ -58,7 +57,6 @@ pub use conduct::{PartyRole, Suspension};
 pub use cycle_limit::CycleLimit;
 pub use epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 pub use extension::{Capabilities, Capability, Extension};
-pub use key::NodeKey;
 pub use leader::Leader;
 pub use member::{
     Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, Member, OwnCycle, Step, Task,

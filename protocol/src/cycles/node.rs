@@ -1,7 +1,6 @@
 //! The state of a member's own Lightning node.
 
-use crate::cycles::key::NodeKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 
 /// One of the node's channels.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,9 @@
 //! The liquidity manager's offers to cycles. They are published only in rounded form.
 
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::PLAN_CYCLES;
 use crate::cycles::summary::{Tier, Tiers};
 use crate::cycles::tag::AmountTag;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A quote for meeting a need with the node's own circular payment.

@@ -1,13 +1,12 @@
 //! A leader's plan: priced routes, and who bears which part of their cost.
 
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{
     BUSY_CYCLES, CLTV_DELTA, FINAL_CLTV_DELTA, HOP_MSAT, HOPS, KEPT_TURNS, PLAN_CYCLES, ROUNDS,
 };
 use crate::cycles::report::Outcome;
 use debal_crypto::{Digest, Domain};
 use debal_types::codec;
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,10 +1,9 @@
 //! Private channels between members: their names, and the agreement of both ends (U1, U2, U3, U4).
 
 use crate::cycles::extension::{Capability, Extension};
-use crate::cycles::key::NodeKey;
 use crate::cycles::report::FeePolicy;
 use debal_crypto::{Digest, Domain};
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -117,7 +116,7 @@ pub struct PrivateView {
 
 impl PrivateView {
     fn roster(&self) -> Digest {
-        let keys: Vec<u8> = self.members.iter().copied().flat_map(<[u8; 33]>::from).collect();
+        let keys: Vec<u8> = self.members.iter().copied().flat_map(|key| key.0).collect();
         Digest::of(Domain::RosterDigest, &[b"debal/2/private;", &keys])
     }
 

@@ -2,12 +2,11 @@
 
 use crate::cycles::epoch::EpochView;
 use crate::cycles::extension::{Capability, Extension};
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::Lending;
 use crate::cycles::limits::ROUNDS;
 use crate::cycles::participation::Participation;
 use crate::cycles::summary::{ChannelSummary, Summary, Tiers};
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

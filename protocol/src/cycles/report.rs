@@ -1,9 +1,8 @@
 //! The outcome of an attempt, as its opener reports it to the group.
 
 use crate::cycles::extension::{Capability, Extension};
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::PLAN_CYCLES;
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
 /// The end of an attempt.

@@ -2,12 +2,11 @@
 
 use crate::cycles::PaymentHash;
 use crate::cycles::account::{Account, Bill, Item, Payment};
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{ACCOUNT_ITEMS, DUE_AFTER_MS};
 use crate::cycles::member::GroupId;
 use crate::cycles::plan::{Cycle, CycleId, Party};
 use debal_types::codec;
-use debal_types::{ChannelId, Reject};
+use debal_types::{ChannelId, NodeKey, Reject};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,11 +1,10 @@
 //! The summary that a member publishes each epoch: bucketed balances, offers, credit and
 //! observations.
 
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{BUCKETS, OBSERVATIONS, REDUCED_CREDITS, SUMMARY_CHANNELS, TIERS};
 use crate::cycles::observation::Observation;
 use crate::cycles::tag::AmountTag;
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
 /// An amount at one price.

@@ -12,7 +12,7 @@ mod unverified;
 
 use crate::cycles::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};
 use crate::cycles::*;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: u64 = 1_800_000_000_000;
@@ -22,7 +22,7 @@ const X: u8 = 8;
 const Y: u8 = 9;
 
 fn key(number: u8) -> NodeKey {
-    [number; 33].into()
+    NodeKey([number; 33])
 }
 
 /// A member that sends to `to` over channel `out`, and wants 1,000,000 sat from `from` over `into`.

@@ -3,7 +3,6 @@
 //! One header line and one line of lower-case hex: the roster from the charter on, the leader's
 //! ticket, the members who were counted and their votes, signed by the member who counted.
 
-use crate::cycles::NodeKey;
 use crate::group::council::is_majority;
 use crate::group::crypto::{Crypto, Purpose};
 use crate::group::election::{Tally, Vote, barred_voters, candidates};
@@ -11,7 +10,7 @@ use crate::group::records::Record;
 use crate::group::roster::{Member, Merged, Roster, StoredRoster};
 use data_encoding::HEXLOWER;
 use debal_crypto::{Digest, NodeId, Signature};
-use debal_types::codec;
+use debal_types::{NodeKey, codec};
 use std::collections::BTreeSet;
 
 /// The first line of a group's certificate.

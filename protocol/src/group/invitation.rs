@@ -1,11 +1,10 @@
 //! The string that lets one node join (G10): `debal1`, then base32 of the content and a checksum.
 
-use crate::cycles::NodeKey;
 use crate::group::crypto;
 use crate::group::records::{Addresses, Charter, is_address};
 use data_encoding::BASE32_NOPAD;
 use debal_crypto::NodeId;
-use debal_types::codec;
+use debal_types::{NodeKey, codec};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;

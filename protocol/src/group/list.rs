@@ -6,12 +6,11 @@
 mod founding;
 mod joining;
 
-use crate::cycles::NodeKey;
 use crate::group::crypto::checksum;
 use crate::group::invitation::Invitation;
 use crate::group::limits::MESSAGE_BYTES;
 use debal_crypto::Digest;
-use debal_types::codec;
+use debal_types::{NodeKey, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +46,7 @@ impl MemberList {
     /// The list of these keys, in any order.
     #[must_use]
     pub fn new(keys: BTreeSet<NodeKey>) -> Self {
-        let sorted = keys.iter().copied().flat_map(<[u8; 33]>::from);
+        let sorted = keys.iter().copied().flat_map(|key| key.0);
         let bytes: Vec<u8> = b"list;".iter().copied().chain(sorted).collect();
         Self { keys, digest: checksum(&bytes) }
     }

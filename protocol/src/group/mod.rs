@@ -39,7 +39,7 @@ mod roster;
 #[cfg(test)]
 mod tests;
 
-pub use crate::cycles::{Capabilities, Capability, NodeKey};
+pub use crate::cycles::{Capabilities, Capability};
 pub use crypto::{Crypto, VerifyBinding};
 pub use error::{GroupError, JoinRefusal};
 pub use invitation::{Invitation, InvitationError};

@@ -1,6 +1,5 @@
 //! The signed statements that a roster is made of.
 
-use crate::cycles::NodeKey;
 use crate::group::crypto::{Crypto, Purpose, checksum, digest};
 use crate::group::error::GroupError;
 use crate::group::limits::{
@@ -9,7 +8,7 @@ use crate::group::limits::{
 };
 use crate::group::replacement::Replacement;
 use debal_crypto::{Digest, NodeId, Signature, VrfKey};
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 use serde::{Deserialize, Serialize};
 
 /// A group's immutable parameters (G2).

@@ -1,13 +1,12 @@
 //! A node's statement that a new identity succeeds its lost one (G23), and the history of the
 //! seats that have passed on in that way (G24).
 
-use crate::cycles::NodeKey;
 use crate::group::council::Admitted;
 use crate::group::crypto::{Crypto, Purpose, digest};
 use crate::group::limits::{CANDIDACY_PAUSE_MS, NAMES_LISTED, REPLACEMENTS_PER_SEAT};
 use crate::group::records::{Admission, Change, Profile, ProfileName};
 use debal_crypto::{Digest, NodeId, Signature};
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,12 +1,12 @@
 //! The roster: the council's voters and their guests, less those who have left.
 
-use crate::cycles::NodeKey;
 use crate::group::council::{Admitted, Council};
 use crate::group::crypto::{Crypto, Purpose, digest};
 use crate::group::limits::MEMBERS;
 use crate::group::records::{Admission, Change, Charter, Contact, Decision, Departure, Record};
 use crate::group::replacement::Replacement;
 use debal_crypto::{Digest, NodeId};
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

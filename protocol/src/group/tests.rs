@@ -20,7 +20,7 @@ use crate::group::message::Message;
 use crate::group::records::Record;
 use crate::group::*;
 use debal_crypto::{Digest, Domain, Identity, NodeId, RealSuite, Signature};
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use suite::CachingSuite;
@@ -35,7 +35,7 @@ fn crypto(member: u8) -> Crypto {
 }
 
 fn node(member: u8) -> NodeKey {
-    [member; 33].into()
+    NodeKey([member; 33])
 }
 
 fn profile(member: u8, node: NodeKey, charter: &Charter, now: Now) -> Profile {
@@ -233,11 +233,7 @@ impl World {
         let members = self.groups[&member].members();
         let with = |voter| {
             let numbers = members.iter().filter(|it| it.voter == voter);
-            numbers
-                .map(|it| <[u8; 33]>::from(it.node)[0])
-                .collect::<BTreeSet<_>>()
-                .into_iter()
-                .collect()
+            numbers.map(|it| it.node.0[0]).collect::<BTreeSet<_>>().into_iter().collect()
         };
         (with(true), with(false))
     }

@@ -1,6 +1,6 @@
 //! The basic types of DEBAL: amounts, ids, time, bounded lists and the canonical encoding.
 //!
-//! Start with [`ChannelId`] and [`Now`]. [`codec`] is the only module that knows the byte format,
+//! Start with [`NodeKey`], [`ChannelId`] and [`Now`]. [`codec`] is the only module that knows the byte format,
 //! and [`Bounded`] limits the length of a list while it is decoded.
 //!
 //! Like the protocol that is built on it, this crate reads no clock, does no IO, draws no random
@@ -14,6 +14,7 @@ pub mod bounded;
 pub mod codec;
 mod htlc;
 pub mod ids;
+mod node_key;
 pub mod reject;
 mod time;
 
@@ -21,5 +22,6 @@ pub use amount::Msat;
 pub use bounded::Bounded;
 pub use htlc::{Height, PaymentSecret};
 pub use ids::ChannelId;
+pub use node_key::NodeKey;
 pub use reject::Reject;
 pub use time::Now;

@@ -2,8 +2,8 @@
 
 use crate::error::ClusterError;
 use crate::launch::{NodeSpec, ProcessStarter, Running, Starter};
-use debal_protocol::cycles::{Cycle, CycleId, Message, NodeKey, Outcome, Plan, Refusal, Statement};
-use debal_types::Bounded;
+use debal_protocol::cycles::{Cycle, CycleId, Message, Outcome, Plan, Refusal, Statement};
+use debal_types::{Bounded, NodeKey};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -8,7 +8,7 @@ use crate::launch::Agent;
 use crate::nodes::Nodes;
 use crate::run::ClusterAudit;
 use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
-use debal_lightning::node::LightningKey;
+use debal_types::NodeKey;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ pub(crate) struct CostShare {
 /// One member's records.
 struct Member {
     index: usize,
-    key: LightningKey,
+    key: NodeKey,
     history: History,
     /// Its own and others'; empty outside a group.
     cycles: Vec<CycleRow>,
@@ -85,7 +85,7 @@ pub(crate) struct Accounts {
 }
 
 /// The fee of each forwarding node of a route.
-fn fees(route: &[RouteHtlc]) -> impl Iterator<Item = (LightningKey, u64)> {
+fn fees(route: &[RouteHtlc]) -> impl Iterator<Item = (NodeKey, u64)> {
     let hops = route.iter().zip(route.iter().skip(1));
     hops.map(|(into, out)| (into.to, into.amount_msat.saturating_sub(out.amount_msat)))
 }
@@ -318,7 +318,7 @@ mod tests {
     /// Member 0 opens a cycle through member 1 (fee 500) and a non-member (fee 100). Each bears 50
     /// msat, so the rebate is 550.
     fn accounts(paid_msat: u64, owed_msat: i64) -> Accounts {
-        let key = |node: u8| LightningKey([node; 33]);
+        let key = |node: u8| NodeKey([node; 33]);
         let htlc = |to, amount_msat| RouteHtlc {
             channel: ChannelId(0),
             to: key(to),
@@ -363,7 +363,7 @@ mod tests {
 
     #[test]
     fn a_settled_cycle_names_its_route_and_each_members_share() {
-        let keys = [0, 1, 2].map(|node| LightningKey([node; 33]).to_string());
+        let keys = [0, 1, 2].map(|node| NodeKey([node; 33]).to_string());
         let [cycle] = accounts(0, 550).settled_cycles(&keys).try_into().unwrap();
         assert_eq!((cycle.epoch, cycle.fee_msat, cycle.route), (7, 600, vec![0, 1, 2]));
         let share = |node, rebate_msat| CostShare { node, cost_msat: 50, rebate_msat };

@@ -2,7 +2,7 @@
 
 use super::Membership;
 use crate::launch::Agent;
-use debal_lightning::node::LightningKey;
+use debal_types::NodeKey;
 use std::sync::Arc;
 
 /// The name of the ring of `group.members`.
@@ -28,7 +28,7 @@ impl Lists {
     }
 
     /// The keys of a node's `[group]` table. `keys` has the Lightning key of every node.
-    pub(super) fn config(&self, node: usize, keys: &[LightningKey]) -> toml::Table {
+    pub(super) fn config(&self, node: usize, keys: &[NodeKey]) -> toml::Table {
         let mut rings = toml::Table::new();
         for ring in self.rings_of(node) {
             let listed = self.rings[ring].iter().map(|member| keys[*member].to_string());

@@ -11,8 +11,8 @@ use crate::run::{ClusterAudit, LightningFigures, PaymentResult};
 use async_trait::async_trait;
 use debal_lightning::ldk::wire::routing::History;
 use debal_lightning::ldk::{CallError, LdkNetwork, LdkNode, NetworkAudit, NetworkError, wire};
-use debal_lightning::node::LightningKey;
 use debal_plan::topology::Graph;
+use debal_types::NodeKey;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ fn failed_at(node: usize) -> impl Fn(CallError) -> ClusterError {
 
 #[async_trait]
 impl Nodes for LdkNetwork {
-    fn keys(&self) -> Vec<LightningKey> {
+    fn keys(&self) -> Vec<NodeKey> {
         self.members.iter().map(|member| member.key).collect()
     }
 

@@ -12,14 +12,13 @@ use crate::run::{ClusterAudit, LightningFigures, PaymentResult, RunPlan};
 use async_trait::async_trait;
 use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
 use debal_lightning::lnd::payments::{self, Outcome, PaymentAddress, PaymentHash, Payments, Route};
-use debal_lightning::lnd::{Config, LndConfig, NodeKey, Prefer};
-use debal_lightning::node::LightningKey;
+use debal_lightning::lnd::{Config, LndConfig, Prefer};
 use debal_nodes::lnd::{
     ForwardInterceptor, Ground, InterceptedForward, LndAudit, LndNetwork, NewChannel, Rest,
     commitment_msat, list, number, programs, text,
 };
 use debal_plan::topology::{Channel, Graph, Policy};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
@@ -66,7 +65,7 @@ pub(crate) async fn start(
 
 #[async_trait]
 impl Nodes for LndNetwork {
-    fn keys(&self) -> Vec<LightningKey> {
+    fn keys(&self) -> Vec<NodeKey> {
         self.members.iter().filter_map(|member| member.key.parse().ok()).collect()
     }
 

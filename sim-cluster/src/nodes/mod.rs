@@ -11,9 +11,8 @@ use crate::error::ClusterError;
 use crate::run::{ClusterAudit, LightningFigures, PaymentResult};
 use async_trait::async_trait;
 use debal_lightning::ldk::wire::routing::History;
-use debal_lightning::node::LightningKey;
 use debal_plan::topology::Graph;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use futures::future::BoxFuture;
 use senders::{Attempt, PlannedHtlc};
 use std::collections::BTreeMap;
@@ -31,7 +30,7 @@ const FEE_MAX_FLOOR_MSAT: u64 = 10_000;
 /// A network of nodes, numbered as in its graph.
 #[async_trait]
 pub(crate) trait Nodes: Send + Sync {
-    fn keys(&self) -> Vec<LightningKey>;
+    fn keys(&self) -> Vec<NodeKey>;
 
     fn process_ids(&self) -> Vec<u32>;
 

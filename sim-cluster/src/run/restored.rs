@@ -4,8 +4,8 @@
 //! each arm, even where nothing is rebalanced.
 
 use debal_lightning::ldk::wire::routing::RouteHtlc;
-use debal_lightning::node::LightningKey;
 use debal_plan::topology::Graph;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// Every channel end as its node, its balance and the capacity, in msat.
@@ -47,7 +47,7 @@ impl RestoredLiquidity {
     /// Counts the new ones of a sender's successful circular payments. `keys` are by node.
     pub(super) fn count(
         &mut self,
-        (graph, keys, members): (&Graph, &[LightningKey], &[usize]),
+        (graph, keys, members): (&Graph, &[NodeKey], &[usize]),
         sender: usize,
         routes: &[Vec<RouteHtlc>],
     ) {
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn a_payment_counts_once_and_only_up_to_half_the_capacity() {
         let graph = debal_plan::topology::embedded().unwrap();
-        let keys: Vec<_> = (0..12).map(|node| LightningKey([node; 33])).collect();
+        let keys: Vec<_> = (0..12).map(|node| NodeKey([node; 33])).collect();
         let (channel, mut restored) = (&graph.channels[0], RestoredLiquidity::default());
         let (member, half_msat) = (channel.ends[0], channel.capacity_msat() / 2);
         let mut first_msat: Vec<_> =

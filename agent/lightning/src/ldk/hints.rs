@@ -2,8 +2,7 @@
 
 use crate::ldk::CallError;
 use crate::ldk::node::{LIMIT, LdkNode};
-use crate::node::LightningKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
 /// What one direction of a channel carries.
@@ -12,7 +11,7 @@ pub struct Hint {
     /// The channel.
     pub channel: ChannelId,
     /// Towards this end.
-    pub to: LightningKey,
+    pub to: NodeKey,
     /// At least.
     pub least_msat: u64,
     /// At most.

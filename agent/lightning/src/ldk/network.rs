@@ -5,8 +5,7 @@
 
 use crate::ldk::wire::{FUNDING_FEE_SAT, TreasuryOutput};
 use crate::ldk::{CallError, Chain, LdkNode, NodePlace, Process, Program};
-use crate::node::LightningKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -89,7 +88,7 @@ pub struct Member {
     /// How it is asked.
     pub node: LdkNode,
     /// Its key.
-    pub key: LightningKey,
+    pub key: NodeKey,
     pub(crate) process: Process,
     /// Killed by us and not started again.
     down: bool,
@@ -402,7 +401,7 @@ async fn answers(
     node: &LdkNode,
     place: &NodePlace,
     process: &Process,
-) -> Result<LightningKey, NetworkError> {
+) -> Result<NodeKey, NetworkError> {
     let deadline = Instant::now() + LIMIT;
     loop {
         match node.about().await {

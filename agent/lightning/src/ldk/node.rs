@@ -7,12 +7,10 @@ use crate::ldk::wire::{
     NodeRequest, Opening, Paid, StateFields,
 };
 use crate::ldk::{CallError, Caller};
-use crate::node::{
-    Channels, Error, LightningChannel, LightningKey, LightningNode, MemberNode, Result,
-};
+use crate::node::{Channels, Error, LightningChannel, LightningNode, MemberNode, Result};
 use async_trait::async_trait;
 use debal_crypto::{LockHash, Secret};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::de::DeserializeOwned;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -78,7 +76,7 @@ impl LdkNode {
     /// [`CallError`].
     pub async fn connect(
         &self,
-        peer: LightningKey,
+        peer: NodeKey,
         address: SocketAddr,
     ) -> std::result::Result<(), CallError> {
         self.ask(NodeRequest::Connect { peer, address }).await
@@ -90,7 +88,7 @@ impl LdkNode {
     /// [`CallError`].
     pub async fn open(
         &self,
-        peer: LightningKey,
+        peer: NodeKey,
         capacity_sat: u64,
         peer_msat: u64,
     ) -> std::result::Result<Opening, CallError> {

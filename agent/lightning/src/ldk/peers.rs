@@ -4,13 +4,13 @@ use crate::ldk::CallError;
 use crate::ldk::call::read_line;
 use crate::ldk::node::{LIMIT, LdkNode};
 use crate::ldk::wire::peers::{Frame, PeerRequest};
-use crate::node::LightningKey;
+use debal_types::NodeKey;
 use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
 
 impl LdkNode {
     /// The peers to which the node has a connection.
-    pub async fn connected_peers(&self) -> Result<Vec<LightningKey>, CallError> {
+    pub async fn connected_peers(&self) -> Result<Vec<NodeKey>, CallError> {
         self.0.ask(&PeerRequest::ConnectedPeers {}, LIMIT).await
     }
 

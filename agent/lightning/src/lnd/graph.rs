@@ -6,7 +6,8 @@
 use crate::lnd::convert::{ALIAS, Reading, text};
 use crate::lnd::error::Result;
 use crate::lnd::proto::lnrpc;
-use crate::lnd::types::{ChannelPoint, NodeKey};
+use crate::lnd::types::ChannelPoint;
+use debal_types::NodeKey;
 
 /// A fee on the way in: negative is a discount.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -108,7 +108,7 @@ pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, 
 pub use place::{LndConfig, PlaceError};
 pub use types::{
     Activity, Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport,
-    HtlcLimits, Identity, NodeKey, PendingHtlc, State, Transaction, TxId,
+    HtlcLimits, Identity, PendingHtlc, State, Transaction, TxId,
 };
 pub use version::{Feature, Version};
 pub use writes::{PolicyUpdate, ReadBack, StatusAction};

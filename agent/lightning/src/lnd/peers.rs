@@ -9,7 +9,7 @@ use crate::lnd::permission::Permission::{InfoRead, OffchainRead, PeersRead};
 use crate::lnd::permission::Route::{Get, Post};
 use crate::lnd::permission::{AllowList, GET_NODE_INFO, Kind, MIB, Method, large, read, write};
 use crate::lnd::proto::lnrpc;
-use crate::lnd::types::NodeKey;
+use debal_types::NodeKey;
 use prost::Message as _;
 use std::net::SocketAddr;
 

@@ -9,9 +9,10 @@ use crate::lnd::graph::{Edge, Graph, GraphNode, NetworkInfo};
 use crate::lnd::permission as name;
 use crate::lnd::proto::{lnrpc, walletrpc};
 use crate::lnd::types::{
-    Channel, ClosedChannel, FeeEstimate, FeeReport, Identity, NodeKey, State, Transaction,
+    Channel, ClosedChannel, FeeEstimate, FeeReport, Identity, State, Transaction,
 };
 use crate::lnd::version::Feature;
+use debal_types::NodeKey;
 
 impl Lnd {
     /// How far the node has started. Needs no macaroon.

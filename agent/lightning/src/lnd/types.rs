@@ -8,12 +8,9 @@ use crate::lnd::graph::InboundFee;
 use crate::lnd::permission;
 use crate::lnd::proto::lnrpc;
 use crate::lnd::version::Version;
+use debal_types::NodeKey;
 use std::fmt;
 use std::str::FromStr;
-
-/// A node's public key; prints as 66 hex digits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct NodeKey(pub [u8; 33]);
 
 /// A transaction's id, in the order it is printed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -45,7 +42,6 @@ macro_rules! hex_text {
     };
 }
 
-hex_text!(NodeKey, 33, "node key of 66 hex digits");
 hex_text!(TxId, 32, "transaction id of 64 hex digits");
 
 /// A channel's funding output; prints as `txid:index`.

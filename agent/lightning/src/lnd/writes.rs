@@ -9,8 +9,9 @@ use crate::lnd::error::{Error, Refusal, Result};
 use crate::lnd::graph::{InboundFee, Policy};
 use crate::lnd::permission::{UPDATE_CHAN_STATUS, UPDATE_CHANNEL_POLICY};
 use crate::lnd::proto::{lnrpc, routerrpc};
-use crate::lnd::types::{ChannelPoint, NodeKey};
+use crate::lnd::types::ChannelPoint;
 use crate::lnd::version::{Feature, Version};
+use debal_types::NodeKey;
 
 /// A whole policy for one channel. LND always writes the base fee, the rate and the time lock, so
 /// they are not optional; what is `None` stays as it is.

@@ -3,10 +3,10 @@
 //! One signature alone proves nothing: a member could claim somebody else's node, or a node's owner
 //! somebody else's place in the network.
 
-use crate::node::LightningKey;
 use debal_crypto::signature::{self, SignatureError};
 use debal_crypto::{Digest, NodeId, Signature};
 use debal_crypto::{Domain, Identity};
+use debal_types::NodeKey;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, Secp256k1};
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ const ZBASE32: &[u8; 32] = b"ybndrfg8ejkmcpqxot1uwisza345h769";
 #[serde(deny_unknown_fields)]
 pub struct KeyBinding {
     /// The node's key.
-    pub key: LightningKey,
+    pub key: NodeKey,
     /// The node's signature of [`KeyBinding::text`], as its `signmessage` prints it.
     pub node_signature: String,
     /// The identity's signature over the node's key and the network.
@@ -39,7 +39,7 @@ pub enum BindingError {
     #[error("the Lightning node {key} has not signed for this member and group")]
     OtherNode {
         /// The node it should be.
-        key: LightningKey,
+        key: NodeKey,
     },
     /// The identity's signature is wrong.
     #[error("the member has not signed the Lightning key: {0}")]
@@ -61,7 +61,7 @@ impl KeyBinding {
     pub fn new(
         identity: &Identity,
         network: &Digest,
-        key: LightningKey,
+        key: NodeKey,
         node_signature: String,
     ) -> Self {
         let signature = identity.sign(Domain::LightningKey, &signed_bytes(&key, network));
@@ -85,12 +85,12 @@ impl KeyBinding {
     }
 }
 
-fn signed_bytes(key: &LightningKey, network: &Digest) -> Vec<u8> {
+fn signed_bytes(key: &NodeKey, network: &Digest) -> Vec<u8> {
     [key.0.as_slice(), &network.0].concat()
 }
 
 /// The Lightning key that signed `text`.
-fn signer(text: &str, signature: &str) -> Option<LightningKey> {
+fn signer(text: &str, signature: &str) -> Option<NodeKey> {
     let bytes = from_zbase32(signature)?;
     let (head, compact) = bytes.split_first()?;
     // 27, and 4 for a compressed key: every node's is.
@@ -99,7 +99,7 @@ fn signer(text: &str, signature: &str) -> Option<LightningKey> {
     let once = Sha256::digest([PREFIX, text.as_bytes()].concat());
     let message = Message::from_digest(Sha256::digest(once).into());
     let key = Secp256k1::verification_only().recover_ecdsa(&message, &signature).ok()?;
-    Some(LightningKey(key.serialize()))
+    Some(NodeKey(key.serialize()))
 }
 
 /// The 65 bytes of a printed signature; `None` if it is anything else.
@@ -126,7 +126,7 @@ mod tests {
     use secp256k1::SecretKey;
 
     /// As a node does it.
-    fn sign(secret: [u8; 32], text: &str) -> (LightningKey, String) {
+    fn sign(secret: [u8; 32], text: &str) -> (NodeKey, String) {
         let (curve, secret) = (Secp256k1::new(), SecretKey::from_slice(&secret).unwrap());
         let once = Sha256::digest([PREFIX, text.as_bytes()].concat());
         let message = Message::from_digest(Sha256::digest(once).into());
@@ -141,7 +141,7 @@ mod tests {
             }
             bits &= (1 << pending) - 1;
         }
-        (LightningKey(secret.public_key(&curve).serialize()), printed)
+        (NodeKey(secret.public_key(&curve).serialize()), printed)
     }
 
     #[test]

@@ -4,6 +4,7 @@ use bitcoin::bech32::{Fe32, Fe32IterExt};
 use bitcoin::hashes::{Hash, sha256};
 use bitcoin::secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use bitcoin::secp256k1::{Message, Secp256k1};
+use debal_types::NodeKey;
 
 const CHECKSUM_CHARS: usize = 6;
 const SIGNATURE_CHARS: usize = 104;
@@ -16,7 +17,7 @@ fn bytes(groups: &[Fe32]) -> Vec<u8> {
 
 /// The key that has signed an invoice. It does not validate the invoice.
 #[must_use]
-pub fn payee(invoice: &str) -> Option<[u8; 33]> {
+pub fn payee(invoice: &str) -> Option<NodeKey> {
     let (prefix, data) = invoice.rsplit_once('1')?;
     let groups: Vec<Fe32> = data.chars().map(Fe32::from_char).collect::<Result<_, _>>().ok()?;
     let (groups, _) = groups.split_last_chunk::<CHECKSUM_CHARS>()?;
@@ -29,7 +30,9 @@ pub fn payee(invoice: &str) -> Option<[u8; 33]> {
 
     let signed = [prefix.to_ascii_lowercase().into_bytes(), bytes(fields)].concat();
     let message = Message::from_digest(sha256::Hash::hash(&signed).to_byte_array());
-    Some(Secp256k1::verification_only().recover_ecdsa(&message, &signature).ok()?.serialize())
+    Some(NodeKey(
+        Secp256k1::verification_only().recover_ecdsa(&message, &signature).ok()?.serialize(),
+    ))
 }
 
 #[cfg(test)]
@@ -45,7 +48,7 @@ mod tests {
             0ymjpf39tuven09sam30g4vgpfna3rh";
         let key = "03e7156ae33b0a208d0744199163177e909e80176e55d97a2f221ede0f934dd9ad";
         for text in [invoice, &invoice.to_uppercase()] {
-            assert_eq!(crate::lnd::NodeKey(payee(text).unwrap()).to_string(), key);
+            assert_eq!(NodeKey(payee(text).unwrap().0).to_string(), key);
         }
         assert_eq!(["", "lnbc1qq", "lnbc1\u{e9}"].map(payee), [None; 3]);
     }

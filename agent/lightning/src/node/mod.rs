@@ -22,4 +22,4 @@ pub use cln::ClnNode;
 pub use error::{Error, Result};
 pub use lnd::LndNode;
 pub use member::{MemberNode, Occupied};
-pub use types::{Channels, LightningChannel, LightningKey, LightningNode};
+pub use types::{Channels, LightningChannel, LightningNode};

@@ -1,9 +1,9 @@
 //! Messages between the agents of two peers, over the connection that their nodes have anyway.
 
-use crate::lnd::NodeKey;
-use crate::node::{Error, LightningKey, Result};
+use crate::node::{Error, Result};
 use crate::node::{cln, lnd};
 use async_trait::async_trait;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const FRAME: u16 = 0xdebd;
 const IDLE_POLL: Duration = Duration::from_secs(5);
 
 /// Takes a peer's frame.
-pub type OnFrame<'a> = &'a (dyn Fn(LightningKey, &[u8]) + Send + Sync);
+pub type OnFrame<'a> = &'a (dyn Fn(NodeKey, &[u8]) + Send + Sync);
 
 /// A node's connections to its peers.
 #[async_trait]
@@ -24,13 +24,13 @@ pub trait PeerLink: Send + Sync {
     ///
     /// # Errors
     /// The node does not answer, or the credentials do not allow it.
-    async fn peers(&self) -> Result<BTreeMap<LightningKey, Option<SocketAddr>>>;
+    async fn peers(&self) -> Result<BTreeMap<NodeKey, Option<SocketAddr>>>;
 
     /// Sends one frame of the agents' transport.
     ///
     /// # Errors
     /// As above, or the peer is not connected.
-    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()>;
+    async fn send_frame(&self, peer: NodeKey, frame: &[u8]) -> Result<()>;
 
     /// Hands over each frame that comes, in order, until the node is gone.
     ///
@@ -42,7 +42,7 @@ pub trait PeerLink: Send + Sync {
     ///
     /// # Errors
     /// As above.
-    async fn addresses_of(&self, node: LightningKey) -> Result<Vec<String>> {
+    async fn addresses_of(&self, node: NodeKey) -> Result<Vec<String>> {
         let _ = node;
         Ok(Vec::new())
     }
@@ -51,7 +51,7 @@ pub trait PeerLink: Send + Sync {
     ///
     /// # Errors
     /// As above, or the other node is not there.
-    async fn connect_to(&self, node: LightningKey, address: &str) -> Result<()> {
+    async fn connect_to(&self, node: NodeKey, address: &str) -> Result<()> {
         let _ = (node, address);
         Err(Error::Refused("it cannot connect to peers".into()))
     }
@@ -59,37 +59,37 @@ pub trait PeerLink: Send + Sync {
 
 #[async_trait]
 impl PeerLink for crate::lnd::peers::Peers {
-    async fn peers(&self) -> Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
+    async fn peers(&self) -> Result<BTreeMap<NodeKey, Option<SocketAddr>>> {
         let connected = self.connected().await.map_err(lnd::port_error)?;
-        Ok(connected.into_iter().map(|(peer, at)| (LightningKey(peer.0), at)).collect())
+        Ok(connected.into_iter().collect())
     }
 
-    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
-        self.send(NodeKey(peer.0), FRAME, frame).await.map_err(lnd::port_error)
+    async fn send_frame(&self, peer: NodeKey, frame: &[u8]) -> Result<()> {
+        self.send(peer, FRAME, frame).await.map_err(lnd::port_error)
     }
 
     async fn receive_frames(&self, received: OnFrame<'_>) -> Result<()> {
-        let ended = self.listen(FRAME, |peer, data| received(LightningKey(peer.0), data));
+        let ended = self.listen(FRAME, |peer, data| received(peer, data));
         ended.await.map_err(lnd::port_error)
     }
 
-    async fn addresses_of(&self, node: LightningKey) -> Result<Vec<String>> {
-        self.addresses(NodeKey(node.0)).await.map_err(lnd::port_error)
+    async fn addresses_of(&self, node: NodeKey) -> Result<Vec<String>> {
+        self.addresses(node).await.map_err(lnd::port_error)
     }
 
-    async fn connect_to(&self, node: LightningKey, address: &str) -> Result<()> {
-        self.connect(NodeKey(node.0), address).await.map_err(lnd::port_error)
+    async fn connect_to(&self, node: NodeKey, address: &str) -> Result<()> {
+        self.connect(node, address).await.map_err(lnd::port_error)
     }
 }
 
 #[async_trait]
 impl PeerLink for crate::cln::peers::Peers {
-    async fn peers(&self) -> Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
+    async fn peers(&self) -> Result<BTreeMap<NodeKey, Option<SocketAddr>>> {
         let connected = self.connected().await.map_err(cln::port_error)?;
         Ok(connected.into_iter().filter_map(|(peer, at)| Some((peer.parse().ok()?, at))).collect())
     }
 
-    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
+    async fn send_frame(&self, peer: NodeKey, frame: &[u8]) -> Result<()> {
         let message = format!("{FRAME:04x}{}", hex::encode(frame));
         self.send(&peer.to_string(), &message).await.map_err(cln::port_error)
     }
@@ -105,11 +105,11 @@ impl PeerLink for crate::cln::peers::Peers {
         }
     }
 
-    async fn addresses_of(&self, node: LightningKey) -> Result<Vec<String>> {
+    async fn addresses_of(&self, node: NodeKey) -> Result<Vec<String>> {
         self.addresses(&node.to_string()).await.map_err(cln::port_error)
     }
 
-    async fn connect_to(&self, node: LightningKey, address: &str) -> Result<()> {
+    async fn connect_to(&self, node: NodeKey, address: &str) -> Result<()> {
         self.connect(&node.to_string(), address).await.map_err(cln::port_error)
     }
 }

@@ -3,66 +3,15 @@
 //! Only data: nothing here may decide, and no type may print a secret. Amounts are msat; a node
 //! that tells satoshi only has its own balances rounded down.
 
-use debal_crypto::HexError;
-use debal_crypto::bytes::{decode_hex, encode_hex};
 use debal_types::Height;
-use debal_types::{ChannelId, Msat};
-use serde::{Deserialize, Serialize};
-use std::fmt;
-use std::str::FromStr;
-
-/// A Lightning node's public key: 33 bytes, compressed secp256k1.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct LightningKey(pub [u8; 33]);
-
-impl LightningKey {
-    /// First eight hex characters, for logs and tables.
-    #[must_use]
-    pub fn short(&self) -> String {
-        self.to_string().chars().take(8).collect()
-    }
-}
-
-impl fmt::Display for LightningKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&encode_hex(&self.0))
-    }
-}
-
-impl fmt::Debug for LightningKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "LightningKey({})", self.short())
-    }
-}
-
-impl FromStr for LightningKey {
-    type Err = HexError;
-
-    fn from_str(text: &str) -> std::result::Result<Self, HexError> {
-        decode_hex(&text.to_ascii_lowercase()).map(Self)
-    }
-}
-
-impl TryFrom<String> for LightningKey {
-    type Error = HexError;
-
-    fn try_from(text: String) -> std::result::Result<Self, HexError> {
-        text.parse()
-    }
-}
-
-impl From<LightningKey> for String {
-    fn from(key: LightningKey) -> Self {
-        key.to_string()
-    }
-}
+use debal_types::{ChannelId, Msat, NodeKey};
+use serde::Serialize;
 
 /// The node behind the port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LightningNode {
     /// Its key.
-    pub key: LightningKey,
+    pub key: NodeKey,
     /// The name it gives itself.
     pub alias: String,
     /// Implementation and version, as it says them.
@@ -90,7 +39,7 @@ pub struct LightningChannel {
     /// The short channel id that both ends have for it: for a confirmed channel the confirmed one.
     pub channel: ChannelId,
     /// The other end.
-    pub peer: LightningKey,
+    pub peer: NodeKey,
     /// Total.
     pub capacity_msat: Msat,
     /// Ours, open HTLCs left out.

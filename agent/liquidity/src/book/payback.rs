@@ -1,7 +1,6 @@
 //! The book's part in the payback limit: its reservations count beside the ledger's costs.
 
 use super::{Book, DAY_S, Entry};
-use crate::amount::hex;
 use crate::need::{Need, Origin};
 use crate::payback::{
     Account, Activity, CyclePurchase, Mark, MarkedPayment, PaybackLimits, RebateFee, Scope,
@@ -36,7 +35,7 @@ impl Book {
         }
 
         let open = self.entries.iter().filter(|entry| entry.open.is_some() && entry.is_purchase());
-        let cycles = self.payback.cycles_in_flight.iter().map(|cycle| hex(&cycle.peer));
+        let cycles = self.payback.cycles_in_flight.iter().map(|cycle| cycle.peer.to_string());
         let buying = open.map(|entry| entry.peer.clone()).chain(cycles).collect();
         self.payback.check_stock(activity, &buying, now_s);
         missing
@@ -110,7 +109,7 @@ impl Book {
         let open = open.filter(|entry| !entry.peer.is_empty());
         let own = open.filter(|entry| counts(&entry.peer)).map(|entry| entry.msat);
         let cycles = self.payback.cycles_in_flight.iter();
-        let cycles = cycles.filter(|cycle| counts(&hex(&cycle.peer)));
+        let cycles = cycles.filter(|cycle| counts(&cycle.peer.to_string()));
         own.chain(cycles.map(|cycle| cycle.bought.cost_msat)).fold(0, u64::saturating_add)
     }
 

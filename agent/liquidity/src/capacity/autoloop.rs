@@ -7,19 +7,20 @@ use super::levels::Levels;
 use super::supply::Supply;
 use super::swap::{MAX_COMMANDS, MIN_SAT};
 use super::{Access, ByDirection, Direction, Reading};
-use crate::amount::{hex, scale};
+use crate::amount::scale;
+use debal_types::NodeKey;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy)]
 struct Peer {
-    key: [u8; 33],
+    key: NodeKey,
     capacity_sat: u64,
 }
 
 /// The peers of these channels, the largest first.
 fn peers<'a>(channels: impl Iterator<Item = &'a Access>) -> Vec<Peer> {
-    let mut by_key = BTreeMap::<[u8; 33], u64>::new();
+    let mut by_key = BTreeMap::<NodeKey, u64>::new();
     for access in channels {
         let sat = by_key.entry(access.channel.peer).or_default();
         *sat = sat.saturating_add(access.channel.capacity_sat);
@@ -33,7 +34,7 @@ fn peers<'a>(channels: impl Iterator<Item = &'a Access>) -> Vec<Peer> {
 
 /// Gives each direction about half of the capacity. Balances, outages and policies play no part, so
 /// that a peer keeps its direction from one warning to the next.
-fn divide(reading: &Reading) -> BTreeMap<[u8; 33], Direction> {
+fn divide(reading: &Reading) -> BTreeMap<NodeKey, Direction> {
     let mut assigned_sat = ByDirection::<u64>::default();
     let mut directions = BTreeMap::new();
     for Peer { key, capacity_sat: sat } in peers(reading.channels.iter()) {
@@ -67,7 +68,7 @@ fn commands(direction: Direction, peers: &[Peer], percent: ByDirection<u64>) -> 
         format!(
             "loop setrule --type={kind} --incoming_threshold={receive} \
              --outgoing_threshold={send} {}",
-            hex(&peer.key)
+            peer.key
         )
     };
     peers.iter().filter(can_swap).take(MAX_COMMANDS).map(command).collect()

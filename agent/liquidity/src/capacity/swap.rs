@@ -4,15 +4,16 @@
 
 use super::Direction;
 use super::supply::Room;
-use crate::amount::{hex, part};
+use crate::amount::part;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The node that Loop's swaps out are paid to.
-pub const LOOP_KEY: [u8; 33] = [
+pub const LOOP_KEY: NodeKey = NodeKey([
     0x03, 0xfb, 0x2a, 0x0c, 0xa7, 0x9c, 0x00, 0x5f, 0x49, 0x3f, 0x1f, 0xaa, 0x83, 0x07, 0x1d, 0x3a,
     0x93, 0x7c, 0xf2, 0x20, 0xd4, 0x05, 0x1d, 0xc4, 0x8b, 0x8f, 0xe3, 0xa0, 0x87, 0x87, 0x9c, 0xf1,
     0x4a,
-];
+]);
 /// The assumed limits of one swap. `loop terms` shows those in force.
 pub(super) const MIN_SAT: u64 = 250_000;
 const MAX_SAT: u64 = 10_000_000;
@@ -148,7 +149,7 @@ pub(super) fn commands(
 fn command(direction: Direction, sat: u64, rooms: &[Room<'_>]) -> String {
     if let (Direction::Send, [Room { access, .. }]) = (direction, rooms) {
         let hints = if access.is_private { " --private" } else { "" };
-        return format!("loop in --amt {sat} --last_hop {}{hints}", hex(&access.channel.peer));
+        return format!("loop in --amt {sat} --last_hop {}{hints}", access.channel.peer);
     }
 
     // loopd finds a zero-conf channel by its listed id, and lnd's router by that of the graph.

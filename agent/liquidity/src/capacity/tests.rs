@@ -6,6 +6,7 @@ mod questions;
 mod remedies;
 
 use super::*;
+use debal_types::NodeKey;
 
 const BUSY: Usage =
     Usage { volume_sat: 2_000_000, sat_per_day: 500_000, payment_sat: 50_000, payments: 40 };
@@ -19,7 +20,7 @@ fn access(id: u8, local_sat: u64) -> Access {
 
 fn sized(id: u8, capacity_sat: u64, local_sat: u64) -> Access {
     Access {
-        channel: ChannelState::new(id.into(), [id; 33], capacity_sat, local_sat),
+        channel: ChannelState::new(id.into(), NodeKey([id; 33]), capacity_sat, local_sat),
         pending_sat: ByDirection::default(),
         is_long_offline: false,
         listed_id: id.into(),

@@ -4,7 +4,6 @@ use super::rebates::RebateCosts;
 use super::trial::{READING_SKEW_S, Trial};
 use super::{Account, Activity, Bought, CyclePurchase, DAY_S, INCOME_DAYS, Level, MarkedPayment};
 use super::{Outflow, PaybackLimits, RebateFee, TRIAL_S};
-use crate::amount::hex;
 use crate::budget::Spent;
 use crate::need::Origin;
 use crate::record_time::{RecordTime, is_future};
@@ -213,7 +212,7 @@ impl Ledger {
 
     /// Returns the cost that it recovers.
     fn book_outflow(&mut self, mut outflow: Outflow<'_>, now_s: u64) -> u64 {
-        let Some(trials) = self.trials.get_mut(&hex(outflow.peer)) else { return 0 };
+        let Some(trials) = self.trials.get_mut(&outflow.peer.to_string()) else { return 0 };
         let mut recovered_msat = 0;
         for trial in trials.iter_mut().filter(|trial| trial.is_open(now_s)) {
             let fee_msat = trial.take(&mut outflow);
@@ -235,7 +234,7 @@ impl Ledger {
         let mut recent_sat = BTreeMap::<String, u64>::new();
         for outflow in &activity.outflows {
             if outflow.at_s.saturating_add(READING_SKEW_S) >= now_s {
-                let sat = recent_sat.entry(hex(outflow.peer)).or_default();
+                let sat = recent_sat.entry(outflow.peer.to_string()).or_default();
                 *sat = sat.saturating_add(outflow.amount_sat);
             }
         }
@@ -293,7 +292,13 @@ impl Ledger {
             let booked = BookedCycle { time: RecordTime::new(at_s), cost_msat: bought.cost_msat };
             self.cycles.insert(cycle.id.clone(), booked);
             self.buy(
-                &Purchase { id: Some(&cycle.id), peer: &hex(&cycle.peer), origin, bought, at_s },
+                &Purchase {
+                    id: Some(&cycle.id),
+                    peer: &cycle.peer.to_string(),
+                    origin,
+                    bought,
+                    at_s,
+                },
                 now_s,
             );
         }

@@ -16,6 +16,7 @@ pub use rebates::RebateFee;
 
 use crate::amount::{fee_text, thousands};
 use crate::need::Origin;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -80,7 +81,7 @@ impl PaybackLimits {
 #[derive(Clone, Copy, Debug)]
 pub struct Outflow<'a> {
     /// The peer's public key.
-    pub peer: &'a [u8; 33],
+    pub peer: &'a NodeKey,
     /// When it settled, in Unix seconds by the node's clock.
     pub at_s: u64,
     /// The amount that left.
@@ -137,7 +138,7 @@ pub struct CyclePurchase {
     /// The cycle's id.
     pub id: String,
     /// The peer of the channel that it rebalances.
-    pub peer: [u8; 33],
+    pub peer: NodeKey,
     /// The motive for rebalancing that channel.
     pub origin: Origin,
     /// This node's part.
@@ -149,7 +150,7 @@ pub struct CyclePurchase {
 impl CyclePurchase {
     /// A cycle in flight.
     #[must_use]
-    pub const fn new(id: String, peer: [u8; 33], origin: Origin, bought: Bought) -> Self {
+    pub const fn new(id: String, peer: NodeKey, origin: Origin, bought: Bought) -> Self {
         Self { id, peer, origin, bought, committed_s: None }
     }
 }

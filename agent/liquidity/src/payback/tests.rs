@@ -5,6 +5,7 @@ mod stock;
 use super::*;
 use crate::{Book, ChannelState, Limits, Method, Mode, Need, Outcome, Policy, Quote, Reason};
 use crate::{Source, choose};
+use debal_types::NodeKey;
 use proptest::prelude::*;
 
 const NOW_S: u64 = 1_800_000_000;
@@ -14,13 +15,13 @@ struct Node {
     policy: Policy,
     now_s: u64,
     /// Peer, time, amount and fee of every forward.
-    forwards: Vec<([u8; 33], u64, u64, u64)>,
+    forwards: Vec<(NodeKey, u64, u64, u64)>,
     /// Fees of the last 30 days that `forwards` does not list.
     other_income_msat: u64,
 }
 
-fn key(peer: u8) -> [u8; 33] {
-    [peer; 33]
+fn key(peer: u8) -> NodeKey {
+    NodeKey([peer; 33])
 }
 
 impl Node {
@@ -84,7 +85,7 @@ impl Node {
         });
         // Balances limit nothing here; `stock` has those tests.
         let ample = PeerBalance { pending_sat: u64::MAX, ..PeerBalance::default() };
-        let balances = (0..5).map(|peer| (crate::amount::hex(&key(peer)), ample)).collect();
+        let balances = (0..5).map(|peer| (key(peer).to_string(), ample)).collect();
         let activity = Activity { outflows: sales.collect(), marked: &[], balances, income_msat };
         self.book.limit_times(self.now_s);
         self.book.reconcile_payback(&activity, self.now_s);
@@ -96,7 +97,7 @@ impl Node {
 
     fn account(&mut self, peer: u8) -> Account {
         self.pass();
-        let peer = crate::amount::hex(&key(peer));
+        let peer = key(peer).to_string();
         self.book.peer_payback(&peer, &self.policy.payback, self.now_s)
     }
 }
@@ -257,7 +258,7 @@ fn sales_count_again_after_a_clock_that_was_far_ahead() {
 #[test]
 fn a_notice_is_due_once_until_the_cost_is_recovered() {
     let mut node = Node::new(Scope::All);
-    let peer = crate::amount::hex(&key(1));
+    let peer = key(1).to_string();
     let is_due = |node: &mut Node| {
         node.restart();
         node.book.take_peer_payback_notice(&peer, node.now_s)

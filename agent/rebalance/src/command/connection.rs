@@ -4,7 +4,6 @@ use crate::engine::Payer;
 use crate::engine::cln::ClnPayer;
 use crate::engine::lnd::LndPayer;
 use crate::failure::Failure;
-use crate::search::names::hex;
 use debal_lightning::access::candidate::Candidate;
 use debal_lightning::access::selection::Selection;
 use debal_lightning::lnd::Prefer;
@@ -69,8 +68,7 @@ pub(crate) async fn connect(
 async fn notice(node: &dyn Payer, selection: &Selection, candidate: Option<&Candidate>) -> String {
     // The node's name is optional here. If the node is down, the command reports that later.
     let info = node.info().await;
-    let name =
-        info.map(|info| format!(", {} ({}),", debal_text::visible(&info.name), hex(&info.key)));
+    let name = info.map(|info| format!(", {} ({}),", debal_text::visible(&info.name), info.key));
     let address = candidate
         .map_or_else(|| "its socket".to_owned(), |chosen| chosen.describe(selection.source));
 

@@ -9,6 +9,7 @@
 
 pub(crate) use debal_liquidity::hex;
 
+use crate::engine::ChannelId;
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
     PaymentStatus, ResultOf, SendResult,
@@ -18,14 +19,14 @@ use crate::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
 };
 use crate::engine::splice::{limit_replaced, uncovered_hop};
-use crate::engine::{ChannelId, NodeKey};
-use crate::search::graph::{Edge, Key, Policy};
+use crate::search::graph::{Edge, Policy};
 use async_trait::async_trait;
 use debal_lightning::cln::Limits;
 use debal_lightning::cln::payments::around::{Around, Course, HalfEdge, Hop};
 use debal_lightning::cln::payments::{
     ChannelReading, ChannelUpdate, HeldState, Holder, Leg, Payments,
 };
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -105,11 +106,12 @@ fn policy(policy: &debal_lightning::cln::Policy, active: bool) -> Policy {
 fn edges(halves: &[HalfEdge]) -> BTreeMap<u64, Edge> {
     let mut edges: BTreeMap<u64, Edge> = BTreeMap::new();
     for half in halves {
-        let (Some(source), Some(destination)) = (bytes(&half.source), bytes(&half.destination))
+        let (Ok(source), Ok(destination)) =
+            (half.source.parse::<NodeKey>(), half.destination.parse())
         else {
             continue;
         };
-        let ends: [Key; 2] =
+        let ends: [NodeKey; 2] =
             if source < destination { [source, destination] } else { [destination, source] };
         let edge = edges.entry(half.channel_id).or_insert_with(|| Edge {
             id: half.channel_id,
@@ -155,7 +157,7 @@ impl ClnPayer {
         // The graph has announced channels only.
         let info = info?;
         let own = own?;
-        let me: Option<Key> = bytes(&info.node);
+        let me: Option<NodeKey> = info.node.parse().ok();
 
         // The graph keeps spent channels for a while. We know which of ours are open.
         let is_own = |edge: &Edge| me.is_some_and(|me| edge.ends.contains(&me));
@@ -164,7 +166,7 @@ impl ClnPayer {
         limit_replaced(edges.values_mut().filter(|edge| !is_own(edge)), info.block_height);
 
         for ChannelReading { channel, last_hop, liquidity, .. } in own {
-            let (Some(me), Some(peer)) = (me, bytes(&channel.peer)) else { continue };
+            let (Some(me), Ok(peer)) = (me, channel.peer.parse()) else { continue };
             let announced = edges.get(&channel.channel_id).and_then(|edge| {
                 let at = edge.ends.iter().position(|end| *end == peer)?;
                 *edge.policies.get(at)?
@@ -206,7 +208,7 @@ impl ClnPayer {
 impl Payer for ClnPayer {
     async fn info(&self) -> Result<Info> {
         let info = self.around.get_info().await?;
-        let key = bytes(&info.node);
+        let key = info.node.parse().ok();
         let key =
             key.ok_or_else(|| PayerError::rejected("the node returned an invalid public key"))?;
         Ok(Info { key, name: info.alias, height: info.block_height })
@@ -228,7 +230,7 @@ impl Payer for ClnPayer {
             });
             let current = Channel {
                 id: channel.channel_id,
-                peer: bytes(&channel.peer)?,
+                peer: channel.peer.parse().ok()?,
                 name: String::new(),
                 capacity_sat: channel.capacity_msat / 1_000,
                 local_sat: open.ours_msat / 1_000,
@@ -272,7 +274,7 @@ impl Payer for ClnPayer {
         let (halves, names) = tokio::join!(self.around.graph(), self.around.names());
         let edges = self.with_own_channels(&halves?).await?;
         let named = names?;
-        let names = named.into_iter().filter_map(|(key, name)| Some((bytes(&key)?, name)));
+        let names = named.into_iter().filter_map(|(key, name)| Some((key.parse().ok()?, name)));
         Ok(Graph { edges, names: names.collect() })
     }
 
@@ -347,7 +349,7 @@ impl Payer for ClnPayer {
 
         let hop = |hop: &crate::search::graph::Hop| Hop {
             channel_id: hop.id,
-            to: hex(&hop.to),
+            to: hop.to.to_string(),
             amount_msat: hop.amount_msat,
             delay: hop.delta.saturating_add(self.extra_blocks.load(Ordering::Relaxed)),
         };

@@ -57,11 +57,12 @@ impl HeldHtlcs {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_types::NodeKey;
 
     fn judge(count: usize, sat: u64, blocks_left: u32, is_held: bool) -> Option<HeldHtlcs> {
         let channel = Channel {
             id: 1,
-            peer: [2; 33],
+            peer: NodeKey([2; 33]),
             name: String::new(),
             capacity_sat: 1_000_000,
             local_sat: 500_000,

@@ -342,6 +342,7 @@ fn read(path: &Path) -> Result<BTreeMap<String, Line>, JournalError> {
 mod tests {
     use super::*;
     use crate::search::estimator::Way;
+    use debal_types::NodeKey;
 
     fn entry(hash: &str, mark: Mark, at_s: u64) -> Entry {
         Entry { hash: hash.to_owned(), mark, at_s, fee_msat: 1_000 }
@@ -392,7 +393,7 @@ mod tests {
     #[test]
     fn a_payment_found_settled_after_a_crash_is_recorded() {
         let state = tempfile::tempdir().unwrap();
-        let place = crate::engine::moves::place(state.path(), &[2; 33]);
+        let place = crate::engine::moves::place(state.path(), &NodeKey([2; 33]));
         let moved = crate::engine::moves::paid((1 << 40, 2 << 40), 500, 1_000);
         let open = entry("aa", Mark::Open, 100_000);
         let mut journal = Journal::open(&place, 100_000).unwrap();

@@ -3,6 +3,7 @@
 //! Routes are always explicit, so lnd never chooses a channel. An unknown payment outcome is never
 //! treated as a failure.
 
+use crate::engine::ChannelId;
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
     PaymentStatus, ResultOf, SendResult,
@@ -10,13 +11,13 @@ use crate::engine::node::{
 use crate::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
 };
-use crate::engine::{ChannelId, NodeKey};
 use crate::search::graph::{Edge, Policy};
 use async_trait::async_trait;
 use debal_lightning::lnd::payments::{
     self as lnd, Aliases, HeldHtlc, HoldInvoice, Hop, InvoiceState, OpenChannel, Outcome,
     PairResult, PaymentAddress, PaymentState, Payments, Route, RouteFailure,
 };
+use debal_types::NodeKey;
 use futures::StreamExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -171,7 +172,7 @@ fn complete(edge: &mut Edge, open: &OpenChannel) {
     edge.id = open.public_id();
     edge.capacity_sat = open.channel.balance.capacity_sat;
     for (end, policy) in edge.ends.iter().zip(&mut edge.policies) {
-        let room_msat = open.in_flight_room_msat(*end == open.channel.peer.0);
+        let room_msat = open.in_flight_room_msat(*end == open.channel.peer);
         policy.iter_mut().for_each(|policy| policy.max_msat = policy.max_msat.min(room_msat));
     }
 }
@@ -194,7 +195,7 @@ fn convert_edges(
                 0 => largest.max().unwrap_or(0),
                 sat => sat,
             },
-            ends: [raw.node1.0, raw.node2.0],
+            ends: [raw.node1, raw.node2],
             policies: policies.map(|advertised| advertised.map(policy)),
         };
         if let Some(open) = own.get(&edge.id) {
@@ -225,7 +226,7 @@ impl Payer for LndPayer {
     async fn info(&self) -> Result<Info> {
         let info = self.lnd.get_info().await?;
         self.is_graph_syncing.store(!info.synced_to_graph, Ordering::Relaxed);
-        Ok(Info { key: info.node.0, name: info.alias, height: info.block_height })
+        Ok(Info { key: info.node, name: info.alias, height: info.block_height })
     }
 
     fn is_graph_syncing(&self) -> bool {
@@ -248,7 +249,7 @@ impl Payer for LndPayer {
             });
             Channel {
                 id: open.public_id(),
-                peer: channel.peer.0,
+                peer: channel.peer,
                 name: channel.peer_alias.clone().unwrap_or_default(),
                 capacity_sat: channel.balance.capacity_sat,
                 local_sat: channel.balance.local_sat,
@@ -291,7 +292,7 @@ impl Payer for LndPayer {
 
     async fn hop_results(&self) -> Vec<HopResult> {
         let read = |result: &PairResult| HopResult {
-            of: ResultOf::Pair { from: result.from.0, to: result.to.0 },
+            of: ResultOf::Pair { from: result.from, to: result.to },
             amount_msat: result.amount_msat,
             passed: result.passed,
             at_s: result.at_s,
@@ -303,7 +304,7 @@ impl Payer for LndPayer {
     async fn graph(&self) -> Result<Graph> {
         let graph = self.lnd.describe_graph().await?;
         let channels = self.own_channels().await?;
-        let names = graph.nodes.iter().map(|node| (node.node.0, node.alias.clone())).collect();
+        let names = graph.nodes.iter().map(|node| (node.node, node.alias.clone())).collect();
         Ok(Graph { edges: convert_edges(&graph.edges, &channels), names })
     }
 
@@ -312,9 +313,7 @@ impl Payer for LndPayer {
         let read = async {
             let mut edges = self.lnd.edges_of(&self.lnd.get_info().await?.node).await?;
             for node in nodes {
-                edges.extend(
-                    self.lnd.edges_of(&debal_lightning::lnd::NodeKey((*node).into())).await?,
-                );
+                edges.extend(self.lnd.edges_of(node).await?);
             }
             let announced: BTreeSet<u64> = edges.iter().map(|edge| edge.channel_id).collect();
             for (open, _) in own.iter().filter(|(open, _)| !announced.contains(&open.public_id())) {
@@ -356,7 +355,7 @@ impl Payer for LndPayer {
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let hop = |hop: &crate::search::graph::Hop| Hop {
             channel: hop.id,
-            to: debal_lightning::lnd::NodeKey(hop.to),
+            to: NodeKey(hop.to.0),
             amount_msat: hop.amount_msat,
             expiry: payment.height.saturating_add(hop.delta),
         };

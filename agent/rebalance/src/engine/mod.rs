@@ -30,7 +30,6 @@ pub mod splice;
 pub(crate) mod stop;
 pub mod verify;
 
-pub use debal_protocol::cycles::NodeKey;
 pub use debal_types::ChannelId;
 pub use outcome::{Outcome, Resolution};
 pub use payer::{Payer, PayerError, PaymentHash, Preimage};

@@ -4,10 +4,9 @@
 //! settled.
 
 use crate::engine::Outcome;
-use crate::search::graph::{Key, Map};
-use crate::search::names::hex;
+use crate::search::graph::Map;
 use crate::search::session::Try;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};
@@ -36,8 +35,8 @@ pub struct Move {
 
 /// Returns a node's directory under `state`, named after the first 16 hex digits of its key.
 #[must_use]
-pub fn place(state: &Path, node: &Key) -> PathBuf {
-    let short: String = hex(node).chars().take(16).collect();
+pub fn place(state: &Path, node: &NodeKey) -> PathBuf {
+    let short: String = node.to_string().chars().take(16).collect();
     state.join("rebalance").join(short)
 }
 
@@ -102,9 +101,9 @@ mod tests {
         let state = tempfile::tempdir().unwrap();
         let one = paid((1 << 40, 2 << 40), 500, 70);
         assert_eq!((one.out_msat, one.in_msat), (500_070, 500_000));
-        write(&place(state.path(), &[2; 33]), &one).unwrap();
-        write(&place(state.path(), &[3; 33]), &Move { at_ms: 1, ..one.clone() }).unwrap();
-        let damaged = place(state.path(), &[3; 33]).join(FILE);
+        write(&place(state.path(), &NodeKey([2; 33])), &one).unwrap();
+        write(&place(state.path(), &NodeKey([3; 33])), &Move { at_ms: 1, ..one.clone() }).unwrap();
+        let damaged = place(state.path(), &NodeKey([3; 33])).join(FILE);
         OpenOptions::new().append(true).open(damaged).unwrap().write_all(b"{\"at").unwrap();
         assert_eq!(read(state.path(), &[]).len(), 2);
         assert_eq!(read(state.path(), &["02".repeat(8)]), [one]);

@@ -1,7 +1,8 @@
 //! The data that a [`Payer`](super::Payer) reports and receives.
 
-use crate::search::graph::{Edge, Hop, Key, Policy};
+use crate::search::graph::{Edge, Hop, Policy};
 use debal_liquidity::status::PendingSplice;
+use debal_types::NodeKey;
 
 /// The result of a call to the node.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -21,7 +22,7 @@ pub enum Error {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Info {
     /// The node's public key.
-    pub key: Key,
+    pub key: NodeKey,
     /// The node's alias.
     pub name: String,
     /// The current block height.
@@ -45,7 +46,7 @@ pub struct Channel {
     /// The short channel id, as in the graph.
     pub id: u64,
     /// The peer's public key.
-    pub peer: Key,
+    pub peer: NodeKey,
     /// The peer's alias; empty if unknown.
     pub name: String,
     /// The channel capacity. During a splice, it is the capacity that the splice gives.
@@ -115,7 +116,7 @@ pub struct Graph {
     /// The channels, with their routing policies.
     pub edges: Vec<Edge>,
     /// Each node's public key and alias.
-    pub names: Vec<(Key, String)>,
+    pub names: Vec<(NodeKey, String)>,
 }
 
 /// The hop that a [`HopResult`] is about.
@@ -124,9 +125,9 @@ pub enum ResultOf {
     /// Any channel from one node to another, as lnd records it.
     Pair {
         /// The node that forwards.
-        from: Key,
+        from: NodeKey,
         /// The next node.
-        to: Key,
+        to: NodeKey,
     },
     /// One direction of a channel, as Core Lightning records it.
     Channel {

@@ -2,12 +2,13 @@
 
 pub use debal_types::PaymentSecret;
 
+use super::ChannelId;
 use super::node::{
     Arrival, Channel, ChannelAliases, Graph, HopResult, Info, Payment, PaymentStatus, SendResult,
 };
-use super::{ChannelId, NodeKey};
 use crate::search::graph::Edge;
 use async_trait::async_trait;
+use debal_types::NodeKey;
 use sha2::{Digest, Sha256};
 
 /// A Lightning node that can send a payment to itself, and hold the HTLC that returns.

@@ -1,9 +1,10 @@
 //! A channel while a splice is pending, and the graph after one.
 
 use super::node::Channel;
-use crate::search::graph::{Edge, Hop, Key};
+use crate::search::graph::{Edge, Hop};
 use debal_lightning::cln::payments::splice::SpliceEffect;
 use debal_liquidity::status::PendingSplice;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// Core Lightning keeps a spent channel in its graph for this many blocks (BOLT 7).
@@ -55,7 +56,7 @@ pub(crate) fn limit_replaced<'a>(
     edges: impl DoubleEndedIterator<Item = &'a mut Edge>,
     height: u32,
 ) {
-    let mut successors_sat: BTreeMap<[Key; 2], u64> = BTreeMap::new();
+    let mut successors_sat: BTreeMap<[NodeKey; 2], u64> = BTreeMap::new();
 
     // A short channel id begins with its block, so this visits the newest channels first.
     for edge in edges.rev() {
@@ -79,7 +80,7 @@ mod tests {
     fn only_a_recent_smaller_channel_limits_an_older_one() {
         let capacities = |newer_sat: u64, height: u32| {
             let edge = |block: u64, capacity_sat: u64| {
-                let ends = [[2; 33], [3; 33]];
+                let ends = [NodeKey([2; 33]), NodeKey([3; 33])];
                 Edge { id: block << 40, capacity_sat, ends, policies: [None; 2] }
             };
             let mut edges = [edge(100, 5_000), edge(900, newer_sat)];

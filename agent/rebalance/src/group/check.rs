@@ -4,8 +4,8 @@ use crate::group::Planner;
 use crate::group::stuck::StuckHop;
 use crate::search::graph::{Hop, Map};
 use debal_protocol::cycles::participant::CheckedRoutes;
-use debal_protocol::cycles::{Cycle, CycleError, CycleId, NodeKey, OwnCycle, PaymentHash};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{Cycle, CycleError, CycleId, OwnCycle, PaymentHash};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeSet;
 
 /// Two graphs can differ by a recent update, so a non-member may get a quarter more than its fee,
@@ -78,7 +78,7 @@ impl Planner {
         };
         let hops = hops.inspect_err(|error| routes.refused.extend(error.channel()))?;
 
-        let mut own = OwnCycle::new(hops.iter().map(|hop| hop.to.into()).collect(), hash);
+        let mut own = OwnCycle::new(hops.iter().map(|hop| hop.to).collect(), hash);
         own.is_blocked = stuck_hop.is_some();
         routes.own.insert(id, own);
         Ok(hops)
@@ -108,7 +108,7 @@ impl Planner {
     /// The sender of each hop, the opener first; `None` if the graph has no such cycle.
     #[must_use]
     pub fn nodes(&self, cycle: &Cycle) -> Option<Vec<NodeKey>> {
-        let sender = |arc: u32| self.network.map.key(self.network.arc(arc).from).into();
+        let sender = |arc: u32| self.network.map.key(self.network.arc(arc).from);
         Some(self.arcs(cycle).ok()?.into_iter().map(sender).collect())
     }
 
@@ -121,7 +121,7 @@ impl Planner {
         let map = &self.network.map;
         let arcs: Vec<_> = self.arcs(cycle)?.into_iter().map(|it| self.network.arc(it)).collect();
         for party in &cycle.parties {
-            if map.key(arcs[usize::from(party.hop)].from) != <[u8; 33]>::from(party.node) {
+            if map.key(arcs[usize::from(party.hop)].from) != party.node {
                 return Err(RouteError::Misplaced(party.node));
             }
         }

@@ -2,8 +2,8 @@
 
 use crate::group::network::Network;
 use debal_protocol::cycles::lending::{Lending, Loan};
-use debal_protocol::cycles::{ChannelSummary, NodeKey, PlanRequest, Summary, Tier, Tiers};
-use debal_types::Bounded;
+use debal_protocol::cycles::{ChannelSummary, PlanRequest, Summary, Tier, Tiers};
+use debal_types::{Bounded, NodeKey};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

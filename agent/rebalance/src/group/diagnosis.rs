@@ -17,8 +17,8 @@ use crate::group::score::loans::LoanArcs;
 use debal_protocol::cycles::lending::{Lending, Loan};
 use debal_protocol::cycles::limits::ROUNDS;
 use debal_protocol::cycles::private::is_private_name;
-use debal_protocol::cycles::{NodeKey, PlanRequest, Summary};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{PlanRequest, Summary};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -301,7 +301,7 @@ fn unpaid_request(market: &Market<'_>, member: NodeKey) -> Option<EmptyPlan> {
 
     let request = market.request(arc)?;
     if let Some(bystander) = route.bystander.filter(|_| !request.is_overdue) {
-        let member = network.map.key(bystander).into();
+        let member = network.map.key(bystander);
         return Some(EmptyPlan::Blocked(vec![Limit { member, kind: LimitKind::Bystander }]));
     }
 

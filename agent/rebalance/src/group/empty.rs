@@ -12,8 +12,8 @@ use crate::group::score::search::{Risks, Search};
 use crate::group::stuck::StuckPayments;
 use debal_protocol::cycles::lending::WAIT_EPOCHS;
 use debal_protocol::cycles::limits::HOPS;
-use debal_protocol::cycles::{NodeKey, PlanRequest, Summary, Tier};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{PlanRequest, Summary, Tier};
+use debal_types::{ChannelId, NodeKey};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

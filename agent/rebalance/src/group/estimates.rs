@@ -5,8 +5,7 @@ mod tests;
 
 use crate::group::Planner;
 use crate::search::estimator::BalanceEstimate;
-use debal_protocol::cycles::NodeKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A larger graph is a public one, whose true balances nobody has.
@@ -26,7 +25,7 @@ impl Planner {
             return BTreeMap::new();
         }
 
-        let is_member = |node: u32| members.contains(&map.key(node).into());
+        let is_member = |node: u32| members.contains(&map.key(node));
         channels
             .filter(|arc| !is_member(arc.from) && !is_member(arc.to))
             .filter_map(|arc| {

@@ -5,8 +5,8 @@ use crate::group::diagnosis::Diagnosis;
 use crate::group::market::Market;
 use crate::group::network::fee_ppm;
 use crate::group::score::search::risk_steps;
-use debal_protocol::cycles::{Cycle, NodeKey, PlanRequest, Summary, Tiers};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{Cycle, PlanRequest, Summary, Tiers};
+use debal_types::{ChannelId, NodeKey};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
@@ -124,7 +124,7 @@ impl Planner {
     /// needs none. Empty if our graph lacks the route.
     #[must_use]
     pub fn hop_probabilities_ppm(&self, cycle: &Cycle, now_s: u64) -> Vec<Option<u32>> {
-        let is_party = |node: u32| cycle.party(self.network.map.key(node).into()).is_some();
+        let is_party = |node: u32| cycle.party(self.network.map.key(node)).is_some();
         let estimate = |(number, hop): (u32, &debal_protocol::cycles::Hop)| {
             let arc = self.network.arc(number);
             if is_party(arc.from) || is_party(arc.to) {

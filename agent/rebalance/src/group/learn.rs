@@ -9,9 +9,9 @@ use crate::search::graph::Policy;
 use debal_protocol::cycles::limits::{BUCKETS, OBSERVATIONS};
 use debal_protocol::cycles::private::is_private_name;
 use debal_protocol::cycles::{
-    Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Refusal, Summary,
+    Cycle, FeePolicy, HopFailure, Observation, Outcome, Refusal, Summary,
 };
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::sync::Arc;
 
 /// Two significant digits, so that an observation does not identify a payment.
@@ -57,7 +57,7 @@ impl Planner {
             return;
         }
         let order = (summary.epoch, summary.sequence);
-        let witness = Witness::of(&member.into());
+        let witness = Witness::of(&member);
         let (last, seen) = self.heard.get(&member).cloned().unzip();
         if last.is_some_and(|last| order <= last) {
             return;
@@ -77,7 +77,7 @@ impl Planner {
     /// Takes in only the balances of a summary, as a refresh repeats them.
     pub fn learn_balances(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
         let Some(node) = self.network.node(member) else { return };
-        let witness = Witness::of(&member.into());
+        let witness = Witness::of(&member);
         let mut balances = Vec::new();
         for channel in summary.channels.iter().filter(|channel| channel.bucket < BUCKETS) {
             // A member states the balances of its own channels only.
@@ -123,7 +123,7 @@ impl Planner {
             _ => return,
         };
         let Ok(arcs) = self.arcs(cycle) else { return };
-        let witness = (opener != self.me).then(|| Witness::of(&opener.into()));
+        let witness = (opener != self.me).then(|| Witness::of(&opener));
         if witness.is_none() {
             self.refresh_estimates(now_s);
         }

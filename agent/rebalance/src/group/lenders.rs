@@ -4,8 +4,8 @@ use crate::group::circle::Circle;
 use crate::group::market::Market;
 use debal_protocol::cycles::lending::Loan;
 use debal_protocol::cycles::participation::OpenRequest;
-use debal_protocol::cycles::{NodeKey, PlanRequest, Tier};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{PlanRequest, Tier};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The loans, requests and bystanders of a market. Nodes are named by their numbers in the graph.
@@ -178,7 +178,7 @@ impl Market<'_> {
     /// circulation to cycles that they may not pay for.
     pub(crate) fn withdraw_waiting_bids(&mut self) {
         for ((node, _), open) in self.lenders.requests.clone() {
-            let member = self.network.map.key(node).into();
+            let member = self.network.map.key(node);
             let is_planned = self.circles.iter().any(|circle| circle.members.contains_key(&member));
             if is_planned {
                 self.withdraw_bid(member, open.channel);

@@ -7,8 +7,8 @@ use crate::group::network::Side;
 use crate::group::score::search::Risks;
 use crate::search::graph::Policy;
 use debal_fees::announced::{BALANCE_PER_LIMIT_PERCENT, is_marked};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::cycles::lending::{Lending, Loan};
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

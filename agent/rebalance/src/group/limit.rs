@@ -1,8 +1,7 @@
 //! A limit that stops or slows a correction, and its description for the operator.
 
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::cycles::lending::WAIT_EPOCHS;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 
 /// A longer list would hide the first step.
 const DESCRIBED: usize = 3;
@@ -195,7 +194,7 @@ mod tests {
     use super::*;
 
     fn describe(kind: LimitKind) -> String {
-        Limit::describe(&[Limit { member: [2; 33].into(), kind }], &|_| "ada".to_owned())
+        Limit::describe(&[Limit { member: NodeKey([2; 33]), kind }], &|_| "ada".to_owned())
     }
 
     #[test]

@@ -10,8 +10,8 @@ use crate::group::refusals::Refusals;
 use crate::group::scoring::Scoring;
 use crate::search::estimator::{Beliefs, Witness};
 use debal_protocol::cycles::limits::{DEBT_MSAT, PLAN_CYCLES};
-use debal_protocol::cycles::{Cycle, CycleLimit, NodeKey, Scorer, Summary, Tiers, Urgency};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{Cycle, CycleLimit, Scorer, Summary, Tiers, Urgency};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A second cycle does not use a channel whose first is less likely than this to pass it: both
@@ -182,7 +182,7 @@ impl<'a> Market<'a> {
         }
         let key = self.network.map.key(node);
         let member = Member {
-            key: key.into(),
+            key,
             summary,
 
             budget_msat: summary.budget_sat.saturating_mul(1_000),

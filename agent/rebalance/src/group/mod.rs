@@ -84,8 +84,8 @@ use crate::engine::journal::{self, JournalError};
 use crate::engine::moves;
 use crate::engine::node::Graph;
 use crate::search::estimator::{Beliefs, ModelGraph, Way};
-use debal_protocol::cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{Cycle, Observation, PlanRequest, Summary, Urgency};
+use debal_types::{ChannelId, NodeKey};
 use failures::FailureHistory;
 use network::Network;
 use score::search::Risks;
@@ -125,7 +125,7 @@ impl Planner {
     pub fn new(me: NodeKey, state: Option<&Path>) -> Self {
         Self {
             me,
-            directory: state.map(|state| moves::place(state, &me.into())),
+            directory: state.map(|state| moves::place(state, &me)),
             network: Arc::new(Network::new(&Graph::default())),
             beliefs: Beliefs::default(),
             prior: Prior::default(),

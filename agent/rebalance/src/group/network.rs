@@ -3,8 +3,7 @@
 use crate::engine::node::Graph;
 use crate::search::estimator::{ModelGraph, Way};
 use crate::search::graph::{Arc, Edge, Map, Policy};
-use debal_protocol::cycles::NodeKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::HashMap;
 
 /// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.
@@ -56,7 +55,7 @@ fn with_missing_policies(edge: &Edge) -> Edge {
 impl Network {
     pub(crate) fn new(graph: &Graph) -> Self {
         let edges: Vec<Edge> = graph.edges.iter().map(with_missing_policies).collect();
-        let map = Map::new([0; 33], &edges);
+        let map = Map::new(NodeKey([0; 33]), &edges);
         let arcs =
             (0u32..).zip(map.arcs()).step_by(2).map(|(number, arc)| (arc.id, number)).collect();
         let model = ModelGraph::new(&map).into();
@@ -99,11 +98,11 @@ impl Network {
     }
 
     pub(crate) fn node(&self, key: NodeKey) -> Option<u32> {
-        self.map.node(&key.into())
+        self.map.node(&key)
     }
 
     pub(crate) fn sender(&self, number: u32) -> NodeKey {
-        self.map.key(self.arc(number).from).into()
+        self.map.key(self.arc(number).from)
     }
 
     /// The other end of one of a member's channels.

@@ -13,7 +13,8 @@ use crate::group::score::loans::LoanArcs;
 use crate::group::score::search::{Risks, Search};
 use crate::group::terms::{self, PricedCycle, SkipReason};
 use debal_protocol::cycles::limits::{HOPS, PLAN_CYCLES, ROUNDS};
-use debal_protocol::cycles::{Cycle, NodeKey, PlanRequest, Summary};
+use debal_protocol::cycles::{Cycle, PlanRequest, Summary};
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

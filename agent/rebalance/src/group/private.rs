@@ -49,7 +49,7 @@ impl PrivateGraph {
             let name = ChannelId(hop.id);
             let Some(channel) = self.channels.get(&name) else { continue };
             let [first, second] = channel.forwarding;
-            let sender = if channel.ends[0] == hop.to.into() { second } else { first };
+            let sender = if channel.ends[0] == hop.to { second } else { first };
             hop.id = self.own_ids.get(&name).map_or(sender.id, |own| own.0);
         }
     }
@@ -59,12 +59,13 @@ impl PrivateGraph {
 mod tests {
     use super::*;
     use crate::group::rebate_route;
+    use debal_protocol::cycles::FeePolicy;
     use debal_protocol::cycles::private::private_name;
-    use debal_protocol::cycles::{FeePolicy, NodeKey};
+    use debal_types::NodeKey;
     use std::collections::BTreeSet;
 
     fn key(node: u8) -> NodeKey {
-        [node; 33].into()
+        NodeKey([node; 33])
     }
 
     fn name(node: u8) -> ChannelId {

@@ -2,7 +2,8 @@
 
 use crate::group::network::Network;
 use crate::search::graph::{Arc, Edge, Hop, Map};
-use debal_protocol::cycles::{NodeKey, rebate_fee_cap_msat};
+use debal_protocol::cycles::rebate_fee_cap_msat;
+use debal_types::NodeKey;
 use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -48,9 +49,9 @@ pub fn rebate_route(
     msat: u64,
     max_fee_msat: u64,
 ) -> Option<Vec<Hop>> {
-    let map = Map::new([0; 33], edges);
-    let debtor = map.node(&debtor.into())?;
-    let creditor = map.node(&creditor.into())?;
+    let map = Map::new(NodeKey([0; 33]), edges);
+    let debtor = map.node(&debtor)?;
+    let creditor = map.node(&creditor)?;
     let Found::Route(arcs) = search(&map, Rebate { debtor, creditor, msat }, max_fee_msat) else {
         return None;
     };
@@ -174,13 +175,13 @@ mod tests {
         Edge {
             id: u16::from_be_bytes([from, to]).into(),
             capacity_sat: 1_000_000,
-            ends: [[from; 33], [to; 33]],
+            ends: [NodeKey([from; 33]), NodeKey([to; 33])],
             policies: [Some(Policy { base_msat, max_msat: u64::MAX, ..Policy::default() }); 2],
         }
     }
 
     fn hops(edges: &[Edge], creditor: u8) -> Option<usize> {
-        let route = rebate_route(edges, [1; 33].into(), [creditor; 33].into(), 500_000, 5_000);
+        let route = rebate_route(edges, NodeKey([1; 33]), NodeKey([creditor; 33]), 500_000, 5_000);
         route.map(|hops| hops.len())
     }
 

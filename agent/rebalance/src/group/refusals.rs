@@ -4,8 +4,8 @@
 
 use crate::group::Planner;
 use crate::group::network::Side;
-use debal_protocol::cycles::{Cycle, NodeKey};
-use debal_types::ChannelId;
+use debal_protocol::cycles::Cycle;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A refused route is avoided for this long, which gives gossip time to reach both nodes.

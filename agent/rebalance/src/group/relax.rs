@@ -14,8 +14,8 @@ use crate::search::graph::{Arc, Policy};
 use debal_protocol::cycles::lending::{Lending, Loan};
 use debal_protocol::cycles::limits::HOP_MSAT;
 use debal_protocol::cycles::participation::Participation;
-use debal_protocol::cycles::{Credit, NodeKey, PlanRequest, rebate_fee_cap_msat};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{Credit, PlanRequest, rebate_fee_cap_msat};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A rebate may pay 1 % for all of its hops, so a fee above this is the cause, and not the credit.

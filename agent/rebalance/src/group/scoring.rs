@@ -3,8 +3,8 @@
 use crate::group::Planner;
 use debal_learn::gnn::balances::BalanceModel;
 use debal_learn::gnn::demand::DemandGnn;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::cycles::demand::Forecaster;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

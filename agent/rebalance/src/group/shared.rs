@@ -5,8 +5,7 @@ use crate::engine::node::Graph;
 use crate::group::Planner;
 use crate::group::failures::Source;
 use crate::group::network::Network;
-use debal_protocol::cycles::NodeKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -102,10 +101,15 @@ mod tests {
     fn the_state_directory_carries_no_balance_from_one_group_to_another() {
         let directory = tempfile::tempdir().unwrap();
         let policies = [Some(Policy::default()); 2];
-        let edge = Edge { id: 7, capacity_sat: 1_000_000, ends: [[2; 33], [3; 33]], policies };
+        let edge = Edge {
+            id: 7,
+            capacity_sat: 1_000_000,
+            ends: [NodeKey([2; 33]), NodeKey([3; 33])],
+            policies,
+        };
         let graph = IndexedGraph::new(&Graph { edges: vec![edge], ..Graph::default() });
         let planner = || {
-            let mut planner = Planner::new([1; 33].into(), Some(directory.path()));
+            let mut planner = Planner::new(NodeKey([1; 33]), Some(directory.path()));
             planner.set_indexed_graph(graph.clone(), NOW_S);
             planner
         };
@@ -115,11 +119,11 @@ mod tests {
             ..Summary::default()
         };
         let mut informed = planner();
-        informed.learn_summary([2; 33].into(), &summary, NOW_S);
+        informed.learn_summary(NodeKey([2; 33]), &summary, NOW_S);
         informed.sync(NOW_S).unwrap();
 
         let known_channels = |mut planner: Planner, foreign: u8| {
-            planner.sync_except(&[[foreign; 33].into()].into(), NOW_S).unwrap();
+            planner.sync_except(&[NodeKey([foreign; 33])].into(), NOW_S).unwrap();
             planner.beliefs.known_channels().len()
         };
         assert_eq!(known_channels(planner(), 2), 0);

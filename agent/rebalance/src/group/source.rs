@@ -26,7 +26,7 @@ impl Planner {
         let bound = self.beliefs.bound(self.network.way(number), now_s);
 
         // A member publishes balances also when it offers nothing.
-        let publishes = |node: u32| self.heard.contains_key(&self.network.map.key(node).into());
+        let publishes = |node: u32| self.heard.contains_key(&self.network.map.key(node));
         let bucket_sat = arc.capacity_sat / u64::from(BUCKETS);
         let is_narrow = bound.high_sat.saturating_sub(bound.low_sat) <= 2 * bucket_sat;
 
@@ -44,7 +44,7 @@ impl Planner {
     /// The source of each of [`Self::hop_probabilities_ppm`].
     #[must_use]
     pub fn hop_sources(&self, cycle: &Cycle, now_s: u64) -> Vec<HopSource> {
-        let is_party = |node: u32| cycle.party(self.network.map.key(node).into()).is_some();
+        let is_party = |node: u32| cycle.party(self.network.map.key(node)).is_some();
         let source = |(number, hop): (u32, &Hop)| {
             let arc = self.network.arc(number);
             if is_party(arc.from) || is_party(arc.to) {

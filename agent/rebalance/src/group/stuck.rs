@@ -6,10 +6,9 @@
 
 use crate::group::Planner;
 use crate::group::failures::REPORTED_S;
-use crate::search::graph::Key;
 use crate::search::stuck::{PendingRoute, StuckRoutes};
-use debal_protocol::cycles::{Attempt, Cycle, NodeKey, Outcome};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{Attempt, Cycle, Outcome};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug)]
@@ -26,7 +25,7 @@ pub(crate) struct StuckPayments {
     cycles: Vec<Attempt>,
     reported: Vec<ReportedCycle>,
     /// The node itself, and the members that it trusts.
-    trusted: BTreeSet<Key>,
+    trusted: BTreeSet<NodeKey>,
 }
 
 impl StuckPayments {
@@ -56,7 +55,7 @@ impl Planner {
 
     /// Replaces the members that the operator trusts.
     pub fn set_trusted(&mut self, members: BTreeSet<NodeKey>) {
-        self.stuck.trusted = members.into_iter().chain([self.me]).map(Key::from).collect();
+        self.stuck.trusted = members.into_iter().chain([self.me]).collect();
     }
 
     /// The reason not to open a cycle while one of our payments is stuck, if there is one.
@@ -89,7 +88,7 @@ impl Planner {
             forwarded.map(|attempt| &attempt.cycle).chain(reported.map(|reported| &reported.cycle));
 
         let is_inside = |arc: &u32| {
-            let ends = [*arc, *arc ^ 1].map(|arc| Key::from(self.network.sender(arc)));
+            let ends = [*arc, *arc ^ 1].map(|arc| self.network.sender(arc));
             ends.iter().all(|end| self.stuck.trusted.contains(end))
         };
         for cycle in others {

@@ -12,7 +12,8 @@ use crate::group::score::search::ONLINE;
 use crate::group::worth;
 use amounts::Forwarder;
 use debal_protocol::cycles::limits::HOP_MSAT;
-use debal_protocol::cycles::{Cycle, NodeKey, Party, Tiers};
+use debal_protocol::cycles::{Cycle, Party, Tiers};
+use debal_types::NodeKey;
 use shares::SharedCosts;
 
 /// No cycle is tried that is less likely to succeed.

@@ -9,13 +9,13 @@ use crate::search::graph::{Edge, Map, Policy};
 use debal_protocol::cycles::{
     AmountTag, ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier,
 };
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 
 const NOW_S: u64 = 1_800_000_000;
 const CAPACITY_SAT: u64 = 4_000_000;
 
 fn key(node: u8) -> NodeKey {
-    [node; 33].into()
+    NodeKey([node; 33])
 }
 
 /// Channel `i` is the `i`th edge; `local_sat` is the balance of its first end.
@@ -36,7 +36,7 @@ impl World {
             let policy =
                 |ppm| Policy { base_msat: 1_000, ppm, delta: 80, max_msat, ..Policy::default() };
             let policies = [Some(policy(ppm)), Some(policy(back_ppm))];
-            let ends = [[one; 33], [other; 33]];
+            let ends = [NodeKey([one; 33]), NodeKey([other; 33])];
             world.edges.push(Edge { id, capacity_sat: CAPACITY_SAT, ends, policies });
             world.local_sat.push(CAPACITY_SAT * percent / 100);
         }
@@ -52,7 +52,7 @@ impl World {
     fn summary(&self, (node, bid, ask): (u8, u32, u32), epoch: u64) -> Summary {
         let half = CAPACITY_SAT / 2;
         let channels = self.edges.iter().zip(&self.local_sat).filter_map(|(edge, first)| {
-            let end = edge.ends.iter().position(|end| *end == [node; 33])?;
+            let end = edge.ends.iter().position(|end| *end == NodeKey([node; 33]))?;
             let local = if end == 0 { *first } else { CAPACITY_SAT - first };
             let mut channel = ChannelSummary::new(ChannelId(edge.id), local, CAPACITY_SAT);
             let lack = half.saturating_sub(local);
@@ -132,7 +132,7 @@ impl World {
         for ((hop, htlc), sender) in (0..).zip(&cycle.hops).zip(planner.nodes(cycle).unwrap()) {
             let index = htlc.channel.0 as usize;
             let sat = htlc.amount_msat / 1_000;
-            let forward = NodeKey::from(self.edges[index].ends[0]) == sender;
+            let forward = NodeKey(self.edges[index].ends[0].0) == sender;
             let left =
                 if forward { after[index].checked_sub(sat) } else { Some(after[index] + sat) };
             match left.filter(|left| *left <= CAPACITY_SAT) {
@@ -362,7 +362,7 @@ fn an_opener_rejects_routes_that_differ_from_its_graph() {
     assert_eq!(with(|edge| policy(edge).ppm = 20), RouteError::Overpaid(channel));
     assert_eq!(with(|edge| policy(edge).max_msat = 9), RouteError::Unusable(channel));
     assert_eq!(with(|edge| edge.id = 99), RouteError::Disconnected(channel));
-    assert_eq!(with(|edge| edge.ends[1] = [6; 33]), RouteError::NotACycle);
+    assert_eq!(with(|edge| edge.ends[1] = NodeKey([6; 33])), RouteError::NotACycle);
     let hops = cycle.hops.to_vec();
     let mut parties = cycle.parties.to_vec();
     parties[1].node = key(4);
@@ -451,10 +451,10 @@ fn what_is_imported_from_the_node_changes_neither_observations_nor_plans() {
         let state = tempfile::tempdir().unwrap();
         // What a circular payment of member 1 leaves in the state directory.
         let mut found = Beliefs::default();
-        found.import(&Map::new([1; 33], &world.edges), results, NOW_S);
+        found.import(&Map::new(NodeKey([1; 33]), &world.edges), results, NOW_S);
         let lone_chance = found.chance(way(1), 100_000, NOW_S);
         found.passed(way(1), 1_234_567, NOW_S);
-        let journal = journal::Journal::open(&moves::place(state.path(), &[1; 33]), NOW_S);
+        let journal = journal::Journal::open(&moves::place(state.path(), &NodeKey([1; 33])), NOW_S);
         journal.unwrap().learn(&found, &[], NOW_S).unwrap();
         let mut leader = world.planner(1, Some(state.path()));
         leader.sync(NOW_S).unwrap();
@@ -494,7 +494,7 @@ fn no_observation_names_a_private_channel_of_other_members() {
 fn findings_pass_from_one_members_lone_path_to_anothers() {
     let world = apart(1);
     let state = tempfile::tempdir().unwrap();
-    let place = |node: u8| moves::place(state.path(), &[node; 33]);
+    let place = |node: u8| moves::place(state.path(), &NodeKey([node; 33]));
     let way = |id| Way { id, capacity_sat: CAPACITY_SAT, back: false };
     let [mut one, mut two] = [1, 2].map(|node| world.planner(node, Some(state.path())));
     one.sync(NOW_S).unwrap();

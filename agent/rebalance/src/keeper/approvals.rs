@@ -13,7 +13,6 @@ use crate::keeper::config::Terms;
 use crate::keeper::preview::OfferPreview;
 use crate::keeper::requests::AnsweredRequest;
 use crate::keeper::survey::{Verdict, VerdictDetails};
-use crate::search::names::hex;
 use debal_liquidity::{Method, Policy, Proposal, Remaining};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -299,6 +298,6 @@ impl ApprovalQueue {
     /// The node's public key in hex; `None` before the first pass.
     #[must_use]
     pub fn node(&self) -> Option<String> {
-        self.state().last_pass.as_ref().map(|picture| hex(&picture.info.key))
+        self.state().last_pass.as_ref().map(|picture| picture.info.key.to_string())
     }
 }

@@ -7,7 +7,7 @@ use crate::keeper::outages::{Link, Outages};
 use crate::keeper::pass::{Deletion, OwnRecords};
 use crate::keeper::survey::{Survey, channel_state};
 use crate::keeper::{Event, GroupOffers, GroupTerms};
-use crate::search::graph::{Edge, Key};
+use crate::search::graph::Edge;
 use debal_fees::announced::{BALANCE_PER_LIMIT_PERCENT, is_marked};
 use debal_fees::learn::traffic::{OwnDemand, OwnFlow};
 use debal_liquidity::capacity::{
@@ -16,6 +16,7 @@ use debal_liquidity::capacity::{
 };
 use debal_liquidity::{Book, ChannelState};
 use debal_protocol::cycles::lending::WAIT_EPOCHS;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Liquidity reserved for own payments is rounded up to a multiple of the capacity divided by this
@@ -163,7 +164,7 @@ impl CapacityReading {
         }
 
         let channels = self.reading.channels.iter().map(|access| &access.channel);
-        let lent = channels.filter(|channel| limits.bands.contains_key(&channel.peer.into()));
+        let lent = channels.filter(|channel| limits.bands.contains_key(&channel.peer));
 
         self.reading.lent = lent.map(|channel| channel.id).collect();
         self.reading.loan_wait_s = terms.partners.epoch_s.saturating_mul(WAIT_EPOCHS);
@@ -176,7 +177,7 @@ impl CapacityReading {
         }
 
         let channels = self.reading.channels.iter().map(|access| &access.channel);
-        let listed = channels.filter(|channel| ring.nodes.contains(&channel.peer.into()));
+        let listed = channels.filter(|channel| ring.nodes.contains(&channel.peer));
         self.reading.lent.extend(listed.map(|channel| channel.id));
         self.reading.loan_wait_s = ring.epoch_s.saturating_mul(WAIT_EPOCHS);
     }
@@ -282,7 +283,7 @@ fn covers(limit_msat: u64, channel: &Channel) -> bool {
     (limit_msat / 1_000).saturating_mul(percent) / 100 >= channel.can_receive_sat
 }
 
-fn max_htlc_sat(edge: &Edge, peer: &Key) -> ByDirection<Option<u64>> {
+fn max_htlc_sat(edge: &Edge, peer: &NodeKey) -> ByDirection<Option<u64>> {
     ByDirection::from_fn(|direction| {
         let mut sides = edge.ends.iter().zip(edge.policies);
         let (_, policy) =
@@ -330,8 +331,8 @@ impl Survey<'_> {
     }
 
     /// The capacity of each peer's channels with other nodes.
-    fn onward_capacities_sat(&self) -> BTreeMap<Key, u64> {
-        let mut onward_sat: BTreeMap<Key, u64> =
+    fn onward_capacities_sat(&self) -> BTreeMap<NodeKey, u64> {
+        let mut onward_sat: BTreeMap<NodeKey, u64> =
             self.node.channels.iter().map(|channel| (channel.peer, 0)).collect();
         for edge in &self.node.graph.edges {
             let is_enabled = edge.policies.iter().flatten().any(|policy| !policy.disabled);

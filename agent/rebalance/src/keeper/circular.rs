@@ -12,14 +12,13 @@ use crate::keeper::parallel::substitutes;
 use crate::keeper::runner::{Done, Keeper, KeeperError};
 use crate::keeper::snapshot::STUCK_AFTER_S;
 use crate::keeper::survey::{channel_state, held_channels};
-use crate::search::graph::Key;
-use crate::search::names::hex;
 use crate::search::report::{Attempt, ppm};
 use crate::search::session::Budget;
 use crate::search::{RunNode, run};
 use crate::{Options, Request};
 use debal_liquidity::payback::Bought;
 use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// The options of a route search. The caller sets the channels and the fee limit.
@@ -40,7 +39,7 @@ impl Keeper<'_> {
     /// Closes the reservations of interrupted circular payments. The budget counts each as paid
     /// now, at its maximum cost; the payback limit counts the fees in the payment journal of
     /// `node`.
-    pub(crate) fn close_interrupted(&self, node: &Key, now_s: u64) -> Result<(), BookError> {
+    pub(crate) fn close_interrupted(&self, node: &NodeKey, now_s: u64) -> Result<(), BookError> {
         self.approvals.update(|book| {
             let open: Vec<_> =
                 book.reservations().filter(|it| it.method == Method::Circular).collect();
@@ -181,9 +180,10 @@ impl Keeper<'_> {
                 return Err(Reason::Cooldown(Method::Circular));
             }
 
-            let target_peer = hex(&target.peer);
+            let target_peer = target.peer.to_string();
             let target_pause = book.backoffs.target_pause(&target_peer, now_s);
-            let pair_pause = book.backoffs.pair_pause(&hex(&source.peer), &target_peer, now_s);
+            let pair_pause =
+                book.backoffs.pair_pause(&source.peer.to_string(), &target_peer, now_s);
             target_pause.or(pair_pause).map_or(Ok(()), Err)
         })
     }
@@ -199,7 +199,8 @@ impl Keeper<'_> {
         let send_limit_sat = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
 
         let backoffs = self.approvals.book(|book| book.read().backoffs.clone());
-        let source_htlcs = backoffs.source_htlcs(&hex(&source.peer), &hex(&target.peer), now_s);
+        let source_htlcs =
+            backoffs.source_htlcs(&source.peer.to_string(), &target.peer.to_string(), now_s);
 
         let mut options = search_options(policy);
         options.send_limits_sat = BTreeMap::from([(source.id, send_limit_sat)]);

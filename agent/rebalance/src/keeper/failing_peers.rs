@@ -2,17 +2,16 @@
 
 use crate::engine::Outcome;
 use crate::keeper::limits::PaymentChannels;
-use crate::search::graph::Key;
-use crate::search::names::{hex, parse_key};
 use crate::search::report::RunResult;
 use debal_liquidity::ChannelState;
 use debal_liquidity::backoff::{Backoffs, FailedHtlcs};
+use debal_types::NodeKey;
 
 /// The hops over which a target's peer has refused HTLCs in its present period.
-pub(crate) fn refused_hops(backoffs: &Backoffs, peer: Key, now_s: u64) -> Vec<[Key; 2]> {
-    let backoff = backoffs.target_period(&hex(&peer), now_s);
+pub(crate) fn refused_hops(backoffs: &Backoffs, peer: NodeKey, now_s: u64) -> Vec<[NodeKey; 2]> {
+    let backoff = backoffs.target_period(&peer.to_string(), now_s);
     let nodes = backoff.into_iter().flat_map(|backoff| &backoff.failed.previous_nodes);
-    nodes.filter_map(|node| Some([parse_key(node)?, peer])).collect()
+    nodes.filter_map(|node| Some([node.parse::<NodeKey>().ok()?, peer])).collect()
 }
 
 /// Records how the two peers of a run have treated its HTLCs.
@@ -22,8 +21,8 @@ pub(crate) fn record_run(
     result: &RunResult,
     now_s: u64,
 ) {
-    let source = hex(&channels.source.peer);
-    let target = hex(&channels.target.peer);
+    let source = channels.source.peer.to_string();
+    let target = channels.target.peer.to_string();
     let has_forwarded = |channel: &ChannelState| {
         result.peer_failures.get(&channel.id).is_some_and(|failures| failures.has_forwarded)
     };
@@ -49,14 +48,14 @@ fn failed_htlcs(channel: &ChannelState, result: &RunResult) -> Option<FailedHtlc
 
     // Only a target has a shortfall. On Core Lightning, only the report has aliases.
     let cause = result.shortfalls.get(&channel.id).map(|shortfall| shortfall.reason.text.clone());
-    let peer = hex(&channel.peer);
+    let peer = channel.peer.to_string();
     let row = result.report.channels.iter().find(|row| row.peer == peer);
     let alias = row.map_or(&channel.alias, |row| &row.name);
 
     Some(FailedHtlcs {
         count: failures.htlcs,
         is_stuck: result.attempts.iter().any(|attempt| attempt.payment.outcome == Outcome::Hangs),
-        previous_nodes: failures.previous_nodes.iter().map(hex).collect(),
+        previous_nodes: failures.previous_nodes.iter().map(NodeKey::to_string).collect(),
         cause: cause.unwrap_or_else(|| format!("{alias} has forwarded none of the last HTLCs")),
     })
 }

@@ -5,10 +5,11 @@
 
 use crate::engine::node::{Channel, FailureReason, Graph};
 use crate::engine::payer::Result;
-use crate::engine::{ChannelId, NodeKey, Payer, Resolution};
+use crate::engine::{ChannelId, Payer, Resolution};
 use crate::search::GraphSource;
-use crate::search::graph::{Edge, Hop, Key, Policy};
+use crate::search::graph::{Edge, Hop, Policy};
 use async_trait::async_trait;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -26,7 +27,7 @@ const MEMBER_READS_PER_EPOCH: u64 = 10;
 #[derive(Clone, Debug)]
 pub struct PlanningGroup {
     /// The other members that are online.
-    pub members: Vec<Key>,
+    pub members: Vec<NodeKey>,
     /// The length of an epoch.
     pub epoch_s: u64,
 }
@@ -64,7 +65,7 @@ struct State {
 /// The result of a query for single channels.
 struct GraphPart {
     /// The nodes of which it has every public channel.
-    nodes: BTreeSet<Key>,
+    nodes: BTreeSet<NodeKey>,
     edges: Vec<Edge>,
 }
 
@@ -111,7 +112,7 @@ impl GraphCache {
 
     /// The alias that a node has announced, unsanitised.
     #[must_use]
-    pub fn alias_of(&self, node: &Key) -> Option<String> {
+    pub fn alias_of(&self, node: &NodeKey) -> Option<String> {
         let state = self.state();
         let names = &state.cached.as_ref()?.graph.names;
         names.iter().find(|(key, _)| key == node).map(|(_, alias)| alias.clone())
@@ -119,7 +120,7 @@ impl GraphCache {
 
     /// The cached channels that have both ends among `nodes`.
     #[must_use]
-    pub fn edges_among(&self, nodes: &BTreeSet<Key>) -> Vec<Edge> {
+    pub fn edges_among(&self, nodes: &BTreeSet<NodeKey>) -> Vec<Edge> {
         let state = self.state();
         let edges = state.cached.iter().flat_map(|cached| &cached.graph.edges);
         edges.filter(|edge| edge.ends.iter().all(|end| nodes.contains(end))).copied().collect()
@@ -202,7 +203,7 @@ impl GraphCache {
     pub(crate) async fn read(
         &self,
         node: &dyn Payer,
-        me: &Key,
+        me: &NodeKey,
         channels: &[Channel],
         purpose: Purpose,
         now_s: u64,
@@ -216,7 +217,7 @@ impl GraphCache {
         }
         let nodes = self.state().nodes_to_read(channels, now_s);
         let suspects = self.state().cached.as_ref().map(|cached| cached.suspects.clone());
-        let nodes: Vec<NodeKey> = nodes.into_iter().map(NodeKey::from).collect();
+        let nodes: Vec<NodeKey> = nodes.into_iter().collect();
         let suspects: Vec<ChannelId> = suspects.into_iter().flatten().map(ChannelId).collect();
 
         // An error about one channel must not end the pass.
@@ -247,7 +248,7 @@ impl GraphCache {
             edges.extend(node.edges(&ends, &[]).await?.unwrap_or_default());
             nodes.extend(ends);
         }
-        Ok(Some(GraphPart { nodes: nodes.into_iter().map(Key::from).collect(), edges }))
+        Ok(Some(GraphPart { nodes: nodes.into_iter().collect(), edges }))
     }
 
     async fn refresh(&self, node: &dyn Payer, channels: &[Channel], now_s: u64) -> Result<Graph> {
@@ -310,10 +311,10 @@ impl State {
 
     /// The nodes whose channels to query: the peers of our new channels and, periodically, the
     /// group's online members.
-    fn nodes_to_read(&mut self, channels: &[Channel], now_s: u64) -> Vec<Key> {
+    fn nodes_to_read(&mut self, channels: &[Channel], now_s: u64) -> Vec<NodeKey> {
         let Some(cached) = &mut self.cached else { return Vec::new() };
         let new = channels.iter().filter(|channel| !cached.own.contains(&channel.id));
-        let mut nodes: BTreeSet<Key> = new.map(|channel| channel.peer).collect();
+        let mut nodes: BTreeSet<NodeKey> = new.map(|channel| channel.peer).collect();
         if let Some(group) = &self.group
             && age_s(cached.members_read_s, now_s) >= group.epoch_s / MEMBER_READS_PER_EPOCH
         {
@@ -327,10 +328,10 @@ impl State {
         let cached = self.cached.iter().filter(|_| !channels.is_empty());
         let edges = cached.flat_map(|cached| &cached.graph.edges);
         let ends = edges.filter(|edge| channels.contains(&edge.id)).flat_map(|edge| edge.ends);
-        ends.collect::<BTreeSet<Key>>().into_iter().map(NodeKey::from).collect()
+        ends.collect::<BTreeSet<NodeKey>>().into_iter().collect()
     }
 
-    fn merge(&mut self, me: &Key, channels: &[Channel], part: GraphPart) -> Option<Graph> {
+    fn merge(&mut self, me: &NodeKey, channels: &[Channel], part: GraphPart) -> Option<Graph> {
         let GraphPart { nodes, edges } = part;
         let cached = self.cached.as_mut()?;
         cached.own = channels.iter().map(|channel| channel.id).collect();
@@ -375,7 +376,7 @@ impl State {
 }
 
 impl Cached {
-    fn correct(&mut self, channel: u64, sender: &Key, update: Policy) {
+    fn correct(&mut self, channel: u64, sender: &NodeKey, update: Policy) {
         let Some(edge) = self.graph.edges.iter_mut().find(|edge| edge.id == channel) else {
             return;
         };

@@ -4,12 +4,11 @@
 use crate::keeper::config::part;
 use crate::keeper::offers::{GroupOffers, GroupTerms};
 use crate::keeper::survey::Survey;
-use crate::search::graph::Key;
 use debal_liquidity::{ChannelState, GoalScope, Mode, Need, Request};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::cycles::lending::{
     Band, CorrectionState, Lending, LendingLimits, RequestTarget,
 };
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An empty balance range, which permits no loan: for a peer excluded in both directions.
@@ -41,8 +40,8 @@ pub struct PeerSupport {
 }
 
 impl PeerSupport {
-    pub(crate) fn of(&self, peer: Key) -> GroupSupport {
-        self.listed.get(&peer.into()).copied().unwrap_or(self.others)
+    pub(crate) fn of(&self, peer: NodeKey) -> GroupSupport {
+        self.listed.get(&peer).copied().unwrap_or(self.others)
     }
 }
 
@@ -101,8 +100,8 @@ impl GroupOffers {
 impl Survey<'_> {
     /// The progress of group cycles on the open request for the channels with `peer`; the default
     /// if there is no request.
-    pub(crate) fn correction(&self, peer: Key) -> CorrectionState {
-        self.corrections.get(&peer.into()).copied().unwrap_or_default()
+    pub(crate) fn correction(&self, peer: NodeKey) -> CorrectionState {
+        self.corrections.get(&peer).copied().unwrap_or_default()
     }
 
     /// The limits of the loans that accompany `offers`; `None` if the node does not lend.
@@ -133,10 +132,10 @@ impl Survey<'_> {
                 limits.forward_counts.insert(peer, self.forward_count(&offer.channels));
             }
 
-            if band != CLOSED && self.policy.effects(&peer.into()).finishes_requests {
-                let request = self.peer_request(peer.into(), band, needs);
+            if band != CLOSED && self.policy.effects(&peer).finishes_requests {
+                let request = self.peer_request(peer, band, needs);
                 limits.requests.extend(request.map(|target| (peer, target)));
-                balanced.extend(self.channels_with(peer.into()));
+                balanced.extend(self.channels_with(peer));
             }
         }
 
@@ -149,7 +148,7 @@ impl Survey<'_> {
     /// that the lending limits in `band` permit.
     fn peer_request(
         &self,
-        peer: Key,
+        peer: NodeKey,
         band: Band,
         needs: &BTreeMap<u64, Need>,
     ) -> Option<RequestTarget> {
@@ -184,7 +183,7 @@ impl Survey<'_> {
         let mut sends = true;
         let mut receives = true;
 
-        for channel in self.channels_with(peer.into()) {
+        for channel in self.channels_with(peer) {
             if !channel.online || channel.stuck {
                 return None;
             }
@@ -232,7 +231,7 @@ impl Survey<'_> {
     /// listed node without an agent lends nothing back, so its channels keep that protection.
     fn expected_sales_sat(&self, terms: &GroupTerms, channel: &ChannelState) -> u64 {
         let is_only_listed = self.policy.goal_scope == GoalScope::Members
-            && !terms.partners.trusted.contains(&channel.peer.into());
+            && !terms.partners.trusted.contains(&channel.peer);
 
         if self.policy.balances(&channel.peer) && !is_only_listed {
             0
@@ -248,7 +247,7 @@ impl Survey<'_> {
         let mut width_sat = part(capacity_sat, terms.lend_band_ppm);
         let mut theta_sat = self.policy.thresholds.theta_sat(capacity_sat);
         if terms.trusted_band_ppm > terms.lend_band_ppm
-            && terms.partners.trusted.contains(&channel.peer.into())
+            && terms.partners.trusted.contains(&channel.peer)
         {
             width_sat = part(capacity_sat, terms.trusted_band_ppm);
             theta_sat = theta_sat.saturating_add(part(capacity_sat, THETA_MARGIN_PPM));
@@ -275,7 +274,7 @@ impl Survey<'_> {
         }
     }
 
-    pub(crate) fn channels_with(&self, peer: Key) -> impl Iterator<Item = ChannelState> {
+    pub(crate) fn channels_with(&self, peer: NodeKey) -> impl Iterator<Item = ChannelState> {
         let channels = self.node.channels.iter().filter(move |channel| channel.peer == peer);
         channels.map(|channel| self.state_of(channel))
     }

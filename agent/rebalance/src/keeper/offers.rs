@@ -10,8 +10,8 @@ use crate::keeper::survey::Survey;
 use crate::search::report::ppm;
 use debal_liquidity::{Book, ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
 use debal_protocol::cycles::lending::LendingLimits;
-use debal_protocol::cycles::{LoneQuote, Member, NodeKey, Offer, Tier, Tiers};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{LoneQuote, Member, Offer, Tier, Tiers};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -150,7 +150,7 @@ impl GroupTerms {
         self.has_partners
             && self.support.of(channel.peer) == GroupSupport::Loans
             && !self.partners.trusted.is_empty()
-            && !self.partners.revoked.contains(&channel.peer.into())
+            && !self.partners.revoked.contains(&channel.peer)
             && survey.policy.mode != Mode::Observe
             && survey.policy.effects(&channel.peer).finishes_requests
             && self.offers(survey, channel)
@@ -160,7 +160,7 @@ impl GroupTerms {
     fn approved(&self, survey: &Survey<'_>, channel: &Channel) -> Option<(u32, u64)> {
         let held = survey.book.serving(channel.id, survey.node.now_s);
         let held = held.filter(|it| it.method == Method::Cycle)?;
-        let since = self.costs.iter().filter(|it| it.0 == channel.peer.into() && it.1 >= held.at_s);
+        let since = self.costs.iter().filter(|it| it.0 == channel.peer && it.1 >= held.at_s);
         let left_msat = since.fold(held.max_cost_msat, |left, it| left.saturating_sub(it.2));
         (left_msat >= 1_000).then_some((rate(held.max_ppm), left_msat))
     }
@@ -282,7 +282,7 @@ impl Bidding {
         for channel in &survey.node.channels {
             let (state, need) = (survey.state_of(channel), needs.get(&channel.id));
             offers.source_costs.insert(channel.id, survey.source_costs(&state));
-            by_peer.entry(channel.peer.into()).or_default().push(Offered { channel, state, need });
+            by_peer.entry(channel.peer).or_default().push(Offered { channel, state, need });
         }
         let mut unclaimed = BTreeMap::new();
         for (peer, all) in by_peer {

@@ -4,13 +4,13 @@
 
 use crate::engine::node::Channel;
 use crate::keeper::survey::Survey;
-use crate::search::graph::Key;
 use debal_fees::state::Lack;
 use debal_liquidity::{ChannelState, Deficit, Need, Origin, Policy, Reason};
+use debal_types::NodeKey;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-pub(crate) fn has_own_target(policy: &Policy, id: u64, peer: &Key) -> bool {
+pub(crate) fn has_own_target(policy: &Policy, id: u64, peer: &NodeKey) -> bool {
     let settings = policy.settings.channel(id, peer);
     settings.target_ppm.is_some() || settings.target_sat.is_some()
 }
@@ -29,13 +29,13 @@ pub(crate) fn substitutes(policy: &Policy, pooled: &[ChannelState]) -> Vec<u64> 
 /// Equal for the channels among which the node chooses when it forwards.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Pool {
-    peer: Key,
+    peer: NodeKey,
     base_fee_msat: Option<i64>,
     fee_ppm: Option<i64>,
 }
 
 impl Survey<'_> {
-    fn pool_of(&self, id: u64, peer: Key) -> Pool {
+    fn pool_of(&self, id: u64, peer: NodeKey) -> Pool {
         // See `best_channel` in its `lightningd/peer_htlcs.c`.
         let is_core_lightning = self.state.node.lacks.contains(&Lack::InboundFees);
         let policy = self.local_policy(id).filter(|_| is_core_lightning);
@@ -47,7 +47,7 @@ impl Survey<'_> {
     }
 
     /// The online channels over which the node forwards in place of `id`, including itself.
-    fn pool(&self, id: u64, peer: Key) -> impl Iterator<Item = ChannelState> {
+    fn pool(&self, id: u64, peer: NodeKey) -> impl Iterator<Item = ChannelState> {
         let pool = self.pool_of(id, peer);
         self.channels_with(peer)
             .filter(move |other| other.online && self.pool_of(other.id, peer) == pool)
@@ -110,7 +110,7 @@ impl Survey<'_> {
         sum(&|channel| self.target_sat(channel)).saturating_sub(expected_sat)
     }
 
-    pub(crate) fn pools(&self, peer: &Key) -> bool {
+    pub(crate) fn pools(&self, peer: &NodeKey) -> bool {
         self.policy.effects(peer).pools_parallel_channels
     }
 

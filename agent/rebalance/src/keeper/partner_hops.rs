@@ -2,16 +2,15 @@
 
 use crate::keeper::NodeSnapshot;
 use crate::keeper::lending::Partners;
-use crate::search::graph::Key;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::cycles::lending::{Lending, Loan};
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most that our own payments may move over the channels of trusted members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PartnerHops {
     /// The most that our payments may move over each hop, by its sending and receiving node.
-    limits_sat: BTreeMap<[Key; 2], u64>,
+    limits_sat: BTreeMap<[NodeKey; 2], u64>,
     /// By member. Those of different groups renew their loans at different times.
     usage: BTreeMap<NodeKey, LoanUsage>,
 }
@@ -38,29 +37,29 @@ impl PartnerHops {
             return;
         }
 
-        let mut channels: BTreeMap<[Key; 2], BTreeSet<u64>> = BTreeMap::new();
+        let mut channels: BTreeMap<[NodeKey; 2], BTreeSet<u64>> = BTreeMap::new();
         // Skip our own channels, which are limited by our settings and not by members' loans.
         for edge in node.graph.edges.iter().filter(|edge| !edge.ends.contains(&node.info.key)) {
             let [one, other] = edge.ends;
             for ends @ [partner, _] in [[one, other], [other, one]] {
-                if partners.loans.contains_key(&partner.into()) {
+                if partners.loans.contains_key(&partner) {
                     channels.entry(ends).or_default().insert(edge.id);
                 }
             }
         }
 
         for ([partner, peer], ids) in channels {
-            let published = partners.loans.get(&partner.into()).map_or(&[][..], Lending::loans);
+            let published = partners.loans.get(&partner).map_or(&[][..], Lending::loans);
             let loans = || published.iter().filter(|loan| ids.contains(&loan.channel.0));
             // Otherwise a partner that joins another ring would close routes that we had (M7).
-            let may_be_in_other_group = !partners.trusted.contains(&peer.into())
-                && (partners.partial_lenders.get(&partner.into()))
+            let may_be_in_other_group = !partners.trusted.contains(&peer)
+                && (partners.partial_lenders.get(&partner))
                     .is_some_and(|named| named.is_disjoint(&ids));
             if may_be_in_other_group && loans().next().is_none() {
                 continue;
             }
 
-            let paid_sat = self.usage.get(&partner.into()).map_or(0, |usage| usage.paid_sat);
+            let paid_sat = self.usage.get(&partner).map_or(0, |usage| usage.paid_sat);
             let send_sat = loans().map(harmless_send_sat).min().unwrap_or(0);
             let receive_sat = loans().map(harmless_receive_sat).min().unwrap_or(0);
             self.limit([partner, peer], send_sat.saturating_sub(paid_sat));
@@ -77,13 +76,13 @@ impl PartnerHops {
         }
     }
 
-    fn limit(&mut self, hop: [Key; 2], sat: u64) {
+    fn limit(&mut self, hop: [NodeKey; 2], sat: u64) {
         let limit_sat = self.limits_sat.entry(hop).or_insert(sat);
         *limit_sat = sat.min(*limit_sat);
     }
 
     /// The hops of trusted members whose amount limit a rebalance of `amount_sat` would exceed.
-    pub(crate) fn avoided(&self, amount_sat: u64) -> Vec<[Key; 2]> {
+    pub(crate) fn avoided(&self, amount_sat: u64) -> Vec<[NodeKey; 2]> {
         self.limits_sat.iter().filter(|(_, sat)| **sat < amount_sat).map(|(hop, _)| *hop).collect()
     }
 }

@@ -6,15 +6,14 @@ use crate::keeper::channel_ids::ChannelIds;
 use crate::keeper::pass::Inputs;
 use crate::keeper::survey::{Survey, VerdictDetails, plain};
 use crate::keeper::{Event, PassSummary};
-use crate::search::graph::Key;
-use crate::search::names::hex;
 use debal_fees::state::Forward;
 use debal_liquidity::payback::{
     Account, Activity, Bought, CyclePurchase, INCOME_DAYS, Level, Mark, Outflow, PeerBalance,
     RebateFee, Scope,
 };
 use debal_liquidity::{Book, Need, Policy, fee_text, thousands};
-use debal_protocol::cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, RebatePayment, Tier};
+use debal_protocol::cycles::{Attempt, Member, Offer, PaybackRoom, RebatePayment, Tier};
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;
@@ -38,7 +37,7 @@ fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
     for channel in &inputs.node.channels {
         let reserve_sat = reserves_sat.get(&channel.id).copied().unwrap_or(0);
         let spendable_sat = channel.local_sat.saturating_sub(reserve_sat);
-        let balance = balances.entry(hex(&channel.peer)).or_default();
+        let balance = balances.entry(channel.peer.to_string()).or_default();
         balance.spendable_sat = balance.spendable_sat.saturating_add(spendable_sat);
         for htlc in channel.htlcs.iter() {
             balance.pending_sat = balance.pending_sat.saturating_add(htlc.sat);
@@ -65,7 +64,7 @@ pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) 
         let recent = forwards.iter().filter(|forward| settled_s(forward) > since_s);
         recent.map(fee_msat).fold(0, u64::saturating_add)
     });
-    let mut peers: BTreeMap<u64, &Key> =
+    let mut peers: BTreeMap<u64, &NodeKey> =
         inputs.node.channels.iter().map(|channel| (channel.id, &channel.peer)).collect();
     for channel in &inputs.state.channels {
         if let Some(peer) = channel.switches.confirmed_id.and_then(|id| peers.get(&id).copied()) {
@@ -113,7 +112,6 @@ pub fn mirror_cycles(book: &mut Book, member: &Member, policy: &Policy, now_s: u
         let [channel, _] = attempt.channels;
         let [peer, _] = attempt.peers;
         let [amount_msat, _] = attempt.amounts_msat;
-        let peer = Key::from(peer);
         let bought = Bought::new(amount_msat / 1_000, cost_msat);
         let origin = policy.origin(channel.0, &peer);
         let mut cycle = CyclePurchase::new(attempt.id.to_string(), peer, origin, bought);
@@ -145,11 +143,10 @@ pub fn mirror_rebate_fees(
 pub fn cycle_mark(attempt: &Attempt, policy: &Policy) -> Mark {
     let [channel, _] = attempt.channels;
     let [peer, _] = attempt.peers;
-    let peer = Key::from(peer);
     Mark {
         id: attempt.id.to_string(),
         at_s: attempt.started_ms / 1_000,
-        peer: hex(&peer),
+        peer: peer.to_string(),
         origin: policy.origin(channel.0, &peer),
         share_msat: Some(u64::try_from(attempt.cost_msat()).unwrap_or(0)),
     }
@@ -175,7 +172,7 @@ pub fn cycle_room<'a>(
     }
 
     for (peer, _) in offers.filter(|(_, offer)| offer.has_bid()) {
-        let account = book.peer_payback(&hex(&Key::from(*peer)), &policy.payback, now_s);
+        let account = book.peer_payback(&(*peer).to_string(), &policy.payback, now_s);
         room.by_peer_msat.insert(*peer, account.remaining_msat());
     }
     if !room.by_peer_msat.is_empty() {
@@ -254,7 +251,7 @@ pub(crate) fn take_events(
     let mut is_node_blocking = stops_cycles(book, policy, now_s);
     for (channel, _) in &snapshot.channels {
         let blocked_by = details.get(&channel.id).and_then(|details| details.payback.as_ref());
-        let peer = hex(&channel.peer);
+        let peer = channel.peer.to_string();
         let event = match blocked_by {
             Some(account) if account.level == Level::Node => {
                 is_node_blocking = true;
@@ -283,7 +280,7 @@ fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -
     if policy.payback.scope == Scope::All {
         return None;
     }
-    let account = book.peer_payback(&hex(&channel.peer), &policy.payback, now_s);
+    let account = book.peer_payback(&channel.peer.to_string(), &policy.payback, now_s);
     if account.unrecovered_msat <= account.limit_msat {
         return None;
     }

@@ -8,7 +8,6 @@ use crate::keeper::failing_peers::refused_hops;
 use crate::keeper::parallel::substitutes;
 use crate::keeper::survey::{Survey, percent};
 use crate::keeper::{NodeSnapshot, config};
-use crate::search::names::hex;
 use crate::search::report::{Attempt, Shortfall, ppm};
 use crate::{Quoter, Request, RoutingHistory};
 use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source};
@@ -122,7 +121,7 @@ impl Survey<'_> {
         }
 
         let pause_of = |source: &u64| {
-            backoffs.pair_pause(&hex(&self.node.channel(*source)?.peer), &need.peer, now_s)
+            backoffs.pair_pause(&self.node.channel(*source)?.peer.to_string(), &need.peer, now_s)
         };
         let mut sources = self.sources(need);
         let source_pause = sources.keys().find_map(pause_of);

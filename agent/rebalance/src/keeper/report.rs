@@ -8,7 +8,6 @@ use crate::keeper::book::Pending;
 use crate::keeper::config::{Mode, part};
 use crate::keeper::requests::AnsweredRequest;
 use crate::keeper::survey::{Verdict, percent};
-use crate::search::names::hex;
 use debal_liquidity::payback::Account;
 use debal_liquidity::payback::Scope;
 use debal_liquidity::status::todo::HeldBack;
@@ -51,7 +50,7 @@ impl ApprovalQueue {
             ..Status::default()
         };
         if let Some(pass) = &state.last_pass {
-            status.node = Some(hex(&pass.info.key));
+            status.node = Some(pass.info.key.to_string());
             status.alias = Some(pass.info.name.clone());
             status.height = Some(pass.info.height);
             status.looked_unix_ms = Some(pass.at_s.saturating_mul(1_000));
@@ -156,7 +155,7 @@ impl ApprovalQueue {
         let planned = if waiting.is_empty() { &chosen } else { &waiting };
         let planned_sat = planned.iter().map(|proposal| proposal.quote.amount_sat);
         let account =
-            state.book.read().peer_payback(&hex(&channel.peer), &policy.payback, pass.at_s);
+            state.book.read().peer_payback(&channel.peer.to_string(), &policy.payback, pass.at_s);
         let mut explained = Explanation {
             channel: channel_status(channel, verdict, policy),
             looked_unix_ms: Some(pass.at_s.saturating_mul(1_000)),
@@ -249,7 +248,7 @@ fn stuck_htlc(pass: &PassSummary, stuck: &Pending) -> StuckHtlc {
             amount_msat: msat(stuck.sat),
             expiry: stuck.expiry,
         },
-        peer: found.map(|(channel, _)| hex(&channel.peer)),
+        peer: found.map(|(channel, _)| channel.peer.to_string()),
         since_unix_ms: stuck.since_s.saturating_mul(1_000),
     }
 }
@@ -267,7 +266,7 @@ fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> Chan
         (u128::from(msat(channel.local_sat)) * 86_400_000).checked_div(drain_msat.into());
     ChannelStatus {
         channel: Scid(channel.id),
-        peer: hex(&channel.peer),
+        peer: channel.peer.to_string(),
         alias: Some(channel.name.clone()),
         capacity_msat: msat(channel.capacity_sat),
         local_msat: msat(channel.local_sat),

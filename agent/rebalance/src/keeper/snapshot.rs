@@ -3,8 +3,8 @@
 use crate::engine::node::{Channel, Graph, Info};
 use crate::engine::payer::{Payer, Result};
 use crate::keeper::graph::{GraphCache, Purpose};
-use crate::search::graph::Key;
 use crate::search::targets::HANGS_S;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// The node at one moment.
@@ -37,7 +37,7 @@ impl NodeSnapshot {
 
     /// Fills in missing peer aliases from the graph.
     pub(crate) fn name_peers(&mut self) {
-        let mut unnamed: BTreeMap<Key, Vec<&mut String>> = BTreeMap::new();
+        let mut unnamed: BTreeMap<NodeKey, Vec<&mut String>> = BTreeMap::new();
         for channel in self.channels.iter_mut().filter(|channel| channel.name.is_empty()) {
             unnamed.entry(channel.peer).or_default().push(&mut channel.name);
         }

@@ -67,7 +67,7 @@ impl RebateNode for ClnRebates {
         let read = |channel: debal_lightning::cln::Channel| {
             Some(PrivateChannel {
                 id: channel.channel_id,
-                peer: bytes(&channel.peer)?,
+                peer: channel.peer.parse().ok()?,
                 forward_id: aliases.get(&channel.channel_id).copied().unwrap_or(channel.channel_id),
                 max_forward_msat: channel.our_policy.max_htlc_msat,
                 outpoint: channel.point,
@@ -82,7 +82,7 @@ impl RebateNode for ClnRebates {
         let (secret, hops) = complete_route(invoice, &terms, hops)?;
         let hop = |hop: &Hop| around::Hop {
             channel_id: hop.id,
-            to: hex(&hop.to),
+            to: hop.to.to_string(),
             amount_msat: hop.amount_msat,
             delay: hop.delta,
         };
@@ -129,7 +129,10 @@ impl RebateNode for ClnRebates {
     async fn decode_invoice(&self, invoice: &str) -> Result<DecodedInvoice> {
         check_invoice_text(invoice)?;
         let terms = self.cln.decode(invoice).await?;
-        let (payee, hash) = bytes(&terms.payee)
+        let (payee, hash) = terms
+            .payee
+            .parse()
+            .ok()
             .zip(bytes(&terms.hash))
             .ok_or_else(|| Error::Refused("the invoice has no payee or no hash".to_owned()))?;
         Ok(DecodedInvoice::new(payee, hash, terms.amount_msat, terms.expires_s))

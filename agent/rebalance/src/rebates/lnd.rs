@@ -10,6 +10,7 @@ use crate::search::graph::Hop;
 use async_trait::async_trait;
 use debal_lightning::lnd::payments::rebates::Rebates;
 use debal_lightning::lnd::payments::{self as lnd, Payment, PaymentHash, Preimage};
+use debal_types::NodeKey;
 use futures::StreamExt as _;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,7 +87,7 @@ impl RebateNode for LndRebates {
         let channels = self.lnd.channels().await?.into_iter();
         let read = |(open, aliases): (lnd::OpenChannel, lnd::Aliases)| PrivateChannel {
             id: open.public_id(),
-            peer: open.channel.peer.0,
+            peer: open.channel.peer,
             outpoint: open.channel.point.to_string(),
             forward_id: aliases.local.iter().min().copied().unwrap_or(open.public_id()),
             max_forward_msat: u64::MAX,
@@ -107,7 +108,7 @@ impl RebateNode for LndRebates {
 
         let hop = |hop: &Hop| lnd::Hop {
             channel: hop.id,
-            to: debal_lightning::lnd::NodeKey(hop.to),
+            to: NodeKey(hop.to.0),
             amount_msat: hop.amount_msat,
             expiry: height.saturating_add(hop.delta),
         };
@@ -159,7 +160,7 @@ impl RebateNode for LndRebates {
     async fn decode_invoice(&self, invoice: &str) -> Result<DecodedInvoice> {
         check_invoice_text(invoice)?;
         let terms = self.lnd.decode(invoice).await?;
-        Ok(DecodedInvoice::new(terms.payee.0, terms.hash.0, terms.amount_msat, terms.expires_s))
+        Ok(DecodedInvoice::new(terms.payee, terms.hash.0, terms.amount_msat, terms.expires_s))
     }
 
     async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState> {

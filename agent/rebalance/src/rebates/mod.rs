@@ -12,8 +12,9 @@ pub use cln::ClnRebates;
 pub use lnd::LndRebates;
 
 use crate::engine::node::{Error, Result};
-use crate::search::graph::{Hop, Key};
+use crate::search::graph::Hop;
 use async_trait::async_trait;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
 /// Longest invoice accepted, in bytes.
@@ -51,7 +52,7 @@ impl Forward {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecodedInvoice {
     /// The node that signed the invoice.
-    pub payee: Key,
+    pub payee: NodeKey,
     /// The payment hash.
     pub hash: [u8; 32],
     /// The invoice's amount; 0 if it specifies none.
@@ -63,7 +64,7 @@ pub struct DecodedInvoice {
 impl DecodedInvoice {
     /// Creates a decoded invoice from its fields.
     #[must_use]
-    pub const fn new(payee: Key, hash: [u8; 32], amount_msat: u64, expires_s: u64) -> Self {
+    pub const fn new(payee: NodeKey, hash: [u8; 32], amount_msat: u64, expires_s: u64) -> Self {
         Self { payee, hash, amount_msat, expires_s }
     }
 }
@@ -106,7 +107,7 @@ pub struct PrivateChannel {
     /// The short channel id, as in [`crate::engine::Payer::channels`].
     pub id: u64,
     /// The peer's public key.
-    pub peer: Key,
+    pub peer: NodeKey,
     /// The channel's funding output, `txid:index`.
     pub outpoint: String,
     /// The id by which our node forwards over this channel: our alias, if there is one. lnd and

@@ -4,15 +4,13 @@
 
 use crate::search::adjacency::Links;
 use crate::search::estimator::Way;
+use debal_types::NodeKey;
 use std::collections::HashMap;
 use std::sync::OnceLock;
 
 /// The maximum number of hops of a route. Longer routes take seconds and fail more often.
 pub const MAX_HOPS: usize = 8;
 const MILLION: u64 = 1_000_000;
-
-/// A node's public key.
-pub type Key = [u8; 33];
 
 /// The routing policy of one end of a channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,7 +55,7 @@ pub struct Edge {
     /// The channel's capacity.
     pub capacity_sat: u64,
     /// The public keys of the two nodes.
-    pub ends: [Key; 2],
+    pub ends: [NodeKey; 2],
     /// The policy of each end; `None` if it has announced none.
     pub policies: [Option<Policy>; 2],
 }
@@ -98,7 +96,7 @@ pub struct Hop {
     /// The short channel id.
     pub id: u64,
     /// The public key of the receiving node.
-    pub to: Key,
+    pub to: NodeKey,
     /// The HTLC's amount, including the fees of later hops.
     pub amount_msat: u64,
     /// Blocks from now until this HTLC expires.
@@ -108,8 +106,8 @@ pub struct Hop {
 /// The channel graph, with nodes and channel directions addressed by index.
 #[derive(Clone, Debug, Default)]
 pub struct Map {
-    keys: Vec<Key>,
-    numbers: HashMap<Key, u32>,
+    keys: Vec<NodeKey>,
+    numbers: HashMap<NodeKey, u32>,
     arcs: Vec<Arc>,
     /// The incoming directions of each node.
     entering: Vec<Vec<u32>>,
@@ -123,7 +121,7 @@ pub struct Map {
 impl Map {
     /// Indexes the channels `edges` that have a routing policy; `me` is our node's key.
     #[must_use]
-    pub fn new(me: Key, edges: &[Edge]) -> Self {
+    pub fn new(me: NodeKey, edges: &[Edge]) -> Self {
         let mut map = Self::default();
         map.me = map.number(me);
         for edge in edges {
@@ -167,7 +165,7 @@ impl Map {
         map
     }
 
-    fn number(&mut self, key: Key) -> u32 {
+    fn number(&mut self, key: NodeKey) -> u32 {
         let next = u32::try_from(self.keys.len()).unwrap_or(u32::MAX);
         let number = *self.numbers.entry(key).or_insert(next);
         if number == next {
@@ -243,13 +241,13 @@ impl Map {
 
     /// A node's key.
     #[must_use]
-    pub fn key(&self, node: u32) -> Key {
-        self.keys.get(node as usize).copied().unwrap_or([0; 33])
+    pub fn key(&self, node: u32) -> NodeKey {
+        self.keys.get(node as usize).copied().unwrap_or(NodeKey([0; 33]))
     }
 
     /// The node with this key.
     #[must_use]
-    pub fn node(&self, key: &Key) -> Option<u32> {
+    pub fn node(&self, key: &NodeKey) -> Option<u32> {
         self.numbers.get(key).copied()
     }
 
@@ -341,8 +339,8 @@ impl Map {
 mod tests {
     use super::*;
 
-    const fn key(number: u8) -> Key {
-        [number; 33]
+    const fn key(number: u8) -> NodeKey {
+        NodeKey([number; 33])
     }
 
     fn policy(base_msat: u64, ppm: u64, inbound_ppm: i64) -> Option<Policy> {

@@ -5,8 +5,7 @@
 
 use crate::engine::node::{Channel, ChannelAliases};
 use crate::failure::Failure;
-use crate::search::graph::Key;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The minimum number of hex digits in a key prefix; shorter input matches only aliases.
@@ -20,13 +19,7 @@ pub enum Named {
     /// One channel.
     Channel(u64),
     /// A node, with all its channels.
-    Node(Key),
-}
-
-/// A key as hex.
-#[must_use]
-pub fn hex(key: &Key) -> String {
-    debal_liquidity::hex(key)
+    Node(NodeKey),
 }
 
 /// The error for a name that matches no channel or node.
@@ -66,7 +59,7 @@ pub(crate) fn is_channel_point(word: &str) -> bool {
 /// The names of nodes and channels.
 #[derive(Clone, Debug, Default)]
 pub struct Names {
-    nodes: BTreeMap<Key, String>,
+    nodes: BTreeMap<NodeKey, String>,
     /// Channel ids by alias id.
     aliases: BTreeMap<u64, u64>,
     /// Channel ids by channel point.
@@ -76,7 +69,7 @@ pub struct Names {
 impl Names {
     /// Collects node aliases from the graph, falling back to the peer names of our channels.
     #[must_use]
-    pub fn new(graph: &[(Key, String)], channels: &[Channel]) -> Self {
+    pub fn new(graph: &[(NodeKey, String)], channels: &[Channel]) -> Self {
         let peers = channels.iter().map(|channel| (channel.peer, channel.name.clone()));
         let all = peers.chain(graph.iter().cloned()).filter(|(_, name)| !name.trim().is_empty());
         // Aliases are untrusted input, and are written to terminals and logs.
@@ -103,15 +96,20 @@ impl Names {
 
     /// A node's name, or the beginning of its key.
     #[must_use]
-    pub fn of(&self, key: &Key) -> String {
-        self.nodes.get(key).cloned().unwrap_or_else(|| hex(key).chars().take(10).collect())
+    pub fn of(&self, key: &NodeKey) -> String {
+        self.nodes.get(key).cloned().unwrap_or_else(|| key.to_string().chars().take(10).collect())
     }
 
     /// Resolves the name `word` among these nodes and channel ids.
     ///
     /// # Errors
     /// The name is unknown or ambiguous.
-    pub fn find(&self, word: &str, nodes: &BTreeSet<Key>, ids: &[u64]) -> Result<Named, Failure> {
+    pub fn find(
+        &self,
+        word: &str,
+        nodes: &BTreeSet<NodeKey>,
+        ids: &[u64],
+    ) -> Result<Named, Failure> {
         Ok(self.resolve(word, nodes, ids)?)
     }
 
@@ -124,7 +122,7 @@ impl Names {
     }
 
     pub(crate) fn resolve_own(&self, word: &str, own: &[Channel]) -> Result<Vec<u64>, Unresolved> {
-        let peers: BTreeSet<Key> = own.iter().map(|channel| channel.peer).collect();
+        let peers: BTreeSet<NodeKey> = own.iter().map(|channel| channel.peer).collect();
         let ids: Vec<u64> = own.iter().map(|channel| channel.id).collect();
         Ok(match self.resolve(word, &peers, &ids)? {
             Named::Channel(id) => vec![id],
@@ -137,7 +135,7 @@ impl Names {
     pub(crate) fn resolve(
         &self,
         word: &str,
-        nodes: &BTreeSet<Key>,
+        nodes: &BTreeSet<NodeKey>,
         ids: &[u64],
     ) -> Result<Named, Unresolved> {
         let word = word.trim_matches(debal_text::is_space);
@@ -161,20 +159,27 @@ impl Names {
         }
         let key = lower.split_once('@').map_or(lower.as_str(), |(key, _)| key);
         if is_hex(key, 66) {
-            let found = nodes.iter().find(|node| hex(node) == key).map(|node| Named::Node(*node));
+            let found =
+                nodes.iter().find(|node| node.to_string() == key).map(|node| Named::Node(*node));
             return found.ok_or_else(|| gone(format!("no open channel with node {key}")));
         }
         self.by_name(word, &lower, nodes).map(Named::Node)
     }
 
-    fn by_name(&self, word: &str, lower: &str, nodes: &BTreeSet<Key>) -> Result<Key, Unresolved> {
-        let name = |key: &Key| self.nodes.get(key).map(|name| name.trim().to_lowercase());
-        let matching = |test: &dyn Fn(&Key) -> bool| -> Vec<&Key> {
+    fn by_name(
+        &self,
+        word: &str,
+        lower: &str,
+        nodes: &BTreeSet<NodeKey>,
+    ) -> Result<NodeKey, Unresolved> {
+        let name = |key: &NodeKey| self.nodes.get(key).map(|name| name.trim().to_lowercase());
+        let matching = |test: &dyn Fn(&NodeKey) -> bool| -> Vec<&NodeKey> {
             nodes.iter().filter(|key| !lower.is_empty() && test(key)).take(LISTED).collect()
         };
         let digits = lower.len() >= KEY_DIGITS && is_hex(lower, lower.len());
-        let is_called = |key: &Key| name(key).is_some_and(|name| name == lower);
-        let mut found = matching(&|key| is_called(key) || (digits && hex(key).starts_with(lower)));
+        let is_called = |key: &NodeKey| name(key).is_some_and(|name| name == lower);
+        let mut found =
+            matching(&|key| is_called(key) || (digits && key.to_string().starts_with(lower)));
         if found.is_empty() {
             // A name that equals any node's full alias is not tried as a prefix of a peer's alias.
             if self.nodes.keys().any(is_called) {
@@ -183,13 +188,13 @@ impl Names {
             }
             found = matching(&|key| name(key).is_some_and(|name| name.starts_with(lower)));
         }
-        let listed = |keys: &[&Key]| keys.iter().map(|key| self.of(key)).collect::<Vec<_>>();
+        let listed = |keys: &[&NodeKey]| keys.iter().map(|key| self.of(key)).collect::<Vec<_>>();
         let (miss, message) = match found.as_slice() {
             [one] => return Ok(**one),
             [] => {
                 let near = matching(&|key| name(key).is_some_and(|name| name.contains(lower)));
                 let hint = if near.is_empty() {
-                    let known: Vec<&Key> = nodes.iter().take(LISTED).collect();
+                    let known: Vec<&NodeKey> = nodes.iter().take(LISTED).collect();
                     format!("known nodes include {}", listed(&known).join(", "))
                 } else {
                     format!("did you mean {}?", listed(&near).join(" or "))
@@ -197,19 +202,13 @@ impl Names {
                 (Miss::Unknown, format!("no channel or node matches {word:?}; {hint}"))
             }
             several => {
-                let each = several.iter().map(|key| format!("\n  {} {}", hex(key), self.of(key)));
+                let each = several.iter().map(|key| format!("\n  {} {}", key, self.of(key)));
                 let each: String = each.collect();
                 (Miss::Ambiguous, format!("{word:?} matches several nodes; use a key:{each}"))
             }
         };
         Err(Unresolved { miss, message })
     }
-}
-
-/// Parses the result of [`hex`].
-#[must_use]
-pub fn parse_key(hex: &str) -> Option<Key> {
-    crate::engine::cln::bytes(hex)
 }
 
 #[cfg(test)]
@@ -229,10 +228,10 @@ mod tests {
             (7, "02020202"),
             (9, "Sloop"),
         ];
-        let graph = graph.map(|(key, name)| ([key; 33], name.to_owned()));
+        let graph = graph.map(|(key, name)| (NodeKey([key; 33]), name.to_owned()));
         let point = Some(format!("{}:1", "ab".repeat(32)));
         let aliases = [ChannelAliases { id: ID, ids: vec![ALIAS], point, permanent_id: None }];
-        let nodes = (2..=7).map(|key| [key; 33]).collect();
+        let nodes = (2..=7).map(|key| NodeKey([key; 33])).collect();
         Names::new(&graph, &[]).with_aliases(&aliases).resolve(word, &nodes, &[ID])
     }
 
@@ -245,7 +244,7 @@ mod tests {
         assert_eq!(resolve(&ALIAS.to_string()).unwrap(), Named::Channel(ID));
         let uri = format!("{}@node.example:9735", "04".repeat(33));
         for (word, key) in [("ADA", 3), ("ada's", 2), ("040404", 4), (&uri, 4)] {
-            assert_eq!(resolve(word).unwrap(), Named::Node([key; 33]), "{word}");
+            assert_eq!(resolve(word).unwrap(), Named::Node(NodeKey([key; 33])), "{word}");
         }
     }
 

@@ -4,6 +4,7 @@ use crate::engine::limits::BalanceLimits;
 use crate::engine::node::Channel;
 use crate::engine::stop::Stop;
 use debal_liquidity::Settings;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// The optional settings of a rebalance run. Where a channel's own configuration sets the same
@@ -57,7 +58,7 @@ pub struct Options {
     /// The stuck cycles that the node has opened. Their routes are avoided like the journal's.
     pub stuck_cycles: Vec<debal_protocol::cycles::Attempt>,
     /// The hops that are excluded from routes, as pairs of sending and receiving node.
-    pub avoided_hops: Vec<[crate::search::graph::Key; 2]>,
+    pub avoided_hops: Vec<[NodeKey; 2]>,
     /// By channel: the most that the run sends over it, fees included.
     pub send_limits_sat: BTreeMap<u64, u64>,
 }

@@ -11,12 +11,12 @@ pub(crate) use reason::{Cause, RunOutcome, StopReason};
 use crate::engine::Outcome;
 use crate::engine::failures::Finding;
 use crate::engine::node::FailureReason;
-use crate::search::names::{Names, hex};
+use crate::search::names::Names;
 use crate::search::options::Options;
 use crate::search::request::Goal;
 use crate::search::session::{Start, Try};
 use crate::search::targets::{Ask, Place, Read, Role};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use reason::Reasons;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,7 +130,7 @@ pub struct PeerFailures {
     /// The number of failures.
     pub htlcs: u32,
     /// The nodes from which a target's peer has refused HTLCs.
-    pub previous_nodes: BTreeSet<crate::search::graph::Key>,
+    pub previous_nodes: BTreeSet<NodeKey>,
 }
 
 /// A payment of a run.
@@ -256,7 +256,7 @@ pub(crate) fn describe(
         let reason = shortfall.map(|found| shortfalls.entry(id).or_insert(found).reason.clone());
         Row {
             channel: ChannelId(id).to_string(),
-            peer: hex(&place.channel.peer),
+            peer: place.channel.peer.to_string(),
             name: read.names.of(&place.channel.peer),
             role: if place.role == Role::From { "pays" } else { "is paid" },
             capacity_sat: place.channel.capacity_sat,
@@ -272,7 +272,7 @@ pub(crate) fn describe(
         reason::explain_sources(&mut rows, goal);
     }
     let report = Report {
-        node: hex(&read.info.key),
+        node: read.info.key.to_string(),
         wished_sat: ending.requested_sat,
         moved_sat,
         fee_msat,

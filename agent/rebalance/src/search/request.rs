@@ -1,10 +1,10 @@
 //! A rebalance request in typed values, as obtained by resolving the names in an [`Ask`].
 
 use crate::failure::Failure;
-use crate::search::graph::Key;
 use crate::search::names::{Miss, Named};
 use crate::search::options::Options;
 use crate::search::targets::{Aim, Ask, Place, Read, Role};
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
 /// The channels and the amount of a rebalance.
@@ -122,7 +122,7 @@ impl Read {
             return Ok(named);
         }
         let ids: Vec<u64> = self.map.arcs().iter().map(|arc| arc.id).collect();
-        let nodes: BTreeSet<Key> =
+        let nodes: BTreeSet<NodeKey> =
             self.map.arcs().iter().map(|arc| self.map.key(arc.from)).collect();
         for word in words {
             match self.names.resolve(word, &nodes, &ids) {

@@ -10,7 +10,7 @@ use crate::engine::{Payer, PayerError};
 use crate::failure::Failure;
 use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::Map;
-use crate::search::names::{Names, hex, is_channel_point};
+use crate::search::names::{Names, is_channel_point};
 use crate::search::options::Options;
 use crate::search::report::{RunOutcome, RunResult, StopReason, describe};
 use crate::search::request::{Note, Request};
@@ -18,6 +18,7 @@ use crate::search::selection::Weights;
 use crate::search::session::{Budget, MAX_ATTEMPTS, Rules, Session, Start, Try};
 use crate::search::stuck::PendingRoute;
 use crate::search::targets::{Ask, Read};
+use debal_types::NodeKey;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
@@ -94,7 +95,7 @@ pub(crate) fn unix_s() -> u64 {
 
 /// A node's subdirectory of the state directory.
 pub(crate) fn place_of(state: &Path, info: &crate::engine::node::Info) -> PathBuf {
-    let short: String = hex(&info.key).chars().take(16).collect();
+    let short: String = info.key.to_string().chars().take(16).collect();
     state.join("rebalance").join(short)
 }
 
@@ -111,19 +112,14 @@ pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> 
 
 /// The number of unresolved payments in a node's journal, read without locking it.
 #[must_use]
-pub fn count_open(state: &Path, node: &crate::search::graph::Key) -> usize {
+pub fn count_open(state: &Path, node: &NodeKey) -> usize {
     Journal::snapshot(&crate::engine::moves::place(state, node)).open_payments().len()
 }
 
 /// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
 /// its journal does not reach back that far. The journal is read without locking it.
 #[must_use]
-pub fn fees_since(
-    state: &Path,
-    node: &crate::search::graph::Key,
-    since_s: u64,
-    now_s: u64,
-) -> Option<u64> {
+pub fn fees_since(state: &Path, node: &NodeKey, since_s: u64, now_s: u64) -> Option<u64> {
     Journal::try_snapshot(&crate::engine::moves::place(state, node))?.fees_since(since_s, now_s)
 }
 
@@ -248,7 +244,7 @@ impl Run {
 }
 
 /// The directions of all channels from one node to another.
-fn arcs_of(map: &Map, [from, to]: [crate::search::graph::Key; 2]) -> impl Iterator<Item = u32> {
+fn arcs_of(map: &Map, [from, to]: [NodeKey; 2]) -> impl Iterator<Item = u32> {
     map.node(&from).zip(map.node(&to)).into_iter().flat_map(|(from, to)| map.arcs_between(from, to))
 }
 

@@ -4,9 +4,9 @@
 //! two peers are avoided, because a hub would otherwise get an HTLC from every source channel. The
 //! peers stay usable, or one remote node could stop two of our channels.
 
-use super::graph::{Hop, Key, Map};
-use crate::engine::cln::{bytes, hex};
+use super::graph::{Hop, Map};
 use debal_protocol::cycles::Attempt;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,8 +25,8 @@ pub struct PendingRoute {
 }
 
 impl PendingRoute {
-    fn through(nodes: impl Iterator<Item = Key>) -> Self {
-        Self { nodes: nodes.map(|node| hex(&node)).collect(), cleared: BTreeSet::new() }
+    fn through(nodes: impl Iterator<Item = NodeKey>) -> Self {
+        Self { nodes: nodes.map(|node| node.to_string()).collect(), cleared: BTreeSet::new() }
     }
 
     /// The route of a circular payment, whose last hop leads to our own node.
@@ -37,7 +37,7 @@ impl PendingRoute {
     /// The route of a cycle that we have opened. It omits a non-member that the graph lacks.
     #[must_use]
     pub fn of_cycle(map: &Map, attempt: &Attempt) -> Self {
-        let [last_peer, first_peer] = attempt.peers.map(Key::from);
+        let [last_peer, first_peer] = attempt.peers.map(NodeKey::from);
         let cycle = &attempt.cycle;
 
         let mut nodes = vec![first_peer];
@@ -45,7 +45,7 @@ impl PendingRoute {
             cycle.hops.iter().enumerate().take(cycle.hops.len().saturating_sub(1)).skip(1)
         {
             let party = cycle.parties.iter().find(|party| usize::from(party.hop) == index + 1);
-            let receiver = party.map(|party| party.node.into()).or_else(|| {
+            let receiver = party.map(|party| party.node).or_else(|| {
                 let arc = map.leaving(hop.channel.0, map.node(nodes.last()?)?)?;
                 Some(map.key(map.arc(arc)?.to))
             });
@@ -94,8 +94,8 @@ impl StuckRoutes {
 
     /// The same for cycles. A payment that has also passed other nodes is no evidence against a
     /// channel between two `trusted` ones, where only the limit for each node applies.
-    pub fn among(map: &Map, routes: &[&PendingRoute], trusted: &BTreeSet<Key>) -> Self {
-        let is_trusted = |node: &String| bytes(node).is_some_and(|key| trusted.contains(&key));
+    pub fn among(map: &Map, routes: &[&PendingRoute], trusted: &BTreeSet<NodeKey>) -> Self {
+        let is_trusted = |node: &String| node.parse().is_ok_and(|key| trusted.contains(&key));
         let inside = routes.iter().copied().filter(|route| route.nodes.iter().all(is_trusted));
         let inside = Self::new(map, inside);
 
@@ -115,7 +115,7 @@ impl StuckRoutes {
     }
 
     fn add(&mut self, map: &Map, route: &PendingRoute) {
-        let locate = |key: &String| map.node(&bytes(key)?);
+        let locate = |key: &String| map.node(&key.parse().ok()?);
         let suspect = |key: &String| locate(key).filter(|_| !route.cleared.contains(key));
 
         for node in route.nodes.iter().filter_map(locate) {

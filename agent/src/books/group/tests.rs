@@ -6,6 +6,7 @@ use crate::store::DataDir;
 use crate::store::reader::HistoryReader;
 use debal_store::History;
 use debal_store::history::ChannelPeerRow;
+use debal_types::NodeKey;
 use serde_json::json;
 
 const AMOUNT_MSAT: u64 = 100_000_000;
@@ -135,7 +136,7 @@ fn a_purchase_stands_beside_the_last_recent_price_for_its_peer() {
 #[test]
 fn a_rings_week_has_only_its_own_channels_and_rebates() {
     let node = Node::new();
-    let [partner, stranger] = [[2; 33], [3; 33]].map(debal_protocol::cycles::NodeKey::from);
+    let [partner, stranger] = [NodeKey([2; 33]), NodeKey([3; 33])];
     let peer = ChannelPeerRow::new(TARGET.to_owned(), partner.to_string(), "ada".to_owned(), 0);
     node.history.insert(&peer).unwrap();
     node.moved(MoveKind::Cycle, 3, TARGET, 70_000);

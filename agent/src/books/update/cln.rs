@@ -14,7 +14,6 @@ use debal_fees::ids::ListedChannel;
 use debal_fees_manager::history::books::{Entry, EntryKind, Forwards};
 use debal_lightning::cln::Error;
 use debal_lightning::cln::records::{ChannelRecord, Event, MoveList, Records, Tag};
-use debal_lightning::node::LightningKey;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
@@ -124,7 +123,7 @@ impl Update<'_> {
         for channel in node.listed {
             let Some(id) = channel.id else { continue };
             self.cln_channel(node.cln, id, channel, &mut channels).await;
-            if let Ok(LightningKey(peer)) = channel.peer.parse()
+            if let Ok(peer) = channel.peer.parse()
                 && channel.is_open
             {
                 updated.open.push(OpenChannel {

@@ -70,11 +70,12 @@ impl LastBalance<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_types::NodeKey;
 
     const FEE: Fee = Fee::EitherSide { msat: 7_720_000 };
 
     fn closed(is_opener: bool, settled_sat: u64) -> ClosedRecord {
-        let peer = debal_lightning::lnd::NodeKey([2; 33]);
+        let peer = NodeKey([2; 33]);
         let capacity_sat = 1_000_000;
         ClosedRecord {
             id: 1,

@@ -32,7 +32,7 @@ impl Update<'_> {
             row.commitment_msat = Some(msat(channel.commitment_sat));
             updated.open.push(OpenChannel {
                 id: channel.id,
-                peer: channel.peer.0,
+                peer: channel.peer,
                 close_id: channel.point.to_string(),
                 is_active: channel.is_active,
                 is_private: channel.is_private,

@@ -25,7 +25,7 @@ use debal_fees::ids::IdMap;
 use debal_fees_manager::NodeError;
 use debal_fees_manager::history::books::{ChannelRow, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError, Owner};
-use debal_rebalance::search::graph::Key;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -87,7 +87,7 @@ type Result<T = ()> = std::result::Result<T, UpdateError>;
 #[derive(Clone, Debug)]
 pub(crate) struct OpenChannel {
     pub(crate) id: u64,
-    pub(crate) peer: Key,
+    pub(crate) peer: NodeKey,
     /// The argument by which the node's command closes this channel and no other.
     pub(crate) close_id: String,
     pub(crate) is_active: bool,

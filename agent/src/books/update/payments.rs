@@ -7,6 +7,7 @@ use debal_fees_manager::history::books::List;
 use debal_lightning::cln::records::PendingPayment;
 use debal_lightning::lnd::records::Held;
 use debal_liquidity::payback::TRIAL_S;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A pending payment to another node.
@@ -29,7 +30,7 @@ pub(crate) struct Unsettled {
 
 impl Update<'_> {
     /// It can be cancelled at any time.
-    pub(crate) async fn payments(&mut self, swap_providers: &[[u8; 33]]) -> Result<Unsettled> {
+    pub(crate) async fn payments(&mut self, swap_providers: &[NodeKey]) -> Result<Unsettled> {
         match self.records {
             Records::Lnd(lnd) => {
                 self.set_swap_providers(swap_providers).await?;

@@ -4,9 +4,9 @@ use super::{Result, Update};
 use debal_fees_manager::history::books::{
     PaymentState, ProviderPayment, SwapStep, SwapTransaction, Tables,
 };
-use debal_lightning::lnd::NodeKey;
 use debal_lightning::lnd::records::{LIST_TRANSACTIONS, LabelledTransaction, Payment, Records};
 use debal_liquidity::capacity::LOOP_KEY;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ const QUERY_WITHIN: Duration = Duration::from_secs(10);
 /// Loop's labels have this many digits of the payment hash.
 const PREFIX_DIGITS: usize = 6;
 
-fn in_hex(keys: &[[u8; 33]]) -> BTreeSet<String> {
-    keys.iter().map(|key| NodeKey(*key).to_string()).collect()
+fn in_hex(keys: &[NodeKey]) -> BTreeSet<String> {
+    keys.iter().map(|key| NodeKey(key.0).to_string()).collect()
 }
 
 /// Recognises the payments to swap providers.
@@ -45,7 +45,7 @@ impl Providers {
     }
 
     pub(super) fn recognise(&self, payment: &Payment, now_s: u64) -> Option<ProviderPayment> {
-        let signer = || debal_lightning::node::invoice::payee(&payment.invoice).map(NodeKey);
+        let signer = || debal_lightning::node::invoice::payee(&payment.invoice);
         let provider = self.keys.get(&payment.payee.or_else(signer)?.to_string())?.clone();
 
         let htlcs = payment.htlcs.iter();
@@ -104,7 +104,7 @@ pub(super) fn store_transactions(tables: Tables<'_>, listed: &[LabelledTransacti
 }
 
 impl Update<'_> {
-    pub(super) async fn set_swap_providers(&self, keys: &[[u8; 33]]) -> Result {
+    pub(super) async fn set_swap_providers(&self, keys: &[NodeKey]) -> Result {
         // A reading that is under way would move the cursor on again.
         let _reading = self.node.lock_payments().await;
         Ok(self.tables()?.set_swap_providers(&in_hex(keys))?)

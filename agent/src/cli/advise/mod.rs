@@ -15,10 +15,8 @@ use crate::clock;
 use crate::config::LiquidityConfig;
 use crate::node::RecordError;
 use debal_lightning::access::options::Options;
-use debal_lightning::node::LightningKey;
-use debal_rebalance::search::graph::Key;
-use debal_rebalance::search::names::{Named, Names, hex};
-use debal_types::ChannelId;
+use debal_rebalance::search::names::{Named, Names};
+use debal_types::{ChannelId, NodeKey};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -197,8 +195,8 @@ fn excluded(words: &[String], found: &NodeBooks) -> Result<BTreeSet<u64>, Failur
 }
 
 /// A sentence on the last close with a peer, if that is recent.
-fn recent_close(books: &Books, peer: &Key, now_s: u64) -> Option<String> {
-    let peer = hex(peer);
+fn recent_close(books: &Books, peer: &NodeKey, now_s: u64) -> Option<String> {
+    let peer = peer.to_string();
     let with_peer = books.channels().values().filter(|channel| channel.peer == peer);
     let closed_s = with_peer.filter_map(|channel| channel.closed_s).max()?;
 
@@ -215,10 +213,10 @@ async fn rank_peers(
 ) -> Result<Vec<Peer>, Failure> {
     let graph = connection.node.payer()?.graph().await;
     let graph = graph.map_err(|error| Failure::failed(error.to_string()))?;
-    let own = connection.identity.key.parse().ok().map(|LightningKey(key)| key);
+    let own = connection.identity.key.parse().ok();
     let current = report.advice.channels.iter().map(|advice| advice.channel.peer);
     let opening = connection.records.opening_peers().await;
-    let known: BTreeSet<Key> = current.chain(own).chain(opening).collect();
+    let known: BTreeSet<NodeKey> = current.chain(own).chain(opening).collect();
     let mut peers = Vec::new();
     for candidate in peers::rank(&graph.edges, &known).into_iter().take(count) {
         let named = graph.names.iter().find(|(key, _)| *key == candidate.key);

@@ -6,7 +6,6 @@ use crate::books::advice::{ChannelAdvice, Doubt, Protection, Verdict};
 use crate::cli::Shown;
 use crate::cli::report::{self, Record};
 use crate::clock;
-use debal_rebalance::search::names::hex;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 
@@ -64,7 +63,7 @@ impl Report {
             ("advice", json!(code)),
             ("reason", json!(reason)),
             ("channel", json!(ChannelId(channel.id).to_string())),
-            ("peer", json!(hex(&channel.peer))),
+            ("peer", json!(channel.peer.to_string())),
             ("alias", json!(row.alias)),
             ("local msat", json!(row.local_msat)),
             ("inbound msat", json!(row.capacity_msat.saturating_sub(row.local_msat))),
@@ -80,7 +79,7 @@ impl Report {
         let candidate = &peer.candidate;
         vec![
             ("advice", json!("open")),
-            ("peer", json!(hex(&candidate.key))),
+            ("peer", json!(candidate.key.to_string())),
             ("alias", json!(peer.alias)),
             ("remark", json!(peer.remark)),
             ("margin", json!(candidate.margin.round() as u64)),

@@ -6,8 +6,7 @@ use crate::books::advice::{ChannelAdvice, Doubt, IDLE_DAYS, Protection, Verdict,
 use crate::books::commands::folded;
 use crate::cli::report::{Entry, percent, table};
 use crate::cli::show::{sat, short, thousands};
-use debal_rebalance::search::names::hex;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 
 pub(super) const UNCERTAINTY: &str = "This advice is uncertain. On one real node, 12 % of such \
@@ -51,8 +50,8 @@ const fn protection_text(protection: Protection) -> &'static str {
     }
 }
 
-fn name(alias: &str, key: &[u8; 33]) -> Entry {
-    Entry::Alias(if alias.is_empty() { short(&hex(key)) } else { alias.to_owned() })
+fn name(alias: &str, key: &NodeKey) -> Entry {
+    Entry::Alias(if alias.is_empty() { short(&key.to_string()) } else { alias.to_owned() })
 }
 
 impl Report {

@@ -5,15 +5,13 @@ use super::Host;
 use crate::cli::agent_node::running_node;
 use crate::config::RingName;
 use crate::daemon::configured_node;
-use crate::store::StoredKey;
 use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
 use debal_liquidity::status::partner_message;
 use debal_liquidity::{Thresholds, thousands};
-use debal_protocol::cycles::NodeKey;
 use debal_rebalance::engine::node::Channel;
 use debal_rebalance::ring::{ListedMember, RingQuote, RingSnapshot, read_ring};
-use debal_rebalance::search::names::hex;
 use debal_text::wrapped;
+use debal_types::NodeKey;
 use debal_web::words::plain;
 use serde_json::{Value, json};
 
@@ -35,8 +33,8 @@ fn read_snapshot(host: &Host, members: &[ListedMember]) -> Option<RingSnapshot> 
         return None;
     }
 
-    let keys = members.iter().filter_map(|member| StoredKey::try_from(member.key.clone()).ok());
-    read_ring(&selection, keys.map(|key| key.0.into()).collect())
+    let keys = members.iter().filter_map(|member| member.key.parse().ok());
+    read_ring(&selection, keys.collect())
 }
 
 impl Outlook {
@@ -58,7 +56,7 @@ impl Outlook {
 
     fn alias(&self, key: &str) -> String {
         let mut names = self.snapshot.iter().flat_map(|ring| &ring.graph.names);
-        let alias = names.find(|(node, _)| hex(node) == key).map(|(_, alias)| plain(alias));
+        let alias = names.find(|(node, _)| node.to_string() == key).map(|(_, alias)| plain(alias));
         alias.filter(|alias| !alias.is_empty()).unwrap_or_else(|| format!("{key:.8}"))
     }
 
@@ -119,7 +117,7 @@ impl Outlook {
         let group = groups.filter(|group| group.ring.as_deref() == Some(ring.as_str()));
         let joined: Vec<&String> =
             group.flat_map(|group| &group.members).map(|member| &member.key).collect();
-        let own_key = self.snapshot.as_ref().map(|ring| hex(&ring.info.key));
+        let own_key = self.snapshot.as_ref().map(|ring| ring.info.key.to_string());
         let awaited: Vec<String> = (members.iter().map(|member| &member.key))
             .filter(|key| own_key.as_ref().is_some_and(|own| own != *key) && !joined.contains(key))
             .map(|key| self.alias(key))

@@ -2,7 +2,7 @@
 
 use crate::config::{Overlap, Ring};
 use crate::group::list_link::member_list;
-use crate::store::{StoredGroup, StoredKey, StoredRing};
+use crate::store::{StoredGroup, StoredRing};
 use debal_liquidity::status::INVITED_GROUP;
 use debal_protocol::group::Group;
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 impl From<&Ring> for StoredRing {
     fn from(ring: &Ring) -> Self {
-        let keys = ring.members.iter().map(|node| StoredKey(node.key)).collect();
+        let keys = ring.members.iter().map(|node| node.key).collect();
         Self { name: ring.name.clone(), keys }
     }
 }
@@ -19,8 +19,7 @@ impl StoredGroup {
     /// Restores the ring's keys from the group's state, if `groups.json` was lost.
     pub(in crate::group) fn recover_keys(&mut self, group: Option<&Group>) {
         if let Some(ring) = self.ring.as_mut().filter(|ring| ring.keys.is_empty()) {
-            ring.keys
-                .extend(group.into_iter().flat_map(Group::listed_keys).copied().map(StoredKey));
+            ring.keys.extend(group.into_iter().flat_map(Group::listed_keys).copied());
         }
     }
 

@@ -13,10 +13,10 @@ use super::assignment::{Access, Assignment, GroupNodes};
 use super::list_link::member_list;
 use super::status::read_group;
 use crate::config::{Changes, ConfigError, GOAL, Ring, SavedRing};
-use crate::store::{DataDir, StoredGroup, StoredKey, Trusted};
+use crate::store::{DataDir, StoredGroup, Trusted};
 use debal_liquidity::Goal;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::Group;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -191,7 +191,7 @@ impl Layout {
             labels.push(match (&entry.ring, snapshot) {
                 (Some(ring), _) => ring.name.to_string(),
                 (None, Some(Snapshot { stored, .. })) => {
-                    listed.extend(stored.ring.iter().flat_map(|ring| &ring.keys).map(|key| key.0));
+                    listed.extend(stored.ring.iter().flat_map(|ring| &ring.keys));
                     stored.unique_label(&mut taken)
                 }
                 (None, None) => String::new(),
@@ -216,9 +216,9 @@ impl Layout {
 
     fn trusted_nodes(&self, stored: &Trusted, goal: Goal) -> BTreeSet<NodeKey> {
         let lists = self.snapshots.iter().zip(&self.entries).filter_map(|(snapshot, entry)| {
-            Some((snapshot.group.as_ref()?.group_id(), listed_keys(entry).map(StoredKey).collect()))
+            Some((snapshot.group.as_ref()?.group_id(), listed_keys(entry).collect()))
         });
-        let all_listed = self.entries.iter().flat_map(listed_keys).map(StoredKey).collect();
+        let all_listed = self.entries.iter().flat_map(listed_keys).collect();
         stored.nodes_under(goal, all_listed, &lists.collect())
     }
 

@@ -1,7 +1,7 @@
 //! An [`Outcome`] as the commands and the dashboard print it.
 
 use super::{Course, GroupOutcome, Outcome};
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
 const UNLISTED: &str = "your public channels with nodes on none of your lists";

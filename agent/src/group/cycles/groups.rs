@@ -4,7 +4,7 @@ use crate::clock;
 use crate::config::{GroupConfig, ListedNode, Ring};
 use crate::group::assignment::{Assignment, GroupNodes};
 use crate::group::link::{GroupLink, GroupLinks, GroupSlot, GroupView, MemberView};
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;

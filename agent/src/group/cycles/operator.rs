@@ -7,9 +7,9 @@ use crate::clock;
 use crate::error::ApiError;
 use crate::group::link::GroupSlot;
 use crate::group::status::find_named;
-use crate::store::StoredKey;
 use debal_liquidity::Goal;
-use debal_protocol::cycles::{Balance, Input, NodeKey};
+use debal_protocol::cycles::{Balance, Input};
+use debal_types::NodeKey;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -73,8 +73,8 @@ impl Handle {
 
         if let Some(name) = name {
             // A full key can be revoked before any list or roster has it.
-            let key = StoredKey::try_from(name.trim().to_lowercase()).ok().filter(|_| revoke);
-            nodes.extend(key.map(|key| key.0));
+            let key = name.trim().parse::<NodeKey>().ok().filter(|_| revoke);
+            nodes.extend(key);
         }
         if nodes.is_empty() {
             return Err(if self.groups.membership_count() > 0 {

@@ -346,7 +346,7 @@ impl Table {
             let role = Role {
                 ring: ring.map(|ring| ring.name.clone()),
                 listed: ring.map(|ring| Arc::clone(&ring.members)).unwrap_or_default(),
-                last_keys: last_ring.flat_map(|ring| &ring.keys).map(|key| key.0).collect(),
+                last_keys: last_ring.flat_map(|ring| &ring.keys).copied().collect(),
                 label,
                 is_one_of_several,
                 has_older_group,

@@ -20,8 +20,8 @@ use crate::store::StateFile;
 use crate::supervisor::{Supervisor, Task};
 use debal_crypto::NodeId;
 use debal_net::{NetEvent, NetHandle, PeerKey};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::{Group, Invitation, MemberStatus, Standing};
+use debal_types::NodeKey;
 use roll_call::RollCall;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -287,6 +287,6 @@ impl Session {
     }
 
     pub(super) fn is_dialling(&self, node: NodeKey) -> bool {
-        self.link.direct.node_dialer.is_dialling(debal_lightning::node::LightningKey(node.into()))
+        self.link.direct.node_dialer.is_dialling(node)
     }
 }

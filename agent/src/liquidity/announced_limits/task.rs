@@ -8,7 +8,6 @@ use debal_fees::announced::Reason;
 use debal_fees::state::Channel;
 use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{Announcer, ChannelLimit, Following, Treatment};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::{Mode, Settings};
 use debal_types::ChannelId;
 use futures::StreamExt as _;
@@ -33,7 +32,7 @@ const ERRORS_SHOWN: usize = 3;
 
 /// Whether a channel's limit is left alone.
 pub(crate) fn is_excluded(settings: &Settings, channel: &Channel) -> bool {
-    let Ok(LightningKey(peer)) = channel.remote_pubkey.parse() else { return true };
+    let Ok(peer) = channel.remote_pubkey.parse() else { return true };
     let id = channel.switches.confirmed_id.unwrap_or(channel.chan_id);
     channel.private || settings.channel(id, &peer).managed == Some(false)
 }

@@ -4,11 +4,10 @@ use crate::node::{NodeClient, Records};
 use debal_fees::state::Forward;
 use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
 use debal_fees_manager::history::{FeeHistory, HistoryError};
-use debal_lightning::node::LightningKey;
 use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};
 use debal_rebalance::keeper::ApprovalQueue;
 use debal_rebalance::keeper::pass::{OwnRecords, SentHtlc};
-use debal_rebalance::search::graph::Key;
+use debal_types::NodeKey;
 
 const DAY_S: u64 = 86_400;
 const SECOND_NS: i64 = 1_000_000_000;
@@ -61,8 +60,8 @@ pub(super) fn read(
     Ok(records)
 }
 
-fn peer_key(hex: &str) -> Option<Key> {
-    hex.parse().ok().map(|LightningKey(key)| key)
+fn peer_key(hex: &str) -> Option<NodeKey> {
+    hex.parse().ok()
 }
 
 /// A new data directory rebuilds its accounts before the books have read the closed channels. If
@@ -80,7 +79,7 @@ pub(super) async fn add_closed_channels(records: &mut OwnRecords, node: &NodeCli
     } else {
         for channel in node.closed_channels().await.unwrap_or_default() {
             let ids = channel.confirmed_id.into_iter().chain([channel.channel_id]);
-            records.former_peers.extend(ids.map(|id| (id, channel.peer.0)));
+            records.former_peers.extend(ids.map(|id| (id, channel.peer)));
         }
     }
 }

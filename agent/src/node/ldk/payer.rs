@@ -9,8 +9,6 @@ use debal_lightning::ldk::wire::routing::{
 };
 use debal_lightning::ldk::{CallError, LdkNode};
 use debal_lightning::ldk::{Hold, Incoming, LegState, Outgoing};
-use debal_lightning::node::LightningKey;
-use debal_rebalance::engine::NodeKey;
 use debal_rebalance::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
     PaymentStatus, SendResult,
@@ -19,7 +17,7 @@ use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
 };
 use debal_rebalance::search::graph::{Edge, Hop, Policy};
-use debal_types::{ChannelId, Height, Msat};
+use debal_types::{ChannelId, Height, Msat, NodeKey};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -105,7 +103,7 @@ fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> 
     });
     Channel {
         id: fields.channel.0,
-        peer: fields.peer.0,
+        peer: fields.peer,
         name: if peer_alias.is_empty() { fields.peer.short() } else { peer_alias },
         capacity_sat: fields.capacity_msat.0 / 1_000,
         local_sat: fields.local_msat.0 / 1_000,
@@ -122,7 +120,7 @@ fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> 
 impl Payer for LdkPayer {
     async fn info(&self) -> Result<Info> {
         let info = self.node.about().await.map_err(call_error)?;
-        Ok(Info { key: info.key.0, name: info.alias, height: info.height.0 })
+        Ok(Info { key: info.key, name: info.alias, height: info.height.0 })
     }
 
     async fn channels(&self) -> Result<Vec<Channel>> {
@@ -135,10 +133,10 @@ impl Payer for LdkPayer {
         let edge = |edge: GraphEdge| Edge {
             id: edge.channel.0,
             capacity_sat: edge.capacity_sat,
-            ends: edge.ends.map(|end| end.0),
+            ends: edge.ends,
             policies: edge.policies.map(|it| it.map(policy)),
         };
-        let names = graph.aliases.into_iter().map(|(key, alias)| (key.0, alias)).collect();
+        let names = graph.aliases;
         Ok(Graph { edges: graph.edges.into_iter().map(edge).collect(), names })
     }
 
@@ -189,7 +187,7 @@ impl Payer for LdkPayer {
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let htlc = |hop: &Hop| RouteHtlc {
             channel: ChannelId(hop.id),
-            to: LightningKey(hop.to),
+            to: hop.to,
             amount_msat: hop.amount_msat,
             cltv_delta: hop.delta.saturating_add(EXTRA_BLOCKS),
         };

@@ -4,7 +4,8 @@ use async_trait::async_trait;
 use debal_lightning::ldk::wire::peers::Frame;
 use debal_lightning::ldk::{CallError, LdkNode};
 use debal_lightning::node::peers::{OnFrame, PeerLink};
-use debal_lightning::node::{Error, LightningKey, Result};
+use debal_lightning::node::{Error, Result};
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -19,12 +20,12 @@ fn link_error(error: CallError) -> Error {
 
 #[async_trait]
 impl PeerLink for LdkPeers {
-    async fn peers(&self) -> Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
+    async fn peers(&self) -> Result<BTreeMap<NodeKey, Option<SocketAddr>>> {
         let peers = self.0.connected_peers().await.map_err(link_error)?;
         Ok(peers.into_iter().map(|peer| (peer, None)).collect())
     }
 
-    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
+    async fn send_frame(&self, peer: NodeKey, frame: &[u8]) -> Result<()> {
         self.0.send_frame(Frame { peer, payload: frame.to_vec() }).await.map_err(link_error)
     }
 

@@ -66,7 +66,7 @@ impl RebateNode for LdkRebates {
     async fn decode_invoice(&self, invoice: &str) -> Result<DecodedInvoice> {
         check_invoice_text(invoice)?;
         let terms = self.0.decode_invoice(invoice.to_owned()).await.map_err(call_error)?;
-        Ok(DecodedInvoice::new(terms.payee.0, terms.hash.0, terms.amount_msat, terms.expires_s))
+        Ok(DecodedInvoice::new(terms.payee, terms.hash.0, terms.amount_msat, terms.expires_s))
     }
 
     async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState> {

@@ -1,10 +1,10 @@
 //! A member's acceptance of plans, and the end of its wait for them (F3, F8).
 
 use super::{Epoch, EpochEffect};
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{ROUNDS, START_WITHIN_MS};
 use crate::cycles::plan::Plan;
 use crate::cycles::refresh::ALL_ROUNDS;
+use debal_types::NodeKey;
 
 /// A plan that waits for its leader's certificate.
 #[derive(Clone, Debug)]

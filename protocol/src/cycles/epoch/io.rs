@@ -1,7 +1,6 @@
 //! The inputs and effects of an [`Epoch`](super::Epoch).
 
 use crate::cycles::demand::ForwardCounts;
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::Lending;
 use crate::cycles::message::Message;
 use crate::cycles::participation::Participation;
@@ -10,7 +9,7 @@ use crate::cycles::refresh::{Lender, Refresh};
 use crate::cycles::report::Outcome;
 use crate::cycles::summary::Summary;
 use crate::cycles::urgency::Urgency;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The group and this member's offers at one moment.

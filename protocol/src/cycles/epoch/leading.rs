@@ -2,11 +2,11 @@
 
 use super::size::{encoded_bytes, fitted};
 use super::{Epoch, EpochEffect, EpochView, Progress};
-use crate::cycles::key::NodeKey;
 use crate::cycles::leader::Leader;
 use crate::cycles::message::Message;
 use crate::cycles::plan::Plan;
 use crate::cycles::refresh::{possible_turns, spacing_ms};
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
 /// The size of one plan, within the limit of its gossip topic.

@@ -9,12 +9,12 @@ mod size;
 pub use io::{EpochEffect, EpochInput, EpochView, PlanRequest};
 
 use crate::cycles::announcements::Announcements;
-use crate::cycles::key::NodeKey;
 use crate::cycles::leader::Leader;
 use crate::cycles::lending::Lending;
 use crate::cycles::message::Message;
 use crate::cycles::refresh::{Refresh, Refreshes};
 use crate::cycles::summary::Summary;
+use debal_types::NodeKey;
 use following::Parked;
 use size::fitted;
 use std::collections::{BTreeMap, BTreeSet};

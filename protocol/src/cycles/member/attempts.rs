@@ -2,7 +2,6 @@
 
 use super::{Effect, Event, Member, Turn};
 use crate::cycles::conduct::Waste;
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{
     ARRIVE_WITHIN_MS, CONSENT_WAIT_MS, NODE_CLOCK_MS, QUIET_MS, START_WITHIN_MS,
 };
@@ -12,6 +11,7 @@ use crate::cycles::node::{Forward, NodeState};
 use crate::cycles::plan::CycleId;
 use crate::cycles::report::{Outcome, Refusal};
 use crate::cycles::state::{Attempt, Change, Role};
+use debal_types::NodeKey;
 
 /// Pause before a request is repeated.
 const ASK_EVERY_MS: u64 = 5_000;

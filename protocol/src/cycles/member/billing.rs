@@ -5,11 +5,11 @@ use super::view::used;
 use super::{Event, Member, Turn};
 use crate::cycles::PaymentHash;
 use crate::cycles::account::{Account, Bill, MIN_INVOICE_MSAT, SMALL_MSAT, sum};
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{ACCOUNT_ITEMS, DUE_AFTER_MS, INVOICE_BYTES};
 use crate::cycles::message::{Message, Statement};
 use crate::cycles::plan::CycleId;
 use crate::cycles::state::Change;
+use debal_types::NodeKey;
 
 /// The first pause before a statement is sent again or replaced. It doubles each time.
 const RETRY_MS: u64 = 2_000;

@@ -3,13 +3,13 @@
 use super::{Member, OwnCycle, Planned, Reserved, Turn};
 use crate::cycles::account::Account;
 use crate::cycles::conduct::PartyRole;
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{ACCOUNT_ITEMS, DEBT_MSAT, EXPIRY_MARGIN, PLAN_CYCLES, ROUNDS};
 use crate::cycles::mutant::{Mutant, planted};
 use crate::cycles::plan::{Cycle, CycleId, Hop, Party, Plan};
 use crate::cycles::refresh::ALL_ROUNDS;
 use crate::cycles::report::{Outcome, Refusal};
 use crate::cycles::state::{Attempt, Role};
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Cycles remembered of one epoch, which may have had two leaders.

@@ -1,13 +1,12 @@
 //! A member's open requests, and the progress that cycles make with them (L2, L6).
 
 use super::Member;
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::{
     CorrectionState, LOAN_STEPS, REQUEST_EPOCHS, RequestTarget, WAIT_EPOCHS,
 };
 use crate::cycles::participation::{OpenRequest, Participation};
 use crate::cycles::state::Attempt;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The channels with a peer at the time of a summary.

@@ -5,12 +5,12 @@ use super::corrections::Correction;
 use super::loans::Loans;
 use crate::cycles::conduct::Conduct;
 use crate::cycles::cycle_limit::CycleLimit;
-use crate::cycles::key::NodeKey;
 use crate::cycles::message::Message;
 use crate::cycles::offers::Offers;
 use crate::cycles::plan::CycleId;
 use crate::cycles::tag::AmountTag;
 use debal_crypto::Digest;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// The digest of a group's charter.

@@ -2,12 +2,12 @@
 
 use crate::cycles::PaymentHash;
 use crate::cycles::conduct::Suspension;
-use crate::cycles::key::NodeKey;
 use crate::cycles::message::{Message, Statement};
 use crate::cycles::node::NodeState;
 use crate::cycles::plan::{Cycle, CycleId, Plan};
 use crate::cycles::report::Outcome;
 use crate::cycles::state::{Attempt, Record};
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most that other members may owe this one, cycles in flight included (D2).

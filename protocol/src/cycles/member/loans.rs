@@ -2,7 +2,6 @@
 
 use super::Member;
 use crate::cycles::demand::{ForwardCount, ForwardCounts, RoughCount};
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::{Lending, LendingLimits, Loan, REQUEST_EPOCHS};
 use crate::cycles::mutant::{Mutant, planted};
 use crate::cycles::node::ChannelState;
@@ -10,7 +9,7 @@ use crate::cycles::offers::Offer;
 use crate::cycles::plan::{Cycle, CycleId};
 use crate::cycles::report::Refusal;
 use crate::cycles::state::Attempt;
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The change of a balance that justifies a refresh, in points of the capacity.

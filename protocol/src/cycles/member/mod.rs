@@ -21,7 +21,6 @@ pub use io::{PaybackRoom, RebatePayment};
 
 use crate::cycles::PaymentHash;
 use crate::cycles::cycle_limit::CycleLimit;
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{BATCH, START_WITHIN_MS};
 use crate::cycles::message::Message;
 use crate::cycles::node::NodeState;
@@ -30,6 +29,7 @@ use crate::cycles::plan::{Cycle, CycleId};
 use crate::cycles::report::{Outcome, Refusal};
 use crate::cycles::state::{Attempt, Change, Record, State};
 use billing::Billing;
+use debal_types::NodeKey;
 use groups::GroupState;
 use paying::Repayment;
 use std::collections::{BTreeMap, BTreeSet};

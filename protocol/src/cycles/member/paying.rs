@@ -9,7 +9,6 @@ use crate::cycles::account::{
     Account, BASE_FEE_CAP_MSAT, Bill, MIN_INVOICE_MSAT, Payment, SMALL_MSAT, proportional_fee_msat,
     rebate_fee_cap_msat,
 };
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{
     ACCOUNT_ITEMS, BASE_FEES_MSAT, BASE_FEES_PER_MEMBER_MSAT, DUE_AFTER_MS, INVOICE_EXPIRY_S,
 };
@@ -17,7 +16,7 @@ use crate::cycles::message::{Message, Statement};
 use crate::cycles::mutant::{Mutant, planted};
 use crate::cycles::plan::CycleId;
 use crate::cycles::state::{Change, signed};
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 use std::collections::BTreeSet;
 
 /// The progress of paying one member.

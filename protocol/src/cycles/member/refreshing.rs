@@ -1,11 +1,11 @@
 //! A member's refresh of its loans, and its reasons for one (L9, L10).
 
 use super::Member;
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::LendingLimits;
 use crate::cycles::limits::START_WITHIN_MS;
 use crate::cycles::offers::{Offer, Offers};
 use crate::cycles::refresh::{Lender, Refresh, RefreshCause};
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Member {

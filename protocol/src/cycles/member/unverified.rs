@@ -4,11 +4,10 @@ use super::view::used;
 use super::{Event, Member, Turn};
 use crate::cycles::PaymentHash;
 use crate::cycles::account::Account;
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::DEBT_MSAT;
 use crate::cycles::message::{Message, Statement};
 use crate::cycles::plan::CycleId;
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,14 +4,13 @@ use super::{Member, RebatePayment, Task};
 use crate::cycles::PaymentHash;
 use crate::cycles::account::{Balance, sum};
 use crate::cycles::conduct::{PartyRole, Suspension};
-use crate::cycles::key::NodeKey;
 use crate::cycles::limits::{BUCKETS, NODE_CLOCK_MS, REDUCED_CREDITS};
 use crate::cycles::mutant::{Mutant, planted};
 use crate::cycles::offers::Offer;
 use crate::cycles::plan::CycleId;
 use crate::cycles::state::{Attempt, Role};
 use crate::cycles::summary::{ChannelSummary, Credit, Summary, Tiers};
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 use std::collections::BTreeMap;
 
 /// The unit in which budget and credit are published.

@@ -2,12 +2,12 @@
 
 use super::{Effect, Event, Turn};
 use crate::cycles::conduct::{Incident, PartyRole, Waste};
-use crate::cycles::key::NodeKey;
 use crate::cycles::message::Message;
 use crate::cycles::mutant::{Mutant, planted};
 use crate::cycles::plan::CycleId;
 use crate::cycles::report::Refusal;
 use crate::cycles::state::Attempt;
+use debal_types::NodeKey;
 
 impl Turn<'_> {
     /// Tells all members that we do not forward this cycle for its opener. The leader would

@@ -4,7 +4,6 @@ use super::{Action, Participant, PassReading, Payload, Terms};
 use crate::cycles::cycle_limit::CycleLimit;
 use crate::cycles::demand::Demand;
 use crate::cycles::epoch::EpochInput;
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::PartialLoans;
 use crate::cycles::member::Member;
 use crate::cycles::mutant::{Mutant, planted};
@@ -13,7 +12,7 @@ use crate::cycles::offers::Offers;
 use crate::cycles::refresh::{Lender, RefreshCause, spacing_ms};
 use crate::cycles::tag::AmountTag;
 use crate::cycles::urgency::Urgency;
-use debal_types::{Bounded, ChannelId, Now};
+use debal_types::{Bounded, ChannelId, NodeKey, Now};
 use std::collections::BTreeSet;
 
 /// The wait before a refresh after a change. Members join and agree one after another, and a

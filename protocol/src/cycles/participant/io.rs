@@ -1,7 +1,6 @@
 //! The readings that a [`Participant`](super::Participant) takes, and the actions that it returns.
 
 use crate::cycles::epoch::PlanRequest;
-use crate::cycles::key::NodeKey;
 use crate::cycles::lending::{Lending, LendingLimits};
 use crate::cycles::member::{Input, OwnCycle};
 use crate::cycles::message::Statement;
@@ -10,7 +9,7 @@ use crate::cycles::payload::Payload;
 use crate::cycles::plan::{Cycle, CycleId, Plan};
 use crate::cycles::report::{Outcome, RefusedChannels};
 use crate::cycles::summary::Summary;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The group's roster, clock and election at one moment.

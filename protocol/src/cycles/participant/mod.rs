@@ -32,7 +32,6 @@ pub use sharing::SharedChannels;
 use crate::cycles::conduct::PartyRole;
 use crate::cycles::demand::{Demand, Forecaster, PlanScores};
 use crate::cycles::epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
-use crate::cycles::key::NodeKey;
 use crate::cycles::member::{Event, GroupId, Input, Member};
 use crate::cycles::message::Message;
 use crate::cycles::offers::Offers;
@@ -40,7 +39,7 @@ use crate::cycles::plan::Plan;
 use crate::cycles::private::{PrivateChannelBook, is_private_name};
 use crate::cycles::report::{Outcome, Refusal, RefusedChannels};
 use crate::cycles::urgency::Urgency;
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use recovery::Recovery;
 use std::collections::BTreeSet;
 

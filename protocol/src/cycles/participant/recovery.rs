@@ -5,9 +5,8 @@
 
 use super::{Action, Participant, PassReading};
 use crate::cycles::epoch::EpochView;
-use crate::cycles::key::NodeKey;
 use crate::cycles::member::Member;
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use std::collections::BTreeSet;
 
 /// The outages that a participant knows of, and the refresh that their end requires.

@@ -1,11 +1,10 @@
 //! The private channels that count in the group, and the plans that may name them (U3, U4).
 
 use super::{Action, Participant, Payload, Update};
-use crate::cycles::key::NodeKey;
 use crate::cycles::member::Member;
 use crate::cycles::plan::{Cycle, Hop, Party};
 use crate::cycles::private::{AgreedChannel, Disclosure, Obstacle, PrivateView, is_private_name};
-use debal_types::{ChannelId, Now};
+use debal_types::{ChannelId, NodeKey, Now};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of private channels in one group.

@@ -1,12 +1,13 @@
 //! Three members that agree on their private channels.
 
 use super::*;
+use debal_types::NodeKey;
 
 const CUSTOMER: u8 = 8;
 const GUEST: u8 = 9;
 
 fn key(number: u8) -> NodeKey {
-    [number; 33].into()
+    NodeKey([number; 33])
 }
 
 fn description(own: u8, peer: u8) -> Description {

@@ -4,6 +4,7 @@ mod waste;
 
 use super::*;
 use crate::cycles::limits::{BASE_FEES_MSAT, BASE_FEES_PER_MEMBER_MSAT, CONSENT_WAIT_MS, ROUNDS};
+use debal_types::NodeKey;
 
 const HOUR_MS: u64 = 3_600_000;
 const EPOCH_MS: u64 = 600_000;

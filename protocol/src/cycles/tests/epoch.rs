@@ -6,6 +6,7 @@ use super::*;
 use crate::cycles::lending::{Lending, Loan};
 use crate::cycles::limits::{BUSY_CYCLES, KEPT_TURNS, ROUNDS, SUMMARY_CHANNELS};
 use crate::cycles::refresh::{ALL_ROUNDS, Lender, Refresh, RefreshCause, spacing_ms};
+use debal_types::NodeKey;
 
 const LENGTH_MS: u64 = 600_000;
 

@@ -2,7 +2,7 @@
 
 use super::dishonest::{HOUR_BUDGET_MSAT, Victim, through_b};
 use super::*;
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 
 struct Run {
     b: Victim,

@@ -1,6 +1,7 @@
 //! b has lost its journal, and a bills what b owed before (D10).
 
 use super::*;
+use debal_types::NodeKey;
 
 fn item(number: u8, sat: i64) -> (CycleId, i64) {
     (debal_types::codec::decode(&[number; 32], 32).unwrap(), sat * 1_000)

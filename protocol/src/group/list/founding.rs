@@ -1,8 +1,8 @@
 //! When an agent founds the group of its list (G30).
 
 use super::{FORMING_MS, Formation, ListEffect, Peer, Position, ROUND_MS, Situation};
-use crate::cycles::NodeKey;
 use crate::group::council::is_majority;
+use debal_types::NodeKey;
 
 /// In one round, a node could be admitted after its answer by a voter that loses its data before
 /// its own. The second round shows that node.

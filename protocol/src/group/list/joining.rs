@@ -3,9 +3,9 @@
 use super::{
     Body, Formation, INVITE_EVERY_MS, JoinFailure, ListEffect, Position, ROUND_MS, Situation,
 };
-use crate::cycles::NodeKey;
 use crate::group::invitation::Invitation;
 use debal_crypto::Digest;
+use debal_types::NodeKey;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

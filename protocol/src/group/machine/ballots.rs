@@ -1,9 +1,9 @@
 //! The claims and votes of the current election, for display.
 
 use super::Group;
-use crate::cycles::NodeKey;
 use crate::group::certificate::{VerifiedCertificate, verify_tally};
 use debal_crypto::NodeId;
+use debal_types::NodeKey;
 
 /// The ticket and the vote that one member of the electorate has sent in the current epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Announcing capabilities, and starting their rules (G19, G21).
 
 use super::{Effect, Group, Standing};
-use crate::cycles::{Capabilities, Capability, Extension, NodeKey};
+use crate::cycles::{Capabilities, Capability, Extension};
 use crate::group::announcements::Announcement;
 use debal_crypto::NodeId;
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 
 impl Group {
     /// The epoch from which the rules of `capability` apply; `None` until all members have it.

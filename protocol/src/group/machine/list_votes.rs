@@ -1,12 +1,11 @@
 //! The votes that a list casts, and the votes that follow a node through its returns (G31, G32).
 
 use super::{Group, Standing};
-use crate::cycles::NodeKey;
 use crate::group::list::MemberList;
 use crate::group::records::{Admission, Change, Departure};
 use crate::group::roster::Member;
 use debal_crypto::Digest;
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,6 @@
 //! A member's part in completing the group of its list (G30, G31, G34).
 
 use super::{Group, Standing};
-use crate::cycles::NodeKey;
 use crate::group::council::is_majority;
 use crate::group::crypto::checksum;
 use crate::group::error::GroupError;
@@ -9,7 +8,7 @@ use crate::group::invitation::Invitation;
 use crate::group::list::{INVITATION_MS, MemberList, OpenInvitations, Position, Situation};
 use crate::group::roster::Member;
 use debal_crypto::Digest;
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use std::collections::BTreeSet;
 
 /// A newcomer leaves a group of strangers this long after its admission.

@@ -2,7 +2,6 @@
 
 use super::replacing::ReplacementObstacle;
 use super::{Effect, Group};
-use crate::cycles::NodeKey;
 use crate::group::crypto::{Crypto, checksum};
 use crate::group::error::{GroupError, JoinRefusal};
 use crate::group::finality::Finality;
@@ -16,7 +15,7 @@ use crate::group::records::{
 use crate::group::replacement::SignedTerms;
 use crate::group::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
-use debal_types::{Bounded, Now};
+use debal_types::{Bounded, NodeKey, Now};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

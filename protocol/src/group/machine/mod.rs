@@ -12,7 +12,7 @@ mod storage;
 mod sync;
 mod voting;
 
-use crate::cycles::{Capabilities, Capability, NodeKey};
+use crate::cycles::{Capabilities, Capability};
 use crate::group::announcements::Announcements;
 use crate::group::budgets::Budgets;
 use crate::group::certificate;
@@ -27,7 +27,7 @@ use crate::group::motions::Motions;
 use crate::group::records::{Change, Charter, Profile};
 use crate::group::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use introductions::Introduction;
 use list_votes::ListState;
 use membership::{Issued, OwnInvitation};

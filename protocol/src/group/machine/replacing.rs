@@ -1,7 +1,7 @@
 //! Replacing a lost identity: the newcomer's, the inviter's and the voters' parts (G23 to G27).
 
 use super::Group;
-use crate::cycles::{Capability, NodeKey};
+use crate::cycles::Capability;
 use crate::group::error::GroupError;
 use crate::group::limits::REPLACEMENT_VALID_MS;
 use crate::group::message::Message;
@@ -9,7 +9,7 @@ use crate::group::records::{Change, Profile, ProfileName};
 use crate::group::replacement::{Replacement, ReplacementRefusal, SignedTerms, Terms};
 use crate::group::roster::{Member, PendingReplacement};
 use debal_crypto::{Digest, NodeId};
-use debal_types::{Bounded, Now};
+use debal_types::{Bounded, NodeKey, Now};
 
 /// Characters of the key that name a member without an alias.
 const KEY_PREFIX: usize = 8;

@@ -2,7 +2,6 @@
 //! learns the roster, how lost gossip is repaired, and how a partition reunites.
 
 use super::{Effect, Group};
-use crate::cycles::NodeKey;
 use crate::group::budgets::Delivery;
 use crate::group::crypto::checksum;
 use crate::group::limits::{PAGE_BYTES, ROUNDS};
@@ -10,7 +9,7 @@ use crate::group::message::Message;
 use crate::group::records::{Change, Decision, Motion, Record};
 use crate::group::roster::Merged;
 use debal_crypto::{Digest, NodeId};
-use debal_types::{Bounded, Now, codec};
+use debal_types::{Bounded, NodeKey, Now, codec};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use super::*;
 use crate::group::election::Vote;
 use crate::group::limits::ROUNDS;
 use crate::group::records::{Admission, Record};
+use debal_types::NodeKey;
 
 /// The founder 0, the second voter 1 and `guests` of the founder: a group in which nobody has run
 /// `debal group promote`. An `old` member keeps the revised rules from starting.

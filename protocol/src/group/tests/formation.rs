@@ -75,7 +75,7 @@ impl Agents {
         match effect {
             ListEffect::Send { to, payload } => {
                 self.sent += 1;
-                let to = <[u8; 33]>::from(to)[0];
+                let to = to.0[0];
                 if let Some(Agent { formation, situation, .. }) = self.agents.get_mut(&to) {
                     let effects = formation.receive(situation, node(member), &payload, self.now_ms);
                     return effects.into_iter().map(|effect| (to, effect)).collect();

@@ -4,8 +4,8 @@ use super::group::Seat;
 use super::world::{World, index};
 use crate::streams::happens;
 use debal_protocol::cycles::participant::{Action, Participant, PassReading, Payload, Terms};
-use debal_protocol::cycles::{AmountTag, Member, NodeKey, Plan, PlanRequest};
-use debal_types::Now;
+use debal_protocol::cycles::{AmountTag, Member, Plan, PlanRequest};
+use debal_types::{NodeKey, Now};
 use rand::Rng;
 
 impl World {

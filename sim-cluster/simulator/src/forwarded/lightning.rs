@@ -6,9 +6,10 @@ use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_protocol::cycles::limits::{ARRIVE_WITHIN_MS, INVOICE_EXPIRY_S};
 use debal_protocol::cycles::{
-    ChannelState, Cycle, CycleId, Forward, Hop, HopFailure, Input, InvoiceTerms, NodeKey,
-    NodeState, Outcome, PaymentHash, Statement, Task,
+    ChannelState, Cycle, CycleId, Forward, Hop, HopFailure, Input, InvoiceTerms, NodeState,
+    Outcome, PaymentHash, Statement, Task,
 };
+use debal_types::NodeKey;
 use rand::Rng;
 use std::collections::BTreeMap;
 use std::ops::Range;

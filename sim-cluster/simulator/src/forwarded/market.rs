@@ -9,9 +9,9 @@ use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_protocol::cycles::participant::{CheckedRoutes, Terms};
 use debal_protocol::cycles::{
-    Cycle, Hop, NodeKey, Offer, Offers, OwnCycle, Party, Plan, PlanRequest, Scorer, Summary, Tier,
+    Cycle, Hop, Offer, Offers, OwnCycle, Party, Plan, PlanRequest, Scorer, Summary, Tier,
 };
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use std::cmp::Reverse;
@@ -35,7 +35,7 @@ pub(super) const fn channel(member: usize, side: Side) -> ChannelId {
 
 /// The peer of a member's channel.
 pub(super) fn peer(channel: ChannelId) -> NodeKey {
-    [100 + u8::try_from(channel.0).unwrap_or(0); 33].into()
+    NodeKey([100 + u8::try_from(channel.0).unwrap_or(0); 33])
 }
 
 fn top_bid_ppm(summary: &Summary) -> u32 {

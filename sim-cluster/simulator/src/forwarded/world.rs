@@ -11,9 +11,9 @@ use super::rings::Rings;
 use crate::streams::{happens, stream};
 use debal_protocol::cycles::participant::Payload;
 use debal_protocol::cycles::{
-    Conditions, CreditLimits, CycleId, Effect, Event, Input, Member, Message, NodeKey, Record,
+    Conditions, CreditLimits, CycleId, Effect, Event, Input, Member, Message, Record,
 };
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ pub(super) const DAY_MS: u64 = 86_400_000;
 pub(super) const DOWN_MS: Range<u64> = 2_000..200_000;
 
 pub(super) fn key(member: usize) -> NodeKey {
-    [u8::try_from(member).unwrap_or(0) + 1; 33].into()
+    NodeKey([u8::try_from(member).unwrap_or(0) + 1; 33])
 }
 
 pub(super) fn index(node: NodeKey) -> Option<usize> {

@@ -5,7 +5,8 @@ use super::world::{EPOCH_MS, World, node};
 use debal_protocol::group::list::{
     Formation, JoinFailure, ListEffect, MemberList, Position, Situation,
 };
-use debal_protocol::group::{Group, NodeKey, Standing};
+use debal_protocol::group::{Group, Standing};
+use debal_types::NodeKey;
 use rand::Rng;
 use std::collections::BTreeSet;
 

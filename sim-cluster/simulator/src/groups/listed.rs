@@ -4,7 +4,7 @@
 use super::list_agents::Agents;
 use super::recover;
 use super::world::{World, node};
-use debal_protocol::group::NodeKey;
+use debal_types::NodeKey;
 use rand::Rng;
 use rand::seq::SliceRandom;
 use std::collections::BTreeSet;

@@ -3,7 +3,8 @@
 
 use super::world::{EPOCH_MS, World};
 use super::{nodes_of, recover};
-use debal_protocol::group::{NodeKey, Standing};
+use debal_protocol::group::Standing;
+use debal_types::NodeKey;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeSet;

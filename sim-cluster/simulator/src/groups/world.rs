@@ -7,10 +7,10 @@ use crate::suite::FastSuite;
 use debal_crypto::{Digest, NodeId, Signature, Suite};
 use debal_protocol::group::limits::LINKS;
 use debal_protocol::group::{
-    Capabilities, Charter, Crypto, Effect, Group, Invitation, NodeKey, Profile, Standing, Verdict,
+    Capabilities, Charter, Crypto, Effect, Group, Invitation, Profile, Standing, Verdict,
     certificate,
 };
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -80,7 +80,7 @@ pub(super) struct World {
 pub(super) fn node(keys: usize) -> NodeKey {
     let mut key = [2; 33];
     key[1..9].copy_from_slice(&(keys as u64).to_be_bytes());
-    key.into()
+    NodeKey(key)
 }
 
 fn crypto(seed: u64, keys: usize) -> Crypto {

@@ -322,13 +322,13 @@ fn take_forwards(forwards: &mut Vec<(Direction, SettledForward)>, rebalance: &Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_lightning::node::LightningKey;
     use debal_types::ChannelId;
+    use debal_types::NodeKey;
 
     #[test]
     fn a_repeated_payment_is_new() {
         let route = |amount_msat| {
-            let to = LightningKey([2; 33]);
+            let to = NodeKey([2; 33]);
             vec![RouteHtlc { channel: ChannelId(1), to, amount_msat, cltv_delta: 40 }]
         };
         let before = History { succeeded: vec![route(5), route(7)], ..History::default() };

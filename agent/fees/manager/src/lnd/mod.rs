@@ -19,8 +19,9 @@ use debal_fees::scid;
 use debal_fees::state::{Alternative, Channel, Node, NodeState, Peer, Policy, Switches};
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_lightning::lnd::{
-    Edge, Error, Feature, HistoryQuery, Identity, InboundFee, Lnd, NodeKey, StatusAction, Version,
+    Edge, Error, Feature, HistoryQuery, Identity, InboundFee, Lnd, StatusAction, Version,
 };
+use debal_types::NodeKey;
 use futures::StreamExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -11,9 +11,9 @@ pub mod routing;
 pub use chain::{ChainAudit, ChainRequest, Coin, TreasuryOutput};
 
 use crate::ldk::{Hold, Incoming, LegState, Outgoing};
-use crate::node::{Error, LightningKey};
+use crate::node::Error;
 use debal_crypto::{LockHash, Secret};
-use debal_types::{ChannelId, Msat};
+use debal_types::{ChannelId, Msat, NodeKey};
 use debal_types::{Height, PaymentSecret};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -65,14 +65,14 @@ pub enum NodeRequest {
     /// Connect to a peer, now and whenever the connection is lost.
     Connect {
         /// Its key.
-        peer: LightningKey,
+        peer: NodeKey,
         /// Where it listens.
         address: SocketAddr,
     },
     /// Open a channel from the node's own coins.
     Open {
         /// With whom.
-        peer: LightningKey,
+        peer: NodeKey,
         /// Its capacity.
         capacity_sat: u64,
         /// What the peer owns from the start.
@@ -150,7 +150,7 @@ pub struct Ready {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     /// Key.
-    pub key: LightningKey,
+    pub key: NodeKey,
     /// Name.
     pub alias: String,
     /// LDK and its version.
@@ -181,7 +181,7 @@ pub struct ChannelList {
 #[allow(missing_docs)]
 pub struct ChannelFields {
     pub channel: ChannelId,
-    pub peer: LightningKey,
+    pub peer: NodeKey,
     pub capacity_msat: Msat,
     pub local_msat: Msat,
     pub remote_msat: Msat,
@@ -275,7 +275,7 @@ pub struct Opening {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Invoice {
     /// Who is paid.
-    pub payee: LightningKey,
+    pub payee: NodeKey,
     /// Payment hash.
     #[serde(with = "hex32")]
     pub hash: LockHash,
@@ -292,7 +292,7 @@ pub struct Hop {
     /// The channel.
     pub channel: ChannelId,
     /// Its far end.
-    pub to: LightningKey,
+    pub to: NodeKey,
     /// What `to` keeps for passing the payment on; 0 at the payee.
     pub fee_msat: u64,
     /// Blocks that `to` wants between its incoming and its outgoing HTLC; the payee: until expiry.
@@ -344,7 +344,7 @@ pub struct Announced {
     /// The channel.
     pub channel: ChannelId,
     /// Its ends.
-    pub ends: [LightningKey; 2],
+    pub ends: [NodeKey; 2],
     /// Fixed fee and millionths that each end asks, once it has told.
     pub fees: [Option<(u32, u32)>; 2],
 }
@@ -371,7 +371,7 @@ pub struct Closed {
     /// LDK's id of it, hex.
     pub channel: String,
     /// The other end.
-    pub peer: Option<LightningKey>,
+    pub peer: Option<NodeKey>,
     /// Closed without the peer's consent, by either side.
     pub by_force: bool,
     /// In LDK's words.

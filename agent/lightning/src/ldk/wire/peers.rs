@@ -1,7 +1,7 @@
 //! Requests about a node's peers and their custom messages.
 
-use crate::node::LightningKey;
 use bitcoin::hex::{DisplayHex as _, FromHex as _};
+use debal_types::NodeKey;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The type of the frames between agents. The node ignores all other custom messages.
@@ -23,7 +23,7 @@ pub enum PeerRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Frame {
     /// The recipient of an outgoing frame, or the sender of an incoming one.
-    pub peer: LightningKey,
+    pub peer: NodeKey,
     /// The bytes of the message.
     #[serde(serialize_with = "to_hex", deserialize_with = "from_hex")]
     pub payload: Vec<u8>,

@@ -1,10 +1,9 @@
 //! An agent's requests to a routing node: its graph, forwards, circular payments and invoices.
 
 use super::{ChannelFields, HoldFields, hex32};
-use crate::node::LightningKey;
 use debal_crypto::{LockHash, Secret};
-use debal_types::ChannelId;
 use debal_types::PaymentSecret;
+use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
 /// A request; [`crate::ldk::LdkNode`] has a method for each, which names its answer.
@@ -149,7 +148,7 @@ pub struct Graph {
     /// Announced channels.
     pub edges: Vec<GraphEdge>,
     /// Announced aliases.
-    pub aliases: Vec<(LightningKey, String)>,
+    pub aliases: Vec<(NodeKey, String)>,
 }
 
 /// An announced channel.
@@ -160,7 +159,7 @@ pub struct GraphEdge {
     /// The value of its funding output.
     pub capacity_sat: u64,
     /// Its ends, the smaller key first.
-    pub ends: [LightningKey; 2],
+    pub ends: [NodeKey; 2],
     /// The policy of each end.
     pub policies: [Option<ChannelPolicy>; 2],
 }
@@ -203,7 +202,7 @@ pub struct RouteHtlc {
     /// The channel.
     pub channel: ChannelId,
     /// The node that receives it.
-    pub to: LightningKey,
+    pub to: NodeKey,
     /// The amount, with the fees of all later hops.
     pub amount_msat: u64,
     /// Blocks from the next one until it expires.
@@ -239,7 +238,7 @@ pub enum FailureCause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvoiceTerms {
     /// The node that signed it.
-    pub payee: LightningKey,
+    pub payee: NodeKey,
     /// The payment hash.
     #[serde(with = "hex32")]
     pub hash: LockHash,

@@ -4,7 +4,7 @@ use super::Payments;
 use super::method::QUERY_MISSION_CONTROL;
 use crate::lnd::error::Result;
 use crate::lnd::proto::routerrpc;
-use crate::lnd::types::NodeKey;
+use debal_types::NodeKey;
 
 /// The last success or the last failure of an HTLC from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@
 //! # async fn example(config: debal_lightning::lnd::Config, hash:
 //! debal_lightning::lnd::payments::PaymentHash,
 //! #     address: debal_lightning::lnd::payments::PaymentAddress, peer:
-//! debal_lightning::lnd::NodeKey)
+//! NodeKey)
 //! #     -> Result<(), Box<dyn std::error::Error>> {
 //! let lnd = Payments::new(config)?;
 //! let expiry = lnd.get_info().await?.block_height + 80;
@@ -53,6 +53,7 @@ use crate::lnd::graph::{Edge, Graph};
 use crate::lnd::permission::LIST_CHANNELS;
 use crate::lnd::proto::lnrpc;
 use crate::lnd::types::Identity;
+use debal_types::NodeKey;
 use futures::stream::{BoxStream, StreamExt as _};
 use method::{PAYMENTS, SIGN_MESSAGE};
 
@@ -133,7 +134,7 @@ impl Payments {
     }
 
     /// The announced channels of a node.
-    pub async fn edges_of(&self, node: &crate::lnd::NodeKey) -> Result<Vec<Edge>> {
+    pub async fn edges_of(&self, node: &NodeKey) -> Result<Vec<Edge>> {
         match self.lnd.get_node_info(node, true).await {
             Err(Error::NotFound { .. }) => Ok(Vec::new()),
             node => Ok(node?.edges),

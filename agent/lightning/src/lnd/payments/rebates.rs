@@ -19,7 +19,7 @@ use crate::lnd::permission::{
     AllowList, FORWARDING_HISTORY, LIST_CHANNELS, MIB, Method, large, read, write,
 };
 use crate::lnd::proto::{lnrpc, routerrpc};
-use crate::lnd::types::NodeKey;
+use debal_types::NodeKey;
 use futures::stream::{self, BoxStream, StreamExt as _};
 
 const ADD_INVOICE: &str = "/lnrpc.Lightning/AddInvoice";

@@ -9,7 +9,7 @@ use super::method::SEND_TO_ROUTE;
 use crate::lnd::convert::Reading;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::proto::{lnrpc, routerrpc};
-use crate::lnd::types::NodeKey;
+use debal_types::NodeKey;
 use std::fmt;
 
 /// Most hops an onion has room for.

@@ -12,7 +12,8 @@ use crate::lnd::proto::lnrpc::{self, channel_close_record::Initiator};
 use crate::lnd::proto::records::close::ClosureType;
 use crate::lnd::proto::records::resolution::ResolutionType;
 use crate::lnd::proto::records::{Close, Closes, Transaction, Transactions};
-use crate::lnd::types::{ChannelPoint, NodeKey};
+use crate::lnd::types::ChannelPoint;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The value of an anchor output. Any other output of a commitment is above the dust limit.

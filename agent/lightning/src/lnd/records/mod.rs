@@ -22,7 +22,8 @@ use crate::lnd::permission::{
     Method, Permission, large, read, recorded,
 };
 use crate::lnd::proto::{lnrpc, records};
-use crate::lnd::types::{ChannelPoint, Identity, NodeKey};
+use crate::lnd::types::{ChannelPoint, Identity};
+use debal_types::NodeKey;
 
 /// The method that lists payments.
 pub const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";

@@ -9,7 +9,7 @@ use crate::lnd::proto::lnrpc::invoice::InvoiceState;
 use crate::lnd::proto::lnrpc::payment::PaymentStatus;
 use crate::lnd::proto::lnrpc::{InvoiceHtlcState, Route};
 use crate::lnd::proto::records;
-use crate::lnd::types::NodeKey;
+use debal_types::NodeKey;
 
 const PAYMENTS_PER_PAGE: u64 = 250;
 const INVOICES_PER_PAGE: u64 = 1_000;

@@ -4,12 +4,10 @@ mod alone;
 
 use crate::cln::Limits;
 use crate::cln::payments::{OpenChannel, Payments};
-use crate::node::{
-    Channels, Error, LightningChannel, LightningKey, LightningNode, MemberNode, Occupied, Result,
-};
+use crate::node::{Channels, Error, LightningChannel, LightningNode, MemberNode, Occupied, Result};
 use async_trait::async_trait;
 use debal_types::Height;
-use debal_types::{ChannelId, Msat};
+use debal_types::{ChannelId, Msat, NodeKey};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -44,7 +42,7 @@ pub(crate) fn port_error(error: crate::cln::Error) -> Error {
     }
 }
 
-fn key(text: &str) -> Result<LightningKey> {
+fn key(text: &str) -> Result<NodeKey> {
     text.parse().map_err(|_| Error::Refused(format!("{text:?} is not a node's public key")))
 }
 

@@ -4,9 +4,7 @@ mod post;
 
 use crate::lnd::payments::{OpenChannel, Payments};
 use crate::lnd::{Config, Version};
-use crate::node::{
-    Channels, Error, LightningChannel, LightningKey, LightningNode, MemberNode, Occupied, Result,
-};
+use crate::node::{Channels, Error, LightningChannel, LightningNode, MemberNode, Occupied, Result};
 use async_trait::async_trait;
 use debal_types::Height;
 use debal_types::{ChannelId, Msat};
@@ -62,7 +60,7 @@ fn shown(open: &OpenChannel) -> LightningChannel {
     let channel = &open.channel;
     LightningChannel {
         channel: ChannelId(open.public_id()),
-        peer: LightningKey(channel.peer.0),
+        peer: channel.peer,
         capacity_msat: msat(channel.balance.capacity_sat),
         local_msat: msat(channel.balance.local_sat),
         remote_msat: msat(channel.balance.remote_sat),
@@ -78,7 +76,7 @@ impl MemberNode for LndNode {
     async fn info(&self) -> Result<LightningNode> {
         let identity = self.calls.get_info().await.map_err(port_error)?;
         Ok(LightningNode {
-            key: LightningKey(identity.node.0),
+            key: identity.node,
             alias: identity.alias,
             implementation: format!("lnd {}", identity.version_text),
             chain: identity.network,

@@ -17,6 +17,7 @@ use crate::lnd::payments::{
     HoldInvoice, Invoice, InvoiceState, PaymentAddress, PaymentHash, Payments,
 };
 use crate::node::{Error, Occupied, Result};
+use debal_types::NodeKey;
 use futures::StreamExt as _;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -87,7 +88,7 @@ enum Set {
 struct Watchman {
     calls: Arc<Payments>,
     /// The node's key.
-    node: [u8; 33],
+    node: NodeKey,
     agent: String,
     mark: Arc<Mutex<Option<PaymentHash>>>,
 }
@@ -110,7 +111,7 @@ impl Post {
     pub(super) async fn take(&self, calls: Arc<Payments>, agent: &str) -> Result<Occupied> {
         let node = calls.get_info().await.map_err(port_error)?.node.0;
         let (agent, mark) = (agent.to_owned(), Arc::clone(&self.0));
-        let watchman = Watchman { calls, node, agent, mark };
+        let watchman = Watchman { calls, node: NodeKey(node), agent, mark };
         let open = watchman.marks().await?.open;
         for (hash, _) in &open {
             watchman.cancel(*hash).await?;
@@ -159,7 +160,8 @@ impl Post {
 /// The highest goes first, so that no gap can hide a mark.
 async fn delete_ended_marks(calls: Arc<Payments>) -> Result<()> {
     let node = calls.get_info().await.map_err(port_error)?.node.0;
-    let watchman = Watchman { calls, node, agent: String::new(), mark: Arc::default() };
+    let watchman =
+        Watchman { calls, node: NodeKey(node), agent: String::new(), mark: Arc::default() };
     let Marks { free, open } = watchman.marks().await?;
     if open.is_empty() {
         for number in (0..free).rev() {
@@ -176,7 +178,7 @@ impl Watchman {
         let mut seed = *SALT;
         let number = number.to_be_bytes();
         // The first byte of a key is its form only.
-        let bytes = self.node.iter().skip(1);
+        let bytes = self.node.0.iter().skip(1);
         seed.iter_mut().zip(bytes).for_each(|(byte, key)| *byte ^= key);
         seed.iter_mut().zip(number).for_each(|(byte, part)| *byte ^= part);
         PaymentHash(seed)

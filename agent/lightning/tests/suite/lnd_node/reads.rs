@@ -2,10 +2,11 @@
 
 use crate::lnd_node::{BOTH, only, usual};
 use debal_lightning::lnd::{
-    Edge, Error, Feature, HistoryQuery, HtlcEventKind, HtlcKind, NodeKey, State, Transport, Version,
+    Edge, Error, Feature, HistoryQuery, HtlcEventKind, HtlcKind, State, Transport, Version,
 };
 use debal_tests::lnd_fake::proto::routerrpc::{self, htlc_event};
 use debal_tests::lnd_fake::{Fake, OWN_KEY, PEERS, Sample, Wallet, chan_id, channel_point, sample};
+use debal_types::NodeKey;
 use futures::StreamExt as _;
 
 #[tokio::test]

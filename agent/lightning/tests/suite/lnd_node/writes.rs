@@ -1,10 +1,9 @@
 //! Updates: applied, refused outright, refused per channel, and version by version.
 
 use crate::lnd_node::{BOTH, only, usual, version, wire};
-use debal_lightning::lnd::{
-    Error, InboundFee, Lnd, NodeKey, PolicyUpdate, ReadBack, Refusal, StatusAction,
-};
+use debal_lightning::lnd::{Error, InboundFee, Lnd, PolicyUpdate, ReadBack, Refusal, StatusAction};
 use debal_tests::lnd_fake::{Door, Fake, OWN_KEY, chan_id, channel_point};
+use debal_types::NodeKey;
 
 pub(crate) fn own() -> NodeKey {
     OWN_KEY.parse().unwrap()

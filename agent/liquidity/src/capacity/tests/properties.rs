@@ -48,7 +48,7 @@ impl Business {
 
         for name in names.split(',') {
             let named = self.node.reading.channels.iter_mut().find(|Access { channel, .. }| {
-                name == channel.id.to_string() || name == crate::amount::hex(&channel.peer)
+                name == channel.id.to_string() || name == channel.peer.to_string()
             });
             shift(named.unwrap(), self.direction.opposite(), sat / names.split(',').count() as u64);
         }

@@ -3,10 +3,11 @@
 #![allow(clippy::indexing_slicing)]
 
 use super::*;
-use crate::amount::hex;
+use debal_types::NodeKey;
 
 const PEERS: usize = 4;
-static KEYS: [[u8; 33]; PEERS] = [[0; 33], [1; 33], [2; 33], [3; 33]];
+static KEYS: [NodeKey; PEERS] =
+    [NodeKey([0; 33]), NodeKey([1; 33]), NodeKey([2; 33]), NodeKey([3; 33])];
 
 /// The truth about one peer, counted without the ledger.
 #[derive(Clone, Copy, Default)]
@@ -61,7 +62,7 @@ impl World {
         let activity = Activity {
             outflows: self.outflows.clone(),
             marked: &self.marked,
-            balances: KEYS.iter().map(|key| hex(key)).zip(self.peers.map(balance)).collect(),
+            balances: KEYS.iter().map(|key| key.to_string()).zip(self.peers.map(balance)).collect(),
             // The limit then never grows.
             income_msat: 0,
         };
@@ -71,7 +72,11 @@ impl World {
     }
 
     fn account(&self, peer: usize) -> Account {
-        self.node.book.peer_payback(&hex(&KEYS[peer]), &self.node.policy.payback, self.node.now_s)
+        self.node.book.peer_payback(
+            &KEYS[peer].to_string(),
+            &self.node.policy.payback,
+            self.node.now_s,
+        )
     }
 
     /// Buys as much as is allowed, in two payments, and returns the cost.

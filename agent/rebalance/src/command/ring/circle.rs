@@ -8,19 +8,19 @@ use super::file::RingFile;
 use crate::engine::node::Channel;
 use crate::engine::pay::FINAL_CLTV_DELTA;
 use crate::failure::Failure;
-use crate::search::graph::{Arc, Hop, Key};
+use crate::search::graph::{Arc, Hop};
 use crate::search::names::{Miss, Named};
 use crate::search::targets::Read;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One channel of the ring, in the payment's direction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     /// The sending node.
-    pub from: Key,
+    pub from: NodeKey,
     /// The receiving node.
-    pub to: Key,
+    pub to: NodeKey,
     /// The index of the channel direction in the graph; `None` if the nodes share no channel.
     pub arc: Option<u32>,
 }
@@ -39,8 +39,8 @@ pub struct Circle {
 }
 
 /// Resolves the members' node keys, ours first. Also returns whether ours was missing from `ring`.
-fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
-    let nodes: BTreeSet<Key> =
+fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<NodeKey>, bool), Failure> {
+    let nodes: BTreeSet<NodeKey> =
         read.map.arcs().iter().map(|arc| read.map.key(arc.from)).chain([read.info.key]).collect();
     let mut keys = Vec::new();
     for one in &ring.members {
@@ -84,8 +84,8 @@ fn best(read: &Read, arcs: &[u32]) -> Option<u32> {
     arcs.iter().copied().max_by_key(|arc| read.map.arc(*arc).map(usable))
 }
 
-fn links(read: &Read, keys: &[Key], channel: Option<u64>) -> Vec<Link> {
-    let mut between: BTreeMap<(Key, Key), Vec<u32>> = BTreeMap::new();
+fn links(read: &Read, keys: &[NodeKey], channel: Option<u64>) -> Vec<Link> {
+    let mut between: BTreeMap<(NodeKey, NodeKey), Vec<u32>> = BTreeMap::new();
     for (number, arc) in (0u32..).zip(read.map.arcs()) {
         let ends = (read.map.key(arc.from), read.map.key(arc.to));
         // The graph keeps a channel of ours while it closes, and for a while after a splice.
@@ -199,7 +199,7 @@ impl Circle {
 
     /// A member's alias for display; "you" for our own node.
     #[must_use]
-    pub fn name(read: &Read, key: &Key) -> String {
+    pub fn name(read: &Read, key: &NodeKey) -> String {
         if *key == read.info.key {
             return "you".to_owned();
         }

@@ -12,9 +12,9 @@ use super::{file, show};
 use crate::command::connection::{Access, Connection, connect, hold_invoice_warning};
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
-use crate::search::graph::Key;
 use clap::{Parser, Subcommand};
 use debal_lightning::access::selection::Selection;
+use debal_types::NodeKey;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -350,7 +350,7 @@ pub fn listed_members(
 /// Reads the selected node's view of the listed `nodes`, and sends no probe. `None` if it does not
 /// respond.
 #[must_use]
-pub fn read_ring(selection: &Selection, nodes: BTreeSet<Key>) -> Option<RingSnapshot> {
+pub fn read_ring(selection: &Selection, nodes: BTreeSet<NodeKey>) -> Option<RingSnapshot> {
     let read = async {
         let Connection { node, .. } = connect(selection, &mut std::io::sink()).await.ok()?;
         let (info, mut channels, mut graph) =

@@ -384,7 +384,6 @@ pub(super) async fn kept(
     let circle = Circle::new(&read, listed, true)?;
     let plan = keep::plan(&read, &circle, name);
     let cron = cron_command(&read, &circle, (ring, listed));
-    let text =
-        keep::group_text(&plan, &crate::search::names::hex(&read.info.key), &ring.file, &cron);
+    let text = keep::group_text(&plan, &read.info.key.to_string(), &ring.file, &cron);
     Ok(Shown { code: 0, text, json: json!(plan) })
 }

@@ -1,7 +1,6 @@
 //! Setup instructions for keeping a ring balanced with an agent on each member's node.
 
 use super::circle::Circle;
-use crate::search::names::hex;
 use crate::search::targets::Read;
 use serde::Serialize;
 use std::path::Path;
@@ -36,7 +35,7 @@ fn default_network_name(read: &Read) -> String {
 pub(super) fn plan(read: &Read, circle: &Circle, name: Option<String>) -> Plan {
     let founder = |link: &super::circle::Link| Founder {
         name: Circle::name(read, &link.from),
-        key: hex(&link.from),
+        key: link.from.to_string(),
     };
 
     Plan {

@@ -5,9 +5,9 @@
 use super::file::Document;
 use super::pasted::{Entry, Form, PastedList};
 use crate::failure::Failure;
-use crate::search::graph::Key;
-use crate::search::names::{Named, hex};
+use crate::search::names::Named;
 use crate::search::targets::Read;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -94,9 +94,9 @@ fn alias_refusal(aliases: &[&Entry], read: Option<&Read>) -> Failure {
     let found = |listed: &Entry| {
         let read = read?;
         let senders = read.map.arcs().iter().map(|arc| read.map.key(arc.from));
-        let nodes: BTreeSet<Key> = senders.chain([read.info.key]).collect();
+        let nodes: BTreeSet<NodeKey> = senders.chain([read.info.key]).collect();
         match read.names.resolve(&listed.word, &nodes, &[]) {
-            Ok(Named::Node(key)) => Some(format!("; the graph has\n{}", hex(&key))),
+            Ok(Named::Node(key)) => Some(format!("; the graph has\n{}", key)),
             _ => None,
         }
     };

@@ -11,9 +11,8 @@ use crate::engine::node::{Channel, Graph, Info};
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::estimator::Beliefs;
-use crate::search::graph::Key;
-use crate::search::names::hex;
 use crate::search::targets::Read;
+use debal_types::NodeKey;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -33,7 +32,7 @@ pub struct RingSnapshot {
     /// The channels among the listed nodes.
     pub graph: Graph,
     /// The listed nodes.
-    pub nodes: BTreeSet<Key>,
+    pub nodes: BTreeSet<NodeKey>,
 }
 
 /// The price of one payment around a ring. The other nodes' balances are not probed.
@@ -81,10 +80,10 @@ impl RingSnapshot {
     }
 
     /// One route through all nodes for each first and last peer.
-    fn routes(&self) -> BTreeMap<[Key; 2], Vec<Key>> {
+    fn routes(&self) -> BTreeMap<[NodeKey; 2], Vec<NodeKey>> {
         let me = self.info.key;
         let ends = self.graph.edges.iter().map(|edge| edge.ends);
-        let hops: BTreeSet<[Key; 2]> =
+        let hops: BTreeSet<[NodeKey; 2]> =
             ends.flat_map(|[one, other]| [[one, other], [other, one]]).collect();
         let hops = &hops;
         let peers_of = |node| self.nodes.iter().filter(move |peer| hops.contains(&[node, **peer]));
@@ -107,8 +106,8 @@ impl RingSnapshot {
     }
 }
 
-fn quote(read: &Read, route: &[Key]) -> Option<RingQuote> {
-    let circle = Circle::new(read, &ring_file(route.iter().map(hex)), false).ok()?;
+fn quote(read: &Read, route: &[NodeKey]) -> Option<RingQuote> {
+    let circle = Circle::new(read, &ring_file(route.iter().map(NodeKey::to_string)), false).ok()?;
     let amount_sat = circle.middle_sat;
     let (outgoing, incoming) = circle.ends(read)?;
     let min_sat = outgoing.capacity_sat.min(incoming.capacity_sat) / 100 * MIN_PERCENT;

@@ -134,7 +134,7 @@ pub fn members(read: &Read, circle: &Circle, sat: u64) -> Vec<Member> {
         let policy = arc.map(|arc| arc.policy).unwrap_or_default();
         Member {
             name: Circle::name(read, &link.from),
-            key: crate::search::names::hex(&link.from),
+            key: link.from.to_string(),
             channel: Circle::id(read, link).map(|id| id.to_string()),
             capacity_sat: arc.map_or(0, |arc| arc.capacity_sat),
             ppm: policy.ppm,

@@ -84,7 +84,7 @@ async fn the_graph_distinguishes_a_members_alias_from_a_title() {
     let graph = read_node(&network).await.unwrap();
     let key_of = |name: &str| {
         let mut keys = graph.map.arcs().iter().map(|arc| graph.map.key(arc.from));
-        crate::search::names::hex(&keys.find(|key| graph.names.of(key) == name).unwrap())
+        keys.find(|key| graph.names.of(key) == name).unwrap().to_string()
     };
     let keys = ["bob", "cyd", "me"].map(key_of).join("\n");
 

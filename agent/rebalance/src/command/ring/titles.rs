@@ -4,9 +4,8 @@
 //! channel with a neighbour of its line.
 
 use super::pasted::{Entry, Form, PastedList};
-use crate::search::graph::Key;
-use crate::search::names::hex;
 use crate::search::targets::Read;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
 /// Each lookup reads the whole graph, and no ring has more members.
@@ -33,14 +32,14 @@ impl PastedList {
     }
 
     fn fits_at(&self, index: usize, candidate: &Entry, read: &Read) -> bool {
-        let is_named = |entry: &Entry, key: &Key| match entry.form {
+        let is_named = |entry: &Entry, key: &NodeKey| match entry.form {
             Form::Alias => read.names.of(key).trim().to_lowercase() == entry.word.to_lowercase(),
-            _ => hex(key) == entry.word,
+            _ => key.to_string() == entry.word,
         };
         let ends =
             || read.map.arcs().iter().map(|arc| (read.map.key(arc.from), read.map.key(arc.to)));
 
-        let mut nodes: BTreeSet<Key> =
+        let mut nodes: BTreeSet<NodeKey> =
             ends().map(|(from, _)| from).chain([read.info.key]).collect();
         nodes.retain(|key| {
             is_named(candidate, key) && !self.entries.iter().any(|entry| is_named(entry, key))
@@ -49,7 +48,7 @@ impl PastedList {
         let (before, after) = self.entries.split_at(index);
         let neighbours = [before.last().or(after.last()), after.first().or(before.first())];
         let is_neighbour =
-            |key: &Key| neighbours.iter().flatten().any(|entry| is_named(entry, key));
+            |key: &NodeKey| neighbours.iter().flatten().any(|entry| is_named(entry, key));
         nodes.contains(&read.info.key)
             || ends().any(|(from, to)| nodes.contains(&from) && is_neighbour(&to))
     }

@@ -2,7 +2,7 @@
 
 use super::{HEIGHT, Inner, Network, World, key};
 use crate::engine::node::{Channel, FailureReason, OpenHtlc, Payment, SendResult};
-use crate::search::graph::Key;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -65,7 +65,7 @@ pub(super) struct Locked {
 
 #[derive(Debug, Default)]
 pub(super) struct Activity {
-    faults: watch::Sender<BTreeMap<Key, PeerFault>>,
+    faults: watch::Sender<BTreeMap<NodeKey, PeerFault>>,
     pub(super) locked: Vec<Locked>,
     pub(super) htlc_commit_fee_sat: u64,
     /// By channel direction: the change of its balance in a pending splice.
@@ -150,7 +150,7 @@ impl Inner {
     /// Waits until no node of the route withholds the recipient's failure.
     pub(super) async fn return_failure(&self, payment: &Payment) {
         let mut faults = self.world().activity.faults.subscribe();
-        let is_free = |faults: &BTreeMap<Key, PeerFault>| {
+        let is_free = |faults: &BTreeMap<NodeKey, PeerFault>| {
             let mut on_route = payment.hops.iter().filter_map(|hop| faults.get(&hop.to));
             !on_route.any(|fault| matches!(fault, PeerFault::HoldsFailures))
         };

@@ -15,6 +15,7 @@ pub use busy::{CustomerPayment, PeerFault, SentHtlc};
 pub use sender::{Request, Sender, Sent};
 pub use splicing::Splice;
 
+use crate::engine::ChannelId;
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, Payment,
     PaymentStatus, SendResult,
@@ -22,9 +23,9 @@ use crate::engine::node::{
 use crate::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
 };
-use crate::engine::{ChannelId, NodeKey};
-use crate::search::graph::{Arc, Edge, Key, Map, Policy};
+use crate::search::graph::{Arc, Edge, Map, Policy};
 use async_trait::async_trait;
+use debal_types::NodeKey;
 use listing::Gossip;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,7 +81,7 @@ struct World {
     /// The hashes of the payments that have neither arrived nor failed.
     forwarding: BTreeSet<[u8; 32]>,
     /// The peers to which no channel is open.
-    unlisted: BTreeSet<Key>,
+    unlisted: BTreeSet<NodeKey>,
 }
 
 /// The network, seen by its node `me`.
@@ -90,19 +91,19 @@ pub struct Network(Shared<Inner>, Gossip);
 #[derive(Debug)]
 struct Inner {
     edges: Vec<Edge>,
-    names: BTreeMap<Key, String>,
+    names: BTreeMap<NodeKey, String>,
     map: Map,
-    me: Key,
+    me: NodeKey,
     world: Mutex<World>,
 }
 
-fn key(name: &str) -> Key {
+fn key(name: &str) -> NodeKey {
     let digest = Sha256::digest(name.as_bytes());
     let mut key = [2; 33];
     for (to, from) in key.iter_mut().skip(1).zip(digest) {
         *to = from;
     }
-    key
+    NodeKey(key)
 }
 
 /// Parses networks. Each is a line `network NAME`, then one line per channel: both aliases, the

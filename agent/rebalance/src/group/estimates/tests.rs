@@ -7,7 +7,7 @@ use crate::search::graph::{Edge, Policy};
 use debal_learn::gnn::balances::{BINS, BalanceModel, MODEL};
 use debal_learn::model::ModelFile;
 use debal_protocol::cycles::{ChannelSummary, Credit, Cycle, HopFailure, Outcome, Summary, Tier};
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 
 const NOW_S: u64 = 1_800_000_000;
 const AMOUNT_SAT: u64 = 1_000_000;
@@ -21,7 +21,12 @@ fn graph() -> Graph {
     let edge = |id, ends: [u8; 2], capacity_sat: u64, rates_ppm: [u64; 2]| {
         let max_msat = capacity_sat * 900;
         let policy = |ppm| Some(Policy { ppm, delta: 80, max_msat, ..Policy::default() });
-        Edge { id, capacity_sat, ends: ends.map(|end| [end; 33]), policies: rates_ppm.map(policy) }
+        Edge {
+            id,
+            capacity_sat,
+            ends: ends.map(|end| NodeKey([end; 33])),
+            policies: rates_ppm.map(policy),
+        }
     };
     let edges = vec![
         edge(0, [7, 1], 4_000_000, [20, 100]),
@@ -55,11 +60,11 @@ fn summary(member: u8) -> Summary {
 }
 
 fn members() -> BTreeSet<NodeKey> {
-    (1..=3).map(|member| [member; 33].into()).collect()
+    (1..=3).map(|member| NodeKey([member; 33])).collect()
 }
 
 fn leader(prior: Prior) -> Planner {
-    let mut planner = Planner::new([1; 33].into(), None).with_prior(prior);
+    let mut planner = Planner::new(NodeKey([1; 33]), None).with_prior(prior);
     planner.set_graph(&graph(), NOW_S);
     planner
 }

@@ -7,6 +7,7 @@ mod splices;
 use super::*;
 use debal_protocol::cycles::lending::{Band, Lending, Loan};
 use debal_protocol::cycles::participation::{OpenRequest, Participation};
+use debal_types::NodeKey;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -26,7 +27,7 @@ fn ring(percents: &[u64]) -> World {
 impl World {
     fn balances(&self, node: u8) -> impl Iterator<Item = (ChannelId, u64)> {
         self.edges.iter().zip(&self.local_sat).filter_map(move |(edge, first_sat)| {
-            let end = edge.ends.iter().position(|end| *end == [node; 33])?;
+            let end = edge.ends.iter().position(|end| *end == NodeKey([node; 33]))?;
             Some((ChannelId(edge.id), [*first_sat, CAPACITY_SAT - first_sat][end]))
         })
     }

@@ -1,10 +1,10 @@
 //! The node's own payments and invoices, as input to a pass.
 
 use crate::engine::node::OpenHtlc;
-use crate::search::graph::Key;
 use debal_fees::state::Forward;
 use debal_liquidity::capacity::{ByDirection, Transfers};
 use debal_liquidity::payback::MarkedPayment;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a swap HTLC may be pending before it counts as stuck. Loop waits up to half an hour,
@@ -64,7 +64,7 @@ pub struct OwnRecords {
     /// rebalances that the agent has no record of.
     pub forwards: Option<Vec<Forward>>,
     /// By channel: its peer, so that forwards over closed channels count for the payback limit.
-    pub former_peers: BTreeMap<u64, Key>,
+    pub former_peers: BTreeMap<u64, NodeKey>,
     /// By channel: the HTLCs that the operator's hold invoices have accepted.
     pub held: BTreeMap<u64, BTreeSet<OpenHtlc>>,
     /// By channel: the HTLCs to swap providers, each with the Unix second at which it was sent.

@@ -19,6 +19,7 @@ use debal_liquidity::{
     Book, ChannelSettings, Method, Need, Policy, Quote, Source, Thresholds, choose,
 };
 use debal_protocol::cycles::{Offer, Tiers};
+use debal_types::NodeKey;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -170,7 +171,7 @@ impl TestNode {
     fn snapshot(&self) -> NodeSnapshot {
         let channel = |(index, channel): (usize, &TestChannel)| Channel {
             id: self.id(index),
-            peer: [if self.parallel { 0 } else { index as u8 }; 33],
+            peer: NodeKey([if self.parallel { 0 } else { index as u8 }; 33]),
             name: String::new(),
             capacity_sat: CAPACITY_SAT,
             local_sat: channel.local_sat,
@@ -182,7 +183,7 @@ impl TestNode {
             splice: None,
         };
         NodeSnapshot {
-            info: Info { key: [9; 33], name: String::new(), height: HEIGHT },
+            info: Info { key: NodeKey([9; 33]), name: String::new(), height: HEIGHT },
             channels: self.channels.iter().enumerate().map(channel).collect(),
             graph: Graph::default(),
             now_s: NOW_S,

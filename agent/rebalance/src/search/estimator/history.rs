@@ -168,6 +168,7 @@ mod tests {
     use super::super::Stored;
     use super::super::tests::{BACK, WAY};
     use super::*;
+    use debal_types::NodeKey;
 
     const NOW_S: u64 = 10_000_000;
     const DAY_S: u64 = 86_400;
@@ -213,7 +214,7 @@ mod tests {
     #[test]
     fn reports_leave_no_history_and_only_the_newest_channels_are_kept() {
         let mut beliefs = Beliefs::default();
-        beliefs.hear_bounds(WAY, (0, 0), super::super::Witness::of(&[2; 33]), NOW_S);
+        beliefs.hear_bounds(WAY, (0, 0), super::super::Witness::of(&NodeKey([2; 33])), NOW_S);
         assert_eq!(beliefs.history.range(WAY), None);
         for id in 0..=MAX_BOUNDS as u64 {
             beliefs.refused(Way { id, ..WAY }, 100_000, NOW_S + id);

@@ -6,7 +6,8 @@
 use super::history::{KEPT_S, Range};
 use super::{Beliefs, FADE_S, MAX_BOUNDS, Way};
 use crate::engine::node::{HopResult, ResultOf};
-use crate::search::graph::{Key, Map};
+use crate::search::graph::Map;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ fn directions(map: &Map, results: &[&HopResult]) -> HashMap<ResultOf, Vec<Way>> 
             continue;
         }
         let way = map.way(number, arc);
-        let [from, to]: [Key; 2] = [arc.from, arc.to].map(|node| map.key(node));
+        let [from, to]: [NodeKey; 2] = [arc.from, arc.to].map(|node| map.key(node));
         for of in [ResultOf::Pair { from, to }, ResultOf::Channel { id: way.id, back: way.back }] {
             if let Some(ways) = found.get_mut(&of) {
                 ways.push(way);
@@ -91,7 +92,7 @@ mod tests {
     use crate::search::graph::{Edge, Policy};
 
     const NOW_S: u64 = 10_000_000;
-    const PAIR: ResultOf = ResultOf::Pair { from: [1; 33], to: [2; 33] };
+    const PAIR: ResultOf = ResultOf::Pair { from: NodeKey([1; 33]), to: NodeKey([2; 33]) };
 
     /// A triangle of our node 0 and the nodes 1 and 2, with these channels between the two.
     fn map(ids: &[u64]) -> Map {
@@ -99,11 +100,14 @@ mod tests {
         let edge = |id, ends: [u8; 2]| Edge {
             id,
             capacity_sat: WAY.capacity_sat,
-            ends: ends.map(|end| [end; 33]),
+            ends: ends.map(|end| NodeKey([end; 33])),
             policies: [policy; 2],
         };
         let between = ids.iter().map(|id| edge(*id, [1, 2]));
-        Map::new([0; 33], &between.chain([edge(1, [0, 1]), edge(2, [0, 2])]).collect::<Vec<_>>())
+        Map::new(
+            NodeKey([0; 33]),
+            &between.chain([edge(1, [0, 1]), edge(2, [0, 2])]).collect::<Vec<_>>(),
+        )
     }
 
     fn relative_chance(map: &Map, results: &[HopResult], way: Way) -> f64 {

@@ -220,12 +220,13 @@ mod tests {
     use super::super::{ModelGraph, Stored};
     use super::*;
     use crate::search::graph::{Edge, Map, Policy};
+    use debal_types::NodeKey;
 
     const NOW_S: u64 = 1_000_000;
 
     #[test]
     fn a_member_whose_reports_fail_is_not_believed_until_its_record_fades() {
-        let (liar, honest) = (Witness::of(&[2; 33]), Witness::of(&[3; 33]));
+        let (liar, honest) = (Witness::of(&NodeKey([2; 33])), Witness::of(&NodeKey([3; 33])));
         let mut beliefs = Beliefs::default();
         let way = |id| Way { id, ..WAY };
         for id in 0..10 {
@@ -255,10 +256,13 @@ mod tests {
         let edge = |id: u64| Edge {
             id,
             capacity_sat: WAY.capacity_sat,
-            ends: [[(id % 100) as u8; 33], [(100 + (id + id / 100) % 100) as u8; 33]],
+            ends: [
+                NodeKey([(id % 100) as u8; 33]),
+                NodeKey([(100 + (id + id / 100) % 100) as u8; 33]),
+            ],
             policies: [policy(10), policy(900)],
         };
-        let map = Map::new([0; 33], &(0..1_000).map(edge).collect::<Vec<_>>());
+        let map = Map::new(NodeKey([0; 33]), &(0..1_000).map(edge).collect::<Vec<_>>());
         let own: Vec<(Way, u64)> = (900..1_000).map(|id| (way(id), local_sat)).collect();
         let mut beliefs = Beliefs::default();
         beliefs.estimate(&ModelGraph::new(&map), Prior::Model, &own, NOW_S);

@@ -1,7 +1,7 @@
 //! Liquidity bounds shared within the group: other members' reports, and our own observations.
 
 use super::{Beliefs, Bound, Entry, FADE_S, RESERVE, Way};
-use crate::search::graph::Key;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 
 /// Identifies a member that reports liquidity, by the first 64 bits of its key's x coordinate.
@@ -11,8 +11,8 @@ pub struct Witness(u64);
 impl Witness {
     /// The member with this key.
     #[must_use]
-    pub fn of(key: &Key) -> Self {
-        Self(key.iter().skip(1).take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
+    pub fn of(key: &NodeKey) -> Self {
+        Self(key.0.iter().skip(1).take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn reports_narrow_the_bounds_and_an_older_one_does_not_undo_a_published_balance() {
-        let (one, other) = (Witness::of(&[2; 33]), Witness::of(&[3; 33]));
+        let (one, other) = (Witness::of(&NodeKey([2; 33])), Witness::of(&NodeKey([3; 33])));
         let mut beliefs = Beliefs::default();
         beliefs.passed(WAY, 300_000, 100_000);
         beliefs.hear_bounds(BACK, (200_000, u64::MAX), one, 100_000);
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn no_sequence_of_reports_contradicts_our_own_result() {
-        let liar = Witness::of(&[2; 33]);
+        let liar = Witness::of(&NodeKey([2; 33]));
         let mut beliefs = Beliefs::default();
         beliefs.passed(WAY, 300_000, 100_000);
         beliefs.refused(WAY, 700_001, 100_000);
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn a_report_makes_an_amount_unlikely_and_only_our_own_result_impossible() {
         let mut beliefs = Beliefs::default();
-        beliefs.hear_bounds(WAY, (0, 0), Witness::of(&[2; 33]), 100_000);
+        beliefs.hear_bounds(WAY, (0, 0), Witness::of(&NodeKey([2; 33])), 100_000);
         let chance = beliefs.chance(WAY, 100_000, 100_000);
         assert!(0.0 < chance && chance < 0.05, "{chance}");
         beliefs.refused(WAY, 100_000, 100_000);

@@ -73,7 +73,7 @@ impl<'a> Member<'a> {
     }
 
     fn offer_for(&self, channel: &Channel) -> Option<&Offer> {
-        self.offers.peers.get(&channel.peer.into())
+        self.offers.peers.get(&channel.peer)
     }
 }
 
@@ -121,7 +121,7 @@ async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_obser
     let approved = approvals.resolve(&id, true, NOW).unwrap();
     approvals.update(|book| book.reserve(&approved, &policy, NOW)).unwrap().unwrap();
     let price_msat = approved.quote.max_cost_msat;
-    member.terms.costs = vec![(cyd.peer.into(), NOW, price_msat / 2)];
+    member.terms.costs = vec![(cyd.peer, NOW, price_msat / 2)];
     assert_eq!(member.pass(&mut keeper, false).await, []);
     let bid_msat = whole_msat(&member.offer_for(&cyd).unwrap().receive);
     assert!((1..=price_msat - price_msat / 2).contains(&bid_msat), "{bid_msat} of {price_msat}");
@@ -151,7 +151,7 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
 
     let (source, mut settings) = (*source, ChannelSettings::default());
     settings.never_source = Some(true);
-    policy.settings.insert_peer(&source.into(), settings);
+    policy.settings.insert_peer(&source, settings);
     keeper.approvals.set_policy(policy.clone());
     member.terms.public.remove(&cyd.id);
     member.pass(&mut keeper, false).await;
@@ -159,7 +159,7 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
     assert_eq!(member.offer_for(&cyd), None);
 
     settings.share = Some(false);
-    policy.settings.insert_peer(&source.into(), settings);
+    policy.settings.insert_peer(&source, settings);
     keeper.approvals.set_policy(policy);
     member.pass(&mut keeper, false).await;
     assert!(!member.offers.peers.contains_key(&source));
@@ -203,7 +203,7 @@ async fn a_peer_with_a_private_parallel_channel_is_not_offered() {
 
     member.terms.public.remove(&ada.id);
     member.pass(&mut keeper, false).await;
-    assert!(!member.offers.peers.contains_key(&ada.peer.into()));
+    assert!(!member.offers.peers.contains_key(&ada.peer));
 }
 
 #[tokio::test(start_paused = true)]
@@ -227,7 +227,7 @@ async fn bids_stay_within_the_payback_limit_and_end_at_it() {
     let room = keeper.approvals.book(|book| {
         cycle_room(book.read(), &published.policy, published.peers.iter(), NOW).by_peer_msat
     });
-    assert_eq!(room, [(cyd.peer.into(), LIMIT_MSAT - paid_msat)].into());
+    assert_eq!(room, [(cyd.peer, LIMIT_MSAT - paid_msat)].into());
     assert_eq!(member.pass(&mut keeper, false).await, []);
     assert_eq!(whole_msat(&member.offer_for(&cyd).unwrap().receive), 0);
     assert_eq!(super::why(&keeper, &world, "cyd").await["reason"], "payback_peer");

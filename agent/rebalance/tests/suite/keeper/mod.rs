@@ -16,7 +16,6 @@ use async_trait::async_trait;
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::{NodeState, Options, Rules};
 use debal_liquidity::{ChannelSettings, Method, Policy, Proposal, Spent};
-use debal_rebalance::engine::NodeKey;
 use debal_rebalance::engine::node::{
     Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
     SendResult,
@@ -29,8 +28,8 @@ use debal_rebalance::keeper::{
     ApprovalQueue, Book, Keeper, Mode, StateSource, Terms,
     runner::{Event, Last},
 };
-use debal_rebalance::search::graph::{Edge, Key};
-use debal_types::ChannelId;
+use debal_rebalance::search::graph::Edge;
+use debal_types::{ChannelId, NodeKey};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,7 +150,7 @@ impl Payer for World {
     async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
         let me = self.network.info().await?.key;
         let mut edges = self.network.graph().await?.edges;
-        let is_named = |end: &Key| *end == me || nodes.contains(&(*end).into());
+        let is_named = |end: &NodeKey| *end == me || nodes.contains(end);
         edges.retain(|edge| {
             edge.ends.iter().any(is_named) || channels.contains(&ChannelId(edge.id))
         });

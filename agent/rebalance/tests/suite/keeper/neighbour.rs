@@ -9,6 +9,7 @@ use debal_rebalance::engine::node::{Channel, Graph, Info};
 use debal_rebalance::keeper::NodeSnapshot;
 use debal_rebalance::keeper::pass::{Advisers, Inputs, Memory};
 use debal_rebalance::keeper::{Advisor, ApprovalQueue, Book, Terms};
+use debal_types::NodeKey;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -50,7 +51,7 @@ impl Node {
     fn look(&self, now_s: u64) -> NodeSnapshot {
         let channel = |(id, local_sat): (u64, u64)| Channel {
             id,
-            peer: [u8::from(id == TARGET); 33],
+            peer: NodeKey([u8::from(id == TARGET); 33]),
             name: String::new(),
             capacity_sat: CAPACITY_SAT,
             local_sat,
@@ -61,7 +62,7 @@ impl Node {
             htlcs: Vec::new(),
             splice: None,
         };
-        let info = Info { key: [9; 33], name: String::new(), height: 800_000 };
+        let info = Info { key: NodeKey([9; 33]), name: String::new(), height: 800_000 };
         NodeSnapshot {
             info,
             channels: self.balances().map(channel).into(),

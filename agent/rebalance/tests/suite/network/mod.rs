@@ -9,6 +9,7 @@ mod reports;
 
 use crate::{rebalance, rebalance_at};
 use async_trait::async_trait;
+use debal_rebalance::engine::ChannelId;
 use debal_rebalance::engine::node::{
     Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
     SendResult,
@@ -17,7 +18,6 @@ use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
 };
 use debal_rebalance::engine::simulated::{Best, Line, Network, best, read};
-use debal_rebalance::engine::{ChannelId, NodeKey};
 use debal_rebalance::search::graph::Edge;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
@@ -25,6 +25,7 @@ use debal_rebalance::search::session::Budget;
 use debal_rebalance::search::targets::{Aim, Ask};
 use debal_rebalance::{Options, Stop};
 use debal_rebalance::{engine, search};
+use debal_types::NodeKey;
 use std::path::Path;
 use std::time::Duration;
 
@@ -365,7 +366,7 @@ async fn no_htlc_joins_one_that_hangs() {
     });
     let text = learned.replace("CHANNELS", &seen.collect::<Vec<_>>().join(","));
     let key = node.info().await.unwrap().key;
-    let short: String = key.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let short = format!("{:.16}", key.to_string());
     let place = state.path().join("rebalance").join(short);
     std::fs::create_dir_all(&place).unwrap();
     std::fs::write(place.join("learned.json"), text).unwrap();

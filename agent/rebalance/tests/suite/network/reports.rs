@@ -9,10 +9,11 @@ use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
 use debal_rebalance::search::targets::{Aim, Ask};
 use debal_rebalance::{engine::journal, engine::moves};
+use debal_types::NodeKey;
 use tempfile::TempDir;
 
 const NOW_S: u64 = 1_800_000_000;
-const LIAR: [u8; 33] = [3; 33];
+const LIAR: NodeKey = NodeKey([3; 33]);
 
 /// From hub to peer, the direct channel costs 10 ppm, and the detour by mallory `detour_ppm`.
 struct Fork {

@@ -17,8 +17,7 @@ use debal_protocol::cycles::participant::{
 };
 use debal_protocol::cycles::refresh::spacing_ms;
 use debal_protocol::cycles::{
-    AmountTag, CycleId, GroupId, Member, Message, NodeKey, NodeState, Observation, Plan,
-    PlanRequest,
+    AmountTag, CycleId, GroupId, Member, Message, NodeState, Observation, Plan, PlanRequest,
 };
 use debal_rebalance::engine::Preimage;
 use debal_rebalance::engine::pay::Order;
@@ -351,7 +350,7 @@ fn check_cycles(worker: &Worker, plan: &Plan, now_s: u64) -> CheckedPlan {
 
 fn order(Payment { preimage, hops }: Payment, node: &NodeState) -> Order {
     // The last peer may return the payment over any of its channels.
-    let last_peer = hops.iter().nth_back(1).map(|hop| NodeKey::from(hop.to));
+    let last_peer = hops.iter().nth_back(1).map(|hop| hop.to);
     let arrivals = node.channels.iter().filter(|channel| Some(channel.peer) == last_peer);
 
     Order {

@@ -6,14 +6,15 @@ use super::refusals::Call;
 use super::service::{Done, Result, Service};
 use crate::clock;
 use debal_protocol::cycles::{
-    CycleId, Effect, Event, FeePolicy, GroupId, HopFailure, Input, Message, NodeKey, Outcome,
-    PaymentHash, Refusal,
+    CycleId, Effect, Event, FeePolicy, GroupId, HopFailure, Input, Message, Outcome, PaymentHash,
+    Refusal,
 };
 use debal_rebalance::Stop;
 use debal_rebalance::engine::node::FailureReason;
 use debal_rebalance::engine::pay::{PayOptions, pay};
 use debal_rebalance::engine::{self, recovery};
 use debal_rebalance::search::GraphSource;
+use debal_types::NodeKey;
 use std::time::Duration;
 use tokio::time::timeout;
 

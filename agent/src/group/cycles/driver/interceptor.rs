@@ -2,7 +2,8 @@
 //!
 //! No option of `debal` reaches this: only a program that embeds the agent can install one.
 
-use debal_protocol::cycles::{Message, NodeKey};
+use debal_protocol::cycles::Message;
+use debal_types::NodeKey;
 use std::sync::OnceLock;
 
 /// Takes this node, the recipient (`None` for all members) and a message. Returns the messages to

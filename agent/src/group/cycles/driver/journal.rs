@@ -1,8 +1,8 @@
 //! The journal of consents, payments and rebates. It outlives membership of any one group.
 
-use debal_protocol::cycles::{CreditLimits, Member, NodeKey, Record};
+use debal_protocol::cycles::{CreditLimits, Member, Record};
 use debal_store::{JournalError, OpenOptions, RealDisk};
-use debal_types::Reject;
+use debal_types::{NodeKey, Reject};
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ impl Journal {
     pub(crate) fn open(path: PathBuf, credit: CreditLimits) -> Result<(Self, Member), Error> {
         let mut journal = Self { path, open: None };
         let records = if journal.path.exists() { journal.create_or_read()? } else { Vec::new() };
-        Ok((journal, Member::new(NodeKey::from([0; 33]), credit, records)))
+        Ok((journal, Member::new(NodeKey([0; 33]), credit, records)))
     }
 
     fn create_or_read(&mut self) -> Result<Vec<Record>, Error> {

@@ -7,7 +7,7 @@ use crate::clock;
 use crate::group::cycles::policy::OwnChannel;
 use debal_protocol::cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
 use debal_protocol::cycles::{
-    ChannelState, CycleId, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState, Outcome,
+    ChannelState, CycleId, Forward, HopFailure, Input, InvoiceTerms, NodeState, Outcome,
     PaymentHash, Statement, Task,
 };
 use debal_rebalance::engine;
@@ -16,8 +16,8 @@ use debal_rebalance::engine::node::{Error, PaymentStatus, Result};
 use debal_rebalance::rebates::{
     InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RebateNode,
 };
-use debal_rebalance::search::graph::{Edge, Key};
-use debal_types::ChannelId;
+use debal_rebalance::search::graph::Edge;
+use debal_types::{ChannelId, NodeKey};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -200,9 +200,8 @@ impl Lightning<'_> {
         }
         let terms = self.rebates.decode_invoice(invoice).await?;
         let info = self.payer.info().await?;
-        let ends = private.edges().flat_map(|edge| edge.ends).collect::<BTreeSet<Key>>();
-        let nodes: Vec<NodeKey> =
-            [terms.payee].into_iter().chain(ends).take(ROUTE_NODES).map(NodeKey::from).collect();
+        let ends = private.edges().flat_map(|edge| edge.ends).collect::<BTreeSet<NodeKey>>();
+        let nodes: Vec<NodeKey> = [terms.payee].into_iter().chain(ends).take(ROUTE_NODES).collect();
 
         // Our own edges are in the node's graph, under ids that it sends by.
         let mut edges = self.edges_of(&nodes).await?;
@@ -217,7 +216,7 @@ impl Lightning<'_> {
         }
 
         for _ in 0..PRIVATE_ROUTES {
-            let [debtor, creditor] = [info.key, terms.payee].map(NodeKey::from);
+            let [debtor, creditor] = [info.key, terms.payee];
             let route = debal_rebalance::group::rebate_route(
                 &edges,
                 debtor,

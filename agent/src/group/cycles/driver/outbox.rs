@@ -3,7 +3,8 @@
 use super::interceptor;
 use super::service::Service;
 use crate::group::link::Topic;
-use debal_protocol::cycles::{GroupId, Message, NodeKey};
+use debal_protocol::cycles::{GroupId, Message};
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// Reports or consents in one payload, which the network limits to 4 KiB.

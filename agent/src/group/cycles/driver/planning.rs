@@ -7,13 +7,11 @@ use super::reports::Route;
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
 use debal_protocol::cycles::lending::Lending;
-use debal_protocol::cycles::{
-    Attempt, Cycle, NodeKey, Outcome, PlanRequest, RefusedChannels, Summary,
-};
+use debal_protocol::cycles::{Attempt, Cycle, Outcome, PlanRequest, RefusedChannels, Summary};
 use debal_rebalance::engine::node::Graph;
 use debal_rebalance::group::{Calibration, EmptyPlan, IndexedGraph, Limit, Planner, PrivateGraph};
 use debal_rebalance::search::graph::{Edge, Hop};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use futures::stream::{self, StreamExt};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

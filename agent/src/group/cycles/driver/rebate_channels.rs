@@ -2,9 +2,9 @@
 //!
 //! They are stored, because a debt outlives the agreement, the membership and the process.
 
-use debal_protocol::cycles::private::AgreedChannel;
+use debal_protocol::cycles::private::{AgreedChannel, Forwarding};
 use debal_rebalance::group::PrivateGraph;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,10 +16,41 @@ const CHANNELS: usize = 4_096;
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 struct Known {
+    #[serde(with = "StoredChannel")]
     channel: AgreedChannel,
     own_id: Option<ChannelId>,
     /// When the channel ceased to count; `None` while it counts.
     ended_ms: Option<u64>,
+}
+
+/// The form of an [`AgreedChannel`] in the file.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "AgreedChannel")]
+struct StoredChannel {
+    name: ChannelId,
+    capacity_sat: u64,
+    #[serde(with = "stored_ends")]
+    ends: [NodeKey; 2],
+    forwarding: [Forwarding; 2],
+}
+
+/// The file has each key as its first byte and a list of the others, instead of hex.
+mod stored_ends {
+    use debal_types::NodeKey;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub fn serialize<S: Serializer>(ends: &[NodeKey; 2], to: S) -> Result<S::Ok, S::Error> {
+        ends.map(|NodeKey([parity, x @ ..])| (parity, x)).serialize(to)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<[NodeKey; 2], D::Error> {
+        let ends = <[(u8, [u8; 32]); 2]>::deserialize(from)?;
+        Ok(ends.map(|(parity, x)| {
+            let mut bytes = [parity; 33];
+            bytes[1..].copy_from_slice(&x);
+            NodeKey(bytes)
+        }))
+    }
 }
 
 pub(super) struct RebateChannels {
@@ -88,7 +119,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let open = || RebateChannels::open(directory.path().join("channels.json"));
         let name = private_name("ab:0");
-        let ends = [[2; 33].into(), [3; 33].into()];
+        let ends = [NodeKey([2; 33]), NodeKey([3; 33])];
         let channel = AgreedChannel { name, capacity_sat: 1, ends, forwarding: Default::default() };
         let graph = PrivateGraph {
             channels: [(name, channel)].into(),
@@ -96,6 +127,9 @@ mod tests {
         };
 
         open().remember(&graph, 0);
+        let stored = std::fs::read_to_string(directory.path().join("channels.json")).unwrap();
+        assert!(stored.contains(r#""ends":[[2,[2,2,"#), "{stored}");
+
         open().remember(&PrivateGraph::default(), KEPT_MS);
         assert_eq!(open().graph(2 * KEPT_MS - 1), graph);
         assert_eq!(open().graph(2 * KEPT_MS), PrivateGraph::default());

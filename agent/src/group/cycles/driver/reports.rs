@@ -12,10 +12,10 @@ use crate::liquidity::Context;
 use crate::metrics::Metrics;
 use debal_protocol::cycles::limits::ROUNDS;
 use debal_protocol::cycles::participant::{Action, Payload, Update};
-use debal_protocol::cycles::{CycleId, Event, GroupId, Message, NodeKey, Outcome, Plan, Summary};
+use debal_protocol::cycles::{CycleId, Event, GroupId, Message, Outcome, Plan, Summary};
 use debal_rebalance::group::Calibration;
 use debal_rebalance::search::estimator::BalanceEstimate;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -19,12 +19,11 @@ use crate::group::cycles::policy::{CyclePolicy, OwnChannel};
 use crate::group::link::{GroupSlot, Inbound};
 use crate::node::NodeClient;
 use crate::supervisor::{self, Supervisor};
-use debal_protocol::cycles::{
-    CycleId, GroupId, Input, Message, NodeKey, NodeState, PaymentHash, Task,
-};
+use debal_protocol::cycles::{CycleId, GroupId, Input, Message, NodeState, PaymentHash, Task};
 use debal_rebalance::engine::Payer;
 use debal_rebalance::group::Planner;
 use debal_rebalance::keeper::graph::GraphCache;
+use debal_types::NodeKey;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::BTreeMap;

@@ -4,6 +4,7 @@ use crate::group::link::GroupView;
 use debal_protocol::cycles::Summary;
 use debal_protocol::cycles::lending::Lending;
 use debal_protocol::cycles::participant::{Latest, Participant, SharedChannels};
+use debal_types::NodeKey;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -20,7 +21,7 @@ pub(crate) struct GroupState {
 impl Default for GroupState {
     fn default() -> Self {
         Self {
-            participant: Participant::new([0; 33].into(), None, 0),
+            participant: Participant::new(NodeKey([0; 33]), None, 0),
             published: None,
             regrouped_at: None,
         }

@@ -4,8 +4,8 @@ use super::CyclePolicy;
 use crate::group::cycles::groups::JoinedGroup;
 use debal_liquidity::Method;
 use debal_liquidity::{Proposal, Reason};
-use debal_protocol::cycles::{Attempt, NodeKey};
-use debal_types::ChannelId;
+use debal_protocol::cycles::Attempt;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -106,7 +106,7 @@ impl CyclePolicy {
     /// Whether the goal has ceased to cover a channel since the last pass.
     fn has_left_scope(&self, channel: u64) -> bool {
         self.peer_of(channel).is_some_and(|peer| {
-            self.approvals.policy().members.contains(&<[u8; 33]>::from(peer))
+            self.approvals.policy().members.contains(&peer)
                 && !self.peers_in_scope().contains(&peer)
         })
     }

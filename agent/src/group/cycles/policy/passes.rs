@@ -10,13 +10,13 @@ use crate::group::assignment::Access;
 use crate::group::cycles::groups::{JoinedGroup, List, listed_keys};
 use crate::liquidity::group_terms;
 use debal_liquidity::{Goal, GoalScope, Mode};
-use debal_protocol::cycles::{Attempt, NodeKey};
+use debal_protocol::cycles::Attempt;
 use debal_rebalance::keeper::graph::PlanningGroup;
 use debal_rebalance::keeper::lending::{
     Corrections, FormingRing, GroupSupport, Partners, PeerSupport,
 };
 use debal_rebalance::keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;

@@ -4,11 +4,11 @@ use super::CyclePolicy;
 use crate::group::assignment::Access;
 use crate::group::cycles::groups::JoinedGroup;
 use debal_liquidity::{Goal, Mode};
+use debal_protocol::cycles::FeePolicy;
 use debal_protocol::cycles::private::{Description, Forwarding, PrivateView, private_name};
-use debal_protocol::cycles::{FeePolicy, NodeKey};
 use debal_rebalance::rebates::PrivateChannel;
 use debal_rebalance::search::graph::{Edge, Policy};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 
 /// No channel has this id, so its settings are those of the peer.
 const FUTURE_CHANNEL: ChannelId = ChannelId(0);

@@ -3,7 +3,8 @@
 use super::CyclePolicy;
 use crate::clock;
 use debal_liquidity::Mode;
-use debal_protocol::cycles::{Balance, NodeKey};
+use debal_protocol::cycles::Balance;
+use debal_types::NodeKey;
 use serde::Serialize;
 use std::collections::BTreeSet;
 

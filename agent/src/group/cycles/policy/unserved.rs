@@ -2,8 +2,8 @@
 
 use super::{CyclePolicy, Offering};
 use crate::group::cycles::groups::JoinedGroup;
-use debal_protocol::cycles::{GroupId, Member, NodeKey, Offer};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{GroupId, Member, Offer};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The bid for one peer, at the end of the group's turn.

@@ -4,8 +4,8 @@
 use crate::group::cycles::groups::JoinedGroup;
 use debal_liquidity::status::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 use debal_protocol::cycles::lending::{Band, Lending, Loan};
-use debal_protocol::cycles::{Cycle, NodeKey, Summary};
-use debal_types::ChannelId;
+use debal_protocol::cycles::{Cycle, Summary};
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
@@ -397,7 +397,7 @@ mod tests {
     use debal_types::Bounded;
 
     fn key(member: u64) -> NodeKey {
-        [member as u8; 33].into()
+        NodeKey([member as u8; 33])
     }
 
     /// Channel n has 1,000,000 sat, and leads from member n to the next, which holds the rest.

@@ -5,10 +5,10 @@ use super::plan_report::LeaderEstimates;
 use crate::clock;
 use crate::group::cycles::policy::BidResult;
 use debal_protocol::cycles::lending::Lending;
-use debal_protocol::cycles::{Cycle, NodeKey, Party, Plan};
+use debal_protocol::cycles::{Cycle, Party, Plan};
 use debal_rebalance::group::{EmptyPlan, Limit};
 use debal_rebalance::search::estimator::BalanceEstimate;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -7,7 +7,8 @@ use crate::group::link::GroupView;
 use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
 use debal_protocol::cycles::demand::PlanScores;
-use debal_protocol::cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
+use debal_protocol::cycles::{Attempt, CycleId, Event, GroupId, Member, Outcome, Plan};
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const ENTRIES: usize = 2_000;
@@ -331,7 +332,7 @@ mod tests {
     use debal_protocol::cycles::{Cycle, Hop, HopFailure, Party, Scorer};
     use debal_types::ChannelId;
 
-    const ME: [u8; 33] = [2; 33];
+    const ME: NodeKey = NodeKey([2; 33]);
 
     fn log_of_one_cycle() -> (Log, CycleId) {
         let hops = [1, 2].map(|id| Hop::new(ChannelId(id), 1_000_000, 80)).to_vec();
@@ -408,7 +409,7 @@ mod tests {
         let cycle = Cycle::new(hops, vec![party], 900_000, Scorer::Model).unwrap();
         let stored = serde_json::json!({
             "id": log_of_one_cycle().1, "epoch": 7, "party": cycle.parties[0], "cycle": cycle,
-            "channels": [ChannelId(2), ChannelId(1)], "peers": ([NodeKey::from([3; 33]); 2]),
+            "channels": [ChannelId(2), ChannelId(1)], "peers": ([NodeKey([3; 33]); 2]),
             "amounts_msat": [1_000_000, 1_000_700], "lone_cost_msat": null, "started_ms": 5_000,
             "role": { "Forwarder": { "max_expiry": 900_000 } },
         });

@@ -4,9 +4,9 @@ use super::sentences::{name, sat};
 use crate::clock;
 use crate::events::CycleReport;
 use debal_protocol::cycles::demand::{CycleScore, Forecaster};
-use debal_protocol::cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
+use debal_protocol::cycles::{Cycle, CycleId, HopFailure, Scorer};
 use debal_rebalance::group::HopSource;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
 /// The digits of a cycle's id that messages show.

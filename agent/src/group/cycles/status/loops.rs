@@ -2,7 +2,7 @@
 
 use super::shortages::has_loop;
 use crate::store::DataDir;
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn only_a_ring_that_had_a_loop_misses_a_link_also_after_a_restart() {
-        let [a, b, c] = [2, 3, 4].map(|byte| NodeKey::from([byte; 33]));
+        let [a, b, c] = [2, 3, 4].map(|byte| NodeKey([byte; 33]));
         let nodes = BTreeSet::from([a, b, c]);
         let line = BTreeSet::from([[a, b], [b, c]]);
         let mut last = LastLoop::default();

@@ -3,8 +3,9 @@
 use crate::group::link::GroupView;
 use debal_liquidity::thousands;
 use debal_protocol::cycles::private::Obstacle;
-use debal_protocol::cycles::{Event, NodeKey, PartyRole, Suspension};
+use debal_protocol::cycles::{Event, PartyRole, Suspension};
 use debal_rebalance::group::{EmptyPlan, Limit};
+use debal_types::NodeKey;
 use debal_web::words;
 use std::collections::BTreeSet;
 

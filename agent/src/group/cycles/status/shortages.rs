@@ -2,9 +2,8 @@
 
 use super::balance_map::{NetworkMap, SharedBalance, pair};
 use debal_liquidity::{ChannelState, Policy, Request};
-use debal_protocol::cycles::NodeKey;
 use debal_rebalance::keeper::Terms;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -167,7 +166,7 @@ mod tests {
     use debal_liquidity::{ChannelSettings, Thresholds};
 
     fn ends() -> [NodeKey; 2] {
-        [[2; 33].into(), [3; 33].into()]
+        [NodeKey([2; 33]), NodeKey([3; 33])]
     }
 
     /// Two parallel channels of 100 sat, of which the one with the id `changed` has a setting.
@@ -177,7 +176,7 @@ mod tests {
         let mut policy = Terms::default_policy();
         policy.settings.insert_channel(changed, settings);
 
-        let channels = [1, 2].map(|id| ChannelState::new(id, [3; 33], 100, local_sat));
+        let channels = [1, 2].map(|id| ChannelState::new(id, NodeKey([3; 33]), 100, local_sat));
         own_shortage(ends(), &policy, &channels.each_ref()).is_some()
     }
 
@@ -195,12 +194,15 @@ mod tests {
         let settings = ChannelSettings { target_sat: Some(90), ..ChannelSettings::default() };
         let mut policy = Terms::default_policy();
         policy.settings.insert_channel(1, settings);
-        assert_eq!(own_shortage(ends(), &policy, &[&ChannelState::new(1, [3; 33], 100, 90)]), None);
+        assert_eq!(
+            own_shortage(ends(), &policy, &[&ChannelState::new(1, NodeKey([3; 33]), 100, 90)]),
+            None
+        );
     }
 
     #[test]
     fn a_pending_htlc_makes_no_shortage() {
-        let mut channel = ChannelState::new(1, [3; 33], 100, 18);
+        let mut channel = ChannelState::new(1, NodeKey([3; 33]), 100, 18);
         channel.pending_sat = 8;
         assert_eq!(own_shortage(ends(), &Terms::default_policy(), &[&channel]), None);
     }

@@ -10,9 +10,9 @@ use crate::events::RING_WORKING;
 use debal_liquidity::ChannelState;
 use debal_liquidity::status::{RingCause, RingState};
 use debal_protocol::cycles::lending::{Band, Lending, Loan};
-use debal_protocol::cycles::{ChannelSummary, NodeKey, Summary};
+use debal_protocol::cycles::{ChannelSummary, Summary};
 use debal_rebalance::keeper::Terms;
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ const EPOCH_MINUTES: u64 = 10;
 const TROUBLED_MINUTES: u64 = 15 * EPOCH_MINUTES;
 
 fn key(node: usize) -> NodeKey {
-    [node as u8 + 1; 33].into()
+    NodeKey([node as u8 + 1; 33])
 }
 
 struct Channel {

@@ -6,10 +6,9 @@ use crate::group::cycles::groups::JoinedGroup;
 use crate::group::cycles::policy::{Standing, TrustChange};
 use crate::group::link::MemberView;
 use crate::group::status::list;
-use crate::store::StoredKey;
 use debal_liquidity::Goal;
 use debal_liquidity::status::MemberTrust;
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -69,15 +68,15 @@ impl Status {
     pub(crate) fn report_trust(&self) {
         let TrustChange { mut before, mut now } = self.policy.trust.take_change();
         if let Some(me) = self.own_key() {
-            before.remove(&StoredKey(me));
-            now.remove(&StoredKey(me));
+            before.remove(&me);
+            now.remove(&me);
         }
         if before == now {
             return;
         }
 
-        let sentence = |label: &str, keys: BTreeSet<StoredKey>| {
-            let names = keys.iter().map(|key| self.alias(key.0));
+        let sentence = |label: &str, keys: BTreeSet<NodeKey>| {
+            let names = keys.iter().map(|key| self.alias(*key));
             (!keys.is_empty()).then(|| format!("{label}: {}", list(names)))
         };
         let sentences = [

@@ -5,7 +5,7 @@
 
 use super::shortages::{RingBalances, Shortage};
 use debal_liquidity::status::RingCause;
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::time::{Duration, Instant};
 
 /// The time for a correction or a reconnection. It exceeds the minute of rule G33.
@@ -219,7 +219,7 @@ mod tests {
     use RingCause::{Balanced, Correcting, NoCycle, Offline, Paused};
 
     fn ring(short_percent: Option<u64>) -> Findings {
-        let ends = [[2; 33].into(), [3; 33].into()];
+        let ends = [NodeKey([2; 33]), NodeKey([3; 33])];
         let shortage = |percent| Shortage { ends, percent, age: None };
         let shortages = short_percent.map(shortage).into_iter().collect();
         Findings {
@@ -263,7 +263,7 @@ mod tests {
     fn figures_from_before_a_manual_payment_do_not_keep_a_ring_blocked() {
         let with_remote = |own_percent, age_s| {
             let mut findings = ring(own_percent);
-            let ends = [[4; 33].into(), [5; 33].into()];
+            let ends = [NodeKey([4; 33]), NodeKey([5; 33])];
             let age = Some(Duration::from_secs(age_s));
             findings.balances.shortages.push(Shortage { ends, percent: 9, age });
             findings

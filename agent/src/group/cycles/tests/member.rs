@@ -16,9 +16,9 @@ use debal_protocol::cycles::lending::{Lending, LendingLimits};
 use debal_protocol::cycles::participant::Payload;
 use debal_protocol::cycles::participation::Participation;
 use debal_protocol::cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
-use debal_protocol::cycles::{CycleLimit, Extension, Member, Message, NodeKey, Offers, Summary};
+use debal_protocol::cycles::{CycleLimit, Extension, Member, Message, Offers, Summary};
 use debal_tests::cln_fake::{Fake, OpenChannel, chan_id, sample};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,7 +28,7 @@ const CAPACITY_SAT: u64 = 10_000_000;
 /// begins the next.
 const EPOCH_MS: u64 = 4_000;
 pub(super) const ID: Digest = Digest([2; 32]);
-const ME: [u8; 33] = [3; 33];
+const ME: NodeKey = NodeKey([3; 33]);
 
 /// The node's peers. The node has one channel with each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Peer {
     pub(super) fn key(self) -> NodeKey {
         let mut bytes = [0x10 + self as u8; 33];
         bytes[0] = 2;
-        bytes.into()
+        NodeKey(bytes)
     }
 
     pub(super) fn channel(self) -> ChannelId {
@@ -89,7 +89,7 @@ pub(super) fn start_node() -> Fake {
         ..node.channels[0].clone()
     };
     node.channels = Peer::ALL.map(channel).into();
-    node.key = NodeKey::from(ME).to_string();
+    node.key = NodeKey(ME.0).to_string();
     node.halves.clear();
 
     node.forwards.clear();

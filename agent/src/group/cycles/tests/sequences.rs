@@ -22,8 +22,8 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::Supervisor;
 use debal_crypto::{Digest, Signature};
 use debal_liquidity::Goal;
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::group::{Charter, Crypto, Group, Profile};
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +40,7 @@ type Nodes = BTreeSet<NodeKey>;
 fn node(number: u8) -> NodeKey {
     let mut bytes = [number; 33];
     bytes[0] = 2;
-    bytes.into()
+    NodeKey(bytes)
 }
 
 fn peers_where(test: impl Fn(NodeKey) -> bool) -> Nodes {

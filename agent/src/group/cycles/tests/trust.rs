@@ -1,7 +1,7 @@
 //! The stored trust and the tag, in the messages of a running agent.
 
 use super::*;
-use crate::store::{DataDir, StoredKey};
+use crate::store::DataDir;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_members_channel_is_not_lent_until_the_stored_trust_is_lost() {
@@ -10,7 +10,7 @@ async fn a_revoked_members_channel_is_not_lent_until_the_stored_trust_is_lost() 
 
     let directory = DataDir::new(operator.directory.path());
     let mut trusted = directory.trusted().unwrap();
-    trusted.revoked.insert(StoredKey(Peer::Bob.key()));
+    trusted.revoked.insert(Peer::Bob.key());
     directory.store_trusted(&trusted).unwrap();
 
     for is_revoked in [true, false] {

@@ -7,7 +7,7 @@ use crate::train::group::announced_limits::LimitRule;
 use crate::train::group::balancing::exact::{self, Objective};
 use crate::train::group::world::{Network, World, key};
 use crate::train::group::{DAY_S, EPOCH_S};
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
 /// The true demand is counted over this many epochs of other payments, two days.

@@ -20,8 +20,7 @@ use debal_liquidity::{
 };
 use debal_protocol::cycles::participant::PassReading;
 use debal_protocol::cycles::{
-    Attempt, ChannelSummary, Credit, Cycle, Member, NodeKey, Offers, Outcome, PaybackRoom, Summary,
-    Tiers,
+    Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
 };
 use debal_rebalance::engine::node::{Channel, Graph, Info};
 use debal_rebalance::group::Planner;
@@ -31,7 +30,7 @@ use debal_rebalance::keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory}
 use debal_rebalance::keeper::{
     Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTerms, payback,
 };
-use debal_types::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll, Waker};
 

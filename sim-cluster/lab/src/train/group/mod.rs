@@ -25,7 +25,7 @@ pub(crate) const PLANS: u64 = 100;
 
 /// A planner that knows the graph and nothing else. Its key is no node's.
 pub(crate) fn blank(world: &World<'_>, prior: Prior) -> Planner {
-    let mut planner = Planner::new([3; 33].into(), None).with_prior(prior);
+    let mut planner = Planner::new(NodeKey([3; 33]), None).with_prior(prior);
     planner.set_graph(&world.network.graph, START_S);
     planner
 }

@@ -15,11 +15,11 @@ use debal_plan::topology::random::stream;
 use debal_protocol::cycles::participant::{Participant, PassReading, Terms};
 use debal_protocol::cycles::{
     AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Forward, Input, Member,
-    NodeKey, NodeState, Observation, Offers, Outcome, PaybackRoom, PaymentHash, Plan, PlanRequest,
-    Summary, Task,
+    NodeState, Observation, Offers, Outcome, PaybackRoom, PaymentHash, Plan, PlanRequest, Summary,
+    Task,
 };
 use debal_rebalance::group::{Planner, Prior, RouteError};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use rand::Rng;
 use refreshes::Timeline;
 use std::borrow::Cow;

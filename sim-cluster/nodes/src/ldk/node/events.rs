@@ -9,7 +9,7 @@ use super::{Node, pay, since_epoch};
 use debal_crypto::{LockHash, Secret};
 use debal_lightning::ldk::wire::Closed;
 use debal_lightning::ldk::wire::routing::{PaymentStatus, SettledForward};
-use debal_lightning::node::LightningKey;
+use debal_types::NodeKey;
 use lightning::events::{
     ClosureReason, Event, EventsProvider as _, HTLCHandlingFailureReason, HTLCHandlingFailureType,
 };
@@ -189,7 +189,7 @@ impl Node {
                 }
                 let closed = Closed {
                     channel: channel_id.to_string(),
-                    peer: counterparty_node_id.map(|key| LightningKey(key.serialize())),
+                    peer: counterparty_node_id.map(|key| NodeKey(key.serialize())),
                     by_force: by_force(&reason),
                     reason: reason.to_string(),
                     local_msat: last_local_balance_msat,

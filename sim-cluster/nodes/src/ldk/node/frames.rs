@@ -7,7 +7,7 @@ use bitcoin::secp256k1::PublicKey;
 use debal_ldk_parts::{Gossip, Log, Manager};
 use debal_lightning::ldk::wire::Refusal;
 use debal_lightning::ldk::wire::peers::{FRAME_TYPE, Frame};
-use debal_lightning::node::LightningKey;
+use debal_types::NodeKey;
 use lightning::ln::msgs::{DecodeError, Init, LightningError};
 use lightning::ln::peer_handler::{CustomMessageHandler, IgnoringMessageHandler, PeerManager};
 use lightning::ln::wire::{CustomMessageReader, Type};
@@ -89,7 +89,7 @@ impl CustomMessageHandler for FrameHandler {
         Payload(payload): Payload,
         sender: PublicKey,
     ) -> Result<(), LightningError> {
-        let line = json!(Frame { peer: LightningKey(sender.serialize()), payload }).to_string();
+        let line = json!(Frame { peer: NodeKey(sender.serialize()), payload }).to_string();
         lock(&self.subscribers).retain(|subscriber| subscriber.try_send(line.clone()).is_ok());
         Ok(())
     }
@@ -114,9 +114,9 @@ impl CustomMessageHandler for FrameHandler {
 }
 
 impl Node {
-    pub(super) fn connected_peers(&self) -> Vec<LightningKey> {
+    pub(super) fn connected_peers(&self) -> Vec<NodeKey> {
         let peers = self.peers.list_peers();
-        peers.iter().map(|peer| LightningKey(peer.counterparty_node_id.serialize())).collect()
+        peers.iter().map(|peer| NodeKey(peer.counterparty_node_id.serialize())).collect()
     }
 
     pub(super) fn send_frame(&self, Frame { peer, payload }: Frame) -> Result<(), Refusal> {

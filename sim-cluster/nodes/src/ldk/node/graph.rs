@@ -5,8 +5,7 @@ use super::open::fields;
 use debal_lightning::ldk::wire::routing::{
     ChannelDetails, ChannelPolicy, Graph, GraphEdge, PendingHtlc,
 };
-use debal_lightning::node::LightningKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use lightning::ln::channel_state;
 use lightning::routing::gossip::{ChannelUpdateInfo, NodeId, NodeInfo};
 
@@ -39,7 +38,7 @@ impl Node {
     /// Announced channels and aliases.
     pub(super) fn public_graph(&self) -> Graph {
         let graph = self.graph.read_only();
-        let key = |node: &NodeId| LightningKey(*node.as_array());
+        let key = |node: &NodeId| NodeKey(*node.as_array());
         let edges = graph.channels().unordered_iter().map(|(id, channel)| GraphEdge {
             channel: ChannelId(*id),
             capacity_sat: channel.capacity_sats.unwrap_or_default(),

@@ -7,7 +7,7 @@ use debal_crypto::{LockHash, Secret};
 use debal_ldk_parts::store::{Log, Store};
 use debal_lightning::ldk::wire::routing::{History, InvoiceStatus, InvoiceTerms, PaymentStatus};
 use debal_lightning::ldk::wire::{Refusal, hex32};
-use debal_lightning::node::LightningKey;
+use debal_types::NodeKey;
 use lightning::bolt11_invoice::{Bolt11Invoice, Bolt11InvoiceDescription, Description};
 use lightning::ln::channelmanager::{
     Bolt11InvoiceParameters, Bolt11PaymentError, PaymentId, Retry, RetryableSendFailure,
@@ -125,7 +125,7 @@ pub(super) fn parse(text: &str) -> Result<Bolt11Invoice, Refusal> {
 
 pub(super) fn terms(invoice: &Bolt11Invoice) -> InvoiceTerms {
     InvoiceTerms {
-        payee: LightningKey(invoice.get_payee_pub_key().serialize()),
+        payee: NodeKey(invoice.get_payee_pub_key().serialize()),
         hash: LockHash(invoice.payment_hash().to_byte_array()),
         amount_msat: invoice.amount_milli_satoshis().unwrap_or_default(),
         expires_s: invoice.expires_at().map_or(u64::MAX, |at| at.as_secs()),

@@ -49,7 +49,7 @@ use debal_ldk_parts::persist::Persister;
 use debal_ldk_parts::router::Routes;
 use debal_ldk_parts::{Graph, Manager, Monitors};
 use debal_lightning::ldk::wire::{Closed, Refusal};
-use debal_lightning::node::LightningKey;
+use debal_types::NodeKey;
 use frames::{FrameHandler, Peers};
 use legs::Legs;
 use lightning::sign::KeysManager;
@@ -135,8 +135,8 @@ pub struct Node {
 impl Node {
     /// Its key.
     #[must_use]
-    pub fn key(&self) -> LightningKey {
-        LightningKey(self.key.serialize())
+    pub fn key(&self) -> NodeKey {
+        NodeKey(self.key.serialize())
     }
 
     /// Writes what changed and sends what may leave then. Ends the node if the disk refuses: its

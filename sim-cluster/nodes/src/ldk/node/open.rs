@@ -7,9 +7,8 @@ use bitcoin::consensus::encode::serialize_hex;
 use bitcoin::secp256k1::PublicKey;
 use bitcoin::{ScriptBuf, Transaction};
 use debal_lightning::ldk::wire::{self, ChannelFields, ChannelList, NodeInfo, Refusal};
-use debal_lightning::node::LightningKey;
 use debal_types::Height;
-use debal_types::{ChannelId, Msat};
+use debal_types::{ChannelId, Msat, NodeKey};
 use lightning::ln::channel_state::ChannelDetails;
 use lightning::ln::types::ChannelId as LdkChannel;
 use lightning::sign::{OutputSpender as _, SpendableOutputDescriptor};
@@ -36,7 +35,7 @@ impl Node {
     /// Opens a channel; returns once its transaction waits for a block.
     pub(super) async fn open(
         &self,
-        peer: &LightningKey,
+        peer: &NodeKey,
         capacity_sat: u64,
         peer_msat: u64,
     ) -> Result<wire::Opening, Refusal> {
@@ -153,11 +152,7 @@ impl Node {
     }
 
     /// Connects to a peer and goes on doing so, after a restart too.
-    pub(super) async fn connect(
-        &self,
-        peer: &LightningKey,
-        address: SocketAddr,
-    ) -> Result<(), Refusal> {
+    pub(super) async fn connect(&self, peer: &NodeKey, address: SocketAddr) -> Result<(), Refusal> {
         if !address.ip().is_loopback() {
             return refused(format!(
                 "{address} is not a loopback address; peers must be on this machine"
@@ -168,10 +163,9 @@ impl Node {
             // Written while it is held, so that the newest is what stays.
             let mut addresses = lock(&self.addresses);
             addresses.insert(key, address);
-            let known = |(key, address): (&PublicKey, &SocketAddr)| {
-                (LightningKey(key.serialize()), *address)
-            };
-            let known: Vec<(LightningKey, SocketAddr)> = addresses.iter().map(known).collect();
+            let known =
+                |(key, address): (&PublicKey, &SocketAddr)| (NodeKey(key.serialize()), *address);
+            let known: Vec<(NodeKey, SocketAddr)> = addresses.iter().map(known).collect();
             let text = serde_json::to_vec(&known).map_err(std::io::Error::from);
             text.and_then(|text| self.persister.store.write(PEERS, &text))
         };
@@ -235,7 +229,7 @@ pub(super) fn fields(details: &ChannelDetails) -> Option<ChannelFields> {
         details.pending_inbound_htlcs.len().saturating_add(details.pending_outbound_htlcs.len());
     Some(ChannelFields {
         channel,
-        peer: LightningKey(details.counterparty.node_id.serialize()),
+        peer: NodeKey(details.counterparty.node_id.serialize()),
         capacity_msat: Msat(capacity),
         local_msat: Msat(local),
         remote_msat: Msat(remote),

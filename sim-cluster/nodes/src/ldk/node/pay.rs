@@ -4,8 +4,7 @@ use super::{Node, lock, refused};
 use bitcoin::secp256k1::PublicKey;
 use debal_crypto::LockHash;
 use debal_lightning::ldk::wire::{Hop, HopFailure, Invoice, Paid, Refusal};
-use debal_lightning::node::LightningKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use lightning::events::{PathFailure, PaymentFailureReason};
 use lightning::ln::channelmanager::{
     MIN_FINAL_CLTV_EXPIRY_DELTA, PaymentId, RecentPaymentDetails, RecipientOnionFields, Retry,
@@ -217,6 +216,6 @@ pub(super) fn reason(reason: Option<PaymentFailureReason>) -> String {
 }
 
 /// A key as LDK takes it.
-pub(super) fn public_key(key: &LightningKey) -> Result<PublicKey, Refusal> {
+pub(super) fn public_key(key: &NodeKey) -> Result<PublicKey, Refusal> {
     PublicKey::from_slice(&key.0).or_else(|_| refused(format!("{key} is not a valid node key")))
 }

@@ -6,8 +6,7 @@ use debal_lightning::ldk::wire::peers::PeerRequest;
 use debal_lightning::ldk::wire::routing::RoutingRequest;
 use debal_lightning::ldk::wire::{Announced, Network, NodeRequest, Refusal};
 use debal_lightning::ldk::{Hint, Hints};
-use debal_lightning::node::LightningKey;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
@@ -163,7 +162,7 @@ impl Node {
         let graph = self.graph.read_only();
         let announced = graph.channels().unordered_iter().filter_map(|(id, channel)| {
             let end = |node: &lightning::routing::gossip::NodeId| {
-                <[u8; 33]>::try_from(node.as_slice()).ok().map(LightningKey)
+                <[u8; 33]>::try_from(node.as_slice()).ok().map(NodeKey)
             };
             let told = [channel.one_to_two.as_ref(), channel.two_to_one.as_ref()];
             let fees = told.map(|way| way.map(|way| way.fees));

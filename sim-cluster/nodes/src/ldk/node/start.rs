@@ -21,7 +21,7 @@ use debal_ldk_parts::router::Routes;
 use debal_ldk_parts::{Broadcaster, Fees, Gossip, Graph, Log, Manager, Monitors};
 use debal_lightning::ldk::Chain;
 use debal_lightning::ldk::wire::LedgerFields;
-use debal_lightning::node::LightningKey;
+use debal_types::NodeKey;
 use lightning::chain::channelmonitor::ChannelMonitor;
 use lightning::chain::{BestBlock, Listen as _};
 use lightning::ln::channelmanager::{ChainParameters, ChannelManagerReadArgs};
@@ -331,8 +331,8 @@ fn wallet_key(seed: &[u8; 32]) -> Result<SecretKey, NodeError> {
 }
 
 fn peer_addresses(store: &Store) -> Result<HashMap<PublicKey, SocketAddr>, NodeError> {
-    let addresses: Vec<(LightningKey, SocketAddr)> = json(store, PEERS)?;
-    let known = |(key, address): (LightningKey, SocketAddr)| {
+    let addresses: Vec<(NodeKey, SocketAddr)> = json(store, PEERS)?;
+    let known = |(key, address): (NodeKey, SocketAddr)| {
         Some((PublicKey::from_slice(&key.0).ok()?, address))
     };
     Ok(addresses.into_iter().filter_map(known).collect())

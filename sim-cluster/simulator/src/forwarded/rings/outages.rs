@@ -6,8 +6,8 @@
 use super::{EPOCH_MS, PATIENCE_SPACINGS};
 use crate::forwarded::group::Seat;
 use crate::forwarded::world::{DOWN_MS, MEMBERS, TICK_MS, World, index, key};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::cycles::refresh::spacing_ms;
+use debal_types::NodeKey;
 use rand::Rng;
 use std::collections::BTreeSet;
 

@@ -3,6 +3,7 @@
 use super::scarcity::{change_loans, last_parties, two_routes};
 use super::*;
 use debal_protocol::cycles::demand::{Forecaster, ForwardCount, ForwardCounts, RoughCount};
+use debal_types::NodeKey;
 
 /// Every lender publishes a count for each of its channels.
 pub(super) fn publish_counts(

@@ -1,6 +1,7 @@
 //! The worth of scarce sats, and the order of a plan's cycles.
 
 use super::*;
+use debal_types::NodeKey;
 
 /// Changes the loans of `members` on one channel.
 pub(super) fn change_loans(

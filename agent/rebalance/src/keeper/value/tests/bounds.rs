@@ -3,12 +3,13 @@
 use super::*;
 use crate::keeper::outages::Outages;
 use crate::keeper::pass::OwnRecords;
-use crate::search::graph::{Edge, Key};
+use crate::search::graph::Edge;
 use debal_liquidity::Goal;
 use debal_liquidity::capacity::{Direction, Role};
+use debal_types::NodeKey;
 
-const FIRST_PEER: Key = [0; 33];
-const SECOND_PEER: Key = [1; 33];
+const FIRST_PEER: NodeKey = NodeKey([0; 33]);
+const SECOND_PEER: NodeKey = NodeKey([1; 33]);
 
 fn lender(local_sat: &[u64]) -> TestNode {
     let channel = |&local_sat: &u64| TestChannel { local_sat, ..QUIET };
@@ -21,7 +22,7 @@ fn lender(local_sat: &[u64]) -> TestNode {
 fn trusting_first_peer(node: &TestNode) -> GroupTerms {
     let mut terms = GroupTerms::with_default_limits();
     terms.public = node.snapshot().channels.iter().map(|channel| channel.id).collect();
-    terms.partners.trusted.insert(FIRST_PEER.into());
+    terms.partners.trusted.insert(FIRST_PEER);
     terms
 }
 
@@ -126,7 +127,7 @@ fn minutes_until_capacity_warning(change_terms: fn(&mut GroupTerms)) -> Option<u
     snapshot.graph.edges.push(Edge {
         id: 1,
         capacity_sat: 4 * CAPACITY_SAT,
-        ends: [SECOND_PEER, [7; 33]],
+        ends: [SECOND_PEER, NodeKey([7; 33])],
         policies: [Some(Default::default()); 2],
     });
 

@@ -3,10 +3,9 @@
 use super::*;
 use debal_liquidity::payback::RebateFee;
 use debal_liquidity::{Goal, GoalScope, Settings, Thresholds};
-use debal_protocol::cycles::NodeKey;
 use debal_protocol::cycles::lending::{Band, Lending, Loan};
 use debal_rebalance::engine::Payer;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use std::time::Duration;
 
 fn choose_goal(keeper: &Keeper<'_>, theta_ppm: u32) {
@@ -19,16 +18,16 @@ fn choose_goal(keeper: &Keeper<'_>, theta_ppm: u32) {
 impl<'a> Member<'a> {
     async fn with_partner(world: &'a World) -> Self {
         let mut member = Self::new(world).await;
-        member.terms.partners.trusted.insert([7; 33].into());
+        member.terms.partners.trusted.insert(NodeKey([7; 33]));
         member
     }
 
     fn has_request(&self, channel: &Channel) -> bool {
-        self.offers.lending.as_ref().unwrap().requests.contains_key(&channel.peer.into())
+        self.offers.lending.as_ref().unwrap().requests.contains_key(&channel.peer)
     }
 
     fn band(&self, channel: &Channel) -> Option<Band> {
-        self.offers.lending.as_ref()?.bands.get(&channel.peer.into()).copied()
+        self.offers.lending.as_ref()?.bands.get(&channel.peer).copied()
     }
 }
 
@@ -71,11 +70,11 @@ async fn a_band_ends_at_theta_and_at_the_operators_settings() {
     assert_eq!(member.band(&full), Some(Band { floor_sat: percent(45), ceiling_sat: 0 }));
 
     keeper.approvals.update_policy(|policy| policy.settings = Settings::default());
-    member.terms.partners.untrusted.insert(full.peer.into());
+    member.terms.partners.untrusted.insert(full.peer);
     member.pass(&mut keeper, false).await;
     assert_eq!(member.band(&full), Some(Band { floor_sat: percent(50), ceiling_sat: percent(50) }));
 
-    member.terms.partners.revoked.insert(full.peer.into());
+    member.terms.partners.revoked.insert(full.peer);
     member.pass(&mut keeper, false).await;
     assert_eq!(member.band(&full), None);
 }
@@ -196,7 +195,7 @@ async fn balanced_partners(world: &World) -> impl Iterator<Item = (NodeKey, Lend
             let band = Band { floor_sat: 0, ceiling_sat: edge.capacity_sat };
             Loan::new(ChannelId(edge.id), edge.capacity_sat, edge.capacity_sat / 2, band)
         });
-        (key.into(), Lending::new(1, false, &BTreeSet::new(), loans))
+        (key, Lending::new(1, false, &BTreeSet::new(), loans))
     })
 }
 
@@ -262,7 +261,7 @@ async fn the_smallest_of_a_channels_loans_in_several_groups_limits_an_own_paymen
         methods(&proposals).contains(&Method::Circular)
     };
     let edges = world.graph().await.unwrap().edges;
-    let ends = edges.iter().find(|edge| edge.id == target).unwrap().ends.map(NodeKey::from);
+    let ends = edges.iter().find(|edge| edge.id == target).unwrap().ends;
     let balanced: Vec<_> =
         balanced_partners(&world).await.filter(|(key, _)| ends.contains(key)).collect();
 

@@ -12,9 +12,9 @@ use crate::config::GroupConfig;
 use crate::events::{Feed, report};
 use crate::group::cycles::groups::{JoinedGroup, listed_keys};
 use crate::group::status::stored_group;
-use crate::store::{DataDir, StoredKey, Trusted};
+use crate::store::{DataDir, Trusted};
 use debal_liquidity::Goal;
-use debal_protocol::cycles::NodeKey;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -29,8 +29,8 @@ pub(crate) enum Standing {
 /// The nodes that are trusted in any group, at the last report to the operator and now.
 #[derive(Default)]
 pub(crate) struct TrustChange {
-    pub(crate) before: BTreeSet<StoredKey>,
-    pub(crate) now: BTreeSet<StoredKey>,
+    pub(crate) before: BTreeSet<NodeKey>,
+    pub(crate) now: BTreeSet<NodeKey>,
 }
 
 /// The stored keys.
@@ -42,7 +42,7 @@ pub(crate) struct TrustStore {
 
 impl TrustStore {
     pub(crate) fn open(directory: DataDir, feed: Feed, config: &GroupConfig) -> Self {
-        let listed = || listed_keys(&config.rings).map(StoredKey).collect();
+        let listed = || listed_keys(&config.rings).collect();
         let mut trusted = directory.trusted().unwrap_or_else(|error| {
             let path = directory.trusted_file();
             let text = format!("No member is trusted: cannot read {}: {error}", path.display());
@@ -67,11 +67,11 @@ impl TrustStore {
     }
 
     pub(crate) fn is_trusted_anywhere(&self, node: NodeKey) -> bool {
-        self.trusted().contains(StoredKey(node))
+        self.trusted().contains(node)
     }
 
     pub(crate) fn is_revoked(&self, node: NodeKey) -> bool {
-        self.trusted().revoked.contains(&StoredKey(node))
+        self.trusted().revoked.contains(&node)
     }
 
     /// The other members and listed nodes of a group on which the operator has decided.
@@ -79,7 +79,7 @@ impl TrustStore {
         let trusted = self.trusted();
         let stored = trusted.group(group.view.id);
         let standing = |node: NodeKey| {
-            let key = StoredKey(node);
+            let key = node;
             let is_confirmed = stored.is_some_and(|stored| stored.members.contains(&key));
             if is_confirmed || (group.list.contains(node) && trusted.follows_list(key)) {
                 Some((node, Standing::Trusted))
@@ -107,7 +107,7 @@ impl TrustStore {
     pub(crate) fn delisted(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
         let trusted = self.trusted();
         let keys = trusted.group(group.view.id).into_iter().flat_map(|stored| &stored.delisted);
-        keys.map(|key| key.0).collect()
+        keys.copied().collect()
     }
 
     pub(crate) fn has_unreported_change(&self) -> bool {
@@ -127,7 +127,7 @@ impl TrustStore {
 
     pub(crate) fn configure(&self, config: &GroupConfig, occasion: Occasion) {
         self.change_or_report(|trusted| {
-            trusted.all_listed = listed_keys(&config.rings).map(StoredKey).collect();
+            trusted.all_listed = listed_keys(&config.rings).collect();
             if trusted.goal != Some(config.goal) {
                 self.set_goal(trusted, config.goal, occasion);
             }
@@ -141,7 +141,7 @@ impl TrustStore {
         // The stored roster is known even before the node responds.
         if confirms && let Some(group) = stored_group(self.directory.path()) {
             let mut roster = group.members();
-            roster.retain(|member| !trusted.revoked.contains(&StoredKey(member.node)));
+            roster.retain(|member| !trusted.revoked.contains(&member.node));
 
             let stored = trusted.group_mut(group.group_id());
             stored.set_list(BTreeSet::new());
@@ -182,10 +182,10 @@ impl CyclePolicy {
     ) -> io::Result<()> {
         let stored = self.trust.change(|trusted| {
             if revoke {
-                return named.iter().for_each(|node| trusted.revoke(StoredKey(*node)));
+                return named.iter().for_each(|node| trusted.revoke(*node));
             }
 
-            trusted.revoked.retain(|StoredKey(node)| !named.contains(node));
+            trusted.revoked.retain(|node| !named.contains(node));
             for JoinedGroup { view, .. } in groups {
                 for member in view.members.iter().filter(|member| named.contains(&member.key)) {
                     trusted.group_mut(view.id).confirm(view.me, member.key, member.profile);
@@ -207,7 +207,7 @@ impl CyclePolicy {
         self.trust.change_or_report(|trusted| {
             for JoinedGroup { view, list, .. } in groups {
                 let stored = trusted.group_mut(view.id);
-                stored.set_list(list.keys().map(StoredKey).collect());
+                stored.set_list(list.keys().collect());
                 stored.follow_roster(view.me, &view.members);
             }
             if is_complete {

@@ -1,10 +1,11 @@
 //! The changes of the stored trust (M4).
 
 use crate::group::link::MemberView;
-use crate::store::{GroupTrust, StoredKey, Trusted};
+use crate::store::{GroupTrust, Trusted};
 use debal_crypto::Digest;
 use debal_liquidity::Goal;
-use debal_protocol::cycles::{GroupId, NodeKey};
+use debal_protocol::cycles::GroupId;
+use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The occasion on which the agent finds a goal.
@@ -18,15 +19,15 @@ pub(crate) enum Occasion {
 impl GroupTrust {
     /// Trusts a member for as long as it keeps this profile, and we keep ours.
     pub(super) fn confirm(&mut self, me: NodeKey, node: NodeKey, profile: Digest) {
-        self.profiles.insert(StoredKey(node), profile.to_string());
+        self.profiles.insert(node, profile.to_string());
         if node != me {
-            self.members.insert(StoredKey(node));
+            self.members.insert(node);
         }
     }
 
     /// Replaces the group's list. A key that leaves the list loses its trust, even if the operator
     /// has also confirmed it. So does one that a first list leaves out.
-    pub(super) fn set_list(&mut self, listed: BTreeSet<StoredKey>) {
+    pub(super) fn set_list(&mut self, listed: BTreeSet<NodeKey>) {
         let is_first = self.listed.is_empty() && !listed.is_empty();
         self.members.retain(|key| listed.contains(key) || !(is_first || self.listed.contains(key)));
 
@@ -41,7 +42,7 @@ impl GroupTrust {
     /// not run meanwhile. A node that has only replaced a lost identity has stayed.
     pub(super) fn follow_roster(&mut self, me: NodeKey, roster: &[MemberView]) {
         let has_stayed = |member: &&MemberView| {
-            self.profiles.get(&StoredKey(member.key)).is_none_or(|stored| {
+            self.profiles.get(&member.key).is_none_or(|stored| {
                 let mut known =
                     [Some(member.profile), member.replaced_profile].into_iter().flatten();
                 known.any(|profile| profile.to_string() == *stored)
@@ -50,12 +51,11 @@ impl GroupTrust {
         let stayed: BTreeSet<NodeKey> =
             roster.iter().filter(has_stayed).map(|member| member.key).collect();
 
-        self.members
-            .retain(|StoredKey(key)| stayed.contains(&me) && *key != me && stayed.contains(key));
-        self.delisted.retain(|StoredKey(key)| roster.iter().any(|member| member.key == *key));
+        self.members.retain(|key| stayed.contains(&me) && *key != me && stayed.contains(key));
+        self.delisted.retain(|key| roster.iter().any(|member| member.key == *key));
         self.profiles = (roster.iter())
-            .filter(|member| member.key == me || self.members.contains(&StoredKey(member.key)))
-            .map(|member| (StoredKey(member.key), member.profile.to_string()))
+            .filter(|member| member.key == me || self.members.contains(&member.key))
+            .map(|member| (member.key, member.profile.to_string()))
             .collect();
     }
 }
@@ -99,17 +99,17 @@ impl Trusted {
     }
 
     /// Whether a list that has `key` makes it trusted. A revocation outranks the list.
-    pub(super) fn follows_list(&self, key: StoredKey) -> bool {
+    pub(super) fn follows_list(&self, key: NodeKey) -> bool {
         self.goal == Some(Goal::Balance) && !self.revoked.contains(&key)
     }
 
-    pub(super) fn contains(&self, key: StoredKey) -> bool {
+    pub(super) fn contains(&self, key: NodeKey) -> bool {
         (self.all_listed.contains(&key) && self.follows_list(key))
             || self.groups().any(|group| group.members.contains(&key))
     }
 
     /// The nodes that are trusted in any group.
-    pub(super) fn nodes(&self) -> BTreeSet<StoredKey> {
+    pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
         let listed = self.all_listed.iter().filter(|key| self.follows_list(**key));
         listed.chain(self.groups().flat_map(|group| &group.members)).copied().collect()
     }
@@ -118,8 +118,8 @@ impl Trusted {
     pub(in crate::group) fn nodes_under(
         &self,
         goal: Goal,
-        all_listed: BTreeSet<StoredKey>,
-        groups: &BTreeMap<GroupId, BTreeSet<StoredKey>>,
+        all_listed: BTreeSet<NodeKey>,
+        groups: &BTreeMap<GroupId, BTreeSet<NodeKey>>,
     ) -> BTreeSet<NodeKey> {
         let mut trusted = Self { all_listed, ..self.clone() };
         if trusted.goal != Some(goal) {
@@ -130,10 +130,10 @@ impl Trusted {
         }
 
         trusted.keep_groups(groups.keys().copied());
-        trusted.nodes().into_iter().map(|key| key.0).collect()
+        trusted.nodes().into_iter().collect()
     }
 
-    pub(super) fn revoke(&mut self, key: StoredKey) {
+    pub(super) fn revoke(&mut self, key: NodeKey) {
         self.groups_mut().for_each(|group| _ = group.members.remove(&key));
         self.revoked.insert(key);
     }
@@ -167,13 +167,13 @@ mod tests {
     const ME: u8 = 1;
     const BOB: u8 = 2;
 
-    fn key(number: u8) -> StoredKey {
-        StoredKey([number; 33].into())
+    fn key(number: u8) -> NodeKey {
+        NodeKey([number; 33])
     }
 
     fn member(number: u8, profile: u8, replaced: Option<u8>) -> MemberView {
         MemberView {
-            key: key(number).0,
+            key: key(number),
             alias: String::new(),
             online: true,
             silent_since: None,
@@ -190,7 +190,7 @@ mod tests {
         let mut trusted: Trusted = serde_json::from_value(file).unwrap();
         trusted
             .group_mut(RING)
-            .follow_roster(key(ME).0, &[member(ME, 1, None), member(BOB, 2, None)]);
+            .follow_roster(key(ME), &[member(ME, 1, None), member(BOB, 2, None)]);
         serde_json::from_value(json!(trusted)).unwrap()
     }
 
@@ -198,7 +198,7 @@ mod tests {
     fn trust_ends_when_either_side_has_left_and_survives_a_new_identity() {
         let trusts_after = |roster: &[MemberView]| {
             let mut trusted = trusting_bob();
-            trusted.group_mut(RING).follow_roster(key(ME).0, roster);
+            trusted.group_mut(RING).follow_roster(key(ME), roster);
             trusted.contains(key(BOB))
         };
         assert!(trusts_after(&[member(ME, 1, None), member(BOB, 2, None)]));
@@ -257,7 +257,7 @@ mod tests {
         trusted.group_mut(other).set_list([key(ME), key(3)].into());
         trusted
             .group_mut(other)
-            .follow_roster(key(ME).0, &[member(ME, 4, None), member(BOB, 5, None)]);
+            .follow_roster(key(ME), &[member(ME, 4, None), member(BOB, 5, None)]);
 
         let mut trusted: Trusted = serde_json::from_value(json!(trusted)).unwrap();
         assert_eq!(trusted.group(RING).unwrap().members, [key(BOB)].into());

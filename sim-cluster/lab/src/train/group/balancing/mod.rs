@@ -25,9 +25,10 @@ use crate::train::ldk::PaymentAttempt;
 use debal_fees::learn::pricing::Tuning;
 use debal_liquidity::{Goal, Policy};
 use debal_protocol::cycles::demand::Forecaster;
-use debal_protocol::cycles::{CreditLimits, Member, NodeKey};
+use debal_protocol::cycles::{CreditLimits, Member};
 use debal_rebalance::group::{Prior, Scoring};
 use debal_rebalance::keeper::{Advisor, GroupTerms, Terms};
+use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
 /// The settings of every member.

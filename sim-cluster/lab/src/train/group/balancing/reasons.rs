@@ -3,9 +3,9 @@
 use super::{Lenders, Settings};
 use crate::train::group::world::{World, channel, key};
 use debal_protocol::cycles::lending::{Lending, Loan};
-use debal_protocol::cycles::{Credit, NodeKey, PlanRequest, Tier};
+use debal_protocol::cycles::{Credit, PlanRequest, Tier};
 use debal_rebalance::group::{EmptyPlan, Limit, LimitKind, Planner, Prior};
-use debal_types::Bounded;
+use debal_types::{Bounded, NodeKey};
 
 /// More than any cycle needs.
 const PLENTY_SAT: u64 = 1_000_000_000;

@@ -12,10 +12,8 @@ use debal_protocol::cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_protocol::cycles::participant::{
     Action, CheckedRoutes, GroupReading, Participant, PassReading, Payload, Update,
 };
-use debal_protocol::cycles::{
-    Cycle, Effect, Input, InvoiceTerms, Member, NodeKey, Plan, Statement,
-};
-use debal_types::Now;
+use debal_protocol::cycles::{Cycle, Effect, Input, InvoiceTerms, Member, Plan, Statement};
+use debal_types::{NodeKey, Now};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// An action of the member at `place`.

@@ -4,7 +4,7 @@ use crate::cluster::LIMIT;
 use debal_lightning::ldk::LdkNode;
 use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
 use debal_lightning::ldk::wire::{ChannelFields, Hop};
-use debal_liquidity::status::{GroupStatus, Scid, Status};
+use debal_liquidity::status::{GroupStatus, Status};
 use debal_protocol::cycles::Scorer;
 use debal_types::{ChannelId, NodeKey};
 use serde::Deserialize;
@@ -120,7 +120,7 @@ impl Member {
 
     pub fn has_request(&self, channel: ChannelId, cause: &str) -> bool {
         let mut requests = self.status().requests.into_iter();
-        requests.any(|request| request.channel == Some(Scid(channel.0)) && request.cause == cause)
+        requests.any(|request| request.channel == Some(channel) && request.cause == cause)
     }
 
     /// The local balance of a channel, as the agent last read it.
@@ -153,7 +153,8 @@ pub struct Cycle {
 
 #[derive(Debug, Deserialize)]
 struct CycleHop {
-    channel: Scid,
+    #[serde(with = "debal_types::channel_text")]
+    channel: ChannelId,
     amount_msat: u64,
     /// The origin of its probability of success.
     source: Option<String>,

@@ -23,7 +23,7 @@ fn edge(id: u64) -> Edge {
     Edge {
         id: id + 1,
         capacity_sat: 2_000_000 << (id % 3),
-        ends: [key(id).into(), key(id + distance).into()],
+        ends: [key(id), key(id + distance)],
         policies: [Some(policy); 2],
     }
 }
@@ -36,7 +36,7 @@ fn channels(me: NodeKey, graph: &Graph) -> Vec<ChannelState> {
         let local_sat = edge.capacity_sat / 100 * if is_full { 95 } else { 5 };
         Some(ChannelState::new(
             ChannelId(edge.id),
-            edge.ends[1 - end].into(),
+            edge.ends[1 - end],
             edge.capacity_sat,
             local_sat,
         ))

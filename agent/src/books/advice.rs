@@ -8,7 +8,6 @@ use super::update::{OpenChannel, Updated};
 use super::{Books, DAY_MS, Part, Result};
 use debal_fees_manager::history::books::{ChannelRow, Forwards};
 use debal_liquidity::Settings;
-use debal_liquidity::status::Scid;
 use debal_liquidity::status::todo::{IdleChannel, STAKE_DAYS};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
@@ -126,7 +125,7 @@ impl Advice {
             let yearly_msat = (advice.row.local_msat / 1_000_000).saturating_mul(yearly_ppm);
             let is_close = advice.verdict == Verdict::Close;
             Some(IdleChannel {
-                channel: Scid(advice.channel.id),
+                channel: ChannelId(advice.channel.id),
                 close_command: is_close.then(|| commands.close(&advice.channel)),
                 evidence,
                 gain_msat: yearly_msat.saturating_mul(STAKE_DAYS) / 365,

@@ -50,7 +50,7 @@ impl ListedNode {
     fn new(member: &ListedMember) -> Option<Self> {
         let key: NodeKey = member.key.parse().ok()?;
         let address = member.address.clone();
-        address.as_deref().is_none_or(is_node_address).then(|| Self { key: key.into(), address })
+        address.as_deref().is_none_or(is_node_address).then_some(Self { key, address })
     }
 
     /// The entries in the order of their keys.

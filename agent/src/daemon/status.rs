@@ -168,7 +168,7 @@ impl Daemon {
         let channels =
             approvals.current_channels(|_| true).into_iter().map(|channel| ChannelStatus {
                 id: ChannelId(channel.id),
-                peer: channel.peer.into(),
+                peer: channel.peer,
                 has_pending_splice: channel.splice.is_some(),
                 alias: channel.name,
                 capacity_sat: channel.capacity_sat,
@@ -182,7 +182,7 @@ impl Daemon {
             });
         let cycles = &self.api.cycles;
         Status {
-            node: approvals.picture(|picture| picture.info.key.into()),
+            node: approvals.picture(|picture| picture.info.key),
             paused: approvals.is_paused(),
             can_send_sat: node.can_send_msat.map(|msat| msat / 1_000),
             can_receive_sat: node.can_receive_msat.map(|msat| msat / 1_000),

@@ -145,7 +145,7 @@ fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
 
 async fn inbound_slots(doctor: &Doctor, place: &LndConfig, lnd: &Lnd) -> Option<Finding> {
     let nodes = doctor.rings.iter().flat_map(|ring| ring.members.iter());
-    let mut listed: BTreeSet<NodeKey> = nodes.map(|node| node.key.into()).collect();
+    let mut listed: BTreeSet<NodeKey> = nodes.map(|node| node.key).collect();
     if listed.is_empty() {
         return None;
     }

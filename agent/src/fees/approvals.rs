@@ -5,9 +5,10 @@ use crate::store::DataDir;
 use debal_fees::worth::Demand;
 use debal_fees_manager::{ChannelRun, Outcome, Pass, Proposal};
 use debal_liquidity::status::todo::STAKE_DAYS;
-use debal_liquidity::status::{Change, FeeProposal, Proposed, Scid};
+use debal_liquidity::status::{Change, FeeProposal, Proposed};
 use debal_liquidity::{FeeChange, FeeChangeState};
 use debal_rebalance::keeper::{ApprovalQueue, Mode};
+use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -172,7 +173,7 @@ impl Approvals {
         let proposed = |change: &FeeChange, channel: u64| {
             let mut fee = FeeProposal::deserialize(&change.proposal).ok()?;
             let sold_msat = sales_msat.get(&channel).copied().unwrap_or(0);
-            fee.channel = Scid(channel);
+            fee.channel = ChannelId(channel);
             fee.stake_msat =
                 sold_msat.saturating_mul(fee.new.fee_ppm.abs_diff(fee.old.fee_ppm)) / 1_000_000;
             Some(Proposed {

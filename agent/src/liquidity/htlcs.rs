@@ -1,7 +1,8 @@
 //! The node's pending HTLCs, for `status` and the dashboard.
 
-use debal_liquidity::status::{Htlc, Scid, Side};
+use debal_liquidity::status::{Htlc, Side};
 use debal_rebalance::engine::node::{Channel, OpenHtlc};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -21,7 +22,7 @@ impl PendingHtlcs {
         let mut htlcs = Vec::new();
         for channel in channels {
             htlcs.extend(channel.htlcs.iter().map(|htlc| Htlc {
-                channel: Scid(channel.id),
+                channel: ChannelId(channel.id),
                 side: if htlc.incoming { Side::Incoming } else { Side::Outgoing },
                 amount_msat: htlc.sat.saturating_mul(1_000),
                 expiry: htlc.expiry,

@@ -242,7 +242,7 @@ impl<'a> Rounds<'a> {
     fn is_with_listed_node(&self, channel: u64) -> bool {
         let config = self.shared.cycles.group_config();
         let peer = self.keeper.approvals.picture(|pass| {
-            pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer.into())
+            pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer)
         });
 
         let mut listed = config.rings.iter().flat_map(|ring| ring.members.iter());

@@ -189,7 +189,7 @@ impl Records {
         match self {
             Self::Lnd(lnd) => {
                 let opening = lnd.opening_channels().await.unwrap_or_default();
-                opening.iter().filter_map(|channel| Some(channel.peer?)).collect()
+                opening.iter().filter_map(|channel| channel.peer).collect()
             }
             Self::Cln(cln) => {
                 let all = cln.channels().await.unwrap_or_default();

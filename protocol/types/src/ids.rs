@@ -8,7 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// A short channel id: block (24 bits), transaction (24 bits), output (16 bits), as in BOLT 7.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChannelId(pub u64);
 
 /// Why a text is no channel id.

@@ -11,6 +11,7 @@
 
 pub mod amount;
 pub mod bounded;
+pub mod channel_text;
 pub mod codec;
 mod htlc;
 pub mod ids;

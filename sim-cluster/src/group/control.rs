@@ -5,7 +5,7 @@ use crate::launch::{Agent, READ_LIMIT};
 use crate::nodes::{Hop, Htlc};
 use debal_lightning::ldk::wire::routing::RouteHtlc;
 use debal_liquidity::status::{
-    ElectionStatus, Explanation, GroupState, LimitStatus, RequestStatus, Scid,
+    ElectionStatus, Explanation, GroupState, LimitStatus, RequestStatus,
 };
 use debal_protocol::cycles::Scorer;
 use debal_types::ChannelId;
@@ -137,7 +137,8 @@ pub(crate) struct CycleRow {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct RouteNode {
     pub(crate) node: String,
-    channel: Scid,
+    #[serde(with = "debal_types::channel_text")]
+    channel: ChannelId,
     amount_msat: Option<u64>,
     pub(crate) probability_ppm: Option<u32>,
     /// `None` unless the sender is a party, as is its share.
@@ -290,8 +291,8 @@ impl Agent {
         self.call("status", (), READ_LIMIT).await
     }
 
-    pub(crate) async fn explain(&self, channel: Scid) -> Result<Explanation> {
-        self.call("why", json!({ "channel": channel }), READ_LIMIT).await
+    pub(crate) async fn explain(&self, channel: ChannelId) -> Result<Explanation> {
+        self.call("why", json!({ "channel": channel.to_string() }), READ_LIMIT).await
     }
 
     pub(crate) async fn group_plan(&self) -> Result<EpochPlan> {

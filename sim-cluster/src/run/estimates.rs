@@ -5,9 +5,9 @@ use super::timeline::EpochRecord;
 use crate::launch::READ_LIMIT;
 use crate::measure::ratio;
 use crate::scenario::{Scenario, economy};
-use debal_liquidity::status::Scid;
 use debal_plan::topology::Channel;
 use debal_rebalance::search::estimator::{BalanceEstimate, Prediction};
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -42,7 +42,8 @@ struct PlanResponse {
 #[derive(Deserialize)]
 struct LeaderEstimates {
     epoch: u64,
-    channels: BTreeMap<Scid, BalanceEstimate>,
+    #[serde(with = "debal_types::channel_text")]
+    channels: BTreeMap<ChannelId, BalanceEstimate>,
 }
 
 impl HiddenBalance {
@@ -106,7 +107,7 @@ impl EstimateRecorder {
             let is_economy = session.experiment.scenario == Scenario::Economy;
             let channels = graph.channels.iter().zip(&earlier_msat).enumerate();
             let hidden = channels.filter_map(|(position, (channel, msat))| {
-                let estimate = estimates.channels.get(&Scid(channel.id.0))?;
+                let estimate = estimates.channels.get(&channel.id)?;
                 is_hidden(channel).then(|| HiddenBalance {
                     is_constructed: is_economy && economy::starts_balanced(channel),
                     ..HiddenBalance::new(position, channel, keys, estimate, msat / 1_000)

@@ -6,7 +6,8 @@ use super::testbed::Testbed;
 use super::timeline::{LearnedNeed, RequestRecord};
 use crate::group::{CycleRow, Goal};
 use crate::launch::Agent;
-use debal_liquidity::status::{PolicyRequest, Scid};
+use debal_liquidity::status::PolicyRequest;
+use debal_types::ChannelId;
 use futures::future::join_all;
 
 /// Records the current epoch, and returns the cycles that it has seen.
@@ -101,7 +102,7 @@ async fn read_member(testbed: &Testbed<'_>, agent: &Agent) -> MemberReading {
 }
 
 /// `None` unless the channel is below its target, and the learned policy decides.
-async fn learned_need(agent: &Agent, channel: Scid) -> Option<LearnedNeed> {
+async fn learned_need(agent: &Agent, channel: ChannelId) -> Option<LearnedNeed> {
     let advice = agent.explain(channel).await.ok()?.advice?;
     let amount_msat = |need: Option<PolicyRequest>| need.map_or(0, |need| need.amount_msat);
 

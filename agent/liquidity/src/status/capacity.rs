@@ -1,15 +1,17 @@
 //! The node's totals and their warnings, as the status has them.
 
-use super::{Scid, Status};
+use super::Status;
 use crate::capacity::{CapacityWarning, CapacityWatch, Direction, NodeCapacity, UnusableCause};
 use crate::thousands;
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 
 /// Capacity that is left out of a total.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Unusable {
     /// Its channel.
-    pub channel: Scid,
+    #[serde(with = "debal_types::channel_text")]
+    pub channel: ChannelId,
     /// The total that lacks it.
     pub direction: Direction,
     /// The amount.
@@ -32,7 +34,8 @@ pub struct Shortage {
     /// The amount that restores its target; zero if remedies under way will end the warning.
     pub amount_sat: u64,
     /// The channels for a swap, best first.
-    pub channels: Vec<Scid>,
+    #[serde(with = "debal_types::channel_text")]
+    pub channels: Vec<ChannelId>,
     /// Whether the total is too small for a usual payment.
     pub exhausted: bool,
     /// The state, for people.
@@ -70,7 +73,7 @@ impl Shortage {
             direction: warning.direction,
             available_sat: warning.available_sat,
             amount_sat: warning.amount_sat,
-            channels: warning.channels.iter().copied().map(Scid).collect(),
+            channels: warning.channels.iter().copied().map(ChannelId).collect(),
             exhausted: warning.is_exhausted,
             state: warning.to_string(),
             remedy: warning.remedy(),
@@ -115,7 +118,7 @@ impl Status {
         self.can_receive_msat = Some(capacity.can_receive_sat.saturating_mul(1_000));
         self.has_own_payments = capacity.has_own_payments;
         let unusable = capacity.unusable.iter().map(|part| Unusable {
-            channel: Scid(part.channel),
+            channel: ChannelId(part.channel),
             direction: part.direction,
             amount_msat: part.amount_sat.saturating_mul(1_000),
             cause: part.cause,

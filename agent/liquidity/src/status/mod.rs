@@ -10,7 +10,6 @@ mod explanation;
 mod group;
 mod network;
 mod proposals;
-mod scid;
 pub mod todo;
 mod verdict;
 
@@ -24,7 +23,6 @@ pub use group::{
 };
 pub use network::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
-pub use scid::Scid;
 pub use todo::TodoItem;
 pub use verdict::{
     RingCause, RingCorrection, RingPayment, RingState, RingVerdict, RingWeek, partner_message,
@@ -32,6 +30,7 @@ pub use verdict::{
 
 use crate::Mode;
 use crate::capacity::CapacityQuestion;
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -158,7 +157,8 @@ fn name<'a>(alias: Option<&'a str>, key: &'a str) -> &'a str {
 #[serde(default)]
 pub struct ChannelStatus {
     /// Its id.
-    pub channel: Scid,
+    #[serde(with = "debal_types::channel_text")]
+    pub channel: ChannelId,
     /// The peer's key.
     pub peer: String,
     /// The peer's alias, as the peer chose it.
@@ -245,7 +245,8 @@ pub enum Side {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Htlc {
     /// Its channel.
-    pub channel: Scid,
+    #[serde(with = "debal_types::channel_text")]
+    pub channel: ChannelId,
     /// Its direction.
     pub side: Side,
     /// Its amount.
@@ -273,7 +274,8 @@ pub struct RequestStatus {
     /// See [`crate::Request::name`].
     pub cause: String,
     /// `None` for the whole node.
-    pub channel: Option<Scid>,
+    #[serde(default, with = "debal_types::channel_text")]
+    pub channel: Option<ChannelId>,
     /// The request and its answer in one sentence.
     pub text: String,
     /// The fees that a week in this state is expected to cost.

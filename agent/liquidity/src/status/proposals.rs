@@ -1,7 +1,7 @@
 //! The rebalances and fee changes that the agent proposes.
 
-use super::Scid;
 use crate::{Method, Mode, Proposal, TargetSetting};
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -54,9 +54,11 @@ pub struct RebalanceProposal {
     /// The method.
     pub method: Method,
     /// The source channel, if this node picks it.
-    pub from: Option<Scid>,
+    #[serde(default, with = "debal_types::channel_text")]
+    pub from: Option<ChannelId>,
     /// The target channel.
-    pub to: Scid,
+    #[serde(with = "debal_types::channel_text")]
+    pub to: ChannelId,
     /// The amount.
     pub amount_msat: u64,
     /// The price in words.
@@ -80,7 +82,8 @@ pub struct RebalanceProposal {
 #[serde(default)]
 pub struct FeeProposal {
     /// The channel.
-    pub channel: Scid,
+    #[serde(with = "debal_types::channel_text")]
+    pub channel: ChannelId,
     /// The policy in force.
     pub old: FeePolicy,
     /// The proposed policy.
@@ -112,8 +115,8 @@ impl From<&Proposal> for Proposed {
             expires_unix_ms: proposal.expires_s().saturating_mul(1_000),
             change: Change::Rebalance(RebalanceProposal {
                 method: quote.method,
-                from: quote.source.as_ref().map(|source| Scid(source.channel)),
-                to: Scid(proposal.need.channel),
+                from: quote.source.as_ref().map(|source| ChannelId(source.channel)),
+                to: ChannelId(proposal.need.channel),
                 amount_msat: quote.amount_sat.saturating_mul(1_000),
                 price: Some(proposal.price_with_loss()),
                 cost_msat: quote.max_cost_msat,

@@ -13,7 +13,7 @@ use debal_liquidity::payback::Scope;
 use debal_liquidity::status::todo::HeldBack;
 use debal_liquidity::status::{
     ChannelStatus, Explanation, FeeValue, Htlc, PaybackStatus, Proposals, Proposed, RequestStatus,
-    Scid, Side, Status, StuckHtlc,
+    Side, Status, StuckHtlc,
 };
 use debal_liquidity::{Policy, Proposal, Reason};
 use debal_types::ChannelId;
@@ -90,7 +90,7 @@ impl ApprovalQueue {
         let held = current.iter().filter_map(|CurrentChannel { channel, verdict }| {
             let request = verdict.wish?;
             Some(HeldBack {
-                channel: Scid(channel.id),
+                channel: ChannelId(channel.id),
                 obstacle: state.details.get(&channel.id)?.obstacle?,
                 amount_sat: request.sat,
                 gain_msat: request.gain_msat,
@@ -101,7 +101,7 @@ impl ApprovalQueue {
 
     /// The oldest channel of each peer whose channels are kept apart because their fees differ.
     #[must_use]
-    pub fn unequal_fees(&self) -> Vec<Scid> {
+    pub fn unequal_fees(&self) -> Vec<ChannelId> {
         let state = self.state();
         let mut oldest = BTreeMap::new();
 
@@ -111,7 +111,7 @@ impl ApprovalQueue {
                 *id = channel.id.min(*id);
             }
         }
-        oldest.into_values().map(Scid).collect()
+        oldest.into_values().map(ChannelId).collect()
     }
 
     /// Corrects the report on a channel whose payments were reduced to `remaining` after the pass.
@@ -232,7 +232,7 @@ fn payback_status(account: &Account, policy: &Policy) -> PaybackStatus {
 fn request_status(answered: &AnsweredRequest) -> RequestStatus {
     RequestStatus {
         cause: answered.request.name().to_owned(),
-        channel: answered.request.channel().map(|id| Scid(id.0)),
+        channel: answered.request.channel(),
         text: answered.text(),
         stake_msat: answered.stake_msat,
         needs_action: answered.needs_action,
@@ -243,7 +243,7 @@ fn stuck_htlc(pass: &PassSummary, stuck: &Pending) -> StuckHtlc {
     let found = pass.channels.iter().find(|(channel, _)| channel.id == stuck.channel);
     StuckHtlc {
         htlc: Htlc {
-            channel: Scid(stuck.channel),
+            channel: ChannelId(stuck.channel),
             side: if stuck.incoming { Side::Incoming } else { Side::Outgoing },
             amount_msat: msat(stuck.sat),
             expiry: stuck.expiry,
@@ -265,7 +265,7 @@ fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> Chan
     let depletion_ms =
         (u128::from(msat(channel.local_sat)) * 86_400_000).checked_div(drain_msat.into());
     ChannelStatus {
-        channel: Scid(channel.id),
+        channel: ChannelId(channel.id),
         peer: channel.peer.to_string(),
         alias: Some(channel.name.clone()),
         capacity_msat: msat(channel.capacity_sat),

@@ -37,7 +37,7 @@ impl Admin {
         let mut notice = Vec::new();
         if let Some(parsed) = parsed {
             let key = parsed.inviter_node;
-            let alias = self.manager.node().graph.alias_of(&key.into());
+            let alias = self.manager.node().graph.alias_of(&key);
             let alias = alias.as_deref().map(plain).filter(|alias| !alias.is_empty());
             notice.push(Term::new("Inviter", inviter(&key.to_string(), alias.as_deref())));
             answer["name"] = json!(debal_text::visible(&parsed.charter.name));

@@ -51,7 +51,7 @@ impl Outlook {
 
     pub(super) fn aliases(&self) -> impl Iterator<Item = (NodeKey, String)> {
         let names = self.snapshot.iter().flat_map(|ring| &ring.graph.names);
-        names.map(|(node, alias)| ((*node).into(), alias.clone()))
+        names.map(|(node, alias)| ((*node), alias.clone()))
     }
 
     fn alias(&self, key: &str) -> String {

@@ -14,7 +14,7 @@ use debal_fees::announced::{LimitRecord, Reason, is_lowered, is_marked};
 use debal_fees::state::{Channel, NodeState};
 use debal_fees_manager::ChannelLimit;
 use debal_liquidity::status::todo::{LimitFindings, RefusingLimit};
-use debal_liquidity::status::{ChannelStatus, LimitStatus, Scid};
+use debal_liquidity::status::{ChannelStatus, LimitStatus};
 use debal_rebalance::engine::node;
 use debal_rebalance::keeper::announced_limits::RoundingCause;
 use debal_types::ChannelId;
@@ -225,14 +225,14 @@ impl AnnouncedLimits {
         let state = self.state();
         let with_reason = |reason: Reason| {
             let limits = state.channels.values().filter(|limit| limit.reason == reason);
-            limits.map(|limit| Scid(limit.graph_id())).collect()
+            limits.map(|limit| ChannelId(limit.graph_id())).collect()
         };
         let refusing = |(id, refusals): (&u64, &OwnRefusals)| {
             let limit = state.channels.get(id).filter(|_| refusals.count >= REFUSALS_SHOWN)?;
             let largest_msat = limit.largest_msat();
             let command = |commands: &Commands| commands.set_max_htlc(&limit.channel, largest_msat);
             is_lowered(limit.ceiling_msat, largest_msat).then(|| RefusingLimit {
-                channel: Scid(*id),
+                channel: ChannelId(*id),
                 ceiling_msat: limit.ceiling_msat,
                 refusals: refusals.count,
                 command: self.commands.get().map(command),
@@ -242,7 +242,7 @@ impl AnnouncedLimits {
         LimitFindings {
             is_enabled,
             unrecorded: with_reason(Reason::Unrecorded),
-            assumed: state.assumed_msat.keys().copied().map(Scid).collect(),
+            assumed: state.assumed_msat.keys().copied().map(ChannelId).collect(),
             contested: with_reason(Reason::Contested),
             refusing: state.own_refusals.iter().filter_map(refusing).collect(),
         }

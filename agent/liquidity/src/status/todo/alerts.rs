@@ -2,7 +2,8 @@
 
 use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
 use crate::fee_text;
-use crate::status::{GroupStatus, Htlc, Scid, UnverifiedRebate};
+use crate::status::{GroupStatus, Htlc, UnverifiedRebate};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
@@ -124,11 +125,11 @@ impl Rules<'_> {
     }
 
     fn stuck_htlcs(&self) -> Vec<TodoItem> {
-        let mut by_channel: BTreeMap<Scid, Vec<&Htlc>> = BTreeMap::new();
+        let mut by_channel: BTreeMap<ChannelId, Vec<&Htlc>> = BTreeMap::new();
         for stuck in &self.status.hanging {
             by_channel.entry(stuck.htlc.channel).or_default().push(&stuck.htlc);
         }
-        let item = |(channel, htlcs): (Scid, Vec<&Htlc>)| {
+        let item = |(channel, htlcs): (ChannelId, Vec<&Htlc>)| {
             let peer = self.peer(channel);
             let name = peer.as_ref().map_or_else(|| channel.to_string(), |peer| peer.alias.clone());
             let title = format!("{} with {name}", counted(htlcs.len(), "stuck HTLC"));

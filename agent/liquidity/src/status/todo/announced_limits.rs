@@ -1,7 +1,7 @@
 //! The items about announced limits.
 
 use super::{Priority, Remedy, Rules, TodoItem, TodoKind, counted};
-use crate::status::Scid;
+use debal_types::ChannelId;
 
 const KEY: &str = "policy.announce_limits";
 /// From this many failed forwards in a week, announced limits are offered.
@@ -14,11 +14,11 @@ pub struct LimitFindings {
     /// Whether the operator has enabled them.
     pub is_enabled: bool,
     /// The channels whose limit an agent has lowered, and that have no record.
-    pub unrecorded: Vec<Scid>,
+    pub unrecorded: Vec<ChannelId>,
     /// Such channels whose limit follows the balance again, below a ceiling that had to be assumed.
-    pub assumed: Vec<Scid>,
+    pub assumed: Vec<ChannelId>,
     /// The channels whose limit another tool keeps rewriting.
-    pub contested: Vec<Scid>,
+    pub contested: Vec<ChannelId>,
     /// The operator's own limits that keep refusing forwards.
     pub refusing: Vec<RefusingLimit>,
 }
@@ -27,7 +27,7 @@ pub struct LimitFindings {
 #[derive(Clone, Debug)]
 pub struct RefusingLimit {
     /// The outgoing channel.
-    pub channel: Scid,
+    pub channel: ChannelId,
     /// The operator's limit.
     pub ceiling_msat: u64,
     /// The number of those forwards.
@@ -49,8 +49,8 @@ impl Rules<'_> {
     }
 
     /// The first few channels, each with its peer; `None` without any.
-    fn name_channels(&self, channels: &[Scid]) -> Option<String> {
-        let name = |channel: &Scid| match self.peer(*channel) {
+    fn name_channels(&self, channels: &[ChannelId]) -> Option<String> {
+        let name = |channel: &ChannelId| match self.peer(*channel) {
             Some(peer) => format!("{channel} ({})", peer.alias),
             None => channel.to_string(),
         };

@@ -1,6 +1,6 @@
 //! An item of the to-do list. `debal::daemon` exports these types, so they can only grow.
 
-use crate::status::{ChannelStatus, scid};
+use crate::status::ChannelStatus;
 use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 
@@ -127,7 +127,7 @@ pub struct TodoPeer {
     /// Its alias, or else the beginning of its key.
     pub alias: String,
     /// The channel with it.
-    #[serde(with = "scid")]
+    #[serde(with = "debal_types::channel_text")]
     pub channel: ChannelId,
 }
 
@@ -160,7 +160,7 @@ pub enum Remedy {
         /// The amount that restores the target.
         amount_sat: u64,
         /// The channels for a swap, best first. Without any, only a new channel helps.
-        #[serde(with = "scid::list")]
+        #[serde(with = "debal_types::channel_text")]
         channels: Vec<ChannelId>,
     },
     /// Open a channel, or swap in.
@@ -168,7 +168,7 @@ pub enum Remedy {
         /// The amount that restores the target.
         amount_sat: u64,
         /// The channels for a swap, best first. Without any, only a new channel helps.
-        #[serde(with = "scid::list")]
+        #[serde(with = "debal_types::channel_text")]
         channels: Vec<ChannelId>,
     },
     /// Resume rebalancing.

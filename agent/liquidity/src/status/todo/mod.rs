@@ -18,8 +18,9 @@ pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use payments::{PaymentFindings, RecentSwap};
 pub use voters::third_voter_item;
 
-use super::{ChannelStatus, GroupStatus, Obstacle, Proposals, Scid, Status};
+use super::{ChannelStatus, GroupStatus, Obstacle, Proposals, Status};
 use crate::capacity::RoleProposal;
+use debal_types::ChannelId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +38,7 @@ pub struct Findings {
     /// The rebalances that a setting holds back.
     pub held_back: Vec<HeldBack>,
     /// One channel of each peer whose channels the node keeps apart because their fees differ.
-    pub unequal_fees: Vec<Scid>,
+    pub unequal_fees: Vec<ChannelId>,
     /// The channels to close or to review.
     pub idle: Vec<IdleChannel>,
     /// Whether the operator has yet to choose a mode.
@@ -64,7 +65,7 @@ pub struct Findings {
 #[derive(Clone, Copy, Debug)]
 pub struct HeldBack {
     /// The target channel.
-    pub channel: Scid,
+    pub channel: ChannelId,
     /// The setting.
     pub obstacle: Obstacle,
     /// The amount that the channel needs.
@@ -77,7 +78,7 @@ pub struct HeldBack {
 #[derive(Clone, Debug)]
 pub struct IdleChannel {
     /// The channel.
-    pub channel: Scid,
+    pub channel: ChannelId,
     /// The node's command that closes it; `None` for a review.
     pub close_command: Option<String>,
     /// The evidence, as a sentence without a full stop.
@@ -90,7 +91,7 @@ pub struct IdleChannel {
 struct Rules<'a> {
     status: &'a Status,
     findings: &'a Findings,
-    channels: BTreeMap<Scid, &'a ChannelStatus>,
+    channels: BTreeMap<ChannelId, &'a ChannelStatus>,
 }
 
 impl Rules<'_> {
@@ -117,7 +118,7 @@ impl Rules<'_> {
         })
     }
 
-    fn peer(&self, channel: Scid) -> Option<TodoPeer> {
+    fn peer(&self, channel: ChannelId) -> Option<TodoPeer> {
         self.channels.get(&channel).copied().map(TodoPeer::of)
     }
 }

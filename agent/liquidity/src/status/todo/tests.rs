@@ -3,6 +3,7 @@
 use super::*;
 use crate::payback::Level;
 use crate::{Limit, Remaining};
+use debal_types::ChannelId;
 use serde_json::{Value, json};
 
 const PEERS: [&str; 6] = ["ada", "bob", "cy", "dee", "eve", "flo"];
@@ -11,7 +12,7 @@ const PEERS: [&str; 6] = ["ada", "bob", "cy", "dee", "eve", "flo"];
 fn list(fields: Value, findings: &Findings) -> Vec<TodoItem> {
     let mut status: Status = serde_json::from_value(fields).unwrap();
     let channel = |(index, alias): (u64, &str)| ChannelStatus {
-        channel: Scid(index),
+        channel: ChannelId(index),
         peer: format!("02{index}"),
         alias: Some(alias.to_owned()),
         local_msat: (index + 1) * 1_000_000_000,
@@ -47,7 +48,7 @@ fn rebalance(id: &str, to: &str, gain_sat: u64) -> Value {
 /// Each rebalance would earn 400 ppm.
 fn holding(obstacles: &[Obstacle]) -> Findings {
     let held = |(index, obstacle): (u64, &Obstacle)| HeldBack {
-        channel: Scid(index),
+        channel: ChannelId(index),
         obstacle: *obstacle,
         amount_sat: 1_000_000,
         gain_msat: 400_000,
@@ -57,7 +58,7 @@ fn holding(obstacles: &[Obstacle]) -> Findings {
 
 fn idle(channel: u64, close_command: Option<&str>) -> IdleChannel {
     IdleChannel {
-        channel: Scid(channel),
+        channel: ChannelId(channel),
         close_command: close_command.map(str::to_owned),
         evidence: "No forward".to_owned(),
         gain_msat: channel * 1_000,

@@ -129,10 +129,10 @@ impl<'a> GroupService<'a> {
         let approvals = &self.policy.approvals;
         let is_node_failing = approvals.is_node_failing();
         let channels =
-            approvals.current_channels(|channel| self.group.member(channel.peer.into()).is_some());
+            approvals.current_channels(|channel| self.group.member(channel.peer).is_some());
         let offline = channels.into_iter().filter(|channel| is_node_failing || !channel.usable);
 
-        let peers = offline.map(|channel| channel.peer.into()).collect();
+        let peers = offline.map(|channel| channel.peer).collect();
         self.state.lock().participant.set_offline_peers(peers);
     }
 

@@ -64,7 +64,7 @@ impl Lightning<'_> {
             let height = self.payer.info().await?.height;
             let channels = self.payer.channels().await?.into_iter().map(|own| {
                 let id = ChannelId(own.id);
-                let peer = own.peer.into();
+                let peer = own.peer;
                 let mut channel = ChannelState::new(id, peer, own.capacity_sat, own.local_sat);
                 channel.online = own.usable;
                 channel.pending_sat = own.htlcs.iter().map(|htlc| htlc.sat).collect();
@@ -85,7 +85,7 @@ impl Lightning<'_> {
         members: BTreeSet<NodeKey>,
     ) -> Result<Vec<OwnChannel>> {
         let channels = self.rebates.private_channels().await?;
-        let is_with_member = |channel: &PrivateChannel| members.contains(&channel.peer.into());
+        let is_with_member = |channel: &PrivateChannel| members.contains(&channel.peer);
         let edges = if channels.iter().any(is_with_member) {
             self.edges_of(&[]).await?
         } else {
@@ -116,9 +116,9 @@ impl Lightning<'_> {
         self.in_time(Call::CheckInvoice, async {
             let read = self.rebates.decode_invoice(statement.invoice()).await?;
             let mut terms =
-                InvoiceTerms::new(read.payee.into(), read.hash, read.amount_msat, read.expires_s);
+                InvoiceTerms::new(read.payee, read.hash, read.amount_msat, read.expires_s);
             terms.unused = self.rebates.is_unused(read.hash).await?;
-            let own_key = self.payer.info().await?.key.into();
+            let own_key = self.payer.info().await?.key;
             Ok(CheckedStatement { input: Input::Statement(from, statement, terms), own_key })
         })
         .await

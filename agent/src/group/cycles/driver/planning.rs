@@ -110,7 +110,7 @@ impl Planning {
             known.version += 1;
             known.public = Arc::new(public);
             if let Some(Graph { edges, names }) = graph {
-                let aliases = names.into_iter().map(|(key, name)| (key.into(), name));
+                let aliases = names.into_iter();
                 known.aliases = Arc::new(aliases.collect());
                 known.edges = Arc::new(edges);
             }
@@ -276,7 +276,7 @@ impl Worker {
     /// planner must not know a private channel by its own id.
     fn index(&self, private: &PrivateGraph) -> IndexedGraph {
         let NodeGraph { edges, public, .. } = self.graph.borrow().clone();
-        let me = self.me.into();
+        let me = self.me;
         let is_public = |edge: &&Edge| !edge.ends.contains(&me) || public.contains(&edge.id);
 
         let edges = edges.iter().filter(is_public).cloned().chain(private.edges()).collect();

@@ -65,7 +65,7 @@ impl CyclePolicy {
     }
 
     fn peer_of(&self, channel: u64) -> Option<NodeKey> {
-        self.own_channels(&[channel]).first().map(|own| own.peer.into())
+        self.own_channels(&[channel]).first().map(|own| own.peer)
     }
 
     /// Whether an own payment into a channel would buy what is about to be free.

@@ -119,7 +119,7 @@ impl CyclePolicy {
         let me = groups.first()?.view.me;
         let online = self.groups.members_where(|member| member.online && member.key != me);
 
-        let members = online.into_iter().map(Into::into).collect();
+        let members = online.into_iter().collect();
         Some(PlanningGroup { members, epoch_s: shortest_epoch_s(&groups)? })
     }
 
@@ -128,7 +128,7 @@ impl CyclePolicy {
         let policy = self.approvals.policy();
         let mut members = BTreeSet::new();
         if policy.goal_scope == GoalScope::Members {
-            members = self.peers_in_scope().into_iter().map(Into::into).collect();
+            members = self.peers_in_scope().into_iter().collect();
         }
 
         if policy.members != members {

@@ -26,7 +26,7 @@ pub(crate) struct OwnChannel {
 impl OwnChannel {
     pub(crate) fn new(channel: &PrivateChannel, edge: Option<&Edge>) -> Self {
         let name = private_name(&channel.outpoint);
-        let peer = channel.peer.into();
+        let peer = channel.peer;
         let description = edge.and_then(|edge| {
             let own_end = edge.ends.iter().position(|end| *end != channel.peer)?;
             let forwarding = forwarding(channel, (*edge.policies.get(own_end)?)?);
@@ -38,7 +38,7 @@ impl OwnChannel {
 
 /// Whether the operator has set `share = false` for a channel.
 pub(super) fn is_withheld(policy: &debal_liquidity::Policy, id: ChannelId, peer: NodeKey) -> bool {
-    policy.settings.channel(id.0, &peer.into()).share == Some(false)
+    policy.settings.channel(id.0, &peer).share == Some(false)
 }
 
 fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
@@ -100,7 +100,7 @@ impl CyclePolicy {
         // A peer's loan sums its parallel channels, so it would show a withheld public one too.
         self.approvals.picture(|pass| {
             for (channel, _) in &pass.channels {
-                let peer = channel.peer.into();
+                let peer = channel.peer;
                 if is_withheld(&policy, ChannelId(channel.id), peer)
                     && !view.withheld.contains(&peer)
                 {

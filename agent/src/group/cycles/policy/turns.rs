@@ -239,7 +239,7 @@ impl CyclePolicy {
             return None;
         }
         let channels = self.own_channels(&channels_of(proposal));
-        let link = channels.iter().find_map(|channel| self.ring_with_turns(channel.peer.into()))?;
+        let link = channels.iter().find_map(|channel| self.ring_with_turns(channel.peer))?;
         let rank = link.payment_rank()?;
         let policy = self.approvals.policy();
         let now_s = self.started_at.elapsed().as_secs();
@@ -252,7 +252,7 @@ impl CyclePolicy {
             match turn {
                 Turn::Wait { seconds } => self.wake_after(seconds),
                 Turn::Reversed { pause_s } => {
-                    let peer = channel.peer.into();
+                    let peer = channel.peer;
                     pauses.push(Pause { ring: link.clone(), peer, left_s: pause_s });
                 }
                 Turn::Pay { .. } | Turn::Paused => {}
@@ -279,11 +279,10 @@ impl CyclePolicy {
 
         let list = List::of(link, &self.groups.rings());
         let mut channels = self.own_channels(&Vec::from_iter(left_s.keys().copied()));
-        channels
-            .retain(|channel| link.payment_rank().is_some() && list.contains(channel.peer.into()));
+        channels.retain(|channel| link.payment_rank().is_some() && list.contains(channel.peer));
         let pause = |channel: &Channel| Pause {
             ring: link.clone(),
-            peer: channel.peer.into(),
+            peer: channel.peer,
             left_s: left_s[&channel.id],
         };
         channels.iter().map(pause).collect()

@@ -59,9 +59,8 @@ impl<'a> RingView<'a> {
         let list = List::of(link, &status.groups.rings());
         let group = status.groups.get(link.slot());
         let nodes = group.as_ref().map_or_else(|| list.keys().collect(), JoinedGroup::nodes);
-        let channels =
-            status.policy.approvals.current_channels(|own| nodes.contains(&own.peer.into()));
-        let me = status.policy.approvals.picture(|pass| pass.info.key.into());
+        let channels = status.policy.approvals.current_channels(|own| nodes.contains(&own.peer));
+        let me = status.policy.approvals.picture(|pass| pass.info.key);
         let progress = link.progress();
         Some(Self { status, link, role, list, group, progress, nodes, channels, me, lends })
     }
@@ -312,7 +311,7 @@ impl<'a> RingView<'a> {
 
     fn offline_channel(&self) -> Option<Finding> {
         let channel = self.channels.iter().find(|channel| !channel.usable)?;
-        let peer = self.status.alias(channel.peer.into());
+        let peer = self.status.alias(channel.peer);
         let offline =
             Finding::new(RingCause::Offline, format!("The channel with {peer} is offline"));
         Some(offline.with_remedy(format!("Ask the operator of {peer} to check the node")))

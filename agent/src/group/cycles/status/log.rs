@@ -336,17 +336,16 @@ mod tests {
 
     fn log_of_one_cycle() -> (Log, CycleId) {
         let hops = [1, 2].map(|id| Hop::new(ChannelId(id), 1_000_000, 80)).to_vec();
-        let cycle = Cycle::new(hops, vec![Party::new(ME.into(), 0, 0, 0)], 900_000, Scorer::Model);
+        let cycle = Cycle::new(hops, vec![Party::new(ME, 0, 0, 0)], 900_000, Scorer::Model);
         let plan = Plan::new(7, 0, [cycle.unwrap()]);
         let mut log = Log::default();
-        log.planned(debal_crypto::Digest([1; 32]), &plan, &BTreeMap::new(), ME.into(), 800_000);
+        log.planned(debal_crypto::Digest([1; 32]), &plan, &BTreeMap::new(), ME, 800_000);
         (log, plan.identified().next().unwrap().0)
     }
 
     #[test]
     fn a_cycle_that_fails_without_our_consent_is_counted_and_not_stored() {
-        let refused =
-            Outcome::Refused { node: ME.into(), reason: debal_protocol::cycles::Refusal::Price };
+        let refused = Outcome::Refused { node: ME, reason: debal_protocol::cycles::Refusal::Price };
         let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Offline };
         for outcome in [refused, failed, Outcome::Stuck] {
             let (mut log, id) = log_of_one_cycle();
@@ -358,8 +357,7 @@ mod tests {
     #[test]
     fn a_refused_cycle_that_is_not_stored_is_named_by_its_id() {
         let (mut log, id) = log_of_one_cycle();
-        let refused =
-            Outcome::Refused { node: ME.into(), reason: debal_protocol::cycles::Refusal::Price };
+        let refused = Outcome::Refused { node: ME, reason: debal_protocol::cycles::Refusal::Price };
         log.reported(id, refused, false, &|_| None);
 
         let setback = log.last_setback(debal_crypto::Digest([1; 32]), 0).unwrap();
@@ -404,7 +402,7 @@ mod tests {
     fn attempt() -> Attempt {
         let hops =
             vec![Hop::new(ChannelId(1), 1_000_700, 80), Hop::new(ChannelId(2), 1_000_000, 80)];
-        let mut party = Party::new(ME.into(), 0, 0, 0);
+        let mut party = Party::new(ME, 0, 0, 0);
         party.share_msat = 700;
         let cycle = Cycle::new(hops, vec![party], 900_000, Scorer::Model).unwrap();
         let stored = serde_json::json!({

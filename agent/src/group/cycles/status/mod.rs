@@ -85,7 +85,7 @@ impl Status {
     pub(super) fn alias(&self, node: NodeKey) -> String {
         let group = self.groups.running().into_iter().find(|group| group.member(node).is_some());
         if group.is_none()
-            && let Some(announced) = self.graph.alias_of(&node.into())
+            && let Some(announced) = self.graph.alias_of(&node)
         {
             return sentences::name(&announced, &node.to_string());
         }

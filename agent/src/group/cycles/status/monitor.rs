@@ -255,7 +255,7 @@ impl Status {
         let week = books.and_then(|books| books.ring_week(&ring.nodes, now_ms)).ok();
         let forwards_unix_ms = self.policy.approvals.balances_read_ms().unwrap_or(now_ms);
 
-        let nodes = ring.nodes.iter().map(|node| (*node).into()).collect();
+        let nodes = ring.nodes.iter().copied().collect();
         let edges = self.graph.edges_among(&nodes);
         if let Some(group) = &ring.group {
             let pairs = edges.iter().map(|edge| edge.ends.map(Into::into));

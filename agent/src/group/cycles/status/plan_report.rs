@@ -5,7 +5,7 @@ use super::sentences::{member_name, slow_correction};
 use super::{Status, bid_results};
 use crate::error::ApiError;
 use crate::group::link::{GroupSlot, MemberView};
-use debal_liquidity::status::{BidSummary, Scid};
+use debal_liquidity::status::BidSummary;
 use debal_liquidity::{Goal, Mode};
 use debal_protocol::cycles::{Summary, Tier};
 use debal_rebalance::group::EmptyPlan;
@@ -20,12 +20,13 @@ use std::time::Instant;
 #[derive(Serialize)]
 pub(super) struct LeaderEstimates {
     epoch: u64,
-    channels: BTreeMap<Scid, BalanceEstimate>,
+    #[serde(with = "debal_types::channel_text")]
+    channels: BTreeMap<ChannelId, BalanceEstimate>,
 }
 
 impl LeaderEstimates {
     pub(super) fn new(epoch: u64, estimates: BTreeMap<ChannelId, BalanceEstimate>) -> Self {
-        let channels = estimates.into_iter().map(|(id, estimate)| (Scid(id.0), estimate));
+        let channels = estimates.into_iter();
         Self { epoch, channels: channels.collect() }
     }
 }

@@ -54,8 +54,8 @@ impl RingBalances {
 
         for peer in own.iter().map(|channel| channel.peer).collect::<BTreeSet<_>>() {
             let parallel: Vec<_> = own.iter().filter(|channel| channel.peer == peer).collect();
-            balances.shortages.extend(own_shortage([me, peer.into()], policy, &parallel));
-            links.insert(pair(me, peer.into()));
+            balances.shortages.extend(own_shortage([me, peer], policy, &parallel));
+            links.insert(pair(me, peer));
         }
 
         for shared in map.shared_balances(nodes).iter().filter(|shared| !shared.ends.contains(&me))
@@ -114,7 +114,7 @@ fn own_shortage(
     policy: &Policy,
     parallel: &[&ChannelState],
 ) -> Option<Shortage> {
-    let mut all = ChannelState::new(0, peer.into(), 0, 0);
+    let mut all = ChannelState::new(0, peer, 0, 0);
     let mut target_sat = 0;
     let mut floor_sat = 0;
     let mut may_receive = true;

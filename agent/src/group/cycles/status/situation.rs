@@ -197,13 +197,13 @@ impl Status {
     /// Describes one of our channels with `nodes` that its pending HTLCs keep from cycles.
     pub(super) fn held_channel(&self, nodes: &BTreeSet<NodeKey>) -> Option<String> {
         let channels =
-            self.policy.approvals.current_channels(|channel| nodes.contains(&channel.peer.into()));
+            self.policy.approvals.current_channels(|channel| nodes.contains(&channel.peer));
         let held = self.policy.approvals.held_among(&channels);
         let channel = channels.iter().find(|channel| held.contains(&channel.id))?;
         let expiry = channel.htlcs.iter().map(|htlc| htlc.expiry).min()?;
         Some(format!(
             "a stuck HTLC keeps cycles from the channel with {}; it expires at block {expiry}",
-            self.alias(channel.peer.into())
+            self.alias(channel.peer)
         ))
     }
 
@@ -230,11 +230,9 @@ impl Status {
     pub(super) fn own_balances(&self, is_selected: impl Fn(NodeKey) -> bool) -> Vec<OwnBalance> {
         let mut by_peer = BTreeMap::new();
         let read_ms = self.policy.approvals.balances_read_ms().unwrap_or(0);
-        for channel in
-            self.policy.approvals.current_channels(|channel| is_selected(channel.peer.into()))
-        {
+        for channel in self.policy.approvals.current_channels(|channel| is_selected(channel.peer)) {
             let sum = by_peer.entry(channel.peer).or_insert(OwnBalance {
-                peer: channel.peer.into(),
+                peer: channel.peer,
                 channel: ChannelId(channel.id),
                 capacity_sat: 0,
                 local_sat: 0,

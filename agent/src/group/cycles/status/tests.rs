@@ -151,7 +151,7 @@ impl Ring {
     fn findings(&self, node: usize, map: &NetworkMap) -> Findings {
         let own = self.channels.iter().filter(|own| own.ends.contains(&node)).map(|own| {
             let peer = key(own.ends[0] + own.ends[1] - node);
-            ChannelState::new(0, peer.into(), CAPACITY_SAT, own.local_sat(node))
+            ChannelState::new(0, peer, CAPACITY_SAT, own.local_sat(node))
         });
         let own: Vec<_> = own.collect();
         let nodes = (0..self.agents.len()).map(key).collect();

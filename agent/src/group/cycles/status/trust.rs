@@ -20,7 +20,7 @@ impl Status {
         self.groups
             .view()
             .map(|view| view.me)
-            .or_else(|| self.policy.approvals.picture(|pass| pass.info.key.into()))
+            .or_else(|| self.policy.approvals.picture(|pass| pass.info.key))
     }
 
     /// The trust between this node and each other member; empty unless the goal is `balance`.

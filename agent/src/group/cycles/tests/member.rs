@@ -72,7 +72,7 @@ impl Peer {
 
 /// A value of `group.members`.
 pub(super) fn member_list(others: &[Peer]) -> String {
-    let keys = others.iter().map(|peer| peer.key()).chain([ME.into()]);
+    let keys = others.iter().map(|peer| peer.key()).chain([ME]);
     keys.map(|key| key.to_string()).collect::<Vec<_>>().join(",")
 }
 
@@ -126,7 +126,7 @@ impl Group {
     }
 
     fn keys() -> impl Iterator<Item = NodeKey> {
-        Peer::MEMBERS.map(Peer::key).into_iter().chain([ME.into()])
+        Peer::MEMBERS.map(Peer::key).into_iter().chain([ME])
     }
 
     pub(super) fn descriptions(&self) -> usize {
@@ -147,7 +147,7 @@ impl Group {
     fn private_view(peer: Peer, epoch: u64) -> PrivateView {
         let description = Description {
             name: peer.published_id(),
-            peer: ME.into(),
+            peer: ME,
             capacity_sat: CAPACITY_SAT,
             forwarding: Default::default(),
         };
@@ -177,7 +177,7 @@ impl Group {
             epoch: self.epoch,
             epoch_ms: EPOCH_MS,
             epoch_ends: Instant::now() + LIMIT,
-            me: ME.into(),
+            me: ME,
             leader: Some(Peer::Bob.key()),
             members: Self::keys().map(member).collect(),
             replaced_at_ms: None,
@@ -285,7 +285,7 @@ impl Agent {
         match Payload::decode(payload).unwrap() {
             Payload::PrivateChannels(message) => {
                 for book in &mut group.books {
-                    book.receive(ME.into(), message.clone(), clock::unix_ms());
+                    book.receive(ME, message.clone(), clock::unix_ms());
                 }
             }
             Payload::Lending(lending) => self.pending.lending = Some(lending),

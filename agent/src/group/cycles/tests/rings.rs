@@ -212,7 +212,7 @@ async fn the_status_names_a_payback_limit_that_leaves_a_listed_channel_short() {
 
     let now_s = crate::clock::unix_ms() / 1_000;
     let bought = Bought::new(1_000_000, 100_000_000);
-    let mut cycle = CyclePurchase::new("1".into(), Peer::Sink.key().into(), Origin::Demand, bought);
+    let mut cycle = CyclePurchase::new("1".into(), Peer::Sink.key(), Origin::Demand, bought);
     cycle.committed_s = Some(now_s);
     agent
         .parts

@@ -76,9 +76,8 @@ async fn a_list_reports_each_change_of_trust_once_and_an_absent_node_can_be_revo
     assert!(reports(&agent)[0].contains(&expected), "{:?}", reports(&agent));
 
     // The sink is listed, and runs no agent.
-    let has_goal = |agent: &Agent| {
-        agent.parts.cycles.policy.approvals.policy().balances(&Peer::Sink.key().into())
-    };
+    let has_goal =
+        |agent: &Agent| agent.parts.cycles.policy.approvals.policy().balances(&Peer::Sink.key());
     assert!(has_goal(&agent));
 
     agent.parts.cycles.set_trust(None, Some(short(Peer::Sink)), true).unwrap();

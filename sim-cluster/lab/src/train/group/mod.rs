@@ -1,6 +1,7 @@
 //! A simulated group, on the product's own managers, participants and planner. B11 and B12 measure
 //! it, and the GNN's training takes its networks and routes.
 
+use debal_types::NodeKey;
 pub(crate) mod announced_limits;
 pub(crate) mod balancing;
 pub(crate) mod demand;

@@ -73,7 +73,7 @@ pub(crate) struct Network {
 pub(crate) fn key(node: usize) -> NodeKey {
     let mut bytes = [2; 33];
     bytes[1..9].copy_from_slice(&(node as u64).to_be_bytes());
-    bytes.into()
+    NodeKey(bytes)
 }
 
 pub(crate) fn channel(arc: usize) -> ChannelId {

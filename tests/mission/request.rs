@@ -5,8 +5,8 @@ use debal_protocol::cycles::lending::{Band, LendingLimits};
 use debal_protocol::cycles::{
     ChannelState, CreditLimits, Input, Member, NodeState, Offer, Offers, PlanRequest,
 };
-use debal_rebalance::engine::node::Graph;
-use debal_rebalance::group::{Planner, Scoring};
+use debal_rebalance::engine::node::PublicGraph;
+use debal_rebalance::group::{CyclePlanner, Scoring};
 use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::{Bounded, ChannelId, NodeKey};
 
@@ -29,7 +29,7 @@ fn edge(id: u64) -> Edge {
 }
 
 /// One end of each channel has 95 %.
-fn channels(me: NodeKey, graph: &Graph) -> Vec<ChannelState> {
+fn channels(me: NodeKey, graph: &PublicGraph) -> Vec<ChannelState> {
     let own = |edge: &Edge| {
         let end = edge.ends.iter().position(|end| *end == me)?;
         let is_full = (end == 0) == (edge.id * edge.id % 13 > 3);
@@ -74,7 +74,7 @@ fn announce(me: NodeKey, channels: Vec<ChannelState>, request: &mut PlanRequest)
 
 /// The channels of each planned cycle. `None` leaves the forecast to the planner's default.
 pub fn planned_routes(forecaster: Option<Forecaster>) -> Vec<Vec<ChannelId>> {
-    let graph = Graph { edges: (0..3 * NODES).map(edge).collect(), ..Graph::default() };
+    let graph = PublicGraph { edges: (0..3 * NODES).map(edge).collect(), ..PublicGraph::default() };
     let mut request =
         PlanRequest { members: (0..NODES).map(key).collect(), ..PlanRequest::default() };
     for member in (0..NODES).map(key) {
@@ -82,7 +82,7 @@ pub fn planned_routes(forecaster: Option<Forecaster>) -> Vec<Vec<ChannelId>> {
     }
 
     let scoring = Scoring { forecaster, ..Scoring::default() };
-    let mut planner = Planner::new(key(0), None).with_scoring(scoring);
+    let mut planner = CyclePlanner::new(key(0), None).with_scoring(scoring);
     planner.set_graph(&graph, NOW_S);
 
     let cycles = planner.plan_request(&request, 1, NOW_S);

@@ -10,7 +10,7 @@ mod refills;
 pub use approvals::{FeeChange, FeeChangeState};
 
 use crate::backoff::Backoffs;
-use crate::budget::{Limit, Limits, Remaining, Spent};
+use crate::budget::{Budget, Limit, Remaining, Spent};
 use crate::capacity::CapacityWatch;
 use crate::need::Origin;
 use crate::payback::{Bought, Ledger, Purchase};
@@ -127,7 +127,7 @@ pub enum Outcome {
 /// are mirrored here and not stored twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Book {
+pub struct Spending {
     next: u64,
     #[serde(rename = "fees")]
     entries: Vec<Entry>,
@@ -172,7 +172,7 @@ impl Entry {
 }
 
 /// Costs.
-impl Book {
+impl Spending {
     /// Records the cost of group cycles, including open ones.
     pub const fn mirror_cycle_fees(&mut self, fees: Spent) {
         self.cycle_fees = fees;
@@ -217,7 +217,7 @@ impl Book {
 
     /// The remaining budget of `method` for the channels of `peer`.
     #[must_use]
-    pub fn remaining(&self, limits: &Limits, method: Method, peer: &str, now_s: u64) -> Remaining {
+    pub fn remaining(&self, limits: &Budget, method: Method, peer: &str, now_s: u64) -> Remaining {
         let swaps = self.sum(now_s, |entry| entry.method == Method::Swap);
         let routing = self.sum(now_s, |entry| entry.method != Method::Swap);
         let cycles = self.cycle_fees.plus(self.payback.misdated_cycle_fees);
@@ -276,7 +276,7 @@ impl Book {
 }
 
 /// Reservations.
-impl Book {
+impl Spending {
     /// The open reservations, oldest first.
     pub fn reservations(&self) -> impl Iterator<Item = Reservation> {
         self.entries.iter().filter_map(Entry::reservation)
@@ -340,7 +340,7 @@ impl Book {
     pub fn reserve_manual(
         &mut self,
         max_cost_msat: u64,
-        limits: &Limits,
+        limits: &Budget,
         now_s: u64,
     ) -> Result<Reservation, Reason> {
         let paying = |it: &Reservation| matches!(it.method, Method::Circular | Method::Manual);
@@ -398,7 +398,7 @@ impl Entry {
 }
 
 /// Corrections.
-impl Book {
+impl Spending {
     /// Lets records from the future count as made now. After a clock that was ahead is corrected,
     /// they would block the budget and their channels until their date. They keep that date too, in
     /// case it is the present clock that is wrong.
@@ -430,7 +430,7 @@ impl Book {
 }
 
 /// Cooldowns.
-impl Book {
+impl Spending {
     /// Remembers an attempt from one channel to another.
     pub fn note_attempt(&mut self, method: Method, pair: (u64, u64), moved: bool, now_s: u64) {
         if moved {

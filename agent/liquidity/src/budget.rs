@@ -4,7 +4,7 @@ use crate::quote::Method;
 
 /// The budget. Windows are the last hour and the last 24 hours.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Limits {
+pub struct Budget {
     /// All methods together, per day.
     pub total_day_msat: u64,
     /// Cycles, circular payments and manual rebalances, per hour.
@@ -15,7 +15,7 @@ pub struct Limits {
     pub peer_day_msat: u64,
 }
 
-impl Limits {
+impl Budget {
     /// The most that all methods together can spend in an hour and in a day.
     #[must_use]
     pub fn ceiling(&self) -> Spent {
@@ -37,16 +37,16 @@ impl Limits {
     }
 }
 
-/// One of the [`Limits`].
+/// One of the [`Budget`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// [`Limits::total_day_msat`].
+    /// [`Budget::total_day_msat`].
     Total,
-    /// [`Limits::routing_hour_msat`].
+    /// [`Budget::routing_hour_msat`].
     RoutingHour,
-    /// [`Limits::routing_day_msat`].
+    /// [`Budget::routing_day_msat`].
     RoutingDay,
-    /// [`Limits::peer_day_msat`].
+    /// [`Budget::peer_day_msat`].
     Peer,
 }
 

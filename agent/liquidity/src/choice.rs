@@ -1,7 +1,7 @@
 //! Picks one method for a need.
 
 use crate::amount::{fee_msat, rate_ppm, scale};
-use crate::book::Book;
+use crate::book::Spending;
 use crate::need::{Need, Origin};
 use crate::policy::Policy;
 use crate::quote::{Method, Proposal, Quote};
@@ -21,7 +21,7 @@ pub fn choose(
     need: &Need,
     quotes: Vec<Quote>,
     policy: &Policy,
-    book: &Book,
+    book: &Spending,
     now_s: u64,
 ) -> Result<Vec<Proposal>, Vec<Reason>> {
     let mut rejected = Vec::new();
@@ -59,7 +59,7 @@ fn appraise(
     need: &Need,
     mut quote: Quote,
     policy: &Policy,
-    book: &Book,
+    book: &Spending,
     now_s: u64,
 ) -> Result<Proposal, Reason> {
     let (method, amount_sat) = (quote.method, quote.amount_sat);
@@ -86,7 +86,7 @@ fn appraise(
 fn fit_budget(
     mut proposal: Proposal,
     policy: &Policy,
-    book: &Book,
+    book: &Spending,
     now_s: u64,
 ) -> Result<Proposal, Reason> {
     let quote = &mut proposal.quote;

@@ -6,7 +6,7 @@
 //! 2. Each [`Method`] offers a [`Quote`].
 //! 3. [`choose`] takes the method with the highest expected value less cost, and returns
 //!    [`Proposal`]s or the [`Reason`] why there are none.
-//! 4. The [`Book`] holds proposals for approval, reserves their cost within one set of [`Limits`],
+//! 4. The [`Spending`] holds proposals for approval, reserves their cost within one set of [`Budget`],
 //!    and records the [`Outcome`]. The caller writes it to disk before any money moves.
 //!
 //! [`Thresholds`] finds the [`Request`]s, and [`PassTrigger`] decides when one starts a pass.
@@ -37,8 +37,8 @@ mod tests;
 
 pub use amount::hex;
 pub use amount::{fee_text, thousands};
-pub use book::{Book, FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation};
-pub use budget::{Limit, Limits, Remaining, Spent};
+pub use book::{FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation, Spending};
+pub use budget::{Budget, Limit, Remaining, Spent};
 pub use choice::choose;
 pub use goal::{GoalEffects, GoalScope};
 pub use need::TargetSetting;

@@ -1,6 +1,6 @@
 //! The operator's modes, targets and limits.
 
-use crate::budget::Limits;
+use crate::budget::Budget;
 use crate::capacity::{ByDirection, Role};
 use crate::goal::GoalScope;
 use crate::payback::PaybackLimits;
@@ -101,7 +101,7 @@ pub struct Policy {
     /// For this long after a rebalance, nothing moves back between the same two channels.
     pub cooldown_s: u64,
     /// The budget.
-    pub limits: Limits,
+    pub limits: Budget,
     /// The limit on costs that forwards have not recovered.
     pub payback: PaybackLimits,
     /// The totals below which the operator is warned, where the operator has set them.

@@ -10,7 +10,7 @@ const NOW: u64 = 1_800_000_000;
 const PEER: NodeKey = NodeKey([2; 33]);
 
 fn policy(mode: Mode) -> Policy {
-    let limits = Limits {
+    let limits = Budget {
         total_day_msat: 4_000_000,
         routing_hour_msat: 1_000_000,
         routing_day_msat: 5_000_000,
@@ -48,19 +48,19 @@ fn free_cycle(amount_sat: u64) -> Quote {
     Quote::new(Method::Cycle, amount_sat, 0, 0)
 }
 
-fn chosen(need: &Need, quotes: Vec<Quote>, book: &Book) -> Result<Method, &'static str> {
+fn chosen(need: &Need, quotes: Vec<Quote>, book: &Spending) -> Result<Method, &'static str> {
     let choice = choose(need, quotes, &policy(Mode::Act), book, NOW);
     choice.map(|all| all[0].quote.method).map_err(|reasons| reasons[0].code())
 }
 
 fn proposal(quote: Quote) -> Proposal {
     let need = need(Origin::Demand, 3_000);
-    choose(&need, vec![quote], &policy(Mode::Act), &Book::default(), NOW).unwrap().remove(0)
+    choose(&need, vec![quote], &policy(Mode::Act), &Spending::default(), NOW).unwrap().remove(0)
 }
 
 #[test]
 fn the_highest_value_less_cost_wins() {
-    let (need, book) = (need(Origin::Demand, 3_000), Book::default());
+    let (need, book) = (need(Origin::Demand, 3_000), Spending::default());
     let pick = |quotes| chosen(&need, quotes, &book);
     assert_eq!(pick(vec![paid_cycle(449), circular(500_000, 81)]), Ok(Method::Circular));
     assert_eq!(pick(vec![circular(500_000, 0), free_cycle(500_000)]), Ok(Method::Cycle));
@@ -74,7 +74,7 @@ fn the_highest_value_less_cost_wins() {
 
 #[test]
 fn a_rebalance_must_be_worth_its_price_or_meet_a_target() {
-    let book = Book::default();
+    let book = Spending::default();
     assert_eq!(chosen(&need(Origin::Demand, 60), vec![paid_cycle(449)], &book), Err("not_worth"));
     assert_eq!(
         chosen(&need(Origin::Demand, 2_000), vec![paid_cycle(449)], &book),
@@ -92,8 +92,13 @@ fn a_rebalance_must_be_worth_its_price_or_meet_a_target() {
 #[test]
 fn the_maximum_price_keeps_the_margin_after_the_sources_loss() {
     let lossy = circular(500_000, 81).with_source(Source::new(3, "ada", 50_000));
-    let all =
-        choose(&need(Origin::Demand, 400), vec![lossy], &policy(Mode::Act), &Book::default(), NOW);
+    let all = choose(
+        &need(Origin::Demand, 400),
+        vec![lossy],
+        &policy(Mode::Act),
+        &Spending::default(),
+        NOW,
+    );
     let proposal = all.unwrap().remove(0);
     assert_eq!((proposal.gain_msat, proposal.quote.max_cost_msat), (150_000, 120_000));
     assert_eq!(proposal.price(), "about 81 sat (162 ppm), at most 120 sat");
@@ -121,13 +126,13 @@ fn deficits_follow_settings_and_count_pending_htlcs() {
 
 #[test]
 fn one_need_has_one_reservation_until_it_finishes() {
-    let (policy, mut book) = (policy(Mode::Act), Book::default());
+    let (policy, mut book) = (policy(Mode::Act), Spending::default());
     let held = book.reserve(&proposal(circular(500_000, 449)), &policy, NOW).unwrap();
     let second = proposal(circular(500_000, 81));
     assert_eq!(book.reserve(&second, &policy, NOW), Err(Reason::InProgress(Method::Circular)));
 
     // It survives a restart and outlasts the daily window.
-    let mut book: Book = serde_json::from_str(&serde_json::to_string(&book).unwrap()).unwrap();
+    let mut book: Spending = serde_json::from_str(&serde_json::to_string(&book).unwrap()).unwrap();
     let later = NOW + 3 * 86_400;
     assert_eq!(book.spent(later).day_msat, held.max_cost_msat);
     book.finish(held.id, Outcome::Moved { cost_msat: 700_000 }, later);
@@ -139,7 +144,7 @@ fn one_need_has_one_reservation_until_it_finishes() {
 #[test]
 fn every_paid_method_needs_its_approval_once() {
     for quote in [paid_cycle(10), circular(500_000, 81)] {
-        let (suggest, mut book) = (policy(Mode::Suggest), Book::default());
+        let (suggest, mut book) = (policy(Mode::Suggest), Spending::default());
         let (refused, new) = (Err(Reason::NotApproved(quote.method)), proposal(quote));
         assert_eq!(book.reserve(&new, &policy(Mode::Observe), NOW), refused);
         book.propose(&[new], &suggest, NOW);
@@ -151,15 +156,15 @@ fn every_paid_method_needs_its_approval_once() {
         book.finish(held.id, Outcome::Released, NOW);
         assert_eq!(book.reserve(&approved, &suggest, NOW), refused);
     }
-    let mut book = Book::default();
+    let mut book = Spending::default();
     book.propose(&[proposal(free_cycle(500_000))], &policy(Mode::Suggest), NOW);
     assert_eq!(book.waiting().count(), 0);
 }
 
 #[test]
 fn a_proposal_is_replaced_when_the_need_has_shrunk_or_grown() {
-    let (policy, mut book) = (policy(Mode::Suggest), Book::default());
-    let ids = |book: &Book| book.waiting().map(|it| it.id.clone()).collect::<Vec<_>>();
+    let (policy, mut book) = (policy(Mode::Suggest), Spending::default());
+    let ids = |book: &Spending| book.waiting().map(|it| it.id.clone()).collect::<Vec<_>>();
     book.propose(&[proposal(circular(500_000, 81))], &policy, NOW);
     book.propose(&[proposal(circular(450_000, 81))], &policy, NOW);
     assert_eq!(ids(&book), ["r1"]);
@@ -185,7 +190,7 @@ proptest! {
     fn no_window_exceeds_a_limit(
         steps in prop::collection::vec((0..3_000_u64, 0..3_u8, 1..490_u64, any::<bool>()), 1..120)
     ) {
-        let (policy, mut book, mut now_s) = (policy(Mode::Act), Book::default(), NOW);
+        let (policy, mut book, mut now_s) = (policy(Mode::Act), Spending::default(), NOW);
         let (mut paid, mut manual) = (Vec::<(u64, Method, u64)>::new(), Vec::new());
         for (index, (wait_s, kind, cost_sat, finishes)) in (10..).zip(steps) {
             now_s += wait_s;

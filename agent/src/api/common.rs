@@ -5,7 +5,7 @@
 use super::channel_id;
 use crate::error::ApiError;
 use crate::fees::undo::{UndoError, take_back};
-use crate::liquidity::LiquidityManager;
+use crate::liquidity::LiquidityService;
 use crate::store::DataDir;
 use crate::{clock, task};
 use debal_fees_manager::FeeNode;
@@ -19,7 +19,7 @@ use std::path::Path;
 
 /// Approves or declines a rebalance or a fee change.
 pub(super) fn decide(
-    manager: &LiquidityManager,
+    manager: &LiquidityService,
     id: &str,
     approve: bool,
 ) -> Result<Value, ApiError> {
@@ -46,7 +46,7 @@ pub(super) fn decide(
 }
 
 /// The permission that approving `id` would need and the macaroon lacks.
-fn missing_permission(manager: &LiquidityManager, id: &str, now_s: u64) -> Option<String> {
+fn missing_permission(manager: &LiquidityService, id: &str, now_s: u64) -> Option<String> {
     if manager.fees().listed(now_s).iter().any(|change| change.id == id) {
         return manager.missing_permissions().fees;
     }
@@ -57,7 +57,7 @@ fn missing_permission(manager: &LiquidityManager, id: &str, now_s: u64) -> Optio
 
 /// Resolves a channel argument: its id, alias id or channel point, or a peer with one channel.
 pub(crate) async fn channel_named(
-    manager: &LiquidityManager,
+    manager: &LiquidityService,
     word: &str,
 ) -> Result<ChannelId, ApiError> {
     let id = channel_id(word);

@@ -5,7 +5,7 @@ use super::groups::Groups;
 use super::{Admin, ApiError, serve};
 use crate::events::{self, Feed};
 use crate::group::{Memberships, cycles};
-use crate::liquidity::{LiquidityManager, now_s};
+use crate::liquidity::{LiquidityService, now_s};
 use crate::store::DataDir;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
 use debal_liquidity::status::{Explanation, GroupStatus, Status};
@@ -22,7 +22,7 @@ pub(crate) const PAUSED: &str = "rebalancing is paused";
 
 /// The parts of the daemon that a request can reach.
 pub(crate) struct DaemonApi {
-    pub(crate) manager: Arc<LiquidityManager>,
+    pub(crate) manager: Arc<LiquidityService>,
     pub(crate) cycles: Arc<cycles::Handle>,
     pub(crate) group: Arc<Memberships>,
     pub(crate) admin: Arc<Admin>,

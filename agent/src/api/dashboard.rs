@@ -5,7 +5,7 @@ use super::history::{self, Result};
 use crate::clock;
 use crate::config::{Changes, EditError};
 use crate::error::ApiError;
-use crate::liquidity::LiquidityManager;
+use crate::liquidity::LiquidityService;
 use crate::liquidity::manual::Manual;
 use crate::store::DataDir;
 use crate::store::reader::{HistoryReader, ON_CHAIN, ReadError, Selection, net_msat};
@@ -39,7 +39,7 @@ pub(super) async fn newest_rows(
 }
 
 pub(super) async fn timeline(
-    manager: &LiquidityManager,
+    manager: &LiquidityService,
     directory: &Path,
     channel: &str,
     days: u32,
@@ -54,7 +54,7 @@ pub(super) async fn timeline(
 }
 
 /// The `why` of each channel that the last pass wanted to rebalance, and could not.
-pub(super) fn held_back(manager: &LiquidityManager) -> Value {
+pub(super) fn held_back(manager: &LiquidityService) -> Value {
     let ids: Option<Vec<u64>> = manager.approvals().picture(|picture| {
         let wanted = picture.channels.iter().filter(|(_, verdict)| {
             verdict.wish.is_some()

@@ -6,7 +6,7 @@ use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
 use crate::error::StartError;
 use crate::events::Feed;
 use crate::group::Membership;
-use crate::liquidity::{Context, LiquidityManager, wait_for_queue};
+use crate::liquidity::{Context, LiquidityService, wait_for_queue};
 use crate::metrics::{self, Metrics, RingSample};
 use crate::node::{NodeClient, Requirements};
 use crate::store::{DataDir, Store};
@@ -48,7 +48,7 @@ impl Services {
         self.tasks.push(store.prune_daily(&self.supervisor, keep_days));
     }
 
-    pub(super) fn start_books(&mut self, context: &Context, manager: Arc<LiquidityManager>) {
+    pub(super) fn start_books(&mut self, context: &Context, manager: Arc<LiquidityService>) {
         self.tasks.push(books::update::keep_updated(
             context.node.clone(),
             context.store.directory.clone(),

@@ -204,7 +204,7 @@ mod tests {
     use super::*;
     use debal_fees_manager::history::Policy;
     use debal_rebalance::keeper::book::OPEN_S;
-    use debal_rebalance::keeper::{Book, Terms};
+    use debal_rebalance::keeper::{SpendingFile, Terms};
 
     fn open(directory: &Path, mode: Mode) -> Approvals {
         let terms = Terms {
@@ -221,7 +221,7 @@ mod tests {
             horizon_h: 1,
             margin_ppm: 0,
         };
-        let approvals = ApprovalQueue::new(terms, Book::open(directory).unwrap());
+        let approvals = ApprovalQueue::new(terms, SpendingFile::open(directory).unwrap());
         Approvals::open(&DataDir::new(directory), Arc::new(approvals), true).unwrap()
     }
 

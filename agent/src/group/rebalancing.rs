@@ -3,7 +3,7 @@
 use super::{GroupLinks, cycles};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::error::StartError;
-use crate::liquidity::{Context, LiquidityManager, ManagerBuilder, ManagerConfig};
+use crate::liquidity::{Context, LiquidityService, ManagerBuilder, ManagerConfig};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -13,7 +13,7 @@ pub(crate) fn starts_paused(config: &AgentConfig, context: &Context) -> bool {
 
 /// The liquidity manager and the cycle service, which share one budget.
 pub(crate) struct Rebalancing {
-    pub(crate) manager: Arc<LiquidityManager>,
+    pub(crate) manager: Arc<LiquidityService>,
     pub(crate) cycles: Arc<cycles::Handle>,
 }
 

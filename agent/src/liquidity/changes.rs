@@ -1,21 +1,21 @@
 //! Finds the channels that have opened, closed or gone offline between two readings of the node.
 
 use debal_liquidity::thousands;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::runner::Event;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 pub(super) struct ChannelChanges<'a> {
-    opened: Vec<&'a Channel>,
-    closed: Vec<&'a Channel>,
+    opened: Vec<&'a LocalChannel>,
+    closed: Vec<&'a LocalChannel>,
     /// One of the channels that were online, and are not any more.
     pub(super) offline: Option<ChannelId>,
 }
 
 impl<'a> ChannelChanges<'a> {
-    pub(super) fn between(earlier: &'a [Channel], present: &'a [Channel]) -> Self {
-        let mut missing: BTreeMap<u64, &Channel> =
+    pub(super) fn between(earlier: &'a [LocalChannel], present: &'a [LocalChannel]) -> Self {
+        let mut missing: BTreeMap<u64, &LocalChannel> =
             earlier.iter().map(|channel| (channel.id, channel)).collect();
         let mut opened = Vec::new();
         let mut offline = None;
@@ -42,8 +42,9 @@ impl<'a> ChannelChanges<'a> {
             ("channel_closed", "closed", &self.closed, &self.opened),
             ("channel_opened", "opened", &self.opened, &self.closed),
         ] {
-            let is_renamed = |channel: &Channel| others.iter().any(|it| it.peer == channel.peer);
-            let event = |channel: &&Channel| Event {
+            let is_renamed =
+                |channel: &LocalChannel| others.iter().any(|it| it.peer == channel.peer);
+            let event = |channel: &&LocalChannel| Event {
                 kind,
                 text: format!("{} has {verb}", describe(channel)),
             };
@@ -53,7 +54,7 @@ impl<'a> ChannelChanges<'a> {
     }
 }
 
-fn describe(channel: &Channel) -> String {
+fn describe(channel: &LocalChannel) -> String {
     let id = ChannelId(channel.id);
     let capacity = thousands(channel.capacity_sat);
     match channel.name.as_str() {

@@ -1,6 +1,6 @@
 //! Notices that a running node has lost its peers, as when Tor fails.
 
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::runner::Event;
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ enum Extent {
     All,
 }
 
-fn capacity_sat(channels: &[Channel], is_usable: bool) -> u64 {
+fn capacity_sat(channels: &[LocalChannel], is_usable: bool) -> u64 {
     let selected = channels.iter().filter(|channel| channel.usable == is_usable);
     selected.map(|channel| channel.capacity_sat).fold(0, u64::saturating_add)
 }
 
 impl Extent {
-    fn of(channels: &[Channel]) -> Option<Self> {
+    fn of(channels: &[LocalChannel]) -> Option<Self> {
         let online_sat = capacity_sat(channels, true);
         (capacity_sat(channels, false) > online_sat).then_some(if online_sat == 0 {
             Self::All
@@ -73,7 +73,7 @@ impl Connectivity {
     }
 
     /// Returns a warning when an outage has lasted or has grown, and an all-clear at its end.
-    pub(super) fn observe(&mut self, channels: &[Channel], now_s: u64) -> Option<Event> {
+    pub(super) fn observe(&mut self, channels: &[LocalChannel], now_s: u64) -> Option<Event> {
         let online_sat = capacity_sat(channels, true);
         let Some(present) = Extent::of(channels) else {
             // The share of the capacity that is online also rises when offline channels close.
@@ -124,7 +124,7 @@ mod tests {
             (901, 1, Some("peers_online")),
             (902, 0, None),
         ] {
-            let channels = [0, 1, 2].map(|id| Channel {
+            let channels = [0, 1, 2].map(|id| LocalChannel {
                 id,
                 peer: NodeKey([2; 33]),
                 name: String::new(),

@@ -4,7 +4,7 @@ use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use async_trait::async_trait;
 use debal_fees_manager::FeeNode;
 use debal_liquidity::{Proposal, Reason, Spent};
-use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::keeper::graph::PlanningGroup;
 use debal_rebalance::keeper::{GroupOffers, GroupTerms};
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ pub(crate) trait Cycles: Send + Sync {
     fn group_config(&self) -> GroupConfig;
 
     /// Takes the offers of a pass that began at `started_ms`, and the graph if it has changed.
-    fn offer(&self, offers: &GroupOffers, graph: Option<&Graph>, started_ms: u64);
+    fn offer(&self, offers: &GroupOffers, graph: Option<&PublicGraph>, started_ms: u64);
 
     /// The channels whose bids have had their turn since the last call.
     fn take_planned(&self) -> BTreeSet<u64>;

@@ -4,7 +4,7 @@
 //! offline peer.
 
 use super::announced_limits::AnnouncedLimits;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_types::ChannelId;
 
 /// lnd's failure detail for an HTLC above the limit.
@@ -13,7 +13,7 @@ pub(super) const HTLC_EXCEEDS_MAX: &str = "HTLC_EXCEEDS_MAX";
 /// Judges forwards by a reading of the channels that followed their failure.
 pub(super) struct FailureJudge<'a> {
     pub(super) limits: &'a AnnouncedLimits,
-    pub(super) channels: &'a [Channel],
+    pub(super) channels: &'a [LocalChannel],
 }
 
 impl FailureJudge<'_> {

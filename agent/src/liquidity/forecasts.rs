@@ -3,7 +3,7 @@
 use super::drains::RecentForwards;
 use debal_fees::learn::traffic::{NodeDemand, Outlook, Passage};
 use debal_fees_manager::history::ForwardRow;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,7 +47,7 @@ struct Balances {
 }
 
 impl Balances {
-    fn new(channel: &Channel) -> Self {
+    fn new(channel: &LocalChannel) -> Self {
         // A reserve cannot be sent. More than 2 % is held back only by HTLC limits, which apply to
         // one payment at a time.
         let usable_sat = |sat: u64, at_once_sat: u64| {
@@ -86,8 +86,8 @@ pub struct Forecasts {
 
 impl Forecasts {
     /// Forecasts the channels that have had any traffic.
-    pub fn update(&mut self, demand: &NodeDemand, channels: &[Channel], now_s: u64) {
-        let forecast = |channel: &Channel| {
+    pub fn update(&mut self, demand: &NodeDemand, channels: &[LocalChannel], now_s: u64) {
+        let forecast = |channel: &LocalChannel| {
             let traffic = demand.channel(channel.id)?;
             let has_own_payments = traffic.own.has_traffic();
             if !traffic.has_traffic() && !has_own_payments {
@@ -126,7 +126,7 @@ impl Forecasts {
     pub(super) fn note_drains(
         &mut self,
         forwards: &[ForwardRow],
-        channels: &[Channel],
+        channels: &[LocalChannel],
         only_shown: BTreeSet<u64>,
         now_s: u64,
     ) {
@@ -135,7 +135,7 @@ impl Forecasts {
             self.recent.forget_before(installed_s);
         }
         let drains = self.recent.drains_sat_per_hour(now_s);
-        let left_s = |channel: &Channel| {
+        let left_s = |channel: &LocalChannel| {
             let left_s =
                 Balances::new(channel).send_sat.saturating_mul(3_600) / drains.get(&channel.id)?;
             (left_s < DRAIN_HORIZON_S).then_some((channel.id, left_s))
@@ -195,8 +195,8 @@ mod tests {
 
     const NOW_S: i64 = 2 * 86_400;
 
-    fn channel(id: u64, local_sat: u64) -> Channel {
-        Channel {
+    fn channel(id: u64, local_sat: u64) -> LocalChannel {
+        LocalChannel {
             id,
             peer: NodeKey([2; 33]),
             name: String::new(),
@@ -212,7 +212,7 @@ mod tests {
     }
 
     /// For two days, 100,000 sat an hour have come in through channel 1 and left through 2.
-    fn forecasts(channels: &[Channel]) -> Forecasts {
+    fn forecasts(channels: &[LocalChannel]) -> Forecasts {
         let mut history = RecordedHistory::default();
         for hour in 0..48 {
             let forward = debal_fees::state::Forward {
@@ -225,7 +225,7 @@ mod tests {
             };
             debal_fees::demand::record_forward(&mut history, &forward);
         }
-        let state = |channel: &Channel| {
+        let state = |channel: &LocalChannel| {
             let mut state = ChannelState::new(channel.id, channel.capacity_sat, channel.local_sat);
             state.opened_s = Some(0);
             state

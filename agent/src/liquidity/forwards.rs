@@ -3,7 +3,7 @@
 use super::{Shared, now_s};
 use crate::books::update::store_forwards_since;
 use debal_fees_manager::FeeNode;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use std::cell::{Cell, RefCell};
 
 /// Core Lightning dates a forward by its arrival, which can precede its settlement.
@@ -24,7 +24,7 @@ impl<'a> ForwardCopier<'a> {
     }
 
     /// Copies the new forwards, if a reading shows that there may be any.
-    pub(super) async fn follow(&self, channels: &[Channel]) {
+    pub(super) async fn follow(&self, channels: &[LocalChannel]) {
         // The first pass reads the older forwards, and later ones continue after the newest.
         let Some(pass_s) = self.shared.approvals.picture(|pass| pass.at_s) else { return };
         let balances_sat: Vec<u64> = channels.iter().map(|channel| channel.local_sat).collect();

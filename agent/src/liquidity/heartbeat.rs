@@ -3,7 +3,7 @@
 //! A pass that fails is never overdue. Passes that keep failing make the agent unhealthy, unless
 //! the node is the cause.
 
-use super::LiquidityManager;
+use super::LiquidityService;
 use crate::error::ApiError;
 use debal_rebalance::keeper::ApprovalQueue;
 use std::ops::Range;
@@ -78,7 +78,7 @@ impl Heartbeat {
     }
 }
 
-impl LiquidityManager {
+impl LiquidityService {
     /// The time since a pass was due, if it should have ended by now.
     pub(crate) fn overdue(&self) -> Option<Duration> {
         self.shared.heartbeat.overdue()

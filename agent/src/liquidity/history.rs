@@ -5,7 +5,7 @@ use crate::node::NodeClient;
 use crate::store::HistoryWriter;
 use crate::store::reader::HistoryReader;
 use debal_liquidity::Proposal;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::runner::Done;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_types::{ChannelId, NodeKey};
@@ -53,14 +53,14 @@ impl RebalanceHistory {
     }
 
     /// Records the peers of channels that are new or renamed, for reports.
-    pub fn peers<'a>(&mut self, channels: impl Iterator<Item = &'a Channel>) {
+    pub fn peers<'a>(&mut self, channels: impl Iterator<Item = &'a LocalChannel>) {
         let known = &mut self.aliases;
         let changed = channels.filter(|channel| {
             // A peer that has dropped out of the graph keeps its last alias.
             !channel.name.is_empty()
                 && known.insert(channel.id, channel.name.clone()).as_ref() != Some(&channel.name)
         });
-        let row = |channel: &Channel| {
+        let row = |channel: &LocalChannel| {
             self.peer_aliases.insert(channel.peer, channel.name.clone());
             let id = ChannelId(channel.id).to_string();
             ChannelPeerRow::new(

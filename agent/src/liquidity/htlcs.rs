@@ -1,7 +1,7 @@
 //! The node's pending HTLCs, for `status` and the dashboard.
 
 use debal_liquidity::status::{Htlc, Side};
-use debal_rebalance::engine::node::{Channel, OpenHtlc};
+use debal_rebalance::engine::node::{LocalChannel, OpenHtlc};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -18,7 +18,7 @@ pub(super) struct PendingHtlcs {
 }
 
 impl PendingHtlcs {
-    pub(super) fn update(&self, channels: &[Channel]) {
+    pub(super) fn update(&self, channels: &[LocalChannel]) {
         let mut htlcs = Vec::new();
         for channel in channels {
             htlcs.extend(channel.htlcs.iter().map(|htlc| Htlc {
@@ -43,7 +43,10 @@ impl PendingHtlcs {
     }
 
     /// The number of those that are still in these channels.
-    pub(super) fn count_swaps<'a>(&self, channels: impl Iterator<Item = &'a Channel>) -> usize {
+    pub(super) fn count_swaps<'a>(
+        &self,
+        channels: impl Iterator<Item = &'a LocalChannel>,
+    ) -> usize {
         let of_swaps = self.of_swaps.lock().unwrap_or_else(PoisonError::into_inner);
         channels.flat_map(|channel| &channel.htlcs).filter(|htlc| of_swaps.contains(htlc)).count()
     }

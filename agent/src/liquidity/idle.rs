@@ -1,6 +1,6 @@
 //! Keeps the closes and reviews of `debal advise` for the to-do list.
 
-use super::LiquidityManager;
+use super::LiquidityService;
 use crate::books::Books;
 use crate::books::advice::is_excluded_by;
 use crate::books::commands::Commands;
@@ -24,7 +24,7 @@ pub(super) struct IdleCapital {
     made: Instant,
 }
 
-impl LiquidityManager {
+impl LiquidityService {
     fn idle_capital(&self) -> MutexGuard<'_, Option<IdleCapital>> {
         self.shared.idle_capital.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -10,7 +10,7 @@ use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::{Mode, Spent};
-use debal_rebalance::engine::node::{Channel, Graph};
+use debal_rebalance::engine::node::{LocalChannel, PublicGraph};
 use debal_rebalance::keeper::pass::{Fees, OwnRecords};
 use debal_rebalance::keeper::preview::ProspectiveGroup;
 use debal_rebalance::keeper::{GroupOffers, GroupTerms, StateSource};
@@ -106,7 +106,7 @@ impl StateSource for Inputs<'_> {
         self.fee_reading.as_ref().map(|reading| Arc::clone(&reading.demand))
     }
 
-    fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
+    fn times_to_depletion(&mut self, channels: &[LocalChannel]) -> BTreeMap<u64, Duration> {
         let forwards = self.fees.forwards();
         self.shared.note_channels(channels, self.started_ms);
         // The views need not wait for the simulation.
@@ -114,7 +114,7 @@ impl StateSource for Inputs<'_> {
         forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());
         // Under `earnings`, the policy `thresholds` would buy for an hour's drain.
         let policy = self.shared.approvals.policy();
-        let would_buy = |channel: &&Channel| {
+        let would_buy = |channel: &&LocalChannel| {
             let effects = policy.effects(&channel.peer);
             effects.serves_requests && !effects.finishes_requests
         };
@@ -163,7 +163,7 @@ impl StateSource for Inputs<'_> {
         Some(group)
     }
 
-    fn offer(&mut self, offers: GroupOffers, graph: Option<&Graph>) {
+    fn offer(&mut self, offers: GroupOffers, graph: Option<&PublicGraph>) {
         self.shared.cycles.offer(&offers, graph, self.started_ms);
     }
 

@@ -10,21 +10,21 @@ use crate::error::{ApiError, no_node};
 use crate::node::NodeClient;
 use crate::store;
 use crate::task;
-use debal_liquidity::{Book, Method, Outcome, Reservation, Settings};
+use debal_liquidity::{Method, Outcome, Reservation, Settings, Spending};
 use debal_rebalance::Options;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::journal::Journal;
+use debal_rebalance::engine::journal::PaymentJournal;
 use debal_rebalance::engine::moves;
 use debal_rebalance::engine::node::ChannelAliases;
 use debal_rebalance::keeper::ApprovalQueue;
 use debal_rebalance::ring::{AcceptedQuote, RingPaid, RingQuote};
 use debal_rebalance::search::RunNode;
-use debal_rebalance::search::graph::Map;
+use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::names::Names;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::{self, execute_ask, usual_state};
-use debal_rebalance::search::session::{Budget, Try};
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::session::{FeeAllowance, Try};
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_store::history::MoveRow;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
@@ -103,7 +103,7 @@ pub(crate) struct Manual {
 }
 
 /// Copies the costs of manual payments into the budget, and into the prices of their channels.
-fn mirror(book: &mut Book, payments: &[MoveRow]) {
+fn mirror(book: &mut Spending, payments: &[MoveRow]) {
     let since = |days: u64| {
         let since_ms = now_s().saturating_sub(days * 86_400).saturating_mul(1_000);
         payments.iter().filter(move |row| row.done_ms >= since_ms)
@@ -170,8 +170,9 @@ impl Manual {
         let old =
             |it: &Reservation| it.method == Method::Manual && it.at_s + START_TIMEOUT_S < now_s();
         let abandoned = self.approvals.book(|book| book.read().reservations().find(old));
-        let unlocked =
-            |_: &Reservation| Journal::open(&moves::place(&self.directory, key), now_s()).is_ok();
+        let unlocked = |_: &Reservation| {
+            PaymentJournal::open(&moves::place(&self.directory, key), now_s()).is_ok()
+        };
         let abandoned = abandoned.filter(unlocked);
         let mut read_bytes = self.read_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes =
@@ -242,7 +243,7 @@ impl Manual {
         let max_fee_msat = grant.max_fee_msat;
         let limited_by = (max_fee_msat < allowed_msat).then(|| grant.limited_by.clone());
         let (from, to, aim) = (from.into_iter().collect(), vec![to], Aim::Amount(amount_sat));
-        let ask = Ask { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
+        let ask = NamedRequest { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
         let work = async move |this: &Self, grant: &Grant| {
             this.run(grant, &ask, grant.settings.min_payment_sat, dry_run).await
         };
@@ -298,12 +299,12 @@ impl Manual {
     async fn run(
         &self,
         grant: &Grant,
-        ask: &Ask,
+        ask: &NamedRequest,
         min_payment_sat: Option<u64>,
         dry_run: bool,
     ) -> Result<Report, ApiError> {
         let node = self.node.payer().map_err(ApiError::failed)?;
-        let budget = Budget { run_msat: Some(grant.max_fee_msat), day_msat: None };
+        let budget = FeeAllowance { run_msat: Some(grant.max_fee_msat), day_msat: None };
         let state = Some(self.directory.clone());
         let terms = run::Terms { budget, state, dry_run, ..run::Terms::default() };
         let mut options = Options::default();
@@ -314,7 +315,7 @@ impl Manual {
         options.stuck_cycles = self.approvals.stuck_cycles();
         let key = self.key.get().filter(|_| !dry_run);
         let place = key.map(|key| moves::place(&self.directory, key));
-        let mut log = |map: &Map, _: &Names, one: &Try| {
+        let mut log = |map: &RoutingGraph, _: &Names, one: &Try| {
             let paid = place.as_ref().zip(moves::of(map, one));
             if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
                 tracing::warn!(%error, "failed to record a manual payment");

@@ -57,7 +57,7 @@ use changes::ChannelChanges;
 use debal_fees_manager::FeeMetrics;
 use debal_liquidity::status::todo::PaymentFindings;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::announced_limits::LimitBasis;
 use debal_rebalance::keeper::{ApprovalQueue, ChannelIds, Mode};
 use debal_types::ChannelId;
@@ -146,7 +146,7 @@ impl ManagerBuilder {
     pub(crate) fn start(
         self,
         cycles: Arc<dyn Cycles>,
-    ) -> Result<Arc<LiquidityManager>, ConfigError> {
+    ) -> Result<Arc<LiquidityService>, ConfigError> {
         let Self { context, config, payer, approvals, fee_approvals } = self;
         let manual = Manual::new(Arc::clone(&approvals), &context, &config.liquidity);
         let shared = Arc::new(Shared {
@@ -183,7 +183,7 @@ impl ManagerBuilder {
         let (ending, ended) = watch::channel(false);
         let (restoring, restored) = watch::channel(());
         // If a thread cannot be started, dropping the manager stops the cycle service.
-        let manager = LiquidityManager { shared: Arc::clone(&shared), stop, ended, restored };
+        let manager = LiquidityService { shared: Arc::clone(&shared), stop, ended, restored };
         let supervisor = &manager.shared.context.supervisor;
 
         let for_limits = Arc::clone(&shared);
@@ -271,7 +271,7 @@ impl Shared {
     }
 
     /// Gives a reading that began at `read_ms` to the views, and reports what has changed.
-    fn note_channels(&self, channels: &[Channel], read_ms: u64) {
+    fn note_channels(&self, channels: &[LocalChannel], read_ms: u64) {
         let earlier = self.approvals.current_channels(|_| true);
         let has_pass = self.approvals.picture(|_| ()).is_some();
         self.approvals.note_balances(channels, read_ms, clock::unix_ms());
@@ -309,7 +309,7 @@ struct RoundEnd {
 }
 
 /// The handle to a running manager.
-pub(crate) struct LiquidityManager {
+pub(crate) struct LiquidityService {
     shared: Arc<Shared>,
     stop: watch::Sender<bool>,
     ended: watch::Receiver<bool>,
@@ -317,7 +317,7 @@ pub(crate) struct LiquidityManager {
     restored: watch::Receiver<()>,
 }
 
-impl LiquidityManager {
+impl LiquidityService {
     /// Begins nothing new, and waits up to `patience` for the work that is under way.
     pub(crate) async fn stop(&self, patience: Duration) {
         self.request_stop();
@@ -413,7 +413,7 @@ impl LiquidityManager {
     }
 }
 
-impl Drop for LiquidityManager {
+impl Drop for LiquidityService {
     /// The data directory is given up with it.
     fn drop(&mut self) {
         self.request_stop();

@@ -4,7 +4,7 @@ use super::connectivity::Connectivity;
 use super::{Shared, now_s};
 use crate::events::{Feed, report};
 use crate::node::{Cause, Fault, Probe};
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::runner::Event;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -48,7 +48,7 @@ impl Outage {
         self.state().connectivity.outage()
     }
 
-    pub(super) fn observe_channels(&self, channels: &[Channel]) {
+    pub(super) fn observe_channels(&self, channels: &[LocalChannel]) {
         if let Some(Event { kind, text }) = self.state().connectivity.observe(channels, now_s()) {
             report(&self.feed, kind, text);
         }

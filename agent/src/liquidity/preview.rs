@@ -1,6 +1,6 @@
 //! The limits of a membership as input to a pass, and the offers of a node that is no member yet.
 
-use super::LiquidityManager;
+use super::LiquidityService;
 use crate::config::GroupConfig;
 use debal_fees::NodeState;
 use debal_liquidity::Mode;
@@ -37,7 +37,7 @@ pub(super) fn prospective_group(config: &GroupConfig, state: &NodeState) -> Pros
     ProspectiveGroup { terms, mode }
 }
 
-impl LiquidityManager {
+impl LiquidityService {
     /// The limits that apply, or would apply, in a group.
     pub(crate) fn group_config(&self) -> GroupConfig {
         self.shared.cycles.group_config()

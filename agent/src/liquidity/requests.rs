@@ -5,13 +5,13 @@
 use super::changes::ChannelChanges;
 use super::failed_forwards::{FailureJudge, HTLC_EXCEEDS_MAX};
 use super::forwards::ForwardCopier;
-use super::{LiquidityManager, Shared};
+use super::{LiquidityService, Shared};
 use crate::clock;
 use debal_fees_manager::history::{FailedForward, INSUFFICIENT_BALANCE};
 use debal_fees_manager::{FeeNode, Heard};
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::survey::channel_state;
 use debal_types::ChannelId;
 use std::cell::RefCell;
@@ -106,7 +106,7 @@ impl<'a> RequestWatcher<'a> {
     }
 
     /// The channels with a new reading if limits depend on it, and otherwise with the last one.
-    async fn present_channels(&self) -> Vec<Channel> {
+    async fn present_channels(&self) -> Vec<LocalChannel> {
         let is_following = self.shared.limits.is_following();
         let read = if is_following { self.read_channels().await } else { None };
         read.unwrap_or_else(|| self.shared.approvals.current_channels(|_| true))
@@ -154,7 +154,7 @@ impl<'a> RequestWatcher<'a> {
     }
 
     /// Reads the channels, and gives them to the views.
-    async fn read_channels(&self) -> Option<Vec<Channel>> {
+    async fn read_channels(&self) -> Option<Vec<LocalChannel>> {
         let approvals = &self.shared.approvals;
         let read_ms = clock::unix_ms();
         let read = self.node.channels().await;
@@ -189,7 +189,7 @@ impl<'a> RequestWatcher<'a> {
         let answered: Vec<Request> = approvals.requests().iter().map(|it| it.request).collect();
         self.trigger.borrow_mut().pass_ended(&answered);
 
-        let judged: Option<Vec<Channel>> = approvals
+        let judged: Option<Vec<LocalChannel>> = approvals
             .picture(|pass| pass.channels.iter().map(|(channel, _)| channel.clone()).collect());
         let mut news = News { requests: answered.clone(), ..News::default() };
         let mut pause = read_pause(judged.as_ref().map_or(0, Vec::len), Duration::ZERO);
@@ -218,7 +218,12 @@ impl<'a> RequestWatcher<'a> {
     }
 
     /// Compares a reading with the channels that the last pass has `judged`, and its requests.
-    fn news(&self, judged: Option<&[Channel]>, answered: &[Request], channels: &[Channel]) -> News {
+    fn news(
+        &self,
+        judged: Option<&[LocalChannel]>,
+        answered: &[Request],
+        channels: &[LocalChannel],
+    ) -> News {
         let Shared { approvals, htlcs, .. } = self.shared;
         let requests = self.requests(channels);
         let Some(judged) = judged else { return News { requests, ..News::default() } };
@@ -244,7 +249,7 @@ impl<'a> RequestWatcher<'a> {
         }
     }
 
-    fn requests(&self, channels: &[Channel]) -> Vec<Request> {
+    fn requests(&self, channels: &[LocalChannel]) -> Vec<Request> {
         let approvals = &self.shared.approvals;
         let earlier_sat: Option<BTreeMap<u64, u64>> = approvals.picture(|picture| {
             picture.channels.iter().map(|(channel, _)| (channel.id, channel.local_sat)).collect()
@@ -269,7 +274,7 @@ fn read_pause(channels: usize, latency: Duration) -> Duration {
     READ_EVERY.max(by_size).max(latency.saturating_mul(PAUSE_PER_READ))
 }
 
-impl LiquidityManager {
+impl LiquidityService {
     /// The median of the forecast; `None` if that is over a week, or if there is no forecast.
     pub(crate) fn time_to_depletion(&self, channel: ChannelId) -> Option<Duration> {
         self.forecast(channel)?.time_to_depletion()

@@ -10,10 +10,10 @@ use super::{RoundEnd, Shared, now_s, outage};
 use crate::node::Probe;
 use async_trait::async_trait;
 use debal_liquidity::{Method, Mode, Origin, Proposal, Reason};
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::pass::{Round, run_round};
 use debal_rebalance::keeper::runner::Event;
-use debal_rebalance::keeper::{Keeper, KeeperError};
+use debal_rebalance::keeper::{KeeperError, LiquidityManager};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ async fn idle(pause: Duration) {
 }
 
 pub(super) struct Rounds<'a> {
-    keeper: Keeper<'a>,
+    keeper: LiquidityManager<'a>,
     inputs: Inputs<'a>,
     history: RebalanceHistory,
     shared: &'a Shared,
@@ -71,7 +71,7 @@ pub(super) struct Rounds<'a> {
 
 impl<'a> Rounds<'a> {
     pub(super) fn new(
-        keeper: Keeper<'a>,
+        keeper: LiquidityManager<'a>,
         inputs: Inputs<'a>,
         shared: &'a Shared,
         stopping: watch::Receiver<bool>,
@@ -334,7 +334,7 @@ impl<'a> Rounds<'a> {
         });
 
         let lost = due.iter().filter(|channel| self.shared.fee_rates.is_outside_graph(channel.id));
-        let warning = |channel: &Channel| {
+        let warning = |channel: &LocalChannel| {
             format!(
                 "Channel {} is open, but missing from the node's graph, so senders cannot find it. \
                  Fee rules with a base fee and a rate restore its fees. Only reopening it makes it \

@@ -1,7 +1,7 @@
 //! The manager's part of the status, of a channel's explanation and of the to-do list.
 
 use super::warnings::Topic;
-use super::{LiquidityManager, now_s};
+use super::{LiquidityService, now_s};
 use crate::config::NodeAccess;
 use crate::node::Cause;
 use debal_liquidity::Reason;
@@ -10,7 +10,7 @@ use debal_liquidity::status::{ChannelStatus, Explanation, Forecast, Proposals, S
 use debal_rebalance::keeper::Mode;
 use debal_types::ChannelId;
 
-impl LiquidityManager {
+impl LiquidityService {
     /// The status without the group, the process and the to-do list.
     pub(crate) fn status(&self) -> Status {
         self.manual().refresh();

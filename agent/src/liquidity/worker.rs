@@ -11,7 +11,7 @@ use crate::node::Probe;
 use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_rebalance::engine::Payer;
-use debal_rebalance::keeper::Keeper;
+use debal_rebalance::keeper::LiquidityManager;
 use debal_rebalance::keeper::pass::OwnRecords;
 use debal_rebalance::keeper::runner::{Event, Last};
 use std::collections::BTreeSet;
@@ -61,7 +61,7 @@ async fn manage(
     if let Ok(Some(_)) = history.and_then(|history| history.state_kept_s()) {
         last.note_restart();
     }
-    let keeper = Keeper {
+    let keeper = LiquidityManager {
         approvals: Arc::clone(approvals),
         node,
         state: Some(context.store.directory.path().to_owned()),

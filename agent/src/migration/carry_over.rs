@@ -4,7 +4,7 @@ use super::ReadError;
 use super::replay::Member;
 use super::swaps::Swap;
 use crate::store::DataDir;
-use debal_liquidity::{Book, Method, Outcome};
+use debal_liquidity::{Method, Outcome, Spending};
 use debal_store::History;
 use debal_store::history::{EventRow, MoveRow};
 use serde_json::json;
@@ -30,7 +30,7 @@ pub(super) fn write(
 }
 
 /// The budget never stored the fees of cycles, but read them from the journal at each start.
-fn book_fees(book: &mut Book, member: &Member, now_ms: u64) {
+fn book_fees(book: &mut Spending, member: &Member, now_ms: u64) {
     for (index, fee) in member.fees.iter().enumerate() {
         if fee.msat > 0 && fee.at_ms.saturating_add(DAY_MS) > now_ms {
             let reference = format!("migrated {} {index}", fee.at_ms);
@@ -40,7 +40,7 @@ fn book_fees(book: &mut Book, member: &Member, now_ms: u64) {
 }
 
 /// Ends the reservations and proposals of swaps, which nothing else would end any more.
-fn close_swaps(book: &mut Book, swaps: &[Swap], now_s: u64) {
+fn close_swaps(book: &mut Spending, swaps: &[Swap], now_s: u64) {
     let reservations: Vec<_> = book.reservations().collect();
     for reservation in reservations.iter().filter(|it| it.method == Method::Swap) {
         let reference = reservation.reference.as_deref().unwrap_or_default();

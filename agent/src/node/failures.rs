@@ -2,7 +2,7 @@
 
 use super::NodeClient;
 use crate::config::NodeAccess;
-use debal_lightning::cln::{Cln, Limits};
+use debal_lightning::cln::{Cln, Timeouts};
 use debal_types::ChannelId;
 
 /// BOLT 4's `temporary_channel_failure`.
@@ -27,7 +27,7 @@ impl NodeClient {
     /// Follows the failures from a Unix second on; `None` for a node that cannot list them.
     pub(crate) fn failed_forwards(&self, since_s: u64) -> Option<FailedForwards> {
         let NodeAccess::Cln { socket } = &self.access else { return None };
-        let cln = Cln::new(socket.clone(), Limits::default());
+        let cln = Cln::new(socket.clone(), Timeouts::default());
         Some(FailedForwards { cln, since_s, last: None })
     }
 }

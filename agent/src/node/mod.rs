@@ -23,7 +23,7 @@ use debal_fees_manager::{ClnNode, FeeNode, LndNode};
 use debal_lightning::access::Access;
 use debal_lightning::access::lnd_conf::{self, LndConf};
 use debal_lightning::access::selection::Selection;
-use debal_lightning::cln::{Cln, Limits};
+use debal_lightning::cln::{Cln, Timeouts};
 use debal_lightning::ldk::LdkNode;
 use debal_lightning::lnd::payments::Payments;
 use debal_lightning::lnd::payments::rebates::Rebates;
@@ -105,7 +105,7 @@ impl NodeClient {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => Box::new(lnd_fees(place).await?),
             NodeAccess::Cln { socket } => {
-                let node = ClnNode::connect(Cln::new(socket.clone(), Limits::default())).await;
+                let node = ClnNode::connect(Cln::new(socket.clone(), Timeouts::default())).await;
                 Box::new(node.map_err(|error| error.to_string())?)
             }
             NodeAccess::Ldk { address, token } => {
@@ -148,7 +148,7 @@ impl NodeClient {
                 Arc::new(debal_lightning::node::LndNode::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => {
-                Arc::new(debal_lightning::node::ClnNode::new(socket.clone(), Limits::default()))
+                Arc::new(debal_lightning::node::ClnNode::new(socket.clone(), Timeouts::default()))
             }
             NodeAccess::Ldk { address, token } => Arc::new(LdkNode::at(address, token)?),
         })
@@ -161,9 +161,10 @@ impl NodeClient {
                 let config = client_config(place).map_err(refused)?;
                 Arc::new(debal_lightning::lnd::peers::Peers::new(config).map_err(refused)?)
             }
-            NodeAccess::Cln { socket } => {
-                Arc::new(debal_lightning::cln::peers::Peers::new(socket.clone(), Limits::default()))
-            }
+            NodeAccess::Cln { socket } => Arc::new(debal_lightning::cln::peers::Peers::new(
+                socket.clone(),
+                Timeouts::default(),
+            )),
             NodeAccess::Ldk { address, token } if self.has_ldk_messages => {
                 Arc::new(LdkPeers(LdkNode::at(address, token)?))
             }
@@ -278,14 +279,14 @@ pub(crate) fn lnd_reader(config: Config) -> Result<Lnd, debal_lightning::lnd::Er
 }
 
 pub(crate) fn cln_reader(socket: &Path) -> debal_lightning::cln::payments::Payments {
-    debal_lightning::cln::payments::Payments::new(socket.to_owned(), Limits::default())
+    debal_lightning::cln::payments::Payments::new(socket.to_owned(), Timeouts::default())
 }
 
 /// The open channels of a Core Lightning node, with their policies.
 pub(crate) async fn cln_channels(
     socket: &Path,
 ) -> debal_lightning::cln::Result<Vec<debal_lightning::cln::Channel>> {
-    debal_lightning::cln::Cln::new(socket.to_owned(), Limits::default()).list_channels().await
+    debal_lightning::cln::Cln::new(socket.to_owned(), Timeouts::default()).list_channels().await
 }
 
 /// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.

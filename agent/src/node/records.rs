@@ -3,7 +3,7 @@
 use super::{NodeClient, lnd_config, lnd_reader};
 use crate::config::{ConfigError, NodeAccess};
 use debal_lightning::cln::payments::around::Around;
-use debal_lightning::cln::{Cln, Limits};
+use debal_lightning::cln::{Cln, Timeouts};
 use debal_types::NodeKey;
 
 /// The confirmation target of the nodes' own commands for opening and closing, in blocks.
@@ -130,7 +130,7 @@ impl NodeClient {
     /// The label of a payment of Core Lightning; empty if it has none.
     pub(crate) async fn payment_label(&self, hash: &str) -> Result<String, RecordError> {
         let NodeAccess::Cln { socket } = &self.access else { return Err(RecordError::Unsupported) };
-        Ok(Around::new(socket.clone(), Limits::default()).label(hash).await?)
+        Ok(Around::new(socket.clone(), Timeouts::default()).label(hash).await?)
     }
 
     /// Keeps a pass and the books' own thread from reading the same long list at once.
@@ -156,7 +156,7 @@ impl NodeClient {
                 lnd.estimate_fee(TARGET_BLOCKS).await.ok()?.sat_per_kw
             }
             NodeAccess::Cln { socket } => {
-                let rates = Cln::new(socket.clone(), Limits::default()).fee_rates().await.ok()?;
+                let rates = Cln::new(socket.clone(), Timeouts::default()).fee_rates().await.ok()?;
                 u64::from(*rates.range(..=TARGET_BLOCKS).next_back()?.1)
             }
             NodeAccess::Ldk { .. } => return None,

@@ -18,7 +18,7 @@ pub(crate) use writer::HistoryWriter;
 use debal_crypto::SeedFile;
 use debal_fees::announced::LimitRecord;
 use debal_fees_manager::history::{FeeHistory, HistoryError};
-use debal_rebalance::keeper::{Book, BookError};
+use debal_rebalance::keeper::{BookError, SpendingFile};
 use debal_store::{DirLock, History, LockError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -130,8 +130,8 @@ impl DataDir {
     }
 
     /// Spending, reservations and approvals.
-    pub(crate) fn open_budget(&self) -> Result<Book, BookError> {
-        Book::open(&self.0)
+    pub(crate) fn open_budget(&self) -> Result<SpendingFile, BookError> {
+        SpendingFile::open(&self.0)
     }
 
     /// Whether the operator has paused rebalancing. In doubt, they have.

@@ -99,7 +99,7 @@ async fn lnd(config: Config, flags: &[&str], may_write: bool) -> Reached {
 }
 
 async fn cln(socket: PathBuf) -> Reached {
-    let client = Cln::new(socket.clone(), debal_lightning::cln::Limits::default());
+    let client = Cln::new(socket.clone(), debal_lightning::cln::Timeouts::default());
     let may_write = client.get_info().await.unwrap().network != "bitcoin";
     let node = Box::new(ClnNode::connect(client).await.unwrap());
     let flags = vec!["--cln-rpc".to_owned(), socket.to_string_lossy().into_owned()];

@@ -5,7 +5,7 @@
 use crate::cln::error::{Error, Result};
 use crate::cln::method::{AllowList, FEE_RATES, GET_INFO, LIST_INCOME, LIST_PEER_CHANNELS};
 use crate::cln::number::{Msat, is_key, text};
-use crate::cln::socket::{Limits, Said, Socket};
+use crate::cln::socket::{Said, Socket, Timeouts};
 use crate::cln::version::Version;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -100,7 +100,7 @@ struct Told {
 impl Cln {
     /// A client of the node behind a socket.
     #[must_use]
-    pub fn new(socket: PathBuf, limits: Limits) -> Self {
+    pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
         Self { socket: Socket::new(socket, limits) }
     }
 

@@ -51,5 +51,5 @@ pub use error::{Error, Result};
 pub use forward::{Forward, ForwardStatus, Resolved};
 pub use graph::{GraphNode, HalfChannel};
 pub use method::{allow_list, create_rune};
-pub use socket::Limits;
+pub use socket::Timeouts;
 pub use version::Version;

@@ -7,7 +7,7 @@ use crate::cln::client::Cln;
 use crate::cln::error::Result;
 use crate::cln::method::{AllowList, GET_INFO, Kind, LIST_NODES, MIB, Method, read};
 use crate::cln::number::text;
-use crate::cln::socket::Limits;
+use crate::cln::socket::Timeouts;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -97,7 +97,7 @@ impl Address {
 impl Peers {
     /// A client of the node behind a socket; nothing is dialled until something is asked.
     #[must_use]
-    pub fn new(socket: PathBuf, limits: Limits) -> Self {
+    pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
         Self { cln: Cln::new(socket, limits).calling(AllowList(&METHODS)) }
     }
 

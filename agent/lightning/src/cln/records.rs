@@ -14,7 +14,7 @@ use crate::cln::method::{
     AllowList, GET_INFO, LIST_INCOME, LIST_NODES, LIST_PEER_CHANNELS, MIB, Method, read,
 };
 use crate::cln::number::{Msat, channel_number, text};
-use crate::cln::socket::Limits;
+use crate::cln::socket::Timeouts;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -186,7 +186,7 @@ impl Records {
     /// A client of the node behind a socket.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
-        Self { cln: Cln::new(socket, Limits::default()).calling(AllowList(&METHODS)) }
+        Self { cln: Cln::new(socket, Timeouts::default()).calling(AllowList(&METHODS)) }
     }
 
     /// A client of the same node as `cln`.

@@ -22,14 +22,14 @@ const END: &[u8] = b"\n\n";
 
 /// How long to wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct Timeouts {
     /// For a connection.
     pub connect: Duration,
     /// For an answer. Large reads may take up to four times as long.
     pub answer: Duration,
 }
 
-impl Default for Limits {
+impl Default for Timeouts {
     fn default() -> Self {
         Self { connect: Duration::from_secs(10), answer: Duration::from_secs(30) }
     }
@@ -39,7 +39,7 @@ impl Default for Limits {
 #[derive(Debug)]
 pub(crate) struct Socket {
     pub(crate) path: PathBuf,
-    pub(crate) limits: Limits,
+    pub(crate) limits: Timeouts,
     calls: AtomicU64,
     list: AllowList,
 }
@@ -84,7 +84,7 @@ impl Refusal {
 }
 
 impl Socket {
-    pub(crate) fn new(path: PathBuf, limits: Limits) -> Self {
+    pub(crate) fn new(path: PathBuf, limits: Timeouts) -> Self {
         Self { path, limits, calls: AtomicU64::new(1), list: FEES }
     }
 

@@ -353,7 +353,7 @@ impl Messages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lnd::{Certificate, Limits};
+    use crate::lnd::{Certificate, Timeouts};
     use debal_tests::lnd_fake::{Fake, Sample, sample};
 
     #[tokio::test]
@@ -362,7 +362,7 @@ mod tests {
         let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
         let macaroon = Macaroon::from_bytes(fake.admin_macaroon()).unwrap();
         let dial = |address: String, protocol: &[u8]| {
-            let connect = Limits::default().connect;
+            let connect = Timeouts::default().connect;
             Dial::new(&address.parse().unwrap(), &certificate, protocol, connect).unwrap()
         };
         let grpc = Grpc::new(dial(fake.grpc(), b"h2"), Duration::from_secs(30));

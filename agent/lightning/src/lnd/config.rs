@@ -134,7 +134,7 @@ impl FromStr for Address {
 
 /// How long to wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct Timeouts {
     /// For a connection, TLS included.
     pub connect: Duration,
     /// For an answer. Large reads may take up to twelve times as long.
@@ -143,7 +143,7 @@ pub struct Limits {
     pub retry_preferred: Duration,
 }
 
-impl Default for Limits {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
             connect: Duration::from_secs(10),
@@ -167,14 +167,14 @@ pub struct Config {
     /// The macaroon to show the node.
     pub macaroon: Macaroon,
     /// How long to wait.
-    pub limits: Limits,
+    pub limits: Timeouts,
 }
 
 impl Config {
     /// Credentials and preference; addresses are still to be filled in.
     #[must_use]
     pub fn new(certificate: Certificate, macaroon: Macaroon, prefer: Prefer) -> Self {
-        let limits = Limits::default();
+        let limits = Timeouts::default();
         Self { grpc: None, rest: None, prefer, certificate, macaroon, limits }
     }
 

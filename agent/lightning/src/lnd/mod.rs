@@ -97,7 +97,7 @@ mod proto {
 
 pub use certificate::Certificate;
 pub use client::{Lnd, Switch};
-pub use config::{Address, Config, Limits, Prefer, Transport};
+pub use config::{Address, Config, Prefer, Timeouts, Transport};
 pub use encoded::redacted;
 pub use error::{CertificateProblem, Error, Refusal, Result};
 pub use graph::{Edge, Graph, GraphNode, InboundFee, NetworkInfo, Policy};

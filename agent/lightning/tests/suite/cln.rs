@@ -1,13 +1,15 @@
 //! The client against a scripted node: what is read, what is refused, what is lost.
 //!
 //! It must never wait for a clock longer than the client's own deadline.
-use debal_lightning::cln::{Cln, Error, ForwardStatus, Limits, PolicyUpdate, Version, allow_list};
+use debal_lightning::cln::{
+    Cln, Error, ForwardStatus, PolicyUpdate, Timeouts, Version, allow_list,
+};
 use debal_tests::cln_fake::{Door, Fake, Fault, OWN_KEY, PEERS, chan_id, sample};
 use serde_json::json;
 use std::time::Duration;
 
 fn client(fake: &Fake) -> Cln {
-    let limits = Limits { connect: Duration::from_secs(30), answer: Duration::from_secs(3) };
+    let limits = Timeouts { connect: Duration::from_secs(30), answer: Duration::from_secs(3) };
     Cln::new(fake.socket(), limits)
 }
 
@@ -196,8 +198,8 @@ async fn no_route_of_more_than_twenty_hops_reaches_the_node() {
     use debal_lightning::cln::payments::rebates::Rebates;
 
     let fake = Fake::start(sample());
-    let circular = Around::new(fake.socket(), Limits::default());
-    let rebates = Rebates::new(fake.socket(), Limits::default());
+    let circular = Around::new(fake.socket(), Timeouts::default());
+    let rebates = Rebates::new(fake.socket(), Timeouts::default());
     let hash = "ab".repeat(32);
     let hop = Hop { channel_id: 1, to: format!("02{hash}"), amount_msat: 1_000, delay: 40 };
 
@@ -223,6 +225,6 @@ async fn a_rebates_invoice_excludes_every_route_hint() {
     });
 
     let rebates =
-        debal_lightning::cln::payments::rebates::Rebates::new(fake.socket(), Limits::default());
+        debal_lightning::cln::payments::rebates::Rebates::new(fake.socket(), Timeouts::default());
     assert_eq!(rebates.add_invoice("label", "00", 1_000, "", 60).await.unwrap(), "[]");
 }

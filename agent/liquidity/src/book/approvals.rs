@@ -2,7 +2,7 @@
 //!
 //! An id never names two proposals, so an approval applies only to what the operator saw.
 
-use super::{Book, DAY_S, PROPOSAL_TTL_S, PairEvent};
+use super::{DAY_S, PROPOSAL_TTL_S, PairEvent, Spending};
 use crate::policy::Policy;
 use crate::quote::Proposal;
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ impl Proposal {
 }
 
 /// Rebalances.
-impl Book {
+impl Spending {
     /// Updates the queue with the proposals of a pass. A waiting proposal stays as the operator saw
     /// it until it expires or is no longer chosen, or the need has shrunk by a quarter or grown
     /// fourfold.
@@ -112,7 +112,7 @@ impl Book {
 }
 
 /// Fee changes.
-impl Book {
+impl Spending {
     /// The fee changes in a state that have not expired.
     pub fn fee_changes(
         &self,

@@ -1,6 +1,6 @@
 //! The book's part in the payback limit: its reservations count beside the ledger's costs.
 
-use super::{Book, DAY_S, Entry};
+use super::{DAY_S, Entry, Spending};
 use crate::need::{Need, Origin};
 use crate::payback::{
     Account, Activity, CyclePurchase, Mark, MarkedPayment, PaybackLimits, RebateFee, Scope,
@@ -21,7 +21,7 @@ impl Entry {
     }
 }
 
-impl Book {
+impl Spending {
     /// Brings the payback accounts up to date with the node's records. Returns the purchases that
     /// only those records had, as after a restore of the data directory.
     pub fn reconcile_payback(&mut self, activity: &Activity<'_>, now_s: u64) -> Vec<MarkedPayment> {

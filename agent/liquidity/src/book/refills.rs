@@ -1,6 +1,6 @@
 //! What recent rebalances into each channel have cost.
 
-use super::{Book, COOLDOWN_MAX_S};
+use super::{COOLDOWN_MAX_S, Spending};
 use crate::record_time::RecordTime;
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +24,7 @@ impl PaidRate {
     }
 }
 
-impl Book {
+impl Spending {
     /// Records that `amount_sat` of a channel's local balance was bought for `cost_msat`, by any
     /// method. Recording it again changes nothing.
     pub fn note_purchase(&mut self, channel: u64, amount_sat: u64, cost_msat: u64, at_s: u64) {
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn the_highest_rate_counts_until_it_is_old() {
-        let mut book = Book::default();
+        let mut book = Spending::default();
         book.note_purchase(1, 1_000_000, 900_000, 100);
         book.note_purchase(1, 1_000_000, 200_000, 200);
         book.note_purchase(2, 1_000_000, 5_000_000, 200);
@@ -80,17 +80,17 @@ mod tests {
 
     #[test]
     fn the_base_fee_of_a_tiny_payment_does_not_price_the_channel() {
-        let mut book = Book::default();
+        let mut book = Spending::default();
         book.note_purchase(1, 100, 1_000, 100);
         assert_eq!(book.highest_paid_ppm(1, 0), 20);
     }
 
     #[test]
     fn falling_rates_take_bounded_space_and_repeating_them_changes_nothing() {
-        let note_all = |book: &mut Book| {
+        let note_all = |book: &mut Spending| {
             (1..=100).for_each(|step| book.note_purchase(1, 1_000_000, (200 - step) * 1_000, step));
         };
-        let mut book = Book::default();
+        let mut book = Spending::default();
         note_all(&mut book);
         assert_eq!(book.paid_rates.len(), RATES_PER_CHANNEL);
         assert!((1..=100).all(|step| book.highest_paid_ppm(1, step) >= 200 - step));
@@ -104,7 +104,7 @@ mod tests {
         use crate::Method;
         let now_s = 1_000_000;
         let ahead_s = now_s + 30 * 86_400;
-        let mut book = Book::default();
+        let mut book = Spending::default();
         book.record(Method::Circular, "peer", 7_000, ahead_s);
         book.note_attempt(Method::Circular, (1, 2), true, ahead_s);
         book.note_purchase(2, 1_000_000, 900_000, ahead_s);
@@ -120,7 +120,7 @@ mod tests {
         use crate::Method;
         let now_s = 1_000_000;
         let slow_s = now_s - 2 * 86_400;
-        let mut book = Book::default();
+        let mut book = Spending::default();
         book.record(Method::Circular, "peer", 7_000, now_s);
         book.note_attempt(Method::Circular, (1, 2), true, now_s);
         book.note_purchase(2, 1_000_000, 900_000, now_s);
@@ -128,7 +128,8 @@ mod tests {
         book.record(Method::Circular, "peer", 500, slow_s);
         assert_eq!(book.spent(slow_s).day_msat, 7_500);
 
-        let mut book: Book = serde_json::from_str(&serde_json::to_string(&book).unwrap()).unwrap();
+        let mut book: Spending =
+            serde_json::from_str(&serde_json::to_string(&book).unwrap()).unwrap();
         assert_eq!(book.spent(now_s + 60).day_msat, 7_500, "even before the next pass");
         book.limit_times(now_s + 60);
         assert_eq!([60, 86_400].map(|later_s| book.spent(now_s + later_s).day_msat), [7_500, 0]);
@@ -140,7 +141,7 @@ mod tests {
     fn costs_that_a_fast_clock_has_expired_count_again_once_it_is_corrected() {
         use crate::Method;
         let now_s = 1_000_000;
-        let mut book = Book::default();
+        let mut book = Spending::default();
         book.record(Method::Circular, "peer", 7_000, now_s);
         book.record(Method::Circular, "peer", 500, now_s + 2 * 86_400);
         book.limit_times(now_s + 60);

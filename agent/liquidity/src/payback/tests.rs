@@ -3,7 +3,7 @@
 mod stock;
 
 use super::*;
-use crate::{Book, ChannelState, Limits, Method, Mode, Need, Outcome, Policy, Quote, Reason};
+use crate::{Budget, ChannelState, Method, Mode, Need, Outcome, Policy, Quote, Reason, Spending};
 use crate::{Source, choose};
 use debal_types::NodeKey;
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 const NOW_S: u64 = 1_800_000_000;
 
 struct Node {
-    book: Book,
+    book: Spending,
     policy: Policy,
     now_s: u64,
     /// Peer, time, amount and fee of every forward.
@@ -28,7 +28,7 @@ impl Node {
     /// A node with the default limits and no budget to speak of.
     fn new(scope: Scope) -> Self {
         let unlimited = u64::MAX / 2;
-        let limits = Limits {
+        let limits = Budget {
             total_day_msat: unlimited,
             routing_hour_msat: unlimited,
             routing_day_msat: unlimited,
@@ -42,7 +42,7 @@ impl Node {
             ..Policy::default()
         };
         let forwards = Vec::new();
-        Self { book: Book::default(), policy, now_s: NOW_S, forwards, other_income_msat: 0 }
+        Self { book: Spending::default(), policy, now_s: NOW_S, forwards, other_income_msat: 0 }
     }
 
     /// A need for 10,000,000 sat that is predicted to earn 5,000 ppm.

@@ -8,13 +8,13 @@ use crate::command::output;
 use crate::engine::moves;
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use crate::search::names::Names;
 use crate::search::options::Options;
 use crate::search::report::{FinalReport, Report, payment};
 use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
-use crate::search::session::{Budget, Try};
-use crate::search::targets::{Aim, Ask, LEAST_SAT};
+use crate::search::session::{FeeAllowance, Try};
+use crate::search::targets::{Aim, LEAST_SAT, NamedRequest};
 use clap::{CommandFactory, Parser};
 use debal_lightning::access::selection::Selection;
 use debal_liquidity::Settings;
@@ -249,7 +249,7 @@ fn code(report: &Report, to_share: bool) -> u8 {
     }
 }
 
-fn ask(args: &Args) -> Result<Ask, Failure> {
+fn ask(args: &Args) -> Result<NamedRequest, Failure> {
     let aim = match (args.amount, args.until, args.to_half) {
         (Some(sat), ..) => Aim::Amount(sat),
         (_, Some(share), _) => Aim::Share(share),
@@ -271,7 +271,7 @@ fn ask(args: &Args) -> Result<Ask, Failure> {
         named.chain(never).collect()
     };
     let (from, to) = (side(&args.from, &args.not_from), side(&args.to, &args.not_to));
-    Ok(Ask { from, to, avoid: args.avoid.clone(), aim, max_ppm: args.max_ppm })
+    Ok(NamedRequest { from, to, avoid: args.avoid.clone(), aim, max_ppm: args.max_ppm })
 }
 
 fn work(
@@ -283,7 +283,7 @@ fn work(
     let ask = ask(args)?;
     let msat = |sat: Option<u64>| sat.map(|sat| sat.saturating_mul(1_000));
     let terms = Terms {
-        budget: Budget { run_msat: msat(args.max_fee), day_msat: msat(args.max_fee_day) },
+        budget: FeeAllowance { run_msat: msat(args.max_fee), day_msat: msat(args.max_fee_day) },
         dry_run: args.dry_run,
         state: Some(args.state_dir.clone().unwrap_or_else(usual_state)),
         ..Terms::default()
@@ -304,7 +304,7 @@ fn work(
         }
         let place = terms.state.as_ref().filter(|_| !args.dry_run);
         let place = place.map(|state| moves::place(state, &info.key));
-        let mut tell = |map: &Map, names: &Names, one: &Try| {
+        let mut tell = |map: &RoutingGraph, names: &Names, one: &Try| {
             let mut err = err.borrow_mut();
             if !args.json {
                 let mut shown = payment(map, names, one);

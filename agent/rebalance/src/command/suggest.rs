@@ -5,7 +5,7 @@
 //! Current fee rates alone must never justify a payment, because a rebalance lowers them.
 
 use crate::search::report::Report;
-use crate::search::targets::{Aim, Ask};
+use crate::search::targets::{Aim, NamedRequest};
 use debal_fees::Rules;
 use debal_fees::state::{Channel, NodeState};
 use debal_fees::worth::{Move, observed_demand, worth};
@@ -36,10 +36,10 @@ pub struct Suggestion {
 impl Suggestion {
     /// Returns the request for this payment alone, limited to its planned fee rate plus 1 ppm.
     #[must_use]
-    pub fn ask(&self) -> Ask {
+    pub fn ask(&self) -> NamedRequest {
         let max_ppm = crate::search::report::ppm(self.fee_msat, self.sat).saturating_add(1);
         let (from, to) = (vec![self.from.clone()], vec![self.to.clone()]);
-        Ask { from, to, avoid: Vec::new(), aim: Aim::Amount(self.sat), max_ppm }
+        NamedRequest { from, to, avoid: Vec::new(), aim: Aim::Amount(self.sat), max_ppm }
     }
 }
 

@@ -11,8 +11,8 @@ pub(crate) use debal_liquidity::hex;
 
 use crate::engine::ChannelId;
 use crate::engine::node::{
-    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
-    PaymentStatus, ResultOf, SendResult,
+    Arrival, ChannelAliases, FailureReason, HopResult, Info, LocalChannel, OpenHtlc, Payment,
+    PaymentStatus, PublicGraph, ResultOf, SendResult,
 };
 use crate::engine::pay::FINAL_CLTV_DELTA;
 use crate::engine::payer::{
@@ -21,7 +21,7 @@ use crate::engine::payer::{
 use crate::engine::splice::{limit_replaced, uncovered_hop};
 use crate::search::graph::{Edge, Policy};
 use async_trait::async_trait;
-use debal_lightning::cln::Limits;
+use debal_lightning::cln::Timeouts;
 use debal_lightning::cln::payments::around::{Around, Course, HalfEdge, Hop};
 use debal_lightning::cln::payments::{
     ChannelReading, ChannelUpdate, HeldState, Holder, Leg, Payments,
@@ -131,8 +131,8 @@ impl ClnPayer {
     /// Creates a client for the node's RPC socket, without connecting yet.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
-        let around = Around::new(socket.clone(), Limits::default());
-        let holds = Payments::new(socket, Limits::default());
+        let around = Around::new(socket.clone(), Timeouts::default());
+        let holds = Payments::new(socket, Timeouts::default());
         Self {
             around,
             holds,
@@ -220,7 +220,7 @@ impl Payer for ClnPayer {
         self.holds.holders().await.map_err(PayerError::NoHoldPlugins)
     }
 
-    async fn channels(&self) -> Result<Vec<Channel>> {
+    async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let channels = self.own_channels().await?;
         let read = |ChannelReading { channel, open, liquidity, .. }: &ChannelReading| {
             let pending = channel.pending.iter().map(|htlc| OpenHtlc {
@@ -228,7 +228,7 @@ impl Payer for ClnPayer {
                 sat: htlc.amount_msat / 1_000,
                 expiry: htlc.expiry_height,
             });
-            let current = Channel {
+            let current = LocalChannel {
                 id: channel.channel_id,
                 peer: channel.peer.parse().ok()?,
                 name: String::new(),
@@ -270,12 +270,12 @@ impl Payer for ClnPayer {
         results
     }
 
-    async fn graph(&self) -> Result<Graph> {
+    async fn graph(&self) -> Result<PublicGraph> {
         let (halves, names) = tokio::join!(self.around.graph(), self.around.names());
         let edges = self.with_own_channels(&halves?).await?;
         let named = names?;
         let names = named.into_iter().filter_map(|(key, name)| Some((key.parse().ok()?, name)));
-        Ok(Graph { edges, names: names.collect() })
+        Ok(PublicGraph { edges, names: names.collect() })
     }
 
     async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {

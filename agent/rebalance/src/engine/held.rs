@@ -3,7 +3,7 @@
 //! Hold invoices and escrows keep HTLCs pending for hours, and anyone can route one through us. So
 //! age alone excludes no channel.
 
-use super::node::{Channel, OpenHtlc};
+use super::node::{LocalChannel, OpenHtlc};
 
 /// Any HTLC this close to its expiry threatens a force close. A healthy one can have 18 blocks.
 const IMMINENT_BLOCKS: u32 = 12;
@@ -31,7 +31,7 @@ pub enum HeldHtlcs {
 impl HeldHtlcs {
     /// Judges a channel at block `height`. `is_held` selects the long-pending HTLCs.
     pub fn find(
-        channel: &Channel,
+        channel: &LocalChannel,
         height: u32,
         is_held: impl Fn(&OpenHtlc) -> bool,
     ) -> Option<Self> {
@@ -60,7 +60,7 @@ mod tests {
     use debal_types::NodeKey;
 
     fn judge(count: usize, sat: u64, blocks_left: u32, is_held: bool) -> Option<HeldHtlcs> {
-        let channel = Channel {
+        let channel = LocalChannel {
             id: 1,
             peer: NodeKey([2; 33]),
             name: String::new(),

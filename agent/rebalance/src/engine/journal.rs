@@ -104,7 +104,7 @@ struct Learned {
 
 /// The write-ahead log of one node's circular payments. The default one is in memory only.
 #[derive(Debug, Default)]
-pub struct Journal {
+pub struct PaymentJournal {
     place: Option<(PathBuf, File, File)>,
     entries: BTreeMap<String, Line>,
 }
@@ -114,7 +114,7 @@ fn io_error(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
     move |error| JournalError::Io { path: path.clone(), error }
 }
 
-impl Journal {
+impl PaymentJournal {
     /// Opens or creates the journal in `directory`, and locks it until dropped.
     ///
     /// # Errors
@@ -259,7 +259,7 @@ impl Journal {
 /// The routes of the stuck payments in a node's directory, read without locking its journal.
 #[must_use]
 pub fn stuck_routes(directory: &Path) -> Vec<PendingRoute> {
-    Journal::snapshot(directory).stuck_routes().cloned().collect()
+    PaymentJournal::snapshot(directory).stuck_routes().cloned().collect()
 }
 
 /// Merges `beliefs` with the stored liquidity estimates, and updates both. A running agent calls
@@ -351,17 +351,17 @@ mod tests {
     #[test]
     fn open_payments_and_the_days_fees_outlive_a_crash() {
         let directory = tempfile::tempdir().unwrap();
-        let mut journal = Journal::open(directory.path(), 100_000).unwrap();
+        let mut journal = PaymentJournal::open(directory.path(), 100_000).unwrap();
         journal.mark(entry("aa", Mark::Open, 100_000)).unwrap();
         journal.mark(entry("bb", Mark::Open, 100_000)).unwrap();
         journal.mark(entry("cc", Mark::Open, 100_000)).unwrap();
         journal.mark(entry("bb", Mark::Paid, 100_001)).unwrap();
         journal.mark(entry("cc", Mark::Over, 100_001)).unwrap();
-        assert!(matches!(Journal::open(directory.path(), 100_002), Err(JournalError::Busy)));
+        assert!(matches!(PaymentJournal::open(directory.path(), 100_002), Err(JournalError::Busy)));
         drop(journal);
         let path = directory.path().join("payments.jsonl");
         OpenOptions::new().append(true).open(path).unwrap().write_all(b"{\"hash\":\"dd").unwrap();
-        let journal = Journal::open(directory.path(), 100_002).unwrap();
+        let journal = PaymentJournal::open(directory.path(), 100_002).unwrap();
         assert_eq!(journal.open_payments(), [entry("aa", Mark::Open, 100_000)]);
         assert_eq!(journal.day_msat(100_002), 2_000);
         assert_eq!(journal.day_msat(100_001 + DAY_S), 1_000);
@@ -370,7 +370,7 @@ mod tests {
     #[test]
     fn liquidity_estimates_survive_a_restart() {
         let directory = tempfile::tempdir().unwrap();
-        let journal = Journal::open(directory.path(), 100_000).unwrap();
+        let journal = PaymentJournal::open(directory.path(), 100_000).unwrap();
         let mut beliefs = Beliefs::default();
         beliefs.refused(Way { id: 7, capacity_sat: 1_000_000, back: true }, 300_000, 100_000);
         let seen = [Seen { channel: 7, sat: 5, expiry: 900, since_s: 99_000 }];
@@ -396,10 +396,10 @@ mod tests {
         let place = crate::engine::moves::place(state.path(), &NodeKey([2; 33]));
         let moved = crate::engine::moves::paid((1 << 40, 2 << 40), 500, 1_000);
         let open = entry("aa", Mark::Open, 100_000);
-        let mut journal = Journal::open(&place, 100_000).unwrap();
+        let mut journal = PaymentJournal::open(&place, 100_000).unwrap();
         journal.begin(open.clone(), PendingRoute::default(), Some(moved.clone())).unwrap();
         drop(journal);
-        Journal::open(&place, 100_001).unwrap().recover_paid(open).unwrap();
+        PaymentJournal::open(&place, 100_001).unwrap().recover_paid(open).unwrap();
         assert_eq!(crate::engine::moves::read(state.path(), &[]), [moved]);
     }
 
@@ -407,7 +407,7 @@ mod tests {
     fn an_invalid_journal_is_not_overwritten() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("payments.jsonl"), "my notes\n").unwrap();
-        let refused = Journal::open(directory.path(), 0).unwrap_err();
+        let refused = PaymentJournal::open(directory.path(), 0).unwrap_err();
         assert!(refused.to_string().contains("my notes"), "{refused}");
     }
 }

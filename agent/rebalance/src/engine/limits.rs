@@ -4,7 +4,7 @@
 //! reading of the node before it sends, and again before it settles. A pending HTLC or splice may
 //! end either way, so it counts towards a ceiling and never towards a floor.
 
-use super::node::Channel;
+use super::node::LocalChannel;
 use std::collections::BTreeMap;
 
 /// A limit on the total local balance of some channels.
@@ -25,7 +25,7 @@ impl Bound {
         Self { channels: vec![channel], local_sat, tolerance_sat: 0 }
     }
 
-    fn total_sat(&self, channels: &[Channel], balance: impl Fn(&Channel) -> u64) -> i128 {
+    fn total_sat(&self, channels: &[LocalChannel], balance: impl Fn(&LocalChannel) -> u64) -> i128 {
         let covered = channels.iter().filter(|channel| self.channels.contains(&channel.id));
         covered.map(|channel| i128::from(balance(channel))).sum()
     }
@@ -104,15 +104,16 @@ pub struct BalanceLimits {
 
 impl BalanceLimits {
     /// No room if a splice or a close has made a channel's limits obsolete.
-    fn room_while_unchanged(&self, channels: &[Channel], id: u64) -> Room {
+    fn room_while_unchanged(&self, channels: &[LocalChannel], id: u64) -> Room {
         let Some(capacity_sat) = self.capacities_sat.get(&id) else { return Room::UNLIMITED };
-        let is_same = |channel: &Channel| channel.id == id && channel.capacity_sat == *capacity_sat;
+        let is_same =
+            |channel: &LocalChannel| channel.id == id && channel.capacity_sat == *capacity_sat;
         if channels.iter().any(is_same) { Room::UNLIMITED } else { Room::NONE }
     }
 
     /// The amount that `source` can send, routing fees included.
     #[must_use]
-    pub fn room_to_send(&self, channels: &[Channel], source: u64) -> Room {
+    pub fn room_to_send(&self, channels: &[LocalChannel], source: u64) -> Room {
         let room = |floor: &Bound| {
             let lowest_sat = floor.total_sat(channels, |channel| channel.local_sat);
             floor.room(lowest_sat - i128::from(floor.local_sat))
@@ -124,9 +125,9 @@ impl BalanceLimits {
 
     /// The amount that `target` can receive.
     #[must_use]
-    pub fn room_to_receive(&self, channels: &[Channel], target: u64) -> Room {
+    pub fn room_to_receive(&self, channels: &[LocalChannel], target: u64) -> Room {
         let room = |ceiling: &Bound| {
-            let highest_sat = ceiling.total_sat(channels, Channel::highest_local_sat);
+            let highest_sat = ceiling.total_sat(channels, LocalChannel::highest_local_sat);
             ceiling.room(i128::from(ceiling.local_sat) - highest_sat)
         };
 
@@ -138,7 +139,11 @@ impl BalanceLimits {
     ///
     /// If two nodes rebalance one ring at once, the node whose HTLC returns later sees the other
     /// HTLC in its channel, pending or settled. So at most one of the two is settled.
-    pub(crate) fn check(&self, channels: &[Channel], change: BalanceChange) -> Result<(), Breach> {
+    pub(crate) fn check(
+        &self,
+        channels: &[LocalChannel],
+        change: BalanceChange,
+    ) -> Result<(), Breach> {
         if self.room_to_receive(channels, change.target).permitted_sat < change.inflow_sat.into() {
             return Err(Breach::Ceiling);
         }

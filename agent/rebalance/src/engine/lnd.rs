@@ -5,8 +5,8 @@
 
 use crate::engine::ChannelId;
 use crate::engine::node::{
-    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
-    PaymentStatus, ResultOf, SendResult,
+    Arrival, ChannelAliases, FailureReason, HopResult, Info, LocalChannel, OpenHtlc, Payment,
+    PaymentStatus, PublicGraph, ResultOf, SendResult,
 };
 use crate::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
@@ -238,7 +238,7 @@ impl Payer for LndPayer {
             .await
     }
 
-    async fn channels(&self) -> Result<Vec<Channel>> {
+    async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let channels = self.own_channels().await?;
         let read = |(open, _): &(OpenChannel, Aliases)| {
             let channel = &open.channel;
@@ -247,7 +247,7 @@ impl Payer for LndPayer {
                 sat: htlc.amount_sat,
                 expiry: htlc.expiry_height,
             });
-            Channel {
+            LocalChannel {
                 id: open.public_id(),
                 peer: channel.peer,
                 name: channel.peer_alias.clone().unwrap_or_default(),
@@ -301,11 +301,11 @@ impl Payer for LndPayer {
         results.unwrap_or_default().iter().map(read).collect()
     }
 
-    async fn graph(&self) -> Result<Graph> {
+    async fn graph(&self) -> Result<PublicGraph> {
         let graph = self.lnd.describe_graph().await?;
         let channels = self.own_channels().await?;
         let names = graph.nodes.iter().map(|node| (node.node, node.alias.clone())).collect();
-        Ok(Graph { edges: convert_edges(&graph.edges, &channels), names })
+        Ok(PublicGraph { edges: convert_edges(&graph.edges, &channels), names })
     }
 
     async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {

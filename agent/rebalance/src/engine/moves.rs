@@ -4,7 +4,7 @@
 //! settled.
 
 use crate::engine::Outcome;
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use crate::search::session::Try;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
@@ -42,7 +42,7 @@ pub fn place(state: &Path, node: &NodeKey) -> PathBuf {
 
 /// Returns the record of a payment attempt, or `None` unless it settled.
 #[must_use]
-pub fn of(map: &Map, one: &Try) -> Option<Move> {
+pub fn of(map: &RoutingGraph, one: &Try) -> Option<Move> {
     let Outcome::Paid(to) = one.outcome else { return None };
     let from = map.arc(*one.ways.first()?)?.id;
     Some(paid((from, to), one.sat, one.fee_msat))

@@ -42,7 +42,7 @@ pub struct OpenHtlc {
 
 /// One of our channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Channel {
+pub struct LocalChannel {
     /// The short channel id, as in the graph.
     pub id: u64,
     /// The peer's public key.
@@ -67,7 +67,7 @@ pub struct Channel {
     pub splice: Option<PendingSplice>,
 }
 
-impl Channel {
+impl LocalChannel {
     /// The amount of the pending HTLCs in both directions.
     #[must_use]
     pub fn htlcs_sat(&self) -> u64 {
@@ -100,7 +100,7 @@ impl Channel {
 /// The alternative identifiers of a channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChannelAliases {
-    /// The short channel id, as in [`Channel::id`].
+    /// The short channel id, as in [`LocalChannel::id`].
     pub id: u64,
     /// Alias ids, such as the one that lnd lists for a zero-conf channel.
     pub ids: Vec<u64>,
@@ -112,7 +112,7 @@ pub struct ChannelAliases {
 
 /// The public graph.
 #[derive(Clone, Debug, Default)]
-pub struct Graph {
+pub struct PublicGraph {
     /// The channels, with their routing policies.
     pub edges: Vec<Edge>,
     /// Each node's public key and alias.

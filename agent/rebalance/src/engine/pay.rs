@@ -1,7 +1,7 @@
 //! The atomic payment: hold, send, verify, and then settle or fail back.
 
 use super::limits::{BalanceChange, BalanceLimits};
-use super::node::{Arrival, Channel, OpenHtlc, Payment, PaymentStatus, SendResult};
+use super::node::{Arrival, LocalChannel, OpenHtlc, Payment, PaymentStatus, SendResult};
 use super::payer::{HoldRequest, Payer, PayerError, PaymentHash, Preimage, Result};
 use super::stop::Stop;
 use super::verify::{Expected, Refusal, check};
@@ -191,7 +191,7 @@ async fn check_limits(
     order: &Order,
     arrival: Option<&Arrival>,
     options: &PayOptions,
-) -> std::result::Result<Vec<Channel>, Resolution> {
+) -> std::result::Result<Vec<LocalChannel>, Resolution> {
     let (Some(limits), [first, .., last]) = (&options.limits, order.hops.as_slice()) else {
         return Ok(Vec::new());
     };
@@ -223,7 +223,7 @@ async fn check_limits(
 }
 
 /// Lists the node's channels, without outlasting a stop request or a node that hangs.
-pub(crate) async fn read_channels(node: &dyn Payer, stop: &Stop) -> Result<Vec<Channel>> {
+pub(crate) async fn read_channels(node: &dyn Payer, stop: &Stop) -> Result<Vec<LocalChannel>> {
     let late = || Err(PayerError::rejected("the node did not list its channels in time"));
     tokio::select! {
         channels = timeout(STUCK_AFTER, node.channels()) => channels.unwrap_or_else(|_| late()),

@@ -4,7 +4,8 @@ pub use debal_types::PaymentSecret;
 
 use super::ChannelId;
 use super::node::{
-    Arrival, Channel, ChannelAliases, Graph, HopResult, Info, Payment, PaymentStatus, SendResult,
+    Arrival, ChannelAliases, HopResult, Info, LocalChannel, Payment, PaymentStatus, PublicGraph,
+    SendResult,
 };
 use crate::search::graph::Edge;
 use async_trait::async_trait;
@@ -21,7 +22,7 @@ pub trait Payer: Send + Sync {
     async fn info(&self) -> Result<Info>;
 
     /// Lists the node's open channels.
-    async fn channels(&self) -> Result<Vec<Channel>>;
+    async fn channels(&self) -> Result<Vec<LocalChannel>>;
 
     /// Lists the alias ids and funding outpoints of the node's open channels.
     async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>>;
@@ -31,7 +32,7 @@ pub trait Payer: Send + Sync {
 
     /// Returns the public graph with our own channels, whose `max_msat` respects the limits on the
     /// amount in flight.
-    async fn graph(&self) -> Result<Graph>;
+    async fn graph(&self) -> Result<PublicGraph>;
 
     /// Returns a part of the graph at little cost: our own channels, those of `nodes`, and
     /// `channels`. `None` if the node can only return the whole graph.

@@ -1,6 +1,6 @@
 //! Resolves the payments that a crash, a lost response or a stuck HTLC has left open.
 
-use super::journal::{Entry, Journal, JournalError, Mark};
+use super::journal::{Entry, JournalError, Mark, PaymentJournal};
 use super::node::PaymentStatus;
 use super::{Payer, PaymentHash};
 use std::time::Duration;
@@ -20,7 +20,7 @@ const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 /// how many have. Failed payments are deleted from the node unless `keep_failed` is set.
 pub(crate) async fn recover(
     node: &dyn Payer,
-    journal: &mut Journal,
+    journal: &mut PaymentJournal,
     keep_failed: bool,
 ) -> Result<usize, JournalError> {
     let mut ended = 0;
@@ -51,7 +51,7 @@ pub(crate) async fn recover(
 /// Drops failed payments from a dry run's copy of the journal. It only reads the node.
 pub(crate) async fn forget_failed(
     node: &dyn Payer,
-    snapshot: &mut Journal,
+    snapshot: &mut PaymentJournal,
 ) -> Result<(), JournalError> {
     for entry in snapshot.open_payments() {
         let Some(hash) = super::cln::bytes(&entry.hash).map(PaymentHash) else { continue };
@@ -130,7 +130,7 @@ mod tests {
         assert!(timeout(Duration::from_secs(1), network.send(&payment)).await.is_err());
 
         let entry = Entry { hash: hex(&hash.0), mark: Mark::Open, at_s: 0, fee_msat: 0 };
-        let mut journal = Journal::default();
+        let mut journal = PaymentJournal::default();
         journal.mark(entry.clone()).unwrap();
         journal.finish(entry).unwrap();
 

@@ -1,6 +1,6 @@
 //! A channel while a splice is pending, and the graph after one.
 
-use super::node::Channel;
+use super::node::LocalChannel;
 use crate::search::graph::{Edge, Hop};
 use debal_lightning::cln::payments::splice::SpliceEffect;
 use debal_liquidity::status::PendingSplice;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// Core Lightning keeps a spent channel in its graph for this many blocks (BOLT 7).
 const SPENT_BLOCKS: u64 = 72;
 
-impl Channel {
+impl LocalChannel {
     /// Applies a pending splice to the reading of the current funding.
     #[must_use]
     pub(crate) fn with_splice(mut self, splice: Option<SpliceEffect>) -> Self {
@@ -35,8 +35,8 @@ impl Channel {
 
 /// The position of a circular route's first or last hop, if its HTLC exceeds what a pending splice
 /// of our channel leaves.
-pub(crate) fn uncovered_hop(channels: &[Channel], hops: &[Hop]) -> Option<usize> {
-    let exceeds = |position: usize, liquidity_sat: fn(&Channel) -> u64| {
+pub(crate) fn uncovered_hop(channels: &[LocalChannel], hops: &[Hop]) -> Option<usize> {
+    let exceeds = |position: usize, liquidity_sat: fn(&LocalChannel) -> u64| {
         let hop = hops.get(position)?;
         let channel = channels.iter().find(|channel| channel.id == hop.id)?;
         let is_covered = hop.amount_msat <= liquidity_sat(channel).saturating_mul(1_000);

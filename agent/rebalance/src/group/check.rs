@@ -1,8 +1,8 @@
 //! The opener's check of a planned route against its own graph. It needs no estimate.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::stuck::StuckHop;
-use crate::search::graph::{Hop, Map};
+use crate::search::graph::{Hop, RoutingGraph};
 use debal_protocol::cycles::participant::CheckedRoutes;
 use debal_protocol::cycles::{Cycle, CycleError, CycleId, OwnCycle, PaymentHash};
 use debal_types::{ChannelId, NodeKey};
@@ -56,7 +56,7 @@ impl RouteError {
     }
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Checks a cycle that we are to open with `hash`, adds the result to `routes`, and returns the
     /// hops to pay (F3, F8).
     ///
@@ -133,7 +133,7 @@ impl Planner {
                 return Err(RouteError::Unusable(out.channel));
             }
             let paid_msat = into.amount_msat - out.amount_msat;
-            let due_msat = |inbound| Map::toll_msat(inbound, arcs[index], out.amount_msat);
+            let due_msat = |inbound| RoutingGraph::toll_msat(inbound, arcs[index], out.amount_msat);
             let blocks = into.cltv_delta - out.cltv_delta;
             // A discount that we cannot see may waive the whole fee. If it does not, the HTLC fails
             // at no cost, and the failure gives the leader the hop and its policy.

@@ -2,7 +2,7 @@
 //!
 //! Only the needed bids enter a decision: they say when a bid must cut its amount (L2).
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::circle::{self, Circle};
 use crate::group::circulation::Circulation;
 use crate::group::cut::CycleFlow;
@@ -29,7 +29,7 @@ const EXAMINED: usize = 4;
 
 /// One lender's view of an epoch's first plan.
 pub(crate) struct Diagnosis<'a> {
-    planner: &'a Planner,
+    planner: &'a CyclePlanner,
     request: &'a PlanRequest,
     leader: NodeKey,
     /// The leader's circles that have this member.
@@ -53,7 +53,7 @@ fn is_near_half(loan: &Loan) -> bool {
 
 impl<'a> Diagnosis<'a> {
     pub(crate) fn new(
-        planner: &'a Planner,
+        planner: &'a CyclePlanner,
         request: &'a PlanRequest,
         leader: NodeKey,
         now_s: u64,

@@ -1,6 +1,6 @@
 //! The reason for a plan without a cycle. No decision depends on it.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::circulation::Circulation;
 use crate::group::diagnosis::Diagnosis;
 use crate::group::explain::needed_bids;
@@ -169,7 +169,7 @@ fn exceeded_limit(market: &Market<'_>) -> EmptyPlan {
     hop_limit(&Circulation::solve(market, &scored)).unwrap_or(EmptyPlan::Limits)
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Why `leader` has planned no cycle: for the loans if we lend, and otherwise for the offers.
     #[must_use]
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::search::estimator::BalanceEstimate;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A larger graph is a public one, whose true balances nobody has.
 const MAX_CHANNELS: usize = 500;
 
-impl Planner {
+impl CyclePlanner {
     /// The estimates of the channels between non-members; none on a public graph.
     #[must_use]
     pub fn hidden_balances(

@@ -1,6 +1,6 @@
 //! Estimates that explain a plan to a member's operator, and the bid that a need has lacked.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::diagnosis::Diagnosis;
 use crate::group::market::Market;
 use crate::group::network::fee_ppm;
@@ -90,7 +90,7 @@ pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, Nee
     market.offered.iter().filter_map(needed).collect()
 }
 
-impl Planner {
+impl CyclePlanner {
     /// For each of our channels that can receive: about the bid, in ppm, that its cheapest cycle
     /// needs, given the other members' `offers`. A channel without any cycle is left out.
     #[must_use]

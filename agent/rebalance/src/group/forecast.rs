@@ -3,7 +3,7 @@
 //! It depends only on the graph's capacities and on the epoch's counts, so no cycle changes it.
 
 use crate::group::network::Network;
-use crate::group::{Planner, Prior};
+use crate::group::{CyclePlanner, Prior};
 use debal_learn::gnn::demand::{DemandGnn, from_counts};
 use debal_learn::gnn::{Channel, Graph};
 use debal_protocol::cycles::PlanRequest;
@@ -57,7 +57,7 @@ fn members_graph(network: &Network, members: &[u32]) -> Option<Graph> {
     Graph::new(members.len() as u32, channels.collect()).ok()
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Without any counted payment, every direction has the same weight.
     pub(crate) fn forecast(&self, request: &PlanRequest) -> Forecast {
         let uniform = Forecast { source: Forecaster::Uniform, weights: BTreeMap::new() };

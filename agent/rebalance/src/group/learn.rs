@@ -2,7 +2,7 @@
 
 use crate::engine::failures::Finding;
 use crate::engine::node::FailureReason;
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::failures::Source;
 use crate::search::estimator::{FADE_S, Way, Witness};
 use crate::search::graph::Policy;
@@ -50,7 +50,7 @@ fn finding(position: usize, failure: HopFailure, hops: usize) -> Finding {
     Finding::of(position, &reason, hops)
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Takes in a summary as it was published, our own included. A repeat changes nothing.
     pub fn learn_summary(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
         if self.network.node(member).is_none() {

@@ -2,7 +2,7 @@
 //!
 //! A node that was down can miss the gossip that lifted a limit, for days. The loan is newer.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::network::Side;
 use crate::group::score::search::Risks;
 use crate::search::graph::Policy;
@@ -23,7 +23,7 @@ pub(crate) struct Lifts {
     replaced: BTreeMap<Side, Policy>,
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Takes in a member's loans.
     pub fn learn_loans(&mut self, member: NodeKey, lending: &Lending) {
         if lending.epoch() < self.lifts.epoch {

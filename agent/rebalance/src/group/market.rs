@@ -1,6 +1,6 @@
 //! The members' offers on the graph, less the amounts used by the cycles planned so far.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::circle::Circle;
 use crate::group::forecast::{self, Forecast};
 use crate::group::lenders::Lenders;
@@ -113,14 +113,14 @@ pub(crate) struct Market<'a> {
 
 impl<'a> Market<'a> {
     pub(crate) fn new(
-        planner: &'a Planner,
+        planner: &'a CyclePlanner,
         network: &'a Network,
         summaries: &'a BTreeMap<NodeKey, Summary>,
         avoid: &BTreeSet<ChannelId>,
         entropy: u64,
         now_s: u64,
     ) -> Self {
-        let Planner { beliefs, failures, refusals, scoring, .. } = planner;
+        let CyclePlanner { beliefs, failures, refusals, scoring, .. } = planner;
         let avoided = avoid.iter().filter_map(|channel| network.number((channel.0, false)));
         let limits = failures
             .limits_sat(now_s)

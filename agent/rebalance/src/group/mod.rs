@@ -1,7 +1,7 @@
 //! Plans a group's cycles over the public graph.
 //!
-//! Every member holds a [`Planner`] and feeds it the group's gossip. The leader uses it to plan,
-//! and an opener to check its route. It reads no clock, and only [`Planner::sync`] touches the
+//! Every member holds a [`CyclePlanner`] and feeds it the group's gossip. The leader uses it to plan,
+//! and an opener to check its route. It reads no clock, and only [`CyclePlanner::sync`] touches the
 //! disk.
 //!
 //! Start reading at `plan`, which runs these steps:
@@ -82,7 +82,7 @@ pub use worth::channel_worth;
 
 use crate::engine::journal::{self, JournalError};
 use crate::engine::moves;
-use crate::engine::node::Graph;
+use crate::engine::node::PublicGraph;
 use crate::search::estimator::{Beliefs, ModelGraph, Way};
 use debal_protocol::cycles::{Cycle, Observation, PlanRequest, Summary, Urgency};
 use debal_types::{ChannelId, NodeKey};
@@ -95,7 +95,7 @@ use std::sync::Arc;
 
 /// One member's knowledge of the network, and the plans that follow from it.
 #[derive(Clone, Debug)]
-pub struct Planner {
+pub struct CyclePlanner {
     me: NodeKey,
     directory: Option<PathBuf>,
     network: Arc<Network>,
@@ -119,14 +119,14 @@ pub struct Planner {
     sees_inbound_fees: bool,
 }
 
-impl Planner {
+impl CyclePlanner {
     /// A planner without a graph. `state` is the state directory of `debal rebalance`.
     #[must_use]
     pub fn new(me: NodeKey, state: Option<&Path>) -> Self {
         Self {
             me,
             directory: state.map(|state| moves::place(state, &me)),
-            network: Arc::new(Network::new(&Graph::default())),
+            network: Arc::new(Network::new(&PublicGraph::default())),
             beliefs: Beliefs::default(),
             prior: Prior::default(),
             scoring: Scoring::default(),
@@ -165,7 +165,7 @@ impl Planner {
     }
 
     /// Replaces the graph. Reports about channels that it lacks are dropped.
-    pub fn set_graph(&mut self, graph: &Graph, now_s: u64) {
+    pub fn set_graph(&mut self, graph: &PublicGraph, now_s: u64) {
         self.set_indexed_graph(IndexedGraph::new(graph), now_s);
     }
 

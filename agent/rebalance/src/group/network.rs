@@ -1,8 +1,8 @@
 //! The public graph, indexed for the planner.
 
-use crate::engine::node::Graph;
+use crate::engine::node::PublicGraph;
 use crate::search::estimator::{ModelGraph, Way};
-use crate::search::graph::{Arc, Edge, Map, Policy};
+use crate::search::graph::{Arc, Edge, Policy, RoutingGraph};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::HashMap;
 
@@ -24,7 +24,7 @@ pub(crate) struct Link {
 pub(crate) struct Network {
     /// The graph, in which no node is our own: any member may open a cycle, so every policy
     /// applies.
-    pub(crate) map: Map,
+    pub(crate) map: RoutingGraph,
     pub(crate) model: std::sync::Arc<ModelGraph>,
     /// The arc that leaves each channel's smaller key.
     arcs: HashMap<u64, u32>,
@@ -53,9 +53,9 @@ fn with_missing_policies(edge: &Edge) -> Edge {
 }
 
 impl Network {
-    pub(crate) fn new(graph: &Graph) -> Self {
+    pub(crate) fn new(graph: &PublicGraph) -> Self {
         let edges: Vec<Edge> = graph.edges.iter().map(with_missing_policies).collect();
-        let map = Map::new(NodeKey([0; 33]), &edges);
+        let map = RoutingGraph::new(NodeKey([0; 33]), &edges);
         let arcs =
             (0u32..).zip(map.arcs()).step_by(2).map(|(number, arc)| (arc.id, number)).collect();
         let model = ModelGraph::new(&map).into();

@@ -1,6 +1,6 @@
 //! The leader's plan for one round: score, circulate, cut into cycles, and share the costs.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::circle::Circle;
 use crate::group::circulation::Circulation;
 use crate::group::cut::{CycleFlow, PRICING_ATTEMPTS, PlannedGains, Ranking};
@@ -29,7 +29,7 @@ const BLOCKED_CIRCULATIONS: usize = 12;
 
 /// The inputs of all markets of one round.
 struct Round<'a> {
-    planner: &'a Planner,
+    planner: &'a CyclePlanner,
     network: &'a Network,
     request: &'a PlanRequest,
     forecast: &'a Forecast,
@@ -37,7 +37,7 @@ struct Round<'a> {
     now_s: u64,
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Plans the cycles of one round from the members' offers, loans and limits.
     ///
     /// # Steps

@@ -3,7 +3,7 @@
 //! It is in units of worth, and nobody pays it. It only leaves cycles out, so leaders that differ
 //! in the price or in their forecasts cannot undo each other's work.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::circle::Circle;
 use crate::group::cut::CycleFlow;
 use crate::group::market::Market;
@@ -75,7 +75,7 @@ fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
     requested.any(|hop| hop.is_below_target() || makes_progress(hop) || improves_every_hop())
 }
 
-impl Planner {
+impl CyclePlanner {
     /// The scores of the `cycles` that were planned for `request`; `None` if none has a score.
     #[must_use]
     pub fn scores(

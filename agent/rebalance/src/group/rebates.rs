@@ -1,7 +1,7 @@
 //! The route that the known policies leave for a rebate (D11, U5).
 
 use crate::group::network::Network;
-use crate::search::graph::{Arc, Edge, Hop, Map};
+use crate::search::graph::{Arc, Edge, Hop, RoutingGraph};
 use debal_protocol::cycles::rebate_fee_cap_msat;
 use debal_types::NodeKey;
 use std::cell::RefCell;
@@ -49,7 +49,7 @@ pub fn rebate_route(
     msat: u64,
     max_fee_msat: u64,
 ) -> Option<Vec<Hop>> {
-    let map = Map::new(NodeKey([0; 33]), edges);
+    let map = RoutingGraph::new(NodeKey([0; 33]), edges);
     let debtor = map.node(&debtor)?;
     let creditor = map.node(&creditor)?;
     let Found::Route(arcs) = search(&map, Rebate { debtor, creditor, msat }, max_fee_msat) else {
@@ -63,7 +63,7 @@ pub fn rebate_route(
     for arc in arcs.into_iter().rev() {
         if let Some(next) = next {
             amount_msat =
-                amount_msat.saturating_add(Map::toll_msat(arc.counted, next, amount_msat));
+                amount_msat.saturating_add(RoutingGraph::toll_msat(arc.counted, next, amount_msat));
             delta = delta.saturating_add(next.policy.delta);
         }
         hops.insert(0, Hop { id: arc.id, to: map.key(arc.to), amount_msat, delta });
@@ -103,7 +103,7 @@ fn accepts(arc: &Arc, msat: u64) -> bool {
     (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat)
 }
 
-fn search(map: &Map, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+fn search(map: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
     match search_in(Order::Cheapest, map, rebate, max_fee_msat) {
         Found::Route(arcs) if arcs.len() > MAX_HOPS => {
             search_in(Order::Shortest, map, rebate, max_fee_msat)
@@ -113,7 +113,7 @@ fn search(map: &Map, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
 }
 
 /// Searches backwards from the creditor, because each fee depends on the amount after it.
-fn search_in(order: Order, map: &Map, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+fn search_in(order: Order, map: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
     let Rebate { debtor, creditor, msat } = rebate;
     let most_msat = msat.saturating_add(max_fee_msat);
     let mut first_hops = HashMap::<u32, Vec<&Arc>>::new();
@@ -142,7 +142,7 @@ fn search_in(order: Order, map: &Map, rebate: Rebate, max_fee_msat: u64) -> Foun
         }
 
         for arc in map.entering(node).iter().filter_map(|number| map.arc(*number)) {
-            let received_msat = msat.saturating_add(Map::toll_msat((0, 0), arc, msat));
+            let received_msat = msat.saturating_add(RoutingGraph::toll_msat((0, 0), arc, msat));
             let is_usable = !arc.policy.disabled && accepts(arc, msat) && arc.from != debtor;
             let is_cheaper = least_msat.get(&arc.from).is_none_or(|known| received_msat < *known);
             if !is_usable || !is_cheaper || received_msat > most_msat {

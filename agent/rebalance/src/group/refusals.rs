@@ -2,7 +2,7 @@
 //!
 //! A refusal affects only the cycles that its sender would open, so a false one gains it nothing.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::network::Side;
 use debal_protocol::cycles::Cycle;
 use debal_types::{ChannelId, NodeKey};
@@ -46,7 +46,7 @@ impl Refusals {
     }
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Takes in an opener's refusal of a route.
     pub(crate) fn learn_refusal(&mut self, cycle: &Cycle, opener: NodeKey, now_s: u64) {
         let Ok(arcs) = self.arcs(cycle) else { return };

@@ -3,7 +3,7 @@
 //! All limits of the route are lifted, and then put back one at a time. Those without which the
 //! planner's own pricing finds no cycle are the answer, so lifting them does let a cycle through.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::circle::Circle;
 use crate::group::cut::CycleFlow;
 use crate::group::limit::{Limit, LimitKind};
@@ -25,7 +25,7 @@ const LEAST_DELTA: u32 = 18;
 
 /// A route, and a copy of the graph in which its policies can be changed.
 pub(crate) struct Relaxation<'a> {
-    planner: &'a Planner,
+    planner: &'a CyclePlanner,
     request: &'a PlanRequest,
     /// The loans on which the route was found. They may be wider than the published ones.
     wide: &'a Circle<'a>,
@@ -90,7 +90,7 @@ impl LimitKind {
 
 impl<'a> Relaxation<'a> {
     pub(crate) fn new(
-        planner: &'a Planner,
+        planner: &'a CyclePlanner,
         request: &'a PlanRequest,
         wide: &'a Circle<'a>,
         cycle: &'a CycleFlow,

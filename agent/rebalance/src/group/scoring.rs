@@ -1,6 +1,6 @@
 //! The parts of a cycle's score that benchmarks vary (L12), and the models that replace ours.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use debal_learn::gnn::balances::BalanceModel;
 use debal_learn::gnn::demand::DemandGnn;
 use debal_protocol::cycles::demand::Forecaster;
@@ -37,7 +37,7 @@ impl Default for Scoring {
     }
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Sets the planner's models, forecast and price.
     #[must_use]
     pub fn with_scoring(self, scoring: Scoring) -> Self {

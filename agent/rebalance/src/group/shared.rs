@@ -1,8 +1,8 @@
 //! One graph for the planners of a node's groups, and the knowledge that they keep apart (M5).
 
 use crate::engine::journal::JournalError;
-use crate::engine::node::Graph;
-use crate::group::Planner;
+use crate::engine::node::PublicGraph;
+use crate::group::CyclePlanner;
 use crate::group::failures::Source;
 use crate::group::network::Network;
 use debal_types::{ChannelId, NodeKey};
@@ -16,7 +16,7 @@ pub struct IndexedGraph(Arc<Network>);
 impl IndexedGraph {
     /// Indexes `graph`.
     #[must_use]
-    pub fn new(graph: &Graph) -> Self {
+    pub fn new(graph: &PublicGraph) -> Self {
         Self(Arc::new(Network::new(graph)))
     }
 }
@@ -27,7 +27,7 @@ fn may_touch(network: &Network, channel: u64, nodes: &BTreeSet<NodeKey>) -> bool
     network.number((channel, false)).is_none_or(has_end)
 }
 
-impl Planner {
+impl CyclePlanner {
     /// [`Self::set_graph`] with a graph that other planners can share.
     pub fn set_indexed_graph(&mut self, graph: IndexedGraph, now_s: u64) {
         self.failures.forget(now_s);
@@ -41,7 +41,7 @@ impl Planner {
     /// payments have corrected. The estimates stay.
     pub fn detach_graph(&mut self) -> IndexedGraph {
         self.undo_lifts();
-        let empty = Arc::new(Network::new(&Graph::default()));
+        let empty = Arc::new(Network::new(&PublicGraph::default()));
         IndexedGraph(std::mem::replace(&mut self.network, empty))
     }
 
@@ -107,9 +107,9 @@ mod tests {
             ends: [NodeKey([2; 33]), NodeKey([3; 33])],
             policies,
         };
-        let graph = IndexedGraph::new(&Graph { edges: vec![edge], ..Graph::default() });
+        let graph = IndexedGraph::new(&PublicGraph { edges: vec![edge], ..PublicGraph::default() });
         let planner = || {
-            let mut planner = Planner::new(NodeKey([1; 33]), Some(directory.path()));
+            let mut planner = CyclePlanner::new(NodeKey([1; 33]), Some(directory.path()));
             planner.set_indexed_graph(graph.clone(), NOW_S);
             planner
         };
@@ -122,7 +122,7 @@ mod tests {
         informed.learn_summary(NodeKey([2; 33]), &summary, NOW_S);
         informed.sync(NOW_S).unwrap();
 
-        let known_channels = |mut planner: Planner, foreign: u8| {
+        let known_channels = |mut planner: CyclePlanner, foreign: u8| {
             planner.sync_except(&[NodeKey([foreign; 33])].into(), NOW_S).unwrap();
             planner.beliefs.known_channels().len()
         };

@@ -1,6 +1,6 @@
 //! The source of each hop's probability, so that the GNN is named only where it was used.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::market::Market;
 use debal_protocol::cycles::limits::BUCKETS;
 use debal_protocol::cycles::{Cycle, Hop, Scorer};
@@ -19,7 +19,7 @@ pub enum HopSource {
     Fallback,
 }
 
-impl Planner {
+impl CyclePlanner {
     /// The source for a hop between two nodes that are no parties of the cycle.
     fn remote_source(&self, number: u32, hop: &Hop, now_s: u64) -> HopSource {
         let arc = self.network.arc(number);

@@ -4,7 +4,7 @@
 //! or report one falsely, so that excludes no party's other channels. Neither keeps
 //! trusted members from each other if its route has also passed another node.
 
-use crate::group::Planner;
+use crate::group::CyclePlanner;
 use crate::group::failures::REPORTED_S;
 use crate::search::stuck::{PendingRoute, StuckRoutes};
 use debal_protocol::cycles::{Attempt, Cycle, Outcome};
@@ -47,7 +47,7 @@ pub(crate) enum StuckHop {
     ToParty,
 }
 
-impl Planner {
+impl CyclePlanner {
     /// Replaces the stuck cycles in which the node is a party.
     pub fn set_stuck_cycles(&mut self, cycles: Vec<Attempt>) {
         self.stuck.cycles = cycles;

@@ -5,7 +5,7 @@ mod lending;
 
 use super::*;
 use crate::engine::node::{HopResult, ResultOf};
-use crate::search::graph::{Edge, Map, Policy};
+use crate::search::graph::{Edge, Policy, RoutingGraph};
 use debal_protocol::cycles::{
     AmountTag, ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier,
 };
@@ -43,9 +43,9 @@ impl World {
         world
     }
 
-    fn planner(&self, me: u8, state: Option<&Path>) -> Planner {
-        let mut planner = Planner::new(key(me), state);
-        planner.set_graph(&Graph { edges: self.edges.clone(), names: Vec::new() }, NOW_S);
+    fn planner(&self, me: u8, state: Option<&Path>) -> CyclePlanner {
+        let mut planner = CyclePlanner::new(key(me), state);
+        planner.set_graph(&PublicGraph { edges: self.edges.clone(), names: Vec::new() }, NOW_S);
         planner
     }
 
@@ -77,14 +77,19 @@ impl World {
     }
 
     /// One plan, checked against every rule that members enforce.
-    fn plan(&self, planner: &mut Planner, offers: &BTreeMap<NodeKey, Summary>) -> Vec<Cycle> {
+    fn plan(&self, planner: &mut CyclePlanner, offers: &BTreeMap<NodeKey, Summary>) -> Vec<Cycle> {
         offers.iter().for_each(|(member, it)| planner.learn_summary(*member, it, NOW_S));
         let cycles = planner.plan(offers, &BTreeSet::new(), 7, NOW_S);
         self.consent(planner, offers.clone(), &cycles);
         cycles
     }
 
-    fn consent(&self, planner: &Planner, mut offers: BTreeMap<NodeKey, Summary>, cycles: &[Cycle]) {
+    fn consent(
+        &self,
+        planner: &CyclePlanner,
+        mut offers: BTreeMap<NodeKey, Summary>,
+        cycles: &[Cycle],
+    ) {
         let mut owed = BTreeMap::new();
         let mut spent = BTreeMap::new();
         let mut sent = BTreeSet::new();
@@ -126,7 +131,7 @@ impl World {
         }
     }
 
-    fn pay(&mut self, planner: &mut Planner, cycle: &Cycle) -> Outcome {
+    fn pay(&mut self, planner: &mut CyclePlanner, cycle: &Cycle) -> Outcome {
         let mut after = self.local_sat.clone();
         let mut outcome = Outcome::Committed;
         for ((hop, htlc), sender) in (0..).zip(&cycle.hops).zip(planner.nodes(cycle).unwrap()) {
@@ -150,7 +155,7 @@ impl World {
     }
 
     /// Plans and pays until a plan is empty.
-    fn run(&mut self, planner: &mut Planner, most: u64) -> Vec<(Cycle, Outcome)> {
+    fn run(&mut self, planner: &mut CyclePlanner, most: u64) -> Vec<(Cycle, Outcome)> {
         let mut all = Vec::new();
         for round in 0..=most {
             let cycles = self.plan(planner, &self.offers(round));
@@ -267,8 +272,8 @@ fn an_unlikely_route_is_tried_only_for_a_surplus() {
         let world = World::new(&ring, &[(1, bid_ppm, 0)]);
         let mut offers = world.offers(0);
         offers.values_mut().for_each(|summary| summary.min_amount_sat = 500_000);
-        let graph = Graph { edges: world.edges.clone(), names: Vec::new() };
-        let mut planner = Planner::new(key(1), None).with_prior(Prior::Fixed);
+        let graph = PublicGraph { edges: world.edges.clone(), names: Vec::new() };
+        let mut planner = CyclePlanner::new(key(1), None).with_prior(Prior::Fixed);
         planner.set_graph(&graph, NOW_S);
         world.plan(&mut planner, &offers)
     };
@@ -296,7 +301,7 @@ fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
     let after = |outcome| {
         let mut planner = first.clone();
         planner.learn_outcome(&cycle, &outcome, NOW_S);
-        planner.set_graph(&Graph { edges: world.edges.clone(), names: Vec::new() }, NOW_S);
+        planner.set_graph(&PublicGraph { edges: world.edges.clone(), names: Vec::new() }, NOW_S);
         world.plan(&mut planner, &offers)
     };
     let failed = |failure| after(Outcome::RolledBack { hop: 3, failure }).remove(0);
@@ -451,10 +456,11 @@ fn what_is_imported_from_the_node_changes_neither_observations_nor_plans() {
         let state = tempfile::tempdir().unwrap();
         // What a circular payment of member 1 leaves in the state directory.
         let mut found = Beliefs::default();
-        found.import(&Map::new(NodeKey([1; 33]), &world.edges), results, NOW_S);
+        found.import(&RoutingGraph::new(NodeKey([1; 33]), &world.edges), results, NOW_S);
         let lone_chance = found.chance(way(1), 100_000, NOW_S);
         found.passed(way(1), 1_234_567, NOW_S);
-        let journal = journal::Journal::open(&moves::place(state.path(), &NodeKey([1; 33])), NOW_S);
+        let journal =
+            journal::PaymentJournal::open(&moves::place(state.path(), &NodeKey([1; 33])), NOW_S);
         journal.unwrap().learn(&found, &[], NOW_S).unwrap();
         let mut leader = world.planner(1, Some(state.path()));
         leader.sync(NOW_S).unwrap();
@@ -503,7 +509,7 @@ fn findings_pass_from_one_members_lone_path_to_anothers() {
     found.refused(way(1), 123_456, NOW_S);
     found.passed(way(5), 654_321, NOW_S);
     found.moved(way(5), 200_000, true, NOW_S);
-    journal::Journal::open(&place(1), NOW_S).unwrap().learn(&found, &[], NOW_S).unwrap();
+    journal::PaymentJournal::open(&place(1), NOW_S).unwrap().learn(&found, &[], NOW_S).unwrap();
     one.sync(NOW_S).unwrap();
     let mut summary = world.summary((1, 0, 0), 1);
     summary.observations = Bounded::first_of(one.observations(NOW_S));
@@ -594,7 +600,7 @@ fn urgency_decides_between_equal_bids_and_loses_to_a_higher_one() {
         summary.channels = Bounded::first_of(own);
         let urgent = [(key(1), Urgency::new(0, [ChannelId(urgent)]).unwrap())].into();
         let mut planner = world.planner(1, None).with_prior(Prior::Fixed);
-        planner.set_graph(&Graph { edges: world.edges.clone(), names: Vec::new() }, NOW_S);
+        planner.set_graph(&PublicGraph { edges: world.edges.clone(), names: Vec::new() }, NOW_S);
         let cycles = planner.plan_with_urgency(&offers, &urgent, &BTreeSet::new(), 7, NOW_S);
         world.consent(&planner, offers, &cycles);
         cycles.iter().map(|cycle| cycle.hops.last().unwrap().channel.0).collect::<BTreeSet<_>>()

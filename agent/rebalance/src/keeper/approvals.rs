@@ -4,10 +4,10 @@
 //! They must never wait for a payment.
 
 use crate::Stop;
-use crate::engine::node::{Channel, Info};
+use crate::engine::node::{Info, LocalChannel};
 use crate::keeper::advice::Advisor;
 use crate::keeper::balances::Balances;
-use crate::keeper::book::{Book, BookError, Pending};
+use crate::keeper::book::{BookError, Pending, SpendingFile};
 use crate::keeper::capacity::CapacityReport;
 use crate::keeper::config::Terms;
 use crate::keeper::preview::OfferPreview;
@@ -36,7 +36,7 @@ pub struct PassSummary {
     /// The node's key, alias and block height.
     pub info: Info,
     /// The node's channels, each with the pass's decision for it.
-    pub channels: Vec<(Channel, Verdict)>,
+    pub channels: Vec<(LocalChannel, Verdict)>,
     /// Stuck HTLCs.
     pub hanging: Vec<Pending>,
     /// The time of the pass, in Unix seconds.
@@ -45,7 +45,7 @@ pub struct PassSummary {
 
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) book: Book,
+    pub(crate) book: SpendingFile,
     pub(crate) last_pass: Option<PassSummary>,
     pub(crate) policy: Arc<Policy>,
     pub(crate) chosen: Vec<Proposal>,
@@ -80,7 +80,7 @@ impl std::fmt::Debug for ApprovalQueue {
 impl ApprovalQueue {
     /// Creates a queue backed by `book`.
     #[must_use]
-    pub fn new(terms: Terms, book: Book) -> Self {
+    pub fn new(terms: Terms, book: SpendingFile) -> Self {
         let state = State { book, policy: Arc::new(Policy::from(&terms)), ..State::default() };
         Self {
             terms,
@@ -103,7 +103,7 @@ impl ApprovalQueue {
     }
 
     /// Runs `act` under the lock on the book, the record of spending and proposals.
-    pub fn book<T>(&self, act: impl FnOnce(&mut Book) -> T) -> T {
+    pub fn book<T>(&self, act: impl FnOnce(&mut SpendingFile) -> T) -> T {
         act(&mut self.state().book)
     }
 
@@ -113,7 +113,7 @@ impl ApprovalQueue {
     /// The book cannot be written.
     pub fn update<T>(
         &self,
-        change: impl FnOnce(&mut debal_liquidity::Book) -> T,
+        change: impl FnOnce(&mut debal_liquidity::Spending) -> T,
     ) -> Result<T, BookError> {
         self.state().book.update(change)
     }

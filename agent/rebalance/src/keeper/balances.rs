@@ -3,7 +3,7 @@
 //! That reading decides which channels exist, which are online, and what they hold. A pass can be
 //! ten minutes old, and adds only its reasons and proposals.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::approvals::{ApprovalQueue, State};
 use crate::keeper::survey::{Verdict, held_channels};
 use debal_liquidity::capacity::NodeCapacity;
@@ -12,32 +12,35 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(crate) struct Balances {
-    channels: Vec<Channel>,
+    channels: Vec<LocalChannel>,
     pub(crate) read_ms: Option<u64>,
     has_failed: bool,
 }
 
 /// A channel as the node last listed it, with the decision that still applies to it.
 pub(crate) struct CurrentChannel {
-    pub(crate) channel: Channel,
+    pub(crate) channel: LocalChannel,
     pub(crate) verdict: Verdict,
 }
 
 impl State {
     /// The channels of the newest reading. A keeper that takes no readings has those of its pass.
-    fn listed(&self) -> impl Iterator<Item = &Channel> {
+    fn listed(&self) -> impl Iterator<Item = &LocalChannel> {
         let pass = self.last_pass.iter().filter(|_| self.balances.read_ms.is_none());
         let of_pass = pass.flat_map(|pass| &pass.channels).map(|(channel, _)| channel);
         self.balances.channels.iter().chain(of_pass)
     }
 
     /// The selected channels. Before the first pass there are none, as nothing is known of them.
-    pub(crate) fn current(&self, is_selected: impl Fn(&Channel) -> bool) -> Vec<CurrentChannel> {
+    pub(crate) fn current(
+        &self,
+        is_selected: impl Fn(&LocalChannel) -> bool,
+    ) -> Vec<CurrentChannel> {
         let Some(pass) = &self.last_pass else { return Vec::new() };
         let judged: BTreeMap<u64, _> =
             pass.channels.iter().map(|judged| (judged.0.id, judged)).collect();
 
-        let complete = |listed: &Channel| {
+        let complete = |listed: &LocalChannel| {
             let judged = judged.get(&listed.id);
             let verdict = match judged {
                 Some((earlier, verdict)) if earlier.usable == listed.usable => verdict.clone(),
@@ -45,7 +48,7 @@ impl State {
             };
             // Only a pass looks up aliases.
             let name = judged.map_or(&listed.name, |(earlier, _)| &earlier.name).clone();
-            CurrentChannel { channel: Channel { name, ..listed.clone() }, verdict }
+            CurrentChannel { channel: LocalChannel { name, ..listed.clone() }, verdict }
         };
         self.listed().filter(|channel| is_selected(channel)).map(complete).collect()
     }
@@ -69,7 +72,7 @@ impl State {
 }
 
 /// The decision for a channel that has opened, or gone on or offline, since the last pass.
-fn awaiting_pass(channel: &Channel, earlier: Option<&Verdict>) -> Verdict {
+fn awaiting_pass(channel: &LocalChannel, earlier: Option<&Verdict>) -> Verdict {
     let (code, text) = if channel.usable {
         (Reason::Deferred.code(), "it has just come online, and the next pass decides".to_owned())
     } else {
@@ -89,7 +92,7 @@ fn awaiting_pass(channel: &Channel, earlier: Option<&Verdict>) -> Verdict {
 
 impl ApprovalQueue {
     /// Takes a reading that began at `read_ms`, unless a later one has ended first.
-    pub fn note_balances(&self, channels: &[Channel], read_ms: u64, now_ms: u64) {
+    pub fn note_balances(&self, channels: &[LocalChannel], read_ms: u64, now_ms: u64) {
         let channels = channels.to_vec();
         let mut state = self.state();
         // A reading from the future means that the clock was set back.
@@ -117,14 +120,17 @@ impl ApprovalQueue {
     }
 
     /// The selected channels of the newest reading.
-    pub fn current_channels(&self, is_selected: impl Fn(&Channel) -> bool) -> Vec<Channel> {
+    pub fn current_channels(
+        &self,
+        is_selected: impl Fn(&LocalChannel) -> bool,
+    ) -> Vec<LocalChannel> {
         let current = self.state().current(is_selected);
         current.into_iter().map(|current| current.channel).collect()
     }
 
     /// The ids of those `channels` that stuck or expiring HTLCs exclude from rebalancing.
     #[must_use]
-    pub fn held_among(&self, channels: &[Channel]) -> BTreeSet<u64> {
+    pub fn held_among(&self, channels: &[LocalChannel]) -> BTreeSet<u64> {
         self.picture(|pass| held_channels(channels, pass.info.height, &pass.hanging))
             .unwrap_or_default()
     }

@@ -63,7 +63,7 @@ pub struct Pending {
 #[serde(default)]
 struct Stored {
     #[serde(flatten)]
-    book: debal_liquidity::Book,
+    book: debal_liquidity::Spending,
     pending: Vec<Pending>,
     /// The map from earlier to current channel ids. It is empty once the agent's fee history stores
     /// the map; a standalone [`crate::keeper::Keeper`] has no such history.
@@ -76,7 +76,7 @@ struct Stored {
 
 /// The persistent record of spending, reservations, proposals and pending HTLCs.
 #[derive(Debug, Default)]
-pub struct Book {
+pub struct SpendingFile {
     path: Option<PathBuf>,
     stored: Stored,
     /// The map from earlier to current channel ids, if the fee history stores it and not this file.
@@ -87,7 +87,7 @@ pub struct Book {
     unsaved: bool,
 }
 
-impl Book {
+impl SpendingFile {
     /// Opens the book in `directory`, or creates an empty one.
     ///
     /// # Errors
@@ -124,7 +124,7 @@ impl Book {
 
     /// The recorded spending, reservations and proposals.
     #[must_use]
-    pub const fn read(&self) -> &debal_liquidity::Book {
+    pub const fn read(&self) -> &debal_liquidity::Spending {
         &self.stored.book
     }
 
@@ -134,7 +134,7 @@ impl Book {
     /// The file cannot be written; the change is then reverted.
     pub fn update<T>(
         &mut self,
-        change: impl FnOnce(&mut debal_liquidity::Book) -> T,
+        change: impl FnOnce(&mut debal_liquidity::Spending) -> T,
     ) -> Result<T, BookError> {
         let before = self.stored.book.clone();
         let result = change(&mut self.stored.book);

@@ -31,35 +31,35 @@ fn rebalance(from: u64, to: u64) -> Proposal {
     Proposal::new(Need::new(to, 400_000, 300_000), quote, 300_000, NOW)
 }
 
-fn propose(book: &mut Book, proposals: &[Proposal], mode: Mode, now_s: u64) {
+fn propose(book: &mut SpendingFile, proposals: &[Proposal], mode: Mode, now_s: u64) {
     let policy = Policy::from(&Terms { mode, ..terms() });
     book.update(|book| book.propose(proposals, &policy, now_s)).unwrap();
 }
 
-fn decide(book: &mut Book, id: &str, approve: bool, now_s: u64) -> bool {
+fn decide(book: &mut SpendingFile, id: &str, approve: bool, now_s: u64) -> bool {
     book.update(|book| book.decide(id, approve, now_s)).unwrap().is_some()
 }
 
-fn record(book: &mut Book, msat: u64, now_s: u64) -> u64 {
+fn record(book: &mut SpendingFile, msat: u64, now_s: u64) -> u64 {
     book.update(|book| book.record(Method::Circular, "ab", msat, now_s)).unwrap()
 }
 
-fn remaining(book: &Book, peer: &str, now_s: u64) -> Remaining {
+fn remaining(book: &SpendingFile, peer: &str, now_s: u64) -> Remaining {
     book.read().remaining(&Policy::from(&terms()).limits, Method::Circular, peer, now_s)
 }
 
-fn cooldown_s(book: &Book, from: u64, to: u64, now_s: u64) -> u64 {
+fn cooldown_s(book: &SpendingFile, from: u64, to: u64, now_s: u64) -> u64 {
     book.read().cooldown_left_s(Method::Circular, (from, to), DAY_S, now_s)
 }
 
 #[test]
 fn a_reservation_counts_after_a_crash() {
     let directory = tempfile::tempdir().unwrap();
-    let mut book = Book::open(directory.path()).unwrap();
+    let mut book = SpendingFile::open(directory.path()).unwrap();
     let id = record(&mut book, 60_000, NOW);
     drop(book);
 
-    let mut book = Book::open(directory.path()).unwrap();
+    let mut book = SpendingFile::open(directory.path()).unwrap();
     let left = remaining(&book, "ab", NOW + 5);
     assert_eq!((left.msat, left.limit.code()), (40_000, "budget_hour"));
 
@@ -79,7 +79,7 @@ fn a_reservation_counts_after_a_crash() {
 
 #[test]
 fn the_cooldown_blocks_the_reverse_rebalance() {
-    let mut book = Book::default();
+    let mut book = SpendingFile::default();
     book.update(|book| book.note_attempt(Method::Circular, (1, 2), true, NOW)).unwrap();
     assert_eq!(cooldown_s(&book, 2, 1, NOW + 10), DAY_S - 10);
     assert_eq!(cooldown_s(&book, 1, 2, NOW + 10), 0, "the same direction is no reversal");
@@ -91,7 +91,7 @@ fn the_cooldown_blocks_the_reverse_rebalance() {
 #[test]
 fn a_proposal_is_decided_once_and_keeps_its_id() {
     let directory = tempfile::tempdir().unwrap();
-    let mut book = Book::open(directory.path()).unwrap();
+    let mut book = SpendingFile::open(directory.path()).unwrap();
     propose(&mut book, &[rebalance(1, 2), rebalance(3, 4)], Mode::Suggest, NOW);
     let mut costlier = rebalance(1, 2);
     costlier.quote.max_cost_msat = 360_000;
@@ -106,7 +106,7 @@ fn a_proposal_is_decided_once_and_keeps_its_id() {
     assert!(cooldown_s(&book, 3, 4, NOW + 80) > 0);
     drop(book);
 
-    let mut book = Book::open(directory.path()).unwrap();
+    let mut book = SpendingFile::open(directory.path()).unwrap();
     assert_eq!((book.read().waiting().count(), book.read().approved().count()), (0, 1));
     // In `observe` mode the approval queue is empty.
     propose(&mut book, &[rebalance(5, 6)], Mode::Observe, NOW + 90);
@@ -115,7 +115,7 @@ fn a_proposal_is_decided_once_and_keeps_its_id() {
 
 #[test]
 fn an_expired_proposal_is_renewed_and_an_unprofitable_one_is_withdrawn() {
-    let mut book = Book::default();
+    let mut book = SpendingFile::default();
     propose(&mut book, &[rebalance(1, 2)], Mode::Suggest, NOW);
     assert!(!decide(&mut book, "r1", true, NOW + OPEN_S), "too old");
 
@@ -131,7 +131,7 @@ fn an_expired_proposal_is_renewed_and_an_unprofitable_one_is_withdrawn() {
 #[test]
 fn a_stuck_htlc_is_timed_from_when_it_was_first_seen_and_reported_once() {
     let directory = tempfile::tempdir().unwrap();
-    let mut book = Book::open(directory.path()).unwrap();
+    let mut book = SpendingFile::open(directory.path()).unwrap();
     let open = |since_s| Pending {
         channel: 7,
         incoming: false,
@@ -142,7 +142,7 @@ fn a_stuck_htlc_is_timed_from_when_it_was_first_seen_and_reported_once() {
     };
     book.see(vec![open(NOW)]).unwrap();
     drop(book);
-    let mut book = Book::open(directory.path()).unwrap();
+    let mut book = SpendingFile::open(directory.path()).unwrap();
     book.see(vec![open(NOW + 700)]).unwrap();
     assert_eq!(book.stuck(600, NOW + 700), BTreeSet::from([7]));
     assert_eq!(book.news_of_hanging(600, NOW + 700).len(), 1);
@@ -155,7 +155,7 @@ fn a_stuck_htlc_is_timed_from_when_it_was_first_seen_and_reported_once() {
 fn a_corrupt_book_fails_to_open_instead_of_resetting_budgets() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join(FILE_NAME), "{\"next\": ").unwrap();
-    assert!(matches!(Book::open(directory.path()), Err(BookError::Damaged { .. })));
+    assert!(matches!(SpendingFile::open(directory.path()), Err(BookError::Damaged { .. })));
 }
 
 /// The fixture was written by release 1dc3b08 on lnd, after one payment and with one proposal.
@@ -170,7 +170,7 @@ fn a_released_book_keeps_its_spending_cooldown_and_approvals() {
     let waiting = Proposal::from(&waiting);
     // The first iteration rewrites the old file in the current format, which the second reads.
     for paid_msat in [182_350, 182_351] {
-        let mut book = Book::open(directory.path()).unwrap();
+        let mut book = SpendingFile::open(directory.path()).unwrap();
         assert_eq!(book.read().spent(WRITTEN_S), Spent::new(paid_msat, paid_msat));
         assert_eq!(
             cooldown_s(&book, waiting.need.channel, waiting.quote.source_id(), WRITTEN_S),

@@ -1,6 +1,6 @@
 //! The liquidity reserved for the node's own payments, and its total send and receive capacity.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::announced_limits::LimitBasis;
 use crate::keeper::lending::FormingRing;
 use crate::keeper::outages::{Link, Outages};
@@ -14,7 +14,7 @@ use debal_liquidity::capacity::{
     Access, ByDirection, CapacityWatch, Direction, Doubt, NodeCapacity, OwnFlows, PeerTerms,
     Reading, RoleProposal, UnusableCapacity, UnusableCause, Usage,
 };
-use debal_liquidity::{Book, ChannelState};
+use debal_liquidity::{ChannelState, Spending};
 use debal_protocol::cycles::lending::WAIT_EPOCHS;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,11 +59,11 @@ fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
     amounts.fold(0, u64::saturating_add)
 }
 
-fn splicing(channels: &[Channel]) -> BTreeSet<u64> {
+fn splicing(channels: &[LocalChannel]) -> BTreeSet<u64> {
     channels.iter().filter(|channel| channel.splice.is_some()).map(|channel| channel.id).collect()
 }
 
-fn pending_sat(channel: &Channel) -> ByDirection<u64> {
+fn pending_sat(channel: &LocalChannel) -> ByDirection<u64> {
     ByDirection::from_fn(|direction| {
         let is_incoming = direction == Direction::Receive;
         let htlcs = channel.htlcs.iter().filter(|htlc| htlc.incoming == is_incoming);
@@ -83,7 +83,7 @@ impl CapacityReport {
     /// The totals with a newer reading and the lowered limits, both by channel id.
     pub(crate) fn totals_at(
         &self,
-        channels: &BTreeMap<u64, &Channel>,
+        channels: &BTreeMap<u64, &LocalChannel>,
         limits_sat: &BTreeMap<u64, u64>,
     ) -> NodeCapacity {
         let mut reading = self.reading.clone();
@@ -123,7 +123,7 @@ impl CapacityReport {
     /// reconnected, a splice has begun or ended, or own payments in flight have changed while a
     /// capacity warning is open.
     #[must_use]
-    pub fn is_outdated_by(&self, channels: &[Channel]) -> bool {
+    pub fn is_outdated_by(&self, channels: &[LocalChannel]) -> bool {
         if splicing(channels) != self.splicing {
             return true;
         }
@@ -136,7 +136,7 @@ impl CapacityReport {
         let returned_sat = sum(returned.map(|channel| channel.capacity_sat));
 
         let local_sat = sum(channels.iter().map(|channel| channel.local_sat));
-        let pending_sat = sum(channels.iter().map(Channel::pending_sat));
+        let pending_sat = sum(channels.iter().map(LocalChannel::pending_sat));
         let gained_sat = local_sat.saturating_sub(self.local_sat);
         let lost_sat = (self.local_sat.saturating_add(self.pending_sat))
             .saturating_sub(local_sat.saturating_add(pending_sat));
@@ -183,7 +183,7 @@ impl CapacityReading {
     }
 
     /// Updates the warnings of low send or receive capacity in `book`, with an event per change.
-    pub(crate) fn record(self, book: &mut Book, events: &mut Vec<Event>) -> CapacityReport {
+    pub(crate) fn record(self, book: &mut Spending, events: &mut Vec<Event>) -> CapacityReport {
         let mut distance_sat = u64::MAX;
         if self.is_complete {
             let before = book.capacity.clone();
@@ -278,7 +278,7 @@ fn peer_terms(policy: debal_fees::state::Policy) -> ByDirection<PeerTerms> {
 }
 
 /// Whether a peer's limit matches its balance. An announced one may be rounded down.
-fn covers(limit_msat: u64, channel: &Channel) -> bool {
+fn covers(limit_msat: u64, channel: &LocalChannel) -> bool {
     let percent = if is_marked(limit_msat) { BALANCE_PER_LIMIT_PERCENT } else { 100 };
     (limit_msat / 1_000).saturating_mul(percent) / 100 >= channel.can_receive_sat
 }
@@ -381,7 +381,7 @@ impl Survey<'_> {
         }
     }
 
-    fn link(&self, channel: &Channel) -> Link {
+    fn link(&self, channel: &LocalChannel) -> Link {
         match self.peer_policy(channel.id) {
             _ if !channel.usable => Link::Offline,
             Some(policy) if policy.disabled => Link::Disabled,
@@ -396,8 +396,8 @@ impl Survey<'_> {
         let own_edges: BTreeMap<u64, &Edge> = own_edges.map(|edge| (edge.id, edge)).collect();
         let whole = self.demand().own;
 
-        let access = |channel: &Channel| {
-            let Channel { id, peer, .. } = *channel;
+        let access = |channel: &LocalChannel| {
+            let LocalChannel { id, peer, .. } = *channel;
             let own = self.own_demand(id);
             let is_awaited = outages.is_short(id, node.now_s);
             let mut state = channel_state(channel, node.info.height, &BTreeSet::new());
@@ -440,7 +440,7 @@ impl Survey<'_> {
         let now_s = self.node.now_s;
         let listed = || self.node.channels.iter();
         outages.update(&listed().map(|channel| (channel.id, self.link(channel))).collect(), now_s);
-        let is_covered = |channel: &&Channel| {
+        let is_covered = |channel: &&LocalChannel| {
             let limit_msat = self.peer_policy(channel.id).map(|policy| policy.max_htlc_msat);
             channel.usable && limit_msat.is_some_and(|msat| covers(msat.unsigned_abs(), channel))
         };

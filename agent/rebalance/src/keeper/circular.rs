@@ -2,18 +2,18 @@
 //! pays, and records the cost.
 
 use crate::engine::limits::{BalanceLimits, net_of_fee};
-use crate::engine::node::{Channel, Info};
+use crate::engine::node::{Info, LocalChannel};
 use crate::engine::{self, PayerError};
 use crate::keeper::book::{BookError, Pending};
 use crate::keeper::config::Mode;
 use crate::keeper::failing_peers::{record_run, refused_hops};
 use crate::keeper::limits::PaymentChannels;
 use crate::keeper::parallel::substitutes;
-use crate::keeper::runner::{Done, Keeper, KeeperError};
+use crate::keeper::runner::{Done, KeeperError, LiquidityManager};
 use crate::keeper::snapshot::STUCK_AFTER_S;
 use crate::keeper::survey::{channel_state, held_channels};
 use crate::search::report::{Attempt, ppm};
-use crate::search::session::Budget;
+use crate::search::session::FeeAllowance;
 use crate::search::{RunNode, run};
 use crate::{Options, Request};
 use debal_liquidity::payback::Bought;
@@ -35,7 +35,7 @@ struct CheckedPayment {
     limits: BalanceLimits,
 }
 
-impl Keeper<'_> {
+impl LiquidityManager<'_> {
     /// Closes the reservations of interrupted circular payments. The budget counts each as paid
     /// now, at its maximum cost; the payback limit counts the fees in the payment journal of
     /// `node`.
@@ -120,7 +120,7 @@ impl Keeper<'_> {
         &self,
         proposal: &Proposal,
         policy: &Policy,
-        (listed, height): (&[Channel], u32),
+        (listed, height): (&[LocalChannel], u32),
         now_s: u64,
     ) -> Result<CheckedPayment, Reason> {
         let Proposal { need, quote, .. } = proposal;
@@ -227,7 +227,7 @@ impl Keeper<'_> {
 
         let payer = self.node;
         let node = RunNode::new(payer).with_graph(&self.last.graph);
-        let budget = Budget { run_msat: Some(held.max_cost_msat), day_msat: None };
+        let budget = FeeAllowance { run_msat: Some(held.max_cost_msat), day_msat: None };
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
 
         let mut options = self.payment_options(payment, policy, now_s);

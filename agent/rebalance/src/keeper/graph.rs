@@ -3,7 +3,7 @@
 //! The whole graph is a node's most expensive query, so it is rarely read. Our channels, the
 //! members' channels and channels on which a payment failed are queried individually before use.
 
-use crate::engine::node::{Channel, FailureReason, Graph};
+use crate::engine::node::{FailureReason, LocalChannel, PublicGraph};
 use crate::engine::payer::Result;
 use crate::engine::{ChannelId, Payer, Resolution};
 use crate::search::GraphSource;
@@ -41,7 +41,7 @@ struct Correction {
 
 #[derive(Debug, Default)]
 struct Cached {
-    graph: Graph,
+    graph: PublicGraph,
     read_s: u64,
     members_read_s: u64,
     /// The ids of our channels when the graph was last read, including any that it lacks.
@@ -204,10 +204,10 @@ impl GraphCache {
         &self,
         node: &dyn Payer,
         me: &NodeKey,
-        channels: &[Channel],
+        channels: &[LocalChannel],
         purpose: Purpose,
         now_s: u64,
-    ) -> Result<Graph> {
+    ) -> Result<PublicGraph> {
         let is_expired = self.state().is_expired(now_s);
         if is_expired {
             match self.refresh(node, channels, now_s).await {
@@ -251,7 +251,12 @@ impl GraphCache {
         Ok(Some(GraphPart { nodes: nodes.into_iter().collect(), edges }))
     }
 
-    async fn refresh(&self, node: &dyn Payer, channels: &[Channel], now_s: u64) -> Result<Graph> {
+    async fn refresh(
+        &self,
+        node: &dyn Payer,
+        channels: &[LocalChannel],
+        now_s: u64,
+    ) -> Result<PublicGraph> {
         let graph = node.graph().await?;
         let own = channels.iter().map(|channel| channel.id).collect();
         let mut state = self.state();
@@ -263,7 +268,7 @@ impl GraphCache {
 
 #[async_trait]
 impl GraphSource for GraphCache {
-    async fn graph(&self, node: &dyn Payer, now_s: u64) -> Result<Graph> {
+    async fn graph(&self, node: &dyn Payer, now_s: u64) -> Result<PublicGraph> {
         let me = node.info().await?.key;
         let channels = node.channels().await?;
         self.read(node, &me, &channels, Purpose::Payment, now_s).await
@@ -311,7 +316,7 @@ impl State {
 
     /// The nodes whose channels to query: the peers of our new channels and, periodically, the
     /// group's online members.
-    fn nodes_to_read(&mut self, channels: &[Channel], now_s: u64) -> Vec<NodeKey> {
+    fn nodes_to_read(&mut self, channels: &[LocalChannel], now_s: u64) -> Vec<NodeKey> {
         let Some(cached) = &mut self.cached else { return Vec::new() };
         let new = channels.iter().filter(|channel| !cached.own.contains(&channel.id));
         let mut nodes: BTreeSet<NodeKey> = new.map(|channel| channel.peer).collect();
@@ -331,7 +336,12 @@ impl State {
         ends.collect::<BTreeSet<NodeKey>>().into_iter().collect()
     }
 
-    fn merge(&mut self, me: &NodeKey, channels: &[Channel], part: GraphPart) -> Option<Graph> {
+    fn merge(
+        &mut self,
+        me: &NodeKey,
+        channels: &[LocalChannel],
+        part: GraphPart,
+    ) -> Option<PublicGraph> {
         let GraphPart { nodes, edges } = part;
         let cached = self.cached.as_mut()?;
         cached.own = channels.iter().map(|channel| channel.id).collect();
@@ -367,7 +377,7 @@ impl State {
 
     /// The graph to use if queries for single channels fail: the cached one, unless we have a new
     /// channel or it is too old to check the group's plans against.
-    fn without_single_reads(&self, channels: &[Channel], now_s: u64) -> Option<Graph> {
+    fn without_single_reads(&self, channels: &[LocalChannel], now_s: u64) -> Option<PublicGraph> {
         let cached = self.cached.as_ref()?;
         let has_own = channels.iter().all(|channel| cached.own.contains(&channel.id));
         let is_recent = |group: &PlanningGroup| age_s(cached.read_s, now_s) / 2 < group.epoch_s;

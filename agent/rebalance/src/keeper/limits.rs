@@ -1,7 +1,7 @@
 //! The balance limits of the agent's own payments, which the engine checks for each part.
 
 use crate::engine::limits::{BalanceLimits, Bound};
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::config::part;
 use crate::keeper::parallel::has_own_target;
 use crate::keeper::survey::{Survey, target_sat};
@@ -61,7 +61,7 @@ impl Survey<'_> {
     }
 
     pub(crate) fn channel_terms(&self) -> BTreeMap<u64, ChannelTerms> {
-        let terms = |channel: &Channel| {
+        let terms = |channel: &LocalChannel| {
             let state = self.state_of(channel);
             let pooled = self.covering(&state).iter().map(|other| other.id).collect();
             (channel.id, ChannelTerms { kept: self.kept_balance(&state), pooled })
@@ -96,7 +96,12 @@ impl PaymentChannels {
     }
 
     /// The limits of a payment for `need`. `listed` has the channels as the node has reported them.
-    pub(crate) fn limits(&self, need: &Need, policy: &Policy, listed: &[Channel]) -> BalanceLimits {
+    pub(crate) fn limits(
+        &self,
+        need: &Need,
+        policy: &Policy,
+        listed: &[LocalChannel],
+    ) -> BalanceLimits {
         let Self { source, target, pooled, kept } = self;
         let floor_sat = source.local_sat.saturating_sub(policy.spare_sat(source));
         let floor = Bound::strict(source.id, floor_sat.max(kept.against(need)));

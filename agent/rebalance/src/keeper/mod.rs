@@ -49,10 +49,10 @@ mod value;
 
 pub use advice::Advisor;
 pub use approvals::{ApprovalQueue, NotOpen, PassSummary};
-pub use book::{Book, BookError};
+pub use book::{BookError, SpendingFile};
 pub use channel_ids::ChannelIds;
 pub use config::{Mode, Terms};
 pub use offers::{GroupOffers, GroupTerms, note_cycle_purchases};
 pub use requests::AnsweredRequest;
-pub use runner::{Event, Keeper, KeeperError, StateSource};
+pub use runner::{Event, KeeperError, LiquidityManager, StateSource};
 pub use snapshot::NodeSnapshot;

@@ -4,7 +4,7 @@
 //! fees that apply as the channel drains. A learned policy can replace that rule. The channel's
 //! valuation caps the result of either.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::advice::Advice;
 use crate::keeper::survey::{Survey, Verdict, Wish, signed};
 use debal_fees::worth::{Demand, Worth};
@@ -96,7 +96,7 @@ impl Survey<'_> {
     fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
         self.policy.deficit(channel).map_err(|reason| {
             let is_blocked =
-                self.node.channel(channel.id).is_some_and(Channel::is_funder_below_reserve);
+                self.node.channel(channel.id).is_some_and(LocalChannel::is_funder_below_reserve);
             if is_blocked && matches!(reason, Reason::Balanced { .. }) {
                 return Reason::FunderBelowReserve;
             }

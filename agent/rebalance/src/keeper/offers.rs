@@ -4,11 +4,11 @@
 //! A member never bids more for a need than it expects to pay alone, so the group goes first. A
 //! need that one epoch's plans leave unserved goes to the node's own circular payments.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::lending::{GroupSupport, Partners, PeerSupport};
 use crate::keeper::survey::Survey;
 use crate::search::report::ppm;
-use debal_liquidity::{Book, ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
+use debal_liquidity::{ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason, Spending};
 use debal_protocol::cycles::lending::LendingLimits;
 use debal_protocol::cycles::{LoneQuote, Member, Offer, Tier, Tiers};
 use debal_types::{ChannelId, NodeKey};
@@ -97,7 +97,7 @@ pub(crate) struct Bidding {
 }
 
 /// Records in `book` the rates that the member has paid for cycles, as a floor for its asks.
-pub fn note_cycle_purchases(book: &mut Book, member: &Member) {
+pub fn note_cycle_purchases(book: &mut Spending, member: &Member) {
     // Date each cycle by its commit, since a hop can delay settlement for a week. Small cycles
     // count too: the rate paid never exceeds our bid, even with base fees.
     for (committed_ms, attempt) in member.commits() {
@@ -132,7 +132,7 @@ impl GroupTerms {
 
     /// Whether a channel is offered to the group. Forwarding is non-strict, so all channels with
     /// its peer must be shared.
-    pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
+    pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &LocalChannel) -> bool {
         let mut parallel = survey.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.all(|other| {
             let settings = survey.policy.settings.channel(other.id, &other.peer);
@@ -141,12 +141,12 @@ impl GroupTerms {
     }
 
     /// Whether a need of this channel is offered to the group.
-    pub(crate) fn takes_need(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
+    pub(crate) fn takes_need(&self, survey: &Survey<'_>, channel: &LocalChannel) -> bool {
         self.offers(survey, channel) && !survey.only_takes_surplus(channel)
     }
 
     /// Whether loans can serve a need of this channel, even one that makes no bid.
-    pub(crate) fn lends_for(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
+    pub(crate) fn lends_for(&self, survey: &Survey<'_>, channel: &LocalChannel) -> bool {
         self.has_partners
             && self.support.of(channel.peer) == GroupSupport::Loans
             && !self.partners.trusted.is_empty()
@@ -157,7 +157,7 @@ impl GroupTerms {
     }
 
     /// The maximum rate (ppm) and unspent cost (msat) approved for cycles into a channel.
-    fn approved(&self, survey: &Survey<'_>, channel: &Channel) -> Option<(u32, u64)> {
+    fn approved(&self, survey: &Survey<'_>, channel: &LocalChannel) -> Option<(u32, u64)> {
         let held = survey.book.serving(channel.id, survey.node.now_s);
         let held = held.filter(|it| it.method == Method::Cycle)?;
         let since = self.costs.iter().filter(|it| it.0 == channel.peer && it.1 >= held.at_s);
@@ -212,7 +212,7 @@ impl Bidding {
     pub(crate) fn answers(
         &self,
         (survey, terms): (&Survey<'_>, &GroupTerms),
-        (channel, need): (&Channel, &Need),
+        (channel, need): (&LocalChannel, &Need),
         mut lone: Vec<Result<Quote, Reason>>,
     ) -> Option<Vec<Result<Quote, Reason>>> {
         let (policy, id) = (&survey.policy, need.channel);
@@ -384,7 +384,7 @@ impl Bidding {
 }
 
 struct Offered<'a> {
-    channel: &'a Channel,
+    channel: &'a LocalChannel,
     state: ChannelState,
     need: Option<&'a Need>,
 }

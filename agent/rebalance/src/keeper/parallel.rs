@@ -2,7 +2,7 @@
 //! balance. Core Lightning does so only among channels with equal fees. A channel on which the
 //! operator has set a target is managed by itself.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::survey::Survey;
 use debal_fees::state::Lack;
 use debal_liquidity::{ChannelState, Deficit, Need, Origin, Policy, Reason};
@@ -62,7 +62,7 @@ impl Survey<'_> {
     }
 
     /// Whether a channel's fees keep the node from using a parallel channel in its place.
-    pub(crate) fn has_unequal_fees(&self, channel: &Channel) -> bool {
+    pub(crate) fn has_unequal_fees(&self, channel: &LocalChannel) -> bool {
         let pool = self.pool_of(channel.id, channel.peer);
         let mut parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.any(|other| self.pool_of(other.id, other.peer) != pool)
@@ -116,7 +116,7 @@ impl Survey<'_> {
 
     /// The candidate source channels for `target`: all others, except parallel channels that are
     /// managed as one with it.
-    pub(crate) fn possible_sources(&self, target: u64) -> impl Iterator<Item = &Channel> {
+    pub(crate) fn possible_sources(&self, target: u64) -> impl Iterator<Item = &LocalChannel> {
         let excluded_pool = (self.node.channel(target))
             .filter(|own| self.pools(&own.peer) || !has_own_target(&self.policy, own.id, &own.peer))
             .map(|own| self.pool_of(own.id, own.peer));

@@ -1,7 +1,7 @@
 //! Applies the payback limit in a pass: credits forwarding fees, caps bids and the cost of accepted
 //! cycles, and notifies the operator.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::channel_ids::ChannelIds;
 use crate::keeper::pass::Inputs;
 use crate::keeper::survey::{Survey, VerdictDetails, plain};
@@ -11,7 +11,7 @@ use debal_liquidity::payback::{
     Account, Activity, Bought, CyclePurchase, INCOME_DAYS, Level, Mark, Outflow, PeerBalance,
     RebateFee, Scope,
 };
-use debal_liquidity::{Book, Need, Policy, fee_text, thousands};
+use debal_liquidity::{Need, Policy, Spending, fee_text, thousands};
 use debal_protocol::cycles::{Attempt, Member, Offer, PaybackRoom, RebatePayment, Tier};
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
@@ -51,7 +51,11 @@ fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
 
 /// Updates the payback limit from a pass's forwards, payments and balances. Returns an event if the
 /// node has paid for automatic rebalances that `book` had no record of.
-pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) -> Option<Event> {
+pub(crate) fn reconcile(
+    book: &mut Spending,
+    inputs: &Inputs<'_>,
+    ids: &ChannelIds,
+) -> Option<Event> {
     let own = &inputs.own_records;
     // Wait until past rebalances are loaded, or the forwards that repay them would go uncredited.
     if own.is_pending {
@@ -106,7 +110,7 @@ pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) 
 
 /// Records the cost of the member's newly committed cycles in `book`, and reserves the cost of
 /// those in flight.
-pub fn mirror_cycles(book: &mut Book, member: &Member, policy: &Policy, now_s: u64) {
+pub fn mirror_cycles(book: &mut Spending, member: &Member, policy: &Policy, now_s: u64) {
     let purchase = |attempt: &Attempt, committed_ms: Option<u64>| {
         let cost_msat = u64::try_from(attempt.cost_msat()).ok().filter(|msat| *msat > 0)?;
         let [channel, _] = attempt.channels;
@@ -125,7 +129,7 @@ pub fn mirror_cycles(book: &mut Book, member: &Member, policy: &Policy, now_s: u
 
 /// Books the routing fees of the member's newly paid rebates.
 pub fn mirror_rebate_fees(
-    book: &mut Book,
+    book: &mut Spending,
     member: &Member,
     is_trusted: impl Fn(NodeKey) -> bool,
     now_s: u64,
@@ -153,7 +157,7 @@ pub fn cycle_mark(attempt: &Attempt, policy: &Policy) -> Mark {
 }
 
 /// Whether routing fees for rebates have overdrawn the payback limit, which stops bids and asks.
-pub(crate) fn stops_cycles(book: &Book, policy: &Policy, now_s: u64) -> bool {
+pub(crate) fn stops_cycles(book: &Spending, policy: &Policy, now_s: u64) -> bool {
     policy.payback.scope != Scope::Off
         && book.node_payback(&policy.payback, now_s).is_overdrawn_by_rebates()
 }
@@ -161,7 +165,7 @@ pub(crate) fn stops_cycles(book: &Book, policy: &Policy, now_s: u64) -> bool {
 /// The most that further cycles may cost under the payback limit, for the peers that `offers` bid
 /// for. Bids stand for an epoch, and the node's own payments can use up the limit meanwhile.
 pub fn cycle_room<'a>(
-    book: &Book,
+    book: &Spending,
     policy: &Policy,
     offers: impl Iterator<Item = (&'a NodeKey, &'a Offer)>,
     now_s: u64,
@@ -241,7 +245,7 @@ impl Survey<'_> {
 /// The operator's notifications about the payback limit that are due after a pass. `book` remembers
 /// them, so each is returned once.
 pub(crate) fn take_events(
-    book: &mut Book,
+    book: &mut Spending,
     policy: &Policy,
     snapshot: &PassSummary,
     details: &BTreeMap<u64, VerdictDetails>,
@@ -275,7 +279,12 @@ fn on_hold(target: &str, account: &Account) -> Event {
 }
 
 /// The warning for a channel that has lost more than the payback limit while that is off.
-fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Option<Event> {
+fn unlimited_loss(
+    book: &Spending,
+    policy: &Policy,
+    channel: &LocalChannel,
+    now_s: u64,
+) -> Option<Event> {
     let setting = policy.target_setting(channel.id, &channel.peer);
     if policy.payback.scope == Scope::All {
         return None;

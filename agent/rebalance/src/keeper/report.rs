@@ -1,6 +1,6 @@
 //! Typed reports on the last pass, the budgets and the proposals.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::PassSummary;
 use crate::keeper::approvals::{ApprovalQueue, State};
 use crate::keeper::balances::CurrentChannel;
@@ -253,7 +253,7 @@ fn stuck_htlc(pass: &PassSummary, stuck: &Pending) -> StuckHtlc {
     }
 }
 
-fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> ChannelStatus {
+fn channel_status(channel: &LocalChannel, verdict: &Verdict, policy: &Policy) -> ChannelStatus {
     let settings = policy.settings.channel(channel.id, &channel.peer);
     let default_sat = part(channel.capacity_sat, policy.target_ppm);
     let remote_sat = channel

@@ -1,7 +1,7 @@
 //! A pass's rebalancing requests: the needs that they make under the `thresholds` policy, and the
 //! answer to each.
 
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::survey::{Survey, Verdict, percent};
 use debal_fees::learn::traffic::OwnDemand;
 use debal_fees::worth::Demand;
@@ -79,7 +79,7 @@ impl UnfinishedRequests {
         self.requesting = outbound.filter_map(|request| Some(request.channel()?.0)).collect();
         self.paid_s.retain(|_, paid_s| survey.node.now_s.abs_diff(*paid_s) < Self::LIFETIME_S);
 
-        let is_correcting = |channel: &&Channel| {
+        let is_correcting = |channel: &&LocalChannel| {
             let is_progressing = survey.correction(channel.peer).is_progressing;
             survey.crosses_outbound(channel.id)
                 || (is_progressing && self.correcting.contains(&channel.id))
@@ -93,7 +93,7 @@ impl UnfinishedRequests {
 
 /// A pass's decisions, used to tell the operator what is being done about each request.
 pub(crate) struct Decisions<'a> {
-    pub(crate) channels: &'a [(Channel, Verdict)],
+    pub(crate) channels: &'a [(LocalChannel, Verdict)],
     pub(crate) proposals: &'a [Proposal],
     /// The lowest ask of each channel that is offered to the group as a source.
     pub(crate) asks_ppm: BTreeMap<u64, u32>,
@@ -216,7 +216,7 @@ impl Survey<'_> {
 
     /// Whether a channel's need exists only to absorb the surplus of our full channels. Such a need
     /// is not offered to the group, whose cycles could use other source channels.
-    pub(crate) fn only_takes_surplus(&self, channel: &Channel) -> bool {
+    pub(crate) fn only_takes_surplus(&self, channel: &LocalChannel) -> bool {
         self.policy.effects(&channel.peer).serves_requests
             && !self.requests_outbound(channel.id)
             && !self.has_target(&self.state_of(channel))
@@ -242,7 +242,7 @@ impl Survey<'_> {
             return Ok(deficit_sat);
         }
         let full = self.node.channels.iter().filter(|other| self.sheds_surplus(other.id));
-        let surplus_sat = |other: &Channel| {
+        let surplus_sat = |other: &LocalChannel| {
             let other = self.state_of(other);
             let above_target_sat = other.local_sat.saturating_sub(self.target_sat(&other));
             self.policy.spare_sat(&other).min(above_target_sat)
@@ -266,7 +266,7 @@ impl Survey<'_> {
     }
 
     /// The forwarding fees that a channel is expected to lose next week for lack of liquidity.
-    fn stake_msat(&self, request: Request, channel: &Channel) -> u64 {
+    fn stake_msat(&self, request: Request, channel: &LocalChannel) -> u64 {
         let demand = self.expected_demand(channel.id);
         let unserved_sat = |asked_msat: u64, returned_msat: u64, balance_sat: u64| {
             let week_sat = asked_msat.saturating_sub(returned_msat).saturating_mul(7) / 1_000;
@@ -287,7 +287,7 @@ impl Survey<'_> {
     }
 
     fn answer_node(&self) -> AnsweredRequest {
-        let sum = |amount: fn(&Channel) -> u64| {
+        let sum = |amount: fn(&LocalChannel) -> u64| {
             self.node.channels.iter().map(amount).fold(0, u64::saturating_add)
         };
         let share = percent(sum(|channel| channel.local_sat), sum(|channel| channel.capacity_sat));
@@ -308,7 +308,7 @@ impl Survey<'_> {
     fn answer_channel(
         &self,
         request: Request,
-        channel: &Channel,
+        channel: &LocalChannel,
         decisions: &Decisions<'_>,
     ) -> Option<AnsweredRequest> {
         let state = self.state_of(channel);
@@ -355,7 +355,7 @@ impl Survey<'_> {
         if !channel.online {
             return Reason::PeerOffline.to_string();
         }
-        let has_room = |(other, _): &(Channel, Verdict)| {
+        let has_room = |(other, _): &(LocalChannel, Verdict)| {
             other.id != channel.id && other.local_sat < self.target_sat(&self.state_of(other))
         };
         if !decisions.channels.iter().any(has_room) {

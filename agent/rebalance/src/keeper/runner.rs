@@ -2,7 +2,7 @@
 
 use crate::RoutingHistory;
 use crate::engine::Payer;
-use crate::engine::node::{Channel, Graph};
+use crate::engine::node::{LocalChannel, PublicGraph};
 use crate::keeper::approvals::ApprovalQueue;
 use crate::keeper::book::{BookError, Pending};
 use crate::keeper::graph::{GraphCache, GraphVersion};
@@ -53,7 +53,7 @@ pub trait StateSource {
     }
 
     /// The time until depletion, for each channel with a forecast. Called after [`Self::state`].
-    fn times_to_depletion(&mut self, _channels: &[Channel]) -> BTreeMap<u64, Duration> {
+    fn times_to_depletion(&mut self, _channels: &[LocalChannel]) -> BTreeMap<u64, Duration> {
         BTreeMap::new()
     }
 
@@ -95,7 +95,7 @@ pub trait StateSource {
     }
 
     /// Hands a pass's offers to the node's group, with the channel graph if it has changed.
-    fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
+    fn offer(&mut self, _offers: GroupOffers, _graph: Option<&PublicGraph>) {}
 }
 
 /// The days over which a channel's settled outgoing volume is summed. That volume limits how much
@@ -123,7 +123,7 @@ pub struct Done {
 }
 
 /// Runs the liquidity manager's passes on one node.
-pub struct Keeper<'a> {
+pub struct LiquidityManager<'a> {
     /// The proposals, policy and last pass's result, shared with the operator.
     pub approvals: Arc<ApprovalQueue>,
     /// The node; in `observe` it is only read.
@@ -166,7 +166,7 @@ impl Advisers for SourceAdvisers<'_> {
     }
 }
 
-impl<'a> Keeper<'a> {
+impl<'a> LiquidityManager<'a> {
     pub(crate) fn report(&mut self, kind: &'static str, text: String) {
         (self.tell)(Event { kind, text });
     }

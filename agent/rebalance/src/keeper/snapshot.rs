@@ -1,6 +1,6 @@
 //! The state of the node, as one pass has read it.
 
-use crate::engine::node::{Channel, Graph, Info};
+use crate::engine::node::{Info, LocalChannel, PublicGraph};
 use crate::engine::payer::{Payer, Result};
 use crate::keeper::graph::{GraphCache, Purpose};
 use crate::search::targets::HANGS_S;
@@ -13,9 +13,9 @@ pub struct NodeSnapshot {
     /// The node's key, alias and block height.
     pub info: Info,
     /// The node's open channels.
-    pub channels: Vec<Channel>,
+    pub channels: Vec<LocalChannel>,
     /// The public channel graph.
-    pub graph: Graph,
+    pub graph: PublicGraph,
     /// The time of the snapshot, in Unix seconds.
     pub now_s: u64,
 }
@@ -48,7 +48,7 @@ impl NodeSnapshot {
 
     /// The channel with this id.
     #[must_use]
-    pub fn channel(&self, id: u64) -> Option<&Channel> {
+    pub fn channel(&self, id: u64) -> Option<&LocalChannel> {
         self.channels.iter().find(|channel| channel.id == id)
     }
 }

@@ -1,7 +1,7 @@
 //! The inputs of a pass, and the verdict that explains its decision for each channel.
 
 use crate::engine::held::HeldHtlcs;
-use crate::engine::node::{Channel, OpenHtlc};
+use crate::engine::node::{LocalChannel, OpenHtlc};
 use crate::keeper::NodeSnapshot;
 use crate::keeper::advice::{Advice, Advisor};
 use crate::keeper::book::Pending;
@@ -19,8 +19,8 @@ use debal_liquidity::payback::Account;
 use debal_liquidity::status::Obstacle;
 use debal_liquidity::status::todo::gain_text;
 use debal_liquidity::{
-    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
-    choose, fee_text, thousands,
+    ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
+    Spending, choose, fee_text, thousands,
 };
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -177,7 +177,7 @@ pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
 /// Converts a channel to a [`ChannelState`], without its fee rate. `stuck` lists the channels with
 /// a stuck HTLC.
 #[must_use]
-pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
+pub fn channel_state(channel: &LocalChannel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
     let mut state =
         ChannelState::new(channel.id, channel.peer, channel.capacity_sat, channel.local_sat);
     plain(&channel.name).clone_into(&mut state.alias);
@@ -189,8 +189,12 @@ pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> C
 }
 
 /// The channels that their pending HTLCs exclude. `stuck` has the long-pending ones.
-pub(crate) fn held_channels(channels: &[Channel], height: u32, stuck: &[Pending]) -> BTreeSet<u64> {
-    let is_excluded = |channel: &&Channel| {
+pub(crate) fn held_channels(
+    channels: &[LocalChannel],
+    height: u32,
+    stuck: &[Pending],
+) -> BTreeSet<u64> {
+    let is_excluded = |channel: &&LocalChannel| {
         let held: BTreeSet<OpenHtlc> = (stuck.iter().filter(|htlc| htlc.channel == channel.id))
             .map(|&Pending { incoming, sat, expiry, .. }| OpenHtlc { incoming, sat, expiry })
             .collect();
@@ -218,7 +222,7 @@ pub(crate) struct Survey<'a> {
     pub(crate) discounts: Discounts,
     /// Whether each channel would be disabled even at its target balance; computed on first use.
     disabled: BTreeMap<u64, OnceCell<bool>>,
-    pub(crate) book: Book,
+    pub(crate) book: Spending,
     stuck: BTreeSet<u64>,
     pub(crate) advisor: Arc<Advisor>,
     pub(crate) inbound: InboundRates,
@@ -249,7 +253,7 @@ impl<'a> Survey<'a> {
         policy: Arc<Policy>,
         node: &'a NodeSnapshot,
         (rules, state): (&'a Rules, &'a NodeState),
-        book: Book,
+        book: Spending,
         stuck: BTreeSet<u64>,
     ) -> Self {
         let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
@@ -354,7 +358,7 @@ impl<'a> Survey<'a> {
     }
 
     /// A channel's state, less the liquidity that is reserved for the node's own payments.
-    pub(crate) fn state_of(&self, channel: &Channel) -> ChannelState {
+    pub(crate) fn state_of(&self, channel: &LocalChannel) -> ChannelState {
         let mut state = channel_state(channel, self.node.info.height, &self.stuck);
         state.fee_rate_ppm = self.fee_rate_ppm(channel.id).unwrap_or(0).unsigned_abs();
         self.own_flows(&state).withhold(&mut state);
@@ -383,7 +387,7 @@ impl<'a> Survey<'a> {
     }
 
     /// A channel's need, or a verdict that says why it has none.
-    pub(crate) fn assess(&self, channel: &Channel) -> (Assessment, Option<Need>) {
+    pub(crate) fn assess(&self, channel: &LocalChannel) -> (Assessment, Option<Need>) {
         let state = self.state_of(channel);
         let mut verdict = Verdict {
             spare_sat: if self.is_outside_graph(channel.id) {
@@ -409,7 +413,7 @@ impl<'a> Survey<'a> {
     /// Chooses among the quotes of all methods, and writes the result into the verdict.
     pub(crate) fn decide(
         &self,
-        channel: &Channel,
+        channel: &LocalChannel,
         need: &Need,
         answers: Vec<Result<Quote, Reason>>,
         assessment: &mut Assessment,
@@ -435,7 +439,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    fn justify(&self, channel: &Channel, verdict: &Verdict, proposal: &Proposal) -> String {
+    fn justify(&self, channel: &LocalChannel, verdict: &Verdict, proposal: &Proposal) -> String {
         let share = percent(channel.local_sat, channel.capacity_sat);
         let balance = format!("Local balance with {} is {share} %", proposal.need.alias);
         if self.only_takes_surplus(channel) {

@@ -8,7 +8,7 @@ use crate::engine::cln::{bytes, hex};
 use crate::engine::node::{Error, Result};
 use crate::search::graph::Hop;
 use async_trait::async_trait;
-use debal_lightning::cln::Limits;
+use debal_lightning::cln::Timeouts;
 use debal_lightning::cln::payments::around;
 use debal_lightning::cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
 use debal_types::ChannelId;
@@ -31,7 +31,7 @@ impl ClnRebates {
     /// Creates a client for the node's RPC socket, without connecting yet.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
-        Self { cln: Rebates::new(socket, Limits::default()) }
+        Self { cln: Rebates::new(socket, Timeouts::default()) }
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! The fees here are floating-point lower bounds, and must never be used to price a payment.
 
-use crate::search::graph::{Arc, Map};
+use crate::search::graph::{Arc, RoutingGraph};
 
 /// A channel direction that can be an intermediate hop of a circular route.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +26,7 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    pub fn new(map: &Map) -> Self {
+    pub fn new(map: &RoutingGraph) -> Self {
         let mut leaving = vec![Vec::new(); map.nodes()];
         let mut entering = leaving.clone();
         // A node with one channel cannot forward, and our own node is never an intermediate hop.

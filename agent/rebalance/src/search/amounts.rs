@@ -5,7 +5,7 @@
 
 /// The limits on the payments over one route, in sat.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Limits {
+pub struct AmountRange {
     /// The virtual cost of an attempt: the amount that an HTLC must move to be worthwhile.
     pub price: f64,
     /// The maximum total amount to move.
@@ -55,7 +55,7 @@ pub struct Beginning {
 /// The best amount to try first on a route; `None` if no attempt is worth its cost. `reach` holds
 /// samples of (route liquidity in sat, relative value of moving one sat), by ascending liquidity.
 #[must_use]
-pub fn begin(reach: &[(f64, f64)], limits: Limits) -> Option<Beginning> {
+pub fn begin(reach: &[(f64, f64)], limits: AmountRange) -> Option<Beginning> {
     let levels = Levels::new(reach);
     let size = levels.sat.len();
     // Dynamic programming table: `[low][high]` is the best further gain once `levels.sat[low]` has
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     fn series(reach: &[(f64, f64)], price: f64, least: f64, whole: f64) -> Option<(f64, f64)> {
-        begin(reach, Limits { price, least, whole }).map(|best| (best.brings, best.sat))
+        begin(reach, AmountRange { price, least, whole }).map(|best| (best.brings, best.sat))
     }
 
     fn even(parts: u32) -> Vec<(f64, f64)> {

@@ -60,7 +60,7 @@ pub struct Edge {
     pub policies: [Option<Policy>; 2],
 }
 
-/// One direction of a channel. In [`Map::arcs`], the direction that leaves the smaller public key
+/// One direction of a channel. In [`RoutingGraph::arcs`], the direction that leaves the smaller public key
 /// has an even index, and the reverse direction follows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arc {
@@ -105,7 +105,7 @@ pub struct Hop {
 
 /// The channel graph, with nodes and channel directions addressed by index.
 #[derive(Clone, Debug, Default)]
-pub struct Map {
+pub struct RoutingGraph {
     keys: Vec<NodeKey>,
     numbers: HashMap<NodeKey, u32>,
     arcs: Vec<Arc>,
@@ -118,7 +118,7 @@ pub struct Map {
     me: u32,
 }
 
-impl Map {
+impl RoutingGraph {
     /// Indexes the channels `edges` that have a routing policy; `me` is our node's key.
     #[must_use]
     pub fn new(me: NodeKey, edges: &[Edge]) -> Self {
@@ -349,7 +349,7 @@ mod tests {
     }
 
     /// A ring of the nodes 1 (ours), 2 and 3. Node 2 charges `inbound_ppm` on HTLCs from us.
-    fn ring(inbound_ppm: i64) -> Map {
+    fn ring(inbound_ppm: i64) -> RoutingGraph {
         let edge = |id, a, b, one, two| Edge {
             id,
             capacity_sat: 1_000_000,
@@ -361,7 +361,7 @@ mod tests {
             edge(11, 2, 3, policy(1_000, 100, 0), policy(0, 1, 0)),
             edge(12, 3, 1, policy(0, 50, 0), policy(0, 1, 0)),
         ];
-        Map::new(key(1), &edges)
+        RoutingGraph::new(key(1), &edges)
     }
 
     #[test]

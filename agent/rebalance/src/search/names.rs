@@ -3,7 +3,7 @@
 //! Channels go by short id in any spelling, by alias id or by channel point; nodes by public key,
 //! `key@host`, alias, or the beginning of a key or alias. It never chooses between two matches.
 
-use crate::engine::node::{Channel, ChannelAliases};
+use crate::engine::node::{ChannelAliases, LocalChannel};
 use crate::failure::Failure;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,7 +69,7 @@ pub struct Names {
 impl Names {
     /// Collects node aliases from the graph, falling back to the peer names of our channels.
     #[must_use]
-    pub fn new(graph: &[(NodeKey, String)], channels: &[Channel]) -> Self {
+    pub fn new(graph: &[(NodeKey, String)], channels: &[LocalChannel]) -> Self {
         let peers = channels.iter().map(|channel| (channel.peer, channel.name.clone()));
         let all = peers.chain(graph.iter().cloned()).filter(|(_, name)| !name.trim().is_empty());
         // Aliases are untrusted input, and are written to terminals and logs.
@@ -117,11 +117,15 @@ impl Names {
     ///
     /// # Errors
     /// The name is unknown or ambiguous.
-    pub fn channels(&self, word: &str, own: &[Channel]) -> Result<Vec<u64>, Failure> {
+    pub fn channels(&self, word: &str, own: &[LocalChannel]) -> Result<Vec<u64>, Failure> {
         Ok(self.resolve_own(word, own)?)
     }
 
-    pub(crate) fn resolve_own(&self, word: &str, own: &[Channel]) -> Result<Vec<u64>, Unresolved> {
+    pub(crate) fn resolve_own(
+        &self,
+        word: &str,
+        own: &[LocalChannel],
+    ) -> Result<Vec<u64>, Unresolved> {
         let peers: BTreeSet<NodeKey> = own.iter().map(|channel| channel.peer).collect();
         let ids: Vec<u64> = own.iter().map(|channel| channel.id).collect();
         Ok(match self.resolve(word, &peers, &ids)? {

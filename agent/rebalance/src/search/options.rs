@@ -1,7 +1,7 @@
 //! The optional settings of a rebalance run, such as limits on balances, fee rates and hops.
 
 use crate::engine::limits::BalanceLimits;
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::engine::stop::Stop;
 use debal_liquidity::Settings;
 use debal_types::NodeKey;
@@ -65,7 +65,7 @@ pub struct Options {
 
 impl Options {
     /// Lowers the sendable amount of each channel to its entry in [`Self::send_limits_sat`].
-    pub(crate) fn limit_sending(&self, channels: &mut [Channel]) {
+    pub(crate) fn limit_sending(&self, channels: &mut [LocalChannel]) {
         for channel in channels {
             let limit_sat = self.send_limits_sat.get(&channel.id).copied().unwrap_or(u64::MAX);
             channel.can_send_sat = channel.can_send_sat.min(limit_sat);

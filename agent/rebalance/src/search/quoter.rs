@@ -3,10 +3,10 @@
 //! On the public graph, indexing it and running the GNN take several times longer than a search.
 //! So the index is built once per [`Quoter`], and the GNN runs once per set of balances.
 
-use crate::engine::journal::{Journal, Seen, learned};
-use crate::engine::node::{Channel, Graph, HopResult, Info};
+use crate::engine::journal::{PaymentJournal, Seen, learned};
+use crate::engine::node::{HopResult, Info, LocalChannel, PublicGraph};
 use crate::search::estimator::{Beliefs, ModelGraph};
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use crate::search::options::Options;
 use crate::search::report::RunResult;
 use crate::search::request::Request;
@@ -20,7 +20,7 @@ pub struct RoutingHistory {
     beliefs: Beliefs,
     open_htlcs: Vec<Seen>,
     /// A copy of the payment journal, for its stuck payments.
-    journal: Journal,
+    journal: PaymentJournal,
 }
 
 impl RoutingHistory {
@@ -31,7 +31,7 @@ impl RoutingHistory {
         let Some(state) = state else { return Self::default() };
         let directory = place_of(state, node);
         let (beliefs, open_htlcs) = learned(&directory);
-        Self { beliefs, open_htlcs, journal: Journal::snapshot(&directory) }
+        Self { beliefs, open_htlcs, journal: PaymentJournal::snapshot(&directory) }
     }
 }
 
@@ -40,13 +40,17 @@ impl RoutingHistory {
 pub struct Quoter {
     pub(crate) read: Read,
     model: ModelGraph,
-    journal: Journal,
+    journal: PaymentJournal,
 }
 
 impl Quoter {
     /// Indexes a graph for dry runs. `state` is the directory with earlier payments' results.
     #[must_use]
-    pub fn new(node: (Info, Vec<Channel>, &Graph), state: Option<&Path>, now_s: u64) -> Self {
+    pub fn new(
+        node: (Info, Vec<LocalChannel>, &PublicGraph),
+        state: Option<&Path>,
+        now_s: u64,
+    ) -> Self {
         let history = RoutingHistory::read(state, &node.0);
         Self::with_history(node, history, now_s)
     }
@@ -54,11 +58,11 @@ impl Quoter {
     /// Indexes a graph for dry runs, using payment results that are already loaded.
     #[must_use]
     pub fn with_history(
-        node: (Info, Vec<Channel>, &Graph),
+        node: (Info, Vec<LocalChannel>, &PublicGraph),
         history: RoutingHistory,
         now_s: u64,
     ) -> Self {
-        let map = Map::new(node.0.key, &node.2.edges);
+        let map = RoutingGraph::new(node.0.key, &node.2.edges);
         let model = ModelGraph::new(&map);
         Self::indexed((map, model), node, history, now_s)
     }
@@ -68,7 +72,7 @@ impl Quoter {
     #[must_use]
     pub fn updated(
         self,
-        node: (Info, Vec<Channel>, &Graph),
+        node: (Info, Vec<LocalChannel>, &PublicGraph),
         state: Option<&Path>,
         now_s: u64,
     ) -> Self {
@@ -77,8 +81,8 @@ impl Quoter {
     }
 
     fn indexed(
-        (map, model): (Map, ModelGraph),
-        node: (Info, Vec<Channel>, &Graph),
+        (map, model): (RoutingGraph, ModelGraph),
+        node: (Info, Vec<LocalChannel>, &PublicGraph),
         history: RoutingHistory,
         now_s: u64,
     ) -> Self {
@@ -101,7 +105,7 @@ impl Quoter {
     /// The request contradicts itself or the settings.
     pub async fn plan_over(
         &mut self,
-        channels: Vec<Channel>,
+        channels: Vec<LocalChannel>,
         request: &Request,
         options: &Options,
     ) -> Result<RunResult, RunError> {

@@ -15,7 +15,7 @@ use crate::search::names::Names;
 use crate::search::options::Options;
 use crate::search::request::Goal;
 use crate::search::session::{Start, Try};
-use crate::search::targets::{Ask, Place, Read, Role};
+use crate::search::targets::{NamedRequest, Place, Read, Role};
 use debal_types::{ChannelId, NodeKey};
 use reason::Reasons;
 use serde::Serialize;
@@ -165,7 +165,7 @@ pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
 }
 
 /// A description of a payment's outcome.
-fn outcome(map: &crate::search::graph::Map, names: &Names, one: &Try) -> String {
+fn outcome(map: &crate::search::graph::RoutingGraph, names: &Names, one: &Try) -> String {
     match &one.outcome {
         Outcome::Paid(_) => "paid".to_owned(),
         Outcome::Failed { at, why } => {
@@ -194,7 +194,7 @@ fn outcome(map: &crate::search::graph::Map, names: &Names, one: &Try) -> String 
 
 /// Describes a payment attempt with node aliases and short channel ids.
 #[must_use]
-pub fn payment(map: &crate::search::graph::Map, names: &Names, one: &Try) -> Payment {
+pub fn payment(map: &crate::search::graph::RoutingGraph, names: &Names, one: &Try) -> Payment {
     let arcs = || one.ways.iter().filter_map(|way| map.arc(*way));
     let name = |node: u32| names.of(&map.key(node));
     Payment {
@@ -211,7 +211,7 @@ pub fn payment(map: &crate::search::graph::Map, names: &Names, one: &Try) -> Pay
 /// Builds the report of a run. `broke` is true if a fee budget was exhausted.
 #[must_use]
 pub fn report(
-    (read, ask): (&Read, &Ask),
+    (read, ask): (&Read, &NamedRequest),
     places: &[Place],
     now: &Start,
     tries: &[Try],

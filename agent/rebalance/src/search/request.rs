@@ -1,9 +1,9 @@
-//! A rebalance request in typed values, as obtained by resolving the names in an [`Ask`].
+//! A rebalance request in typed values, as obtained by resolving the names in an [`NamedRequest`].
 
 use crate::failure::Failure;
 use crate::search::names::{Miss, Named};
 use crate::search::options::Options;
-use crate::search::targets::{Aim, Ask, Place, Read, Role};
+use crate::search::targets::{Aim, NamedRequest, Place, Read, Role};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
@@ -69,7 +69,7 @@ impl Goal {
 /// Receives a message for each name or channel that is skipped.
 pub(crate) type Note<'a> = &'a mut dyn FnMut(&str);
 
-impl Ask {
+impl NamedRequest {
     /// The condition that completes the rebalance. A percentage applies to the target channels,
     /// unless the operator specified only source channels.
     pub(crate) fn goal(&self) -> Goal {

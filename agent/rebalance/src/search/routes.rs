@@ -4,7 +4,7 @@
 //! node twice, or return over its source channel.
 
 use crate::search::estimator::Beliefs;
-use crate::search::graph::{Arc, MAX_HOPS, Map};
+use crate::search::graph::{Arc, MAX_HOPS, RoutingGraph};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
@@ -24,7 +24,7 @@ pub(crate) const MAX_DELTA: u32 = 1_008;
 /// The parameters of a route search.
 #[derive(Clone, Debug)]
 pub struct Query<'a> {
-    /// The outgoing directions of the source channels, as indices into [`Map::arcs`].
+    /// The outgoing directions of the source channels, as indices into [`RoutingGraph::arcs`].
     pub from: &'a [u32],
     /// The incoming directions of the target channels.
     pub to: &'a [u32],
@@ -41,7 +41,7 @@ pub struct Query<'a> {
 /// A circular route.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Route {
-    /// The hops from source to target channel, as indices into [`Map::arcs`].
+    /// The hops from source to target channel, as indices into [`RoutingGraph::arcs`].
     pub ways: Vec<u32>,
     /// The total fee rate of the intermediate nodes, in thousandths of a ppm.
     pub milli_ppm: u64,
@@ -66,19 +66,19 @@ const UNREACHABLE: u64 = u64::MAX;
 
 /// Finds circular routes within the fee limit, likely and cheap ones first for each target.
 #[must_use]
-pub fn find(map: &Map, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
+pub fn find(map: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     // A success probability of 1/e (37 %) incurs a penalty equal to the fee limit.
     Search::new(map, beliefs, query, query.max_ppm.max(1) as f64 * 1e3).all()
 }
 
 /// Finds circular routes, ranked by fee alone. Channels known to lack liquidity are skipped.
-pub(crate) fn cheapest(map: &Map, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
+pub(crate) fn cheapest(map: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     Search::new(map, beliefs, query, 0.0).all()
 }
 
 /// The state of a route search. Fees and costs are in thousandths of a ppm of the amount.
 struct Search<'a> {
-    map: &'a Map,
+    map: &'a RoutingGraph,
     beliefs: &'a Beliefs,
     query: &'a Query<'a>,
     msat: u64,
@@ -98,7 +98,7 @@ fn of(values: &[u64], node: u32) -> u64 {
 }
 
 impl<'a> Search<'a> {
-    fn new(map: &'a Map, beliefs: &'a Beliefs, query: &'a Query<'a>, weight: f64) -> Self {
+    fn new(map: &'a RoutingGraph, beliefs: &'a Beliefs, query: &'a Query<'a>, weight: f64) -> Self {
         let (msat, limit) = (query.sat.saturating_mul(1_000), query.max_ppm.saturating_mul(1_000));
         let (penalties, fees, costs) = (vec![0; map.arcs().len()], Vec::new(), Vec::new());
         Self { map, beliefs, query, msat, limit, weight, penalties, fees, costs }
@@ -124,7 +124,7 @@ impl<'a> Search<'a> {
 
     /// A node's fee for forwarding over `out`, including its inbound fee, in thousandths of a ppm.
     fn hop_fee(&self, inbound: (i64, i64), out: &Arc) -> u64 {
-        let msat = u128::from(Map::toll_msat(inbound, out, self.msat));
+        let msat = u128::from(RoutingGraph::toll_msat(inbound, out, self.msat));
         u64::try_from(msat * 1_000_000_000 / u128::from(self.msat.max(1))).unwrap_or(UNREACHABLE)
     }
 
@@ -249,7 +249,7 @@ impl<'a> Search<'a> {
     }
 }
 
-fn visits(map: &Map, labels: &[Label], at: usize, node: u32) -> bool {
+fn visits(map: &RoutingGraph, labels: &[Label], at: usize, node: u32) -> bool {
     let mut next = labels.get(at);
     while let Some(label) = next {
         if map.arc(label.arc).is_none_or(|arc| arc.from == node) {

@@ -3,21 +3,21 @@
 //! The pending payments of an earlier run must be recovered before any new payment is sent.
 
 use super::RunNode;
-use crate::engine::journal::{Journal, JournalError, Seen, learned};
+use crate::engine::journal::{JournalError, PaymentJournal, Seen, learned};
 use crate::engine::node::Error;
 use crate::engine::recovery::{forget_failed, recover};
 use crate::engine::{Payer, PayerError};
 use crate::failure::Failure;
 use crate::search::fee_limits::FeeLimits;
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use crate::search::names::{Names, is_channel_point};
 use crate::search::options::Options;
 use crate::search::report::{RunOutcome, RunResult, StopReason, describe};
 use crate::search::request::{Note, Request};
 use crate::search::selection::Weights;
-use crate::search::session::{Budget, MAX_ATTEMPTS, Rules, Session, Start, Try};
+use crate::search::session::{FeeAllowance, MAX_ATTEMPTS, Rules, Session, Start, Try};
 use crate::search::stuck::PendingRoute;
-use crate::search::targets::{Ask, Read};
+use crate::search::targets::{NamedRequest, Read};
 use debal_types::NodeKey;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -32,7 +32,7 @@ const LOWEST_SAT: u64 = 10_000;
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
     /// The fee budget.
-    pub budget: Budget,
+    pub budget: FeeAllowance,
     /// Plans the payments without sending them.
     pub dry_run: bool,
     /// The state directory, shared by all nodes; `None` disables persistence.
@@ -106,21 +106,22 @@ pub(crate) fn place_of(state: &Path, info: &crate::engine::node::Info) -> PathBu
 pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> {
     let info = node.info().await.map_err(RunError::from)?;
     let mut journal =
-        Journal::open(&place_of(state, &info), unix_s()).map_err(RunError::Journal)?;
+        PaymentJournal::open(&place_of(state, &info), unix_s()).map_err(RunError::Journal)?;
     Ok(recover(node, &mut journal, false).await.map_err(RunError::Journal)?)
 }
 
 /// The number of unresolved payments in a node's journal, read without locking it.
 #[must_use]
 pub fn count_open(state: &Path, node: &NodeKey) -> usize {
-    Journal::snapshot(&crate::engine::moves::place(state, node)).open_payments().len()
+    PaymentJournal::snapshot(&crate::engine::moves::place(state, node)).open_payments().len()
 }
 
 /// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
 /// its journal does not reach back that far. The journal is read without locking it.
 #[must_use]
 pub fn fees_since(state: &Path, node: &NodeKey, since_s: u64, now_s: u64) -> Option<u64> {
-    Journal::try_snapshot(&crate::engine::moves::place(state, node))?.fees_since(since_s, now_s)
+    PaymentJournal::try_snapshot(&crate::engine::moves::place(state, node))?
+        .fees_since(since_s, now_s)
 }
 
 /// Rebalances, or plans the payments of a dry run. `now_s` is the Unix time used for the decay of
@@ -146,9 +147,9 @@ pub async fn execute(
 /// Those of [`execute`], or a name that matches no channel or node.
 pub async fn execute_ask(
     node: RunNode<'_>,
-    (ask, terms, options): (&Ask, &Terms, &Options),
+    (ask, terms, options): (&NamedRequest, &Terms, &Options),
     now_s: u64,
-    on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
     note: Note<'_>,
 ) -> Result<(RunResult, Read), Failure> {
     let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
@@ -171,7 +172,7 @@ async fn unless_stopped<T>(
 
 /// A rebalance run with its journal open and a snapshot of the node loaded.
 struct Run {
-    journal: Journal,
+    journal: PaymentJournal,
     read: Read,
     ended_before: usize,
     began: Instant,
@@ -189,12 +190,13 @@ impl Run {
         let info = node.payer.info().await?;
         let place = terms.state.as_ref().map(|state| place_of(state, &info));
         let (journal, ended_before) = if terms.dry_run {
-            let mut snapshot = place.as_deref().map(Journal::snapshot).unwrap_or_default();
+            let mut snapshot = place.as_deref().map(PaymentJournal::snapshot).unwrap_or_default();
             forget_failed(node.payer, &mut snapshot).await?;
             (snapshot, 0)
         } else {
             node.payer.ready().await?;
-            let journal = place.as_deref().map(|place| Journal::open(place, now_s)).transpose()?;
+            let journal =
+                place.as_deref().map(|place| PaymentJournal::open(place, now_s)).transpose()?;
             let mut journal = journal.unwrap_or_default();
             let ended = recover(node.payer, &mut journal, options.keep_failed).await?;
             (journal, ended)
@@ -232,7 +234,7 @@ impl Run {
         &mut self,
         node: RunNode<'_>,
         request: (&Request, &Terms, &Options),
-        on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
+        on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
         note: Note<'_>,
     ) -> Result<RunResult, RunError> {
         let state = (&mut self.journal, &mut self.read);
@@ -244,16 +246,16 @@ impl Run {
 }
 
 /// The directions of all channels from one node to another.
-fn arcs_of(map: &Map, [from, to]: [NodeKey; 2]) -> impl Iterator<Item = u32> {
+fn arcs_of(map: &RoutingGraph, [from, to]: [NodeKey; 2]) -> impl Iterator<Item = u32> {
     map.node(&from).zip(map.node(&to)).into_iter().flat_map(|(from, to)| map.arcs_between(from, to))
 }
 
 /// Pays or plans from a snapshot of the node. A dry run needs no `node`.
 pub(crate) async fn search(
     node: Option<RunNode<'_>>,
-    (journal, read): (&mut Journal, &mut Read),
+    (journal, read): (&mut PaymentJournal, &mut Read),
     (request, terms, options): (&Request, &Terms, &Options),
-    on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
     note: Note<'_>,
 ) -> Result<RunResult, RunError> {
     let places = read.places_with(request, options, note).map_err(RunError::Request)?;
@@ -290,7 +292,7 @@ pub(crate) async fn search(
         stuck_cycles: options.stuck_cycles.iter().map(route_of).collect(),
     };
 
-    let mut each = |map: &Map, one: &Try| on_attempt(map, &read.names, one);
+    let mut each = |map: &RoutingGraph, one: &Try| on_attempt(map, &read.names, one);
     let mut session = Session::on(node, journal, &mut each, start).with_rules(rules);
     let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
 

@@ -1,7 +1,7 @@
 //! The Lightning node that pays for a rebalance, and the source of its channel graph.
 
 use super::graph::Hop;
-use crate::engine::node::Graph;
+use crate::engine::node::PublicGraph;
 use crate::engine::payer::Result;
 use crate::engine::{Payer, Resolution};
 use async_trait::async_trait;
@@ -10,7 +10,7 @@ use async_trait::async_trait;
 #[async_trait]
 pub trait GraphSource: Send + Sync {
     /// Returns the graph for payments that start at `now_s`, and reads outdated parts from `node`.
-    async fn graph(&self, node: &dyn Payer, now_s: u64) -> Result<Graph>;
+    async fn graph(&self, node: &dyn Payer, now_s: u64) -> Result<PublicGraph>;
 
     /// Tells the graph cache how a payment over `hops` ended, so it can correct outdated channels.
     fn note_result(&self, hops: &[Hop], resolution: &Resolution);
@@ -35,7 +35,7 @@ impl<'a> RunNode<'a> {
         Self { graph_source: Some(source), ..self }
     }
 
-    pub(crate) async fn graph(&self, now_s: u64) -> Result<Graph> {
+    pub(crate) async fn graph(&self, now_s: u64) -> Result<PublicGraph> {
         match self.graph_source {
             Some(source) => source.graph(self.payer, now_s).await,
             None => self.payer.graph().await,

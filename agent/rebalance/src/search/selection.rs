@@ -7,10 +7,10 @@
 
 mod cheaper;
 
-use crate::search::amounts::{Beginning, Limits, begin};
+use crate::search::amounts::{AmountRange, Beginning, begin};
 use crate::search::estimator::Beliefs;
 use crate::search::fee_limits::FeeLimits;
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use crate::search::packing::{Best, Packing, Solver};
 use crate::search::routes::Route;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +71,7 @@ impl Default for Weights {
 /// A source or target channel, with the amounts that it may send or receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
-    /// The channel direction, as an index into [`Map::arcs`].
+    /// The channel direction, as an index into [`RoutingGraph::arcs`].
     pub arc: u32,
     /// The maximum amount still to send or receive.
     pub most_sat: u64,
@@ -98,7 +98,7 @@ pub struct Wish {
 /// The route and amount chosen for a payment attempt.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Choice {
-    /// The route, as indices into [`Map::arcs`].
+    /// The route, as indices into [`RoutingGraph::arcs`].
     pub ways: Vec<u32>,
     /// The amount to deliver, excluding fees.
     pub sat: u64,
@@ -144,7 +144,7 @@ pub(crate) struct Board<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sight<'a> {
     /// The channel graph.
-    pub map: &'a Map,
+    pub map: &'a RoutingGraph,
     /// The liquidity estimates.
     pub beliefs: &'a Beliefs,
     /// The amount of our in-flight HTLCs in each direction, in sat.
@@ -237,7 +237,12 @@ impl<'a> Board<'a> {
 
     /// Applies each route's fee limit. Lowers a route's minimum payment, at most to `lowest_sat`,
     /// if it exceeds the maximum HTLC of the source or target channel.
-    pub(crate) fn limited(mut self, map: &Map, limits: &FeeLimits, lowest_sat: u64) -> Self {
+    pub(crate) fn limited(
+        mut self,
+        map: &RoutingGraph,
+        limits: &FeeLimits,
+        lowest_sat: u64,
+    ) -> Self {
         let each = self.routes.iter().zip(self.smallest.iter_mut().zip(&mut self.minimum));
         for (route, (least, minimum)) in each {
             let own = limits.of_route(&route.ways, self.wish.max_ppm).unwrap_or(0);
@@ -409,7 +414,7 @@ impl<'a> Board<'a> {
         })
     }
 
-    fn limits(&self, route: usize, prices: &BTreeMap<u32, f64>) -> Option<Limits> {
+    fn limits(&self, route: usize, prices: &BTreeMap<u32, f64>) -> Option<AmountRange> {
         let (smallest, minimum) = (*self.smallest.get(route)?, *self.minimum.get(route)?);
         let route = self.routes.get(route)?;
         let end = |ends: &[End], arc: Option<&u32>| {
@@ -424,7 +429,7 @@ impl<'a> Board<'a> {
             if self.busy.is_empty() { to.most_sat.min(self.wish.most_sat) } else { u64::MAX };
         let least = minimum.min(rest).max(to.least_sat).max(smallest) as f64;
         let price = prices.get(&to.arc).copied()?;
-        (whole >= least).then_some(Limits { price, whole, least })
+        (whole >= least).then_some(AmountRange { price, whole, least })
     }
 
     /// Computes a payment's exact expected gain: in each sample of channel balances, it reallocates
@@ -476,13 +481,13 @@ impl<'a> Board<'a> {
 
 /// The smallest amount in sat that meets a route's HTLC minimums and, with base fees, its fee
 /// limit.
-fn smallest(map: &Map, route: &Route, max_ppm: u64) -> u64 {
+fn smallest(map: &RoutingGraph, route: &Route, max_ppm: u64) -> u64 {
     let arcs: Vec<_> = route.ways.iter().filter_map(|way| map.arc(*way)).collect();
     let fits = |sat: &u64| {
         let arrives = sat.saturating_mul(1_000);
         let hops = arcs.iter().zip(arcs.iter().skip(1)).rev();
         let leaves = hops.fold(arrives, |msat, (into, out)| {
-            msat.saturating_add(Map::toll_msat(into.inbound, out, msat))
+            msat.saturating_add(RoutingGraph::toll_msat(into.inbound, out, msat))
         });
         leaves - arrives <= sat.saturating_mul(max_ppm) / 1_000
     };

@@ -4,7 +4,7 @@
 //! two peers are avoided, because a hub would otherwise get an HTLC from every source channel. The
 //! peers stay usable, or one remote node could stop two of our channels.
 
-use super::graph::{Hop, Map};
+use super::graph::{Hop, RoutingGraph};
 use debal_protocol::cycles::Attempt;
 use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
@@ -36,7 +36,7 @@ impl PendingRoute {
 
     /// The route of a cycle that we have opened. It omits a non-member that the graph lacks.
     #[must_use]
-    pub fn of_cycle(map: &Map, attempt: &Attempt) -> Self {
+    pub fn of_cycle(map: &RoutingGraph, attempt: &Attempt) -> Self {
         let [last_peer, first_peer] = attempt.peers.map(NodeKey::from);
         let cycle = &attempt.cycle;
 
@@ -65,7 +65,7 @@ impl PendingRoute {
     }
 }
 
-/// The restrictions that stuck payments put on routes, as indices into a [`Map`].
+/// The restrictions that stuck payments put on routes, as indices into a [`RoutingGraph`].
 #[derive(Clone, Debug, Default)]
 pub struct StuckRoutes {
     /// The channel directions that no payment may use.
@@ -81,7 +81,7 @@ pub struct StuckRoutes {
 
 impl StuckRoutes {
     /// Locates the routes of the stuck payments in `map`.
-    pub fn new<'a>(map: &Map, routes: impl IntoIterator<Item = &'a PendingRoute>) -> Self {
+    pub fn new<'a>(map: &RoutingGraph, routes: impl IntoIterator<Item = &'a PendingRoute>) -> Self {
         let mut stuck = Self::default();
         for route in routes {
             stuck.add(map, route);
@@ -94,7 +94,11 @@ impl StuckRoutes {
 
     /// The same for cycles. A payment that has also passed other nodes is no evidence against a
     /// channel between two `trusted` ones, where only the limit for each node applies.
-    pub fn among(map: &Map, routes: &[&PendingRoute], trusted: &BTreeSet<NodeKey>) -> Self {
+    pub fn among(
+        map: &RoutingGraph,
+        routes: &[&PendingRoute],
+        trusted: &BTreeSet<NodeKey>,
+    ) -> Self {
         let is_trusted = |node: &String| node.parse().is_ok_and(|key| trusted.contains(&key));
         let inside = routes.iter().copied().filter(|route| route.nodes.iter().all(is_trusted));
         let inside = Self::new(map, inside);
@@ -114,7 +118,7 @@ impl StuckRoutes {
         stuck
     }
 
-    fn add(&mut self, map: &Map, route: &PendingRoute) {
+    fn add(&mut self, map: &RoutingGraph, route: &PendingRoute) {
         let locate = |key: &String| map.node(&key.parse().ok()?);
         let suspect = |key: &String| locate(key).filter(|_| !route.cleared.contains(key));
 

@@ -6,10 +6,10 @@
 use crate::engine::held::HeldHtlcs;
 use crate::engine::journal::Seen;
 use crate::engine::limits::{BalanceLimits, Bound, net_of_fee};
-use crate::engine::node::{Channel, Graph, Info, OpenHtlc};
+use crate::engine::node::{Info, LocalChannel, OpenHtlc, PublicGraph};
 use crate::failure::Failure;
 use crate::search::estimator::{Beliefs, ModelGraph, Way};
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use crate::search::names::{Named, Names};
 use crate::search::options::Options;
 use crate::search::request::{Goal, Note, Request, Selection};
@@ -36,7 +36,7 @@ pub enum Aim {
 
 /// An operator's rebalance request, with channel and node names not yet resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ask {
+pub struct NamedRequest {
     /// The source channels or peers; empty for all with a surplus. A `!` prefix excludes one.
     pub from: Vec<String>,
     /// The target channels or peers; empty for all with a deficit. A `!` prefix excludes one.
@@ -75,7 +75,7 @@ pub enum Absent {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     /// The channel.
-    pub channel: Channel,
+    pub channel: LocalChannel,
     /// Whether the channel is a source, a target or neither.
     pub role: Role,
     /// The amount that the channel should send or receive.
@@ -102,9 +102,9 @@ pub struct Read {
     /// The node's identity and block height.
     pub info: Info,
     /// The node's own channels.
-    pub channels: Vec<Channel>,
+    pub channels: Vec<LocalChannel>,
     /// The channel graph.
-    pub map: Map,
+    pub map: RoutingGraph,
     /// The aliases of nodes and channels.
     pub names: Names,
     /// The liquidity estimates.
@@ -118,16 +118,20 @@ pub struct Read {
 impl Read {
     /// Builds the node's snapshot. Pending HTLCs listed in `known` keep their first-seen time.
     #[must_use]
-    pub fn new(node: (Info, Vec<Channel>, &Graph), known: (Beliefs, &[Seen]), now_s: u64) -> Self {
-        let map = Map::new(node.0.key, &node.2.edges);
+    pub fn new(
+        node: (Info, Vec<LocalChannel>, &PublicGraph),
+        known: (Beliefs, &[Seen]),
+        now_s: u64,
+    ) -> Self {
+        let map = RoutingGraph::new(node.0.key, &node.2.edges);
         let model = ModelGraph::new(&map);
         Self::indexed((map, &model), node, known, now_s)
     }
 
     /// Builds the node's snapshot from a graph that is already indexed.
     pub(crate) fn indexed(
-        (map, model): (Map, &ModelGraph),
-        (info, channels, graph): (Info, Vec<Channel>, &Graph),
+        (map, model): (RoutingGraph, &ModelGraph),
+        (info, channels, graph): (Info, Vec<LocalChannel>, &PublicGraph),
         (mut beliefs, before): (Beliefs, &[Seen]),
         now_s: u64,
     ) -> Self {
@@ -140,7 +144,7 @@ impl Read {
             Seen { channel, sat, expiry, since_s }
         });
         let seen = seen.collect();
-        let balance = |it: &Channel| {
+        let balance = |it: &LocalChannel| {
             (
                 Way { id: it.id, capacity_sat: it.capacity_sat, back: it.peer < info.key },
                 it.local_sat,
@@ -152,7 +156,7 @@ impl Read {
         Self { info, channels, map, names, beliefs, seen, now_s }
     }
 
-    pub(crate) fn held_htlcs(&self, channel: &Channel) -> Option<HeldHtlcs> {
+    pub(crate) fn held_htlcs(&self, channel: &LocalChannel) -> Option<HeldHtlcs> {
         let is_old = |seen: &&Seen| {
             seen.channel == channel.id && self.now_s.saturating_sub(seen.since_s) > HANGS_S
         };
@@ -164,7 +168,7 @@ impl Read {
         HeldHtlcs::find(channel, self.info.height, is_held)
     }
 
-    fn absent(&self, channel: &Channel, listed: bool) -> Option<Absent> {
+    fn absent(&self, channel: &LocalChannel, listed: bool) -> Option<Absent> {
         let here = self.seen.iter().filter(|one| one.channel == channel.id);
         let oldest = here.map(|one| self.now_s.saturating_sub(one.since_s)).max().unwrap_or(0);
         if !channel.usable {
@@ -196,7 +200,7 @@ impl Read {
     }
 
     /// A channel's settings. A zero-conf channel may have been configured under its alias id.
-    pub(crate) fn settings(&self, channel: &Channel, options: &Options) -> ChannelSettings {
+    pub(crate) fn settings(&self, channel: &LocalChannel, options: &Options) -> ChannelSettings {
         let settings = &options.settings;
         let mut ids = std::iter::once(channel.id).chain(self.names.aliases_of(channel.id));
         let id = ids.find(|id| settings.channel_ids().any(|own| own == *id));
@@ -206,7 +210,7 @@ impl Read {
     }
 
     /// The reason, if any, that the configuration forbids a channel as a source or target (`role`).
-    fn exclusion(&self, channel: &Channel, role: Role, options: &Options) -> Option<String> {
+    fn exclusion(&self, channel: &LocalChannel, role: Role, options: &Options) -> Option<String> {
         let (own, height) = (self.settings(channel, options), self.info.height);
         let (allowed, limit) = match role {
             Role::From => (own.check_source(channel.id, height), options.max_source_rate),
@@ -250,8 +254,9 @@ impl Read {
     ///
     /// # Errors
     /// A name is unknown or ambiguous, or a channel is both a source and a target.
-    pub fn places(&self, ask: &Ask) -> Result<Vec<Place>, Failure> {
-        let request = Ask { avoid: Vec::new(), ..ask.clone() }.resolve(self, &mut |_| {})?;
+    pub fn places(&self, ask: &NamedRequest) -> Result<Vec<Place>, Failure> {
+        let request =
+            NamedRequest { avoid: Vec::new(), ..ask.clone() }.resolve(self, &mut |_| {})?;
         self.places_with(&request, &Options::default(), &mut |_| {})
     }
 
@@ -267,7 +272,7 @@ impl Read {
             let id = ChannelId(*both);
             return Err(Failure::usage(format!("{id} cannot be both a source and a target")));
         }
-        let place = |channel: &Channel| {
+        let place = |channel: &LocalChannel| {
             let (role, wish_sat) = match self.role(channel, (request, options), (&from, &to)) {
                 (Role::From, _) if from.excluded.contains(&channel.id) => (Role::Idle, 0),
                 (Role::To, _) if to.excluded.contains(&channel.id) => (Role::Idle, 0),
@@ -281,7 +286,7 @@ impl Read {
         Ok(self.channels.iter().map(place).collect())
     }
 
-    fn levels(&self, channel: &Channel, request: &Request, options: &Options) -> Levels {
+    fn levels(&self, channel: &LocalChannel, request: &Request, options: &Options) -> Levels {
         let capacity_sat = channel.capacity_sat;
         let part = |percent: u64| (capacity_sat / 100).saturating_mul(percent);
         let own = self.settings(channel, options);
@@ -350,7 +355,7 @@ impl Read {
     /// Whether a channel is a source or a target, and for how much.
     fn role(
         &self,
-        channel: &Channel,
+        channel: &LocalChannel,
         (request, options): (&Request, &Options),
         (from, to): (&Selection, &Selection),
     ) -> (Role, u64) {
@@ -381,7 +386,7 @@ impl Read {
 
     /// Converts the channels' roles and amounts into the input of the search.
     #[must_use]
-    pub fn wish(&self, ask: &Ask, places: &[Place]) -> Wish {
+    pub fn wish(&self, ask: &NamedRequest, places: &[Place]) -> Wish {
         self.wish_for(ask.goal(), ask.max_ppm, places, &[])
     }
 

@@ -8,10 +8,10 @@ use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::cln::ClnPayer;
 use debal_rebalance::engine::pay::{Order, PayOptions, pay};
 use debal_rebalance::engine::payer::Preimage;
-use debal_rebalance::search::graph::Map;
+use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_tests::cln_fake::{
     BETWEEN, Fake, Fault, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
 };
@@ -61,8 +61,13 @@ impl Lab {
 
     pub(crate) async fn half(&self, terms: &Terms) -> Result<Report, String> {
         let payer = ClnPayer::new(self.fake.socket());
-        let ask =
-            Ask { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm: 300 };
+        let ask = NamedRequest {
+            from: vec![],
+            to: vec![],
+            avoid: vec![],
+            aim: Aim::Share(50),
+            max_ppm: 300,
+        };
         let done = rebalance(&payer, &ask, terms, &mut |_, _, _| {}).await;
         done.map_err(|failure| failure.message)
     }
@@ -178,7 +183,7 @@ async fn an_undecryptable_failure_is_not_blamed_on_the_source() {
 pub(crate) async fn pay_around(lab: &Lab, channels: &[u64], discount_msat: u64) -> Outcome {
     let payer = ClnPayer::new(lab.fake.socket());
     let info = payer.info().await.unwrap();
-    let map = Map::new(info.key, &payer.graph().await.unwrap().edges);
+    let map = RoutingGraph::new(info.key, &payer.graph().await.unwrap().edges);
     let first = map.leaving(chan_id(0), map.me()).unwrap();
     let between = map.leaving((700_000 << 40) | (1 << 16) | 1, map.arc(first).unwrap().to).unwrap();
     let last = map.leaving(chan_id(1), map.arc(between).unwrap().to).unwrap();
@@ -205,7 +210,8 @@ async fn a_payment_may_return_over_a_parallel_channel_if_its_order_lists_it() {
 
     // A named channel stays exact, and is given up only after four arrivals on the other.
     let to = vec!["800000x102x1".to_owned()];
-    let ask = Ask { from: vec![], to, avoid: vec![], aim: Aim::Amount(100_000), max_ppm: 300 };
+    let ask =
+        NamedRequest { from: vec![], to, avoid: vec![], aim: Aim::Amount(100_000), max_ppm: 300 };
     let payer = ClnPayer::new(lab.fake.socket());
     let done = rebalance(&payer, &ask, &Terms::default(), &mut |_, _, _| {}).await.unwrap();
     assert_eq!((done.moved_sat, done.htlcs), (0, 4), "{done:?}");

@@ -15,23 +15,23 @@ use debal_liquidity::Settings;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::failure::Failure;
 use debal_rebalance::search::RunNode;
-use debal_rebalance::search::graph::Map;
+use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::names::Names;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::{Terms, execute_ask};
 use debal_rebalance::search::session::Try;
-use debal_rebalance::search::targets::Ask;
+use debal_rebalance::search::targets::NamedRequest;
 use debal_rebalance::{Options, cli, ring};
 use debal_text::Parsed;
 
 /// Runs a rebalance at `now_s`, and returns its report.
 async fn rebalance_at(
     node: &dyn Payer,
-    ask: &Ask,
+    ask: &NamedRequest,
     terms: &Terms,
     options: &Options,
     now_s: u64,
-    on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
 ) -> Result<Report, Failure> {
     let node = RunNode::new(node);
     Ok(execute_ask(node, (ask, terms, options), now_s, on_attempt, &mut |_| {}).await?.0.report)
@@ -40,9 +40,9 @@ async fn rebalance_at(
 /// The same at the present time, with the default options.
 async fn rebalance(
     node: &dyn Payer,
-    ask: &Ask,
+    ask: &NamedRequest,
     terms: &Terms,
-    on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
 ) -> Result<Report, Failure> {
     let now_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     rebalance_at(node, ask, terms, &Options::default(), now_s, on_attempt).await

@@ -20,14 +20,14 @@ use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::group::{self, Memberships, cycles};
 use crate::liquidity::manual::Order;
-use crate::liquidity::{Context, LiquidityManager};
+use crate::liquidity::{Context, LiquidityService};
 use crate::store::Store;
 use debal_web::{Access, AdminAction, NEEDS_PASSWORD};
 use std::sync::Arc;
 
 /// The parts of the daemon that an administrator can change.
 pub(crate) struct Admin {
-    pub(super) manager: Arc<LiquidityManager>,
+    pub(super) manager: Arc<LiquidityService>,
     group: Arc<Memberships>,
     cycles: Arc<cycles::Handle>,
     store: Store,
@@ -36,7 +36,7 @@ pub(crate) struct Admin {
 
 impl Admin {
     pub(crate) fn new(
-        manager: &Arc<LiquidityManager>,
+        manager: &Arc<LiquidityService>,
         group: &Arc<Memberships>,
         cycles: &Arc<cycles::Handle>,
         context: &Context,

@@ -8,7 +8,7 @@ use crate::daemon::configured_node;
 use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
 use debal_liquidity::status::partner_message;
 use debal_liquidity::{Thresholds, thousands};
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::ring::{ListedMember, RingQuote, RingSnapshot, read_ring};
 use debal_text::wrapped;
 use debal_types::NodeKey;
@@ -45,7 +45,7 @@ impl Outlook {
     }
 
     /// The node's channels with listed nodes.
-    pub(super) fn channels(&self) -> Option<&[Channel]> {
+    pub(super) fn channels(&self) -> Option<&[LocalChannel]> {
         Some(&self.snapshot.as_ref()?.channels)
     }
 

@@ -5,7 +5,7 @@ use super::{Host, bullets};
 use crate::config::{GroupConfig, LiquidityConfig, Placement};
 use debal_liquidity::payback::Scope;
 use debal_liquidity::{Mode, Policy, Thresholds, thousands};
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::ring::ListedMember;
 use debal_text::wrapped;
 use debal_web::words::plain;
@@ -174,7 +174,7 @@ impl Terms<'_> {
 }
 
 /// What the members could move at today's balances.
-fn takings(channels: &[Channel], thresholds: &Thresholds) -> String {
+fn takings(channels: &[LocalChannel], thresholds: &Thresholds) -> String {
     let mut local_sat = 0;
     let mut inbound_sat = 0;
     for channel in channels {

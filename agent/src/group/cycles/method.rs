@@ -7,7 +7,7 @@ use crate::liquidity::Cycles;
 use async_trait::async_trait;
 use debal_fees_manager::FeeNode;
 use debal_liquidity::{Proposal, Reason, Spent};
-use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::keeper::graph::PlanningGroup;
 use debal_rebalance::keeper::{GroupOffers, GroupTerms};
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ impl Cycles for Handle {
         self.policy.take_planned()
     }
 
-    fn offer(&self, offers: &GroupOffers, graph: Option<&Graph>, started_ms: u64) {
+    fn offer(&self, offers: &GroupOffers, graph: Option<&PublicGraph>, started_ms: u64) {
         if self.policy.accept_pass(offers, started_ms) {
             self.driver.notify_pass(graph.cloned());
         }

@@ -37,7 +37,7 @@ use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::GroupLinks;
 use crate::liquidity::Context;
 use debal_rebalance::keeper::ApprovalQueue;
-use driver::{Driver, Journal, Reports};
+use driver::{CycleJournal, Driver, Reports};
 use groups::NodeGroups;
 use policy::CyclePolicy;
 use status::{Books, Status};
@@ -69,7 +69,8 @@ impl Handle {
     ) -> Result<Arc<Self>, ConfigError> {
         let groups = NodeGroups::new(links, config);
         let path = context.store.directory.cycle_journal();
-        let (journal, member) = Journal::open(path, groups.config().credit).map_err(invalid)?;
+        let (journal, member) =
+            CycleJournal::open(path, groups.config().credit).map_err(invalid)?;
         let books = Books::open(context.store.history.clone(), &member);
         let mut log = books.read(&member);
         log.resume(&member);

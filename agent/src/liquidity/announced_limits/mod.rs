@@ -129,8 +129,8 @@ impl AnnouncedLimits {
         }
     }
 
-    pub(super) fn note_balances(&self, channels: &[node::Channel]) {
-        let settled = |channel: &node::Channel| {
+    pub(super) fn note_balances(&self, channels: &[node::LocalChannel]) {
+        let settled = |channel: &node::LocalChannel| {
             let outgoing = channel.htlcs.iter().filter(|htlc| !htlc.incoming).map(|htlc| htlc.sat);
             let local_sat = outgoing.fold(channel.local_sat, u64::saturating_add);
             (channel.id, SettledBalance { local_sat, is_splicing: channel.splice.is_some() })

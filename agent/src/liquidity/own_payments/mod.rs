@@ -10,7 +10,7 @@ mod swaps;
 mod traffic;
 
 use super::warnings::Topic;
-use super::{LiquidityManager, Shared};
+use super::{LiquidityService, Shared};
 use crate::books::Books;
 use crate::books::update::{Unsettled, Update, UpdateError};
 use crate::node::RecordError;
@@ -295,7 +295,7 @@ fn unknown_fees_msat(
     Ok(unmarked_msat.min(books.statement(&period_ms)?.node.other_rebalances.unsigned_abs()))
 }
 
-impl LiquidityManager {
+impl LiquidityService {
     /// The amounts that the node can send and receive.
     pub(crate) fn capacity(&self) -> Option<NodeCapacity> {
         self.approvals().current_capacity(&self.shared.limits.lowered_sat())

@@ -10,8 +10,8 @@ use debal_lightning::ldk::wire::routing::{
 use debal_lightning::ldk::{CallError, LdkNode};
 use debal_lightning::ldk::{Hold, Incoming, LegState, Outgoing};
 use debal_rebalance::engine::node::{
-    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
-    PaymentStatus, SendResult,
+    Arrival, ChannelAliases, FailureReason, HopResult, Info, LocalChannel, OpenHtlc, Payment,
+    PaymentStatus, PublicGraph, SendResult,
 };
 use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
@@ -95,13 +95,13 @@ fn failed(failure: Option<RouteFailure>, reason: String) -> SendResult {
     SendResult::Failed { at: failure.map_or(0, |failure| failure.hop), why }
 }
 
-fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> Channel {
+fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> LocalChannel {
     let open = htlcs.iter().map(|htlc| OpenHtlc {
         incoming: htlc.incoming,
         sat: htlc.amount_msat / 1_000,
         expiry: htlc.expiry,
     });
-    Channel {
+    LocalChannel {
         id: fields.channel.0,
         peer: fields.peer,
         name: if peer_alias.is_empty() { fields.peer.short() } else { peer_alias },
@@ -123,12 +123,12 @@ impl Payer for LdkPayer {
         Ok(Info { key: info.key, name: info.alias, height: info.height.0 })
     }
 
-    async fn channels(&self) -> Result<Vec<Channel>> {
+    async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let channels = self.node.channel_details().await.map_err(call_error)?;
         Ok(channels.into_iter().map(channel).collect())
     }
 
-    async fn graph(&self) -> Result<Graph> {
+    async fn graph(&self) -> Result<PublicGraph> {
         let graph = self.node.graph().await.map_err(call_error)?;
         let edge = |edge: GraphEdge| Edge {
             id: edge.channel.0,
@@ -137,7 +137,7 @@ impl Payer for LdkPayer {
             policies: edge.policies.map(|it| it.map(policy)),
         };
         let names = graph.aliases;
-        Ok(Graph { edges: graph.edges.into_iter().map(edge).collect(), names })
+        Ok(PublicGraph { edges: graph.edges.into_iter().map(edge).collect(), names })
     }
 
     async fn ready(&self) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::train::keeper::TERMS;
 use debal::Forecasts;
 use debal_rebalance::engine::Payer as _;
 use debal_rebalance::keeper::runner::Last;
-use debal_rebalance::keeper::{ApprovalQueue, Book, Keeper, StateSource as _};
+use debal_rebalance::keeper::{ApprovalQueue, LiquidityManager, SpendingFile, StateSource as _};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -74,8 +74,8 @@ async fn expected_demand(
     node: &mut RoutingNode,
     now_s: u64,
 ) -> Result<BTreeMap<u64, u64>, BenchError> {
-    let mut keeper = Keeper {
-        approvals: Arc::new(ApprovalQueue::new(TERMS, Book::default())),
+    let mut keeper = LiquidityManager {
+        approvals: Arc::new(ApprovalQueue::new(TERMS, SpendingFile::default())),
         node: &node.network.without_graph(),
         state: None,
         tell: Box::new(drop),

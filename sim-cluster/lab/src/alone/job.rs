@@ -6,11 +6,11 @@ use super::broken;
 use crate::benchmarks::BenchError;
 use debal_rebalance::engine::Outcome;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::journal::Journal;
+use debal_rebalance::engine::journal::PaymentJournal;
 use debal_rebalance::engine::simulated::Network;
-use debal_rebalance::search::graph::Map;
+use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::session::{Session, Start, Try};
-use debal_rebalance::search::targets::{Aim, Ask, Read, Role};
+use debal_rebalance::search::targets::{Aim, NamedRequest, Read, Role};
 
 /// Any time will do: nothing fades within a run.
 pub const NOW_S: u64 = 1_800_000_000;
@@ -18,7 +18,7 @@ pub const NOW_S: u64 = 1_800_000_000;
 /// Channels that are to come to half. Directions are those that leave our node.
 pub struct Job<'a> {
     pub network: &'a Network,
-    pub ask: Ask,
+    pub ask: NamedRequest,
     pub full: Vec<u32>,
     pub drained: Vec<u32>,
 }
@@ -51,7 +51,7 @@ impl<'a> Job<'a> {
         to: Vec<String>,
         max_ppm: u64,
     ) -> Result<Self, BenchError> {
-        let ask = Ask { from: vec![], to, avoid: vec![], aim: Aim::Share(50), max_ppm };
+        let ask = NamedRequest { from: vec![], to, avoid: vec![], aim: Aim::Share(50), max_ppm };
         let places = read.places(&ask).map_err(|failure| broken(failure.message))?;
         let arcs = |role| places.iter().filter(move |it| it.role == role).filter_map(|it| it.arc);
         let drained = arcs(Role::To).map(|arc| arc ^ 1).collect();
@@ -124,7 +124,8 @@ impl<'a> Job<'a> {
         let beliefs = read.beliefs.clone();
         let start = Start { map, beliefs, wish, now_s: NOW_S, height, ..Start::default() };
         let work = async {
-            let (mut journal, mut tell) = (Journal::default(), |_: &Map, _: &Try| {});
+            let (mut journal, mut tell) =
+                (PaymentJournal::default(), |_: &RoutingGraph, _: &Try| {});
             let mut session = Session::on(
                 Some(debal_rebalance::search::RunNode::new(self.network)),
                 &mut journal,

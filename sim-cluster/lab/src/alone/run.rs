@@ -15,7 +15,7 @@ use debal_liquidity::{Policy, Proposal};
 use debal_rebalance::engine::simulated::Network;
 use debal_rebalance::keeper::pass::{Round, run_round};
 use debal_rebalance::keeper::runner::Last;
-use debal_rebalance::keeper::{Advisor, ApprovalQueue, Book, Keeper, Terms};
+use debal_rebalance::keeper::{Advisor, ApprovalQueue, LiquidityManager, SpendingFile, Terms};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use sim_cluster::random::stream;
@@ -124,7 +124,7 @@ struct Manager<'a> {
     agent: Agent<'a>,
     network: &'a Network,
     directory: &'a Path,
-    keeper: Keeper<'a>,
+    keeper: LiquidityManager<'a>,
     kills: Option<ChaCha8Rng>,
     fees: Fees,
     fees_decided_s: u64,
@@ -135,10 +135,10 @@ async fn start<'a>(
     agent: Agent<'_>,
     node: &'a Network,
     directory: &Path,
-) -> Result<Keeper<'a>, BenchError> {
+) -> Result<LiquidityManager<'a>, BenchError> {
     let book = match agent.kill_seed {
-        Some(_) => Book::open(directory).map_err(broken)?,
-        None => Book::default(),
+        Some(_) => SpendingFile::open(directory).map_err(broken)?,
+        None => SpendingFile::default(),
     };
     let queue = Arc::new(ApprovalQueue::new(TERMS, book));
     if let Some(model) = agent.model {
@@ -147,7 +147,7 @@ async fn start<'a>(
     let policy = agent.policy.clone();
     queue.set_policy(policy);
     let state = Some(directory.to_owned());
-    let mut keeper = Keeper {
+    let mut keeper = LiquidityManager {
         approvals: queue,
         node,
         state,

@@ -45,7 +45,7 @@ pub(crate) async fn connect_for(
 ) -> Result<(Box<dyn FeeNode>, String), Failure> {
     if let Some(socket) = access.node.cln_socket() {
         let node =
-            ClnNode::connect(Cln::new(socket, debal_lightning::cln::Limits::default())).await;
+            ClnNode::connect(Cln::new(socket, debal_lightning::cln::Timeouts::default())).await;
         return Ok((Box::new(node.map_err(|error| failed(&error))?), String::new()));
     }
     let client = client(access).await?;

@@ -8,7 +8,7 @@ use debal_fees::state::{Lack, NodeState};
 use debal_fees::{Needs, Options, Severity, lint};
 use debal_fees_manager::history::{FeeHistory, Origin};
 use debal_fees_manager::{Applied, ClnNode, FeeManager, FeeNode, ManagerError, Outcome, Pace};
-use debal_lightning::cln::{Cln, Limits};
+use debal_lightning::cln::{Cln, Timeouts};
 use debal_test_support::wait_for_async;
 use debal_tests::cln_fake::{Door, Fake, Fault, PEERS, chan_id, sample};
 use std::time::Duration;
@@ -26,7 +26,7 @@ impl World {
     async fn new() -> Self {
         let fake = Fake::start(sample());
         let deadline = Duration::from_secs(3);
-        let cln = Cln::new(fake.socket(), Limits { connect: deadline, answer: deadline });
+        let cln = Cln::new(fake.socket(), Timeouts { connect: deadline, answer: deadline });
         let node = ClnNode::connect(cln).await.unwrap();
         fake.forget_calls();
         Self { fake, node, directory: tempfile::tempdir().unwrap() }

@@ -14,7 +14,7 @@ use crate::cln::method::{
     AllowList, GET_INFO, Kind, LIST_CHANNELS, LIST_NODES, LIST_PEER_CHANNELS, MIB, Method, read,
 };
 use crate::cln::number::{Msat, channel_number, channel_text, is_key, text};
-use crate::cln::socket::{Limits, Refusal};
+use crate::cln::socket::{Refusal, Timeouts};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -208,7 +208,7 @@ pub(super) fn failed(refusal: &Refusal) -> Course {
 impl Around {
     /// A client of the node behind a socket; nothing is dialled until something is asked.
     #[must_use]
-    pub fn new(socket: PathBuf, limits: Limits) -> Self {
+    pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
         let cln = Cln::new(socket, limits).calling(AllowList(&METHODS));
         Self { calls: Payments { cln } }
     }

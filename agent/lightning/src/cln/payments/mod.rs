@@ -27,7 +27,7 @@ pub use update::ChannelUpdate;
 use crate::cln::client::{Cln, Identity};
 use crate::cln::error::{Error, Result};
 use crate::cln::number::text;
-use crate::cln::socket::Limits;
+use crate::cln::socket::Timeouts;
 use method::{LIST_CONFIGS, PAYMENTS, SIGN_MESSAGE};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ struct Signed {
 impl Payments {
     /// A client of the node behind a socket; nothing is dialled until something is asked.
     #[must_use]
-    pub fn new(socket: PathBuf, limits: Limits) -> Self {
+    pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
         Self { cln: Cln::new(socket, limits).calling(PAYMENTS) }
     }
 

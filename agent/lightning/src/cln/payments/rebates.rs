@@ -12,7 +12,7 @@ use crate::cln::error::{Error, Result};
 use crate::cln::forward::Forward;
 use crate::cln::method::{AllowList, Kind, LIST_FORWARDS, LIST_PEER_CHANNELS, MIB, Method, read};
 use crate::cln::number::{Msat, channel_number};
-use crate::cln::socket::Limits;
+use crate::cln::socket::Timeouts;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -210,7 +210,7 @@ pub struct Rebates {
 impl Rebates {
     /// A client of the node behind a socket; nothing is dialled until something is asked.
     #[must_use]
-    pub fn new(socket: PathBuf, limits: Limits) -> Self {
+    pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
         Self { cln: Cln::new(socket, limits).calling(AllowList(&METHODS)) }
     }
 

@@ -2,7 +2,7 @@
 
 mod alone;
 
-use crate::cln::Limits;
+use crate::cln::Timeouts;
 use crate::cln::payments::{OpenChannel, Payments};
 use crate::node::{Channels, Error, LightningChannel, LightningNode, MemberNode, Occupied, Result};
 use async_trait::async_trait;
@@ -26,7 +26,7 @@ impl std::fmt::Debug for ClnNode {
 impl ClnNode {
     /// A node by its socket; nothing is dialled yet.
     #[must_use]
-    pub fn new(socket: PathBuf, limits: Limits) -> Self {
+    pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
         let calls = Arc::new(Payments::new(socket.clone(), limits));
         Self { calls, socket }
     }

@@ -3,7 +3,7 @@
 use crate::lnd_node::writes::update;
 use crate::lnd_node::{BOTH, LIMIT, both, config, impatient, limits, other, usual, wire};
 use debal_lightning::lnd::{
-    Certificate, CertificateProblem, Config, Error, Limits, Lnd, Transport,
+    Certificate, CertificateProblem, Config, Error, Lnd, Timeouts, Transport,
 };
 use debal_test_support::wait_for_async;
 use debal_tests::lnd_fake::{Door, Fake, Fault, Sample, Shape, chan_id, sample};
@@ -66,7 +66,7 @@ async fn a_hung_interface_is_left_for_the_other() {
     join_all(BOTH.map(async |first| {
         let fake = usual().await;
         fake.door(wire(first), Door::Hang);
-        let lnd = both(&fake, first, Limits { connect: impatient().connect, ..limits() });
+        let lnd = both(&fake, first, Timeouts { connect: impatient().connect, ..limits() });
         // On a busy machine the other may need a second try within the short deadline.
         wait_for_async("a response", LIMIT, async || lnd.get_info().await).await;
         assert_eq!(used(&fake, first), 0);
@@ -91,7 +91,7 @@ async fn a_read_that_breaks_on_one_transport_is_answered_by_the_other() {
 #[tokio::test]
 async fn the_preferred_transport_is_tried_again_after_a_while() {
     let fake = usual().await;
-    let limits = Limits { retry_preferred: Duration::ZERO, ..limits() };
+    let limits = Timeouts { retry_preferred: Duration::ZERO, ..limits() };
     let lnd = both(&fake, Transport::Grpc, limits);
     fake.fail("/lnrpc.Lightning/GetInfo", 1, Fault::CutBefore);
     lnd.get_info().await.unwrap();

@@ -10,7 +10,7 @@ mod payments;
 mod reads;
 mod writes;
 
-use debal_lightning::lnd::{Certificate, Config, Limits, Lnd, Macaroon, Prefer, Transport};
+use debal_lightning::lnd::{Certificate, Config, Lnd, Macaroon, Prefer, Timeouts, Transport};
 use debal_tests::lnd_fake::{Fake, Sample, Wire, sample};
 use std::time::Duration;
 
@@ -20,14 +20,14 @@ const BOTH: [Transport; 2] = [Transport::Grpc, Transport::Rest];
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Deadlines that no healthy call meets on a busy machine, and that a hung one ends soon enough.
-fn limits() -> Limits {
+fn limits() -> Timeouts {
     let long = Duration::from_secs(60);
-    Limits { connect: long, answer: long, retry_preferred: Duration::from_secs(3_600) }
+    Timeouts { connect: long, answer: long, retry_preferred: Duration::from_secs(3_600) }
 }
 
 /// Short deadlines, for what is meant to hang.
-fn impatient() -> Limits {
-    Limits { connect: Duration::from_secs(2), answer: Duration::from_secs(2), ..limits() }
+fn impatient() -> Timeouts {
+    Timeouts { connect: Duration::from_secs(2), answer: Duration::from_secs(2), ..limits() }
 }
 
 fn wire(transport: Transport) -> Wire {
@@ -65,7 +65,7 @@ fn only_with(fake: &Fake, transport: Transport, config: Config) -> Lnd {
 }
 
 /// A client that knows both transports and prefers one.
-fn both(fake: &Fake, preferred: Transport, limits: Limits) -> Lnd {
+fn both(fake: &Fake, preferred: Transport, limits: Timeouts) -> Lnd {
     let prefer = match preferred {
         Transport::Grpc => Prefer::Grpc,
         Transport::Rest => Prefer::Rest,

@@ -189,7 +189,7 @@ fn a_restored_or_new_book_rebuilds_costs_and_sales_and_counts_nothing_twice() {
     let now_s = world.node.now_s;
     let accounts = [1, 2].map(|peer| world.account(peer));
     assert_eq!([accounts[0].unrecovered_msat, accounts[0].unsold_sat], [500_000, 1_200_000]);
-    for book in [backup, Book::default()] {
+    for book in [backup, Spending::default()] {
         world.node.book = book;
         world.pass();
         world.pass();
@@ -205,7 +205,7 @@ fn purchases_whose_ids_are_no_longer_kept_are_not_booked_again() {
         assert_eq!(world.buy(1, 500, Method::Circular), 500_000);
         world.send(1, 1_000_000, Exit::Forward { ppm: 500 });
     }
-    world.node.book = Book::default();
+    world.node.book = Spending::default();
     assert_eq!([(); 2].map(|()| world.buy(1, 500, Method::Circular)), [500_000, 0]);
 }
 

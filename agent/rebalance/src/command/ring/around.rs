@@ -4,10 +4,10 @@
 //! journaled before it is sent, and settled only if the incoming HTLC matches it.
 
 use super::circle::Circle;
-use super::limits::Limits;
+use super::limits::RingLimits;
 use super::step::timelock;
 use crate::command::output::thousands;
-use crate::engine::journal::{Entry, Journal, JournalError, Mark};
+use crate::engine::journal::{Entry, JournalError, Mark, PaymentJournal};
 use crate::engine::limits::BalanceLimits;
 use crate::engine::moves;
 use crate::engine::node::{FailureReason, Payment, SendResult};
@@ -108,7 +108,7 @@ fn classify_failure(
 
 /// Returns the route and fee for sending `sat`, or fails if they exceed the fee or CLTV limit.
 /// Called before every attempt, because members can change their policies.
-fn permitted(read: &Read, circle: &Circle, sat: u64, limits: Limits) -> Result<Price, Failure> {
+fn permitted(read: &Read, circle: &Circle, sat: u64, limits: RingLimits) -> Result<Price, Failure> {
     if let Some((_, text)) = timelock(read, circle, limits.cltv()) {
         return Err(Failure::failed("timelock", text));
     }
@@ -121,7 +121,7 @@ pub(crate) async fn probe_within(
     node: &dyn Payer,
     (read, circle): (&mut Read, &Circle),
     sat: u64,
-    limits: Limits,
+    limits: RingLimits,
 ) -> Result<Found, Failure> {
     for _ in 0..MAX_POLICY_UPDATES {
         let price = permitted(read, circle, sat, limits)?;
@@ -164,7 +164,7 @@ pub(crate) async fn widest_within(
     node: &dyn Payer,
     (read, circle): (&mut Read, &Circle),
     sat: u64,
-    limits: Limits,
+    limits: RingLimits,
 ) -> Result<u64, Failure> {
     let (mut low, mut high) = (0, sat);
     for _ in 0..MAX_PROBES {
@@ -199,7 +199,11 @@ fn pay_options(options: &Options) -> PayOptions {
     }
 }
 
-fn check_stuck_payments(journal: &Journal, read: &Read, circle: &Circle) -> Result<(), Failure> {
+fn check_stuck_payments(
+    journal: &PaymentJournal,
+    read: &Read,
+    circle: &Circle,
+) -> Result<(), Failure> {
     let stuck = StuckRoutes::new(&read.map, journal.stuck_routes());
     if circle.links.iter().filter_map(|link| link.arc).any(|arc| stuck.barred.contains(&arc)) {
         let text = "an earlier payment is stuck on this route; try again when it has failed back";
@@ -211,9 +215,9 @@ fn check_stuck_payments(journal: &Journal, read: &Read, circle: &Circle) -> Resu
 /// Journals and sends the payment around the ring. Returns its result and its fee in msat.
 pub(crate) async fn move_within(
     node: &dyn Payer,
-    journal: &mut Journal,
+    journal: &mut PaymentJournal,
     (read, circle): (&mut Read, &Circle),
-    (sat, limits): (u64, Limits),
+    (sat, limits): (u64, RingLimits),
     options: &Options,
 ) -> Result<(Found, u64), Failure> {
     check_stuck_payments(journal, read, circle)?;
@@ -296,8 +300,8 @@ pub(super) async fn opened(
     node: &dyn Payer,
     place: &std::path::Path,
     now_s: u64,
-) -> Result<Journal, Failure> {
-    let mut journal = Journal::open(place, now_s).map_err(journal_failed)?;
+) -> Result<PaymentJournal, Failure> {
+    let mut journal = PaymentJournal::open(place, now_s).map_err(journal_failed)?;
     recover(node, &mut journal, false).await.map_err(journal_failed)?;
     Ok(journal)
 }

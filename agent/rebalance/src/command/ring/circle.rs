@@ -5,7 +5,7 @@
 //! past 50 %, however often the command is repeated.
 
 use super::file::RingFile;
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::engine::pay::FINAL_CLTV_DELTA;
 use crate::failure::Failure;
 use crate::search::graph::{Arc, Hop};
@@ -142,10 +142,12 @@ impl Circle {
             return Err(Failure::invalid(text));
         }
         let Some((out, back)) = circle.ends(read) else { return Ok(circle) };
-        let over = |channel: &Channel| channel.local_sat.saturating_sub(channel.capacity_sat / 2);
-        let expected_sat = |channel: &Channel| channel.local_sat + channel.splice_in_sat();
-        let under =
-            |channel: &Channel| (channel.capacity_sat / 2).saturating_sub(expected_sat(channel));
+        let over =
+            |channel: &LocalChannel| channel.local_sat.saturating_sub(channel.capacity_sat / 2);
+        let expected_sat = |channel: &LocalChannel| channel.local_sat + channel.splice_in_sat();
+        let under = |channel: &LocalChannel| {
+            (channel.capacity_sat / 2).saturating_sub(expected_sat(channel))
+        };
         let turn = !fixed && over(back).min(under(out)) > 0;
         let (out, back) = if turn { (back, out) } else { (out, back) };
         if turn {
@@ -171,7 +173,7 @@ impl Circle {
 
     /// Returns our outgoing and our incoming channel.
     #[must_use]
-    pub fn ends<'a>(&self, read: &'a Read) -> Option<(&'a Channel, &'a Channel)> {
+    pub fn ends<'a>(&self, read: &'a Read) -> Option<(&'a LocalChannel, &'a LocalChannel)> {
         let own = |link: Option<&Link>| {
             let id = read.map.arc(link?.arc?)?.id;
             read.channels.iter().find(|channel| channel.id == id)

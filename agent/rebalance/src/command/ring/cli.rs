@@ -4,7 +4,7 @@
 //! to do first, 5 nothing moved.
 
 use super::commands::{balance, check, kept, read_node};
-use super::limits::Limits;
+use super::limits::RingLimits;
 use super::listed::{ListedMember, MemberList};
 use super::pasted::Form;
 use super::quote::RingSnapshot;
@@ -180,7 +180,7 @@ pub(super) struct Ring {
     #[arg(long, conflicts_with = "amount")]
     pub(super) to_middle: bool,
     #[command(flatten)]
-    pub(super) limits: Limits,
+    pub(super) limits: RingLimits,
     #[command(flatten)]
     pub(super) access: Access,
     /// `--max-amount` of `balance`.

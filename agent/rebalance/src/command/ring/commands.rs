@@ -6,14 +6,14 @@ use super::around::{self, Found, move_within, price, probe_within, widest_within
 use super::circle::Circle;
 use super::cli::{Paying, Ring, Shown};
 use super::file::RingFile;
-use super::limits::{Limits, UNUSUAL_PPM};
+use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::step::{Member, Step, lower_fees, members, timelock};
 use super::{keep, show};
 use crate::command::output::thousands;
 use crate::engine::Payer;
 use crate::engine::limits::{BalanceLimits, Bound};
 use crate::engine::moves;
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::RunNode;
@@ -42,7 +42,7 @@ struct RingState {
     sat: u64,
     /// The operator chose the amount.
     has_explicit_amount: bool,
-    limits: Limits,
+    limits: RingLimits,
     members: Vec<Member>,
     /// A message about a problem of the whole ring, such as its total fee.
     remark: String,
@@ -98,7 +98,7 @@ impl RingState {
     /// Whether pending HTLCs leave the balance of one of our two channels in doubt.
     fn has_large_htlcs(&self) -> bool {
         let is_in_doubt =
-            |own: &Channel| own.htlcs_sat() > own.capacity_sat / 100 * TOLERANCE_PERCENT;
+            |own: &LocalChannel| own.htlcs_sat() > own.capacity_sat / 100 * TOLERANCE_PERCENT;
         self.circle
             .ends(&self.read)
             .is_some_and(|(out, back)| is_in_doubt(out) || is_in_doubt(back))
@@ -109,7 +109,7 @@ impl RingState {
     fn balance_limits(&self) -> BalanceLimits {
         let ends = self.circle.ends(&self.read).filter(|_| !self.has_explicit_amount);
         let Some((out, back)) = ends else { return BalanceLimits::default() };
-        let bound = |channel: &Channel, local_sat: u64| Bound {
+        let bound = |channel: &LocalChannel, local_sat: u64| Bound {
             channels: vec![channel.id],
             local_sat,
             tolerance_sat: channel.capacity_sat / 100 * TOLERANCE_PERCENT,
@@ -158,8 +158,8 @@ impl RingState {
     }
 
     /// The limits for a probe: no fee limit, because a probe never settles.
-    fn probe_limits(&self) -> Limits {
-        Limits { max_ppm: Some(u64::MAX), max_fee: None, ..self.limits }
+    fn probe_limits(&self) -> RingLimits {
+        RingLimits { max_ppm: Some(u64::MAX), max_fee: None, ..self.limits }
     }
 
     /// If `found` is a liquidity failure, probes for a smaller amount that the ring can carry.

@@ -16,7 +16,7 @@ const HIGHEST_CLTV: u32 = 1_976;
 
 /// The limits of a ring payment. Where both fee limits are set, both apply.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(crate) struct Limits {
+pub(crate) struct RingLimits {
     /// Fee limit in ppm of the amount; replaces MAX_FEE of igniter.conf.
     #[arg(long, visible_alias = "max-fee-ppm", value_name = "PPM", value_parser = amount::ppm)]
     pub(super) max_ppm: Option<u64>,
@@ -29,7 +29,7 @@ pub(crate) struct Limits {
     pub(super) max_cltv: Option<u32>,
 }
 
-impl Limits {
+impl RingLimits {
     /// Applies the file's `MAX_FEE`, unless the command line has a fee limit.
     pub(super) fn or_file(self, file: &RingFile) -> Self {
         if self.has_fee_limit() { self } else { Self { max_fee: file.max_fee_sat, ..self } }

@@ -4,10 +4,10 @@ use super::circle::Circle;
 use super::cli::{Paying, Ring};
 use super::commands::balance;
 use super::file::{Listed, MOST, RingFile};
-use super::limits::{Limits, UNUSUAL_PPM};
+use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::{around, step};
 use crate::engine::Payer;
-use crate::engine::node::{Channel, Graph, Info};
+use crate::engine::node::{Info, LocalChannel, PublicGraph};
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::estimator::Beliefs;
@@ -28,9 +28,9 @@ pub struct RingSnapshot {
     /// The node.
     pub info: Info,
     /// Its channels with listed nodes.
-    pub channels: Vec<Channel>,
+    pub channels: Vec<LocalChannel>,
     /// The channels among the listed nodes.
-    pub graph: Graph,
+    pub graph: PublicGraph,
     /// The listed nodes.
     pub nodes: BTreeSet<NodeKey>,
 }
@@ -115,7 +115,7 @@ fn quote(read: &Read, route: &[NodeKey]) -> Option<RingQuote> {
 
     let members = step::members(read, &circle, amount_sat);
     let is_ready = members.iter().all(|member| member.step.is_none())
-        && step::timelock(read, &circle, Limits::default().cltv()).is_none();
+        && step::timelock(read, &circle, RingLimits::default().cltv()).is_none();
     (is_ready && amount_sat > min_sat && price.ppm <= UNUSUAL_PPM).then(|| RingQuote {
         route: members.into_iter().map(|member| member.key).collect(),
         amount_sat,
@@ -135,7 +135,7 @@ impl RingQuote {
         state: PathBuf,
         stop: Stop,
     ) -> Result<RingPaid, Failure> {
-        let limits = Limits { max_fee: Some(accepted.max_fee_sat), ..Limits::default() };
+        let limits = RingLimits { max_fee: Some(accepted.max_fee_sat), ..RingLimits::default() };
         let ring =
             Ring { limits, max_amount_sat: Some(accepted.max_amount_sat), ..Ring::default() };
         let paying = Paying { stop, state: Some(state), ..Paying::default() };

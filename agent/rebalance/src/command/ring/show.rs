@@ -7,7 +7,7 @@ use super::circle::Circle;
 use super::step::{DEFENSIVE_PPM, Member};
 pub(super) use crate::command::output::wrapped;
 use crate::command::output::{splice, thousands};
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::search::report::SplicingChannel;
 use crate::search::targets::Read;
 
@@ -35,7 +35,7 @@ pub(super) fn members(members: &[Member]) -> String {
 }
 
 /// The local balance as a percentage of the capacity, rounded down.
-pub(super) fn share(channel: &Channel) -> u64 {
+pub(super) fn share(channel: &LocalChannel) -> u64 {
     channel.local_sat.saturating_mul(100).checked_div(channel.capacity_sat).unwrap_or(0)
 }
 

@@ -1,9 +1,9 @@
 //! The action that each member must take before the ring can be balanced, as a short instruction.
 
 use super::circle::{Circle, Link};
-use super::limits::Limits;
+use super::limits::RingLimits;
 use crate::command::output::thousands;
-use crate::search::graph::{Arc, Map};
+use crate::search::graph::{Arc, RoutingGraph};
 use crate::search::routes::MAX_DELTA;
 use crate::search::targets::Read;
 use serde::Serialize;
@@ -74,7 +74,7 @@ fn htlc_amounts(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
             && sat > 0
             && out.policy.ppm < DEFENSIVE_PPM
         {
-            msat = msat.saturating_add(Map::toll_msat(into.counted, out, msat));
+            msat = msat.saturating_add(RoutingGraph::toll_msat(into.counted, out, msat));
         }
         amounts.push(msat);
     }
@@ -176,8 +176,8 @@ pub(super) fn timelock(read: &Read, circle: &Circle, limit: u32) -> Option<(usiz
     let blocks = deltas.clone().map(|(delta, _)| delta).fold(0, u32::saturating_add);
     let (delta, at) = deltas.max().filter(|_| blocks > limit)?;
     let name = Circle::name(read, &circle.links.get(at)?.from);
-    let accept =
-        Limits::cltv_for(blocks).map(|blocks| format!(" To accept it, add --max-cltv {blocks}."));
+    let accept = RingLimits::cltv_for(blocks)
+        .map(|blocks| format!(" To accept it, add --max-cltv {blocks}."));
     let text = format!(
         "The members' CLTV deltas add up to {blocks} blocks, above the limit of {limit}; a stuck \
          payment would be locked that long. {name} requires {delta}; 40 to 144 are usual.{}",

@@ -5,7 +5,7 @@ use crate::search::RunNode;
 use crate::search::options::Options;
 use crate::search::report::Report;
 use crate::search::run::{Terms, execute_ask, unix_s};
-use crate::search::targets::{Aim, Ask};
+use crate::search::targets::{Aim, NamedRequest};
 use debal_lightning::lnd::payments::{HoldInvoice, PaymentHash, Payments, allow_list};
 use debal_lightning::lnd::{Certificate, Config, Macaroon, Prefer};
 use debal_tests::lnd_fake::proto::lnrpc::{Failure, FailureCode};
@@ -26,12 +26,12 @@ fn config(fake: &Fake, macaroon: Vec<u8>) -> Config {
     Config::new(certificate, Macaroon::from_bytes(macaroon).unwrap(), Prefer::Grpc)
 }
 
-fn ask(sat: u64) -> Ask {
+fn ask(sat: u64) -> NamedRequest {
     let [from, to] = [0, 1].map(|index| vec![chan_id(index).to_string()]);
-    Ask { from, to, avoid: Vec::new(), aim: Aim::Amount(sat), max_ppm: 300 }
+    NamedRequest { from, to, avoid: Vec::new(), aim: Aim::Amount(sat), max_ppm: 300 }
 }
 
-async fn run(fake: &Fake, ask: &Ask) -> Report {
+async fn run(fake: &Fake, ask: &NamedRequest) -> Report {
     let payer = LndPayer::new(client(fake));
     rebalance(&payer, (ask, &Terms::default(), &Options::default()), || {}).await.unwrap()
 }
@@ -100,7 +100,7 @@ async fn private_and_zero_conf_channels_are_entered_by_the_alias_of_the_peer() {
             channel.zero_conf_confirmed_scid = zero_conf.unwrap_or(0);
         });
         for name in [listed_id.to_string(), channel_point(1)] {
-            let done = run(&fake, &Ask { to: vec![name], ..ask(100_000) }).await;
+            let done = run(&fake, &NamedRequest { to: vec![name], ..ask(100_000) }).await;
             assert_eq!((done.moved_sat, done.htlcs), (100_000, 1), "{private} {zero_conf:?}");
         }
     }
@@ -150,7 +150,7 @@ async fn failed_attempts_are_deleted_where_the_node_permits() {
 
 async fn rebalance(
     payer: &LndPayer,
-    job: (&Ask, &Terms, &Options),
+    job: (&NamedRequest, &Terms, &Options),
     after_attempt: impl Fn(),
 ) -> std::result::Result<crate::search::report::Report, crate::failure::Failure> {
     let on_attempt = &mut |_: &_, _: &_, _: &_| after_attempt();

@@ -4,7 +4,7 @@
 //! fees are ignored, so the result is an upper bound, slightly above the true optimum.
 
 use super::Network;
-use crate::search::graph::{Arc, Map};
+use crate::search::graph::{Arc, RoutingGraph};
 use crate::search::packing::Packing;
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ pub struct Best {
 }
 
 struct Listing<'a> {
-    map: &'a Map,
+    map: &'a RoutingGraph,
     ends: &'a [u32],
     max_ppm: i64,
     found: Vec<(Vec<u32>, i64)>,

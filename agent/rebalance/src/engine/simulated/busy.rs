@@ -1,7 +1,7 @@
 //! Makes the simulated network busy: customers pay during a run, and other nodes misbehave.
 
 use super::{HEIGHT, Inner, Network, World, key};
-use crate::engine::node::{Channel, FailureReason, OpenHtlc, Payment, SendResult};
+use crate::engine::node::{FailureReason, LocalChannel, OpenHtlc, Payment, SendResult};
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub struct SentHtlc {
     /// Whether it was sent although a pending splice did not cover it, which jams a real channel.
     pub exceeds_splice: bool,
     /// Our channels at the moment when the preimage was revealed, if it was.
-    pub channels_at_settlement: Option<Vec<Channel>>,
+    pub channels_at_settlement: Option<Vec<LocalChannel>>,
 }
 
 /// An amount that is locked in one direction of a channel.

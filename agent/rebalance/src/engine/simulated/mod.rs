@@ -17,13 +17,13 @@ pub use splicing::Splice;
 
 use crate::engine::ChannelId;
 use crate::engine::node::{
-    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, Payment,
-    PaymentStatus, SendResult,
+    Arrival, ChannelAliases, FailureReason, HopResult, Info, LocalChannel, Payment, PaymentStatus,
+    PublicGraph, SendResult,
 };
 use crate::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
 };
-use crate::search::graph::{Arc, Edge, Map, Policy};
+use crate::search::graph::{Arc, Edge, Policy, RoutingGraph};
 use async_trait::async_trait;
 use debal_types::NodeKey;
 use listing::Gossip;
@@ -92,7 +92,7 @@ pub struct Network(Shared<Inner>, Gossip);
 struct Inner {
     edges: Vec<Edge>,
     names: BTreeMap<NodeKey, String>,
-    map: Map,
+    map: RoutingGraph,
     me: NodeKey,
     world: Mutex<World>,
 }
@@ -166,7 +166,7 @@ impl Network {
             sendable.insert((id, two), b * 1_000);
         }
         let me = key("me");
-        let map = Map::new(me, &edges);
+        let map = RoutingGraph::new(me, &edges);
         let of = |arc: &Arc| sendable.get(&(arc.id, map.key(arc.from))).copied();
         let sendable = map.arcs().iter().map(|arc| of(arc).unwrap_or(0)).collect();
         let world = Mutex::new(World { sendable, ..World::default() });
@@ -181,7 +181,7 @@ impl Network {
 
     /// The channel graph, as our node sees it.
     #[must_use]
-    pub fn map(&self) -> &Map {
+    pub fn map(&self) -> &RoutingGraph {
         &self.0.map
     }
 
@@ -265,7 +265,9 @@ impl Inner {
     /// Whether the incoming HTLC covers `msat` and the node's fee for forwarding it.
     fn covers_fee(&self, (into, incoming_msat): (u32, u64), out: &Arc, msat: u64) -> bool {
         let into = self.map.arc(into);
-        into.is_some_and(|into| incoming_msat >= msat + Map::toll_msat(into.inbound, out, msat))
+        into.is_some_and(|into| {
+            incoming_msat >= msat + RoutingGraph::toll_msat(into.inbound, out, msat)
+        })
     }
 
     /// Forwards a payment hop by hop. Returns the `(direction, msat)` pairs locked, or the failure.
@@ -359,7 +361,7 @@ impl Payer for Network {
         Ok(Info { key: self.0.me, name: "me".to_owned(), height: HEIGHT })
     }
 
-    async fn channels(&self) -> Result<Vec<Channel>> {
+    async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let world = self.0.world();
         let ours = self.0.map.entering(self.0.map.me()).iter();
         let ours = ours.filter_map(|into| Some((into ^ 1, self.0.map.arc(into ^ 1)?)));
@@ -367,7 +369,7 @@ impl Payer for Network {
             let sat = |arc: u32| world.sendable.get(arc as usize).copied().unwrap_or(0) / 1_000;
             let open = world.open_htlcs(number);
             let commit_fee_sat = world.activity.htlc_commit_fee_sat * open.len() as u64;
-            let current = Channel {
+            let current = LocalChannel {
                 id: arc.id,
                 peer: self.0.map.key(arc.to),
                 name: String::new(),
@@ -385,15 +387,15 @@ impl Payer for Network {
         Ok(ours.map(channel).filter(|channel| !world.unlisted.contains(&channel.peer)).collect())
     }
 
-    async fn graph(&self) -> Result<Graph> {
+    async fn graph(&self) -> Result<PublicGraph> {
         if self.1 == Gossip::Empty {
-            return Ok(Graph::default());
+            return Ok(PublicGraph::default());
         }
 
         let world = self.0.world();
         let mut edges = self.0.edges.clone();
         edges.retain(|edge| !edge.ends.iter().any(|end| world.unlisted.contains(end)));
-        Ok(Graph { edges, names: self.0.names.clone().into_iter().collect() })
+        Ok(PublicGraph { edges, names: self.0.names.clone().into_iter().collect() })
     }
 
     async fn ready(&self) -> Result<()> {

@@ -6,7 +6,7 @@
 //! half-life.
 
 use super::Network;
-use crate::search::graph::{Arc, Map};
+use crate::search::graph::{Arc, RoutingGraph};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -232,7 +232,7 @@ impl<'a> Sender<'a> {
 }
 
 /// Builds the circular route from our node, following the channel that `next` gives for each node.
-fn route(map: &Map, next: impl Fn(u32) -> Option<u32>) -> Option<Vec<u32>> {
+fn route(map: &RoutingGraph, next: impl Fn(u32) -> Option<u32>) -> Option<Vec<u32>> {
     let (mut ways, mut node) = (Vec::new(), map.me());
     while ways.len() < map.nodes() {
         let way = next(node)?;

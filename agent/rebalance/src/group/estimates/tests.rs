@@ -1,7 +1,7 @@
 //! Three members close their ring through one of two relays, of which only the fees are known.
 
 use super::*;
-use crate::engine::node::Graph;
+use crate::engine::node::PublicGraph;
 use crate::group::{Prior, Scoring};
 use crate::search::graph::{Edge, Policy};
 use debal_learn::gnn::balances::{BINS, BalanceModel, MODEL};
@@ -17,7 +17,7 @@ const EMPTY_RELAY: [u64; 2] = [4, 5];
 const FULL_RELAY: [u64; 2] = [6, 7];
 
 /// Members 1 to 3, the gate 4, the relays 5 and 6, and the exit 7.
-fn graph() -> Graph {
+fn graph() -> PublicGraph {
     let edge = |id, ends: [u8; 2], capacity_sat: u64, rates_ppm: [u64; 2]| {
         let max_msat = capacity_sat * 900;
         let policy = |ppm| Some(Policy { ppm, delta: 80, max_msat, ..Policy::default() });
@@ -38,7 +38,7 @@ fn graph() -> Graph {
         edge(6, [4, 6], 6_000_000, [45, 600]),
         edge(7, [6, 7], 6_000_000, [45, 600]),
     ];
-    Graph { edges, names: Vec::new() }
+    PublicGraph { edges, names: Vec::new() }
 }
 
 fn summary(member: u8) -> Summary {
@@ -63,13 +63,13 @@ fn members() -> BTreeSet<NodeKey> {
     (1..=3).map(|member| NodeKey([member; 33])).collect()
 }
 
-fn leader(prior: Prior) -> Planner {
-    let mut planner = Planner::new(NodeKey([1; 33]), None).with_prior(prior);
+fn leader(prior: Prior) -> CyclePlanner {
+    let mut planner = CyclePlanner::new(NodeKey([1; 33]), None).with_prior(prior);
     planner.set_graph(&graph(), NOW_S);
     planner
 }
 
-fn first_cycle(planner: &mut Planner) -> Cycle {
+fn first_cycle(planner: &mut CyclePlanner) -> Cycle {
     let offers: BTreeMap<_, _> = members().into_iter().zip((1..).map(summary)).collect();
     for (member, summary) in &offers {
         planner.learn_summary(*member, summary, NOW_S);
@@ -81,7 +81,7 @@ fn relay_of(cycle: &Cycle) -> Vec<u64> {
     cycle.hops.iter().map(|hop| hop.channel.0).filter(|id| *id >= EMPTY_RELAY[0]).collect()
 }
 
-fn chance(planner: &Planner, channel: u64) -> f64 {
+fn chance(planner: &CyclePlanner, channel: u64) -> f64 {
     let arc = planner.network.number((channel, false)).unwrap();
     planner.beliefs.chance(planner.network.way(arc), AMOUNT_SAT, NOW_S)
 }

@@ -3,7 +3,7 @@
 //! The last tagged forwarder is served by the amount that arrives. Each earlier one is served by an
 //! extra fee for the next member, which rebates it. So no non-member is paid for a tag.
 
-use crate::search::graph::{Arc, Hop, Map};
+use crate::search::graph::{Arc, Hop, RoutingGraph};
 use debal_protocol::cycles::AmountTag;
 use debal_protocol::cycles::limits::FINAL_CLTV_DELTA;
 
@@ -18,7 +18,7 @@ pub(crate) struct Forwarder {
 }
 
 pub(crate) struct Amounts<'a> {
-    map: &'a Map,
+    map: &'a RoutingGraph,
     arcs: &'a [u32],
     arriving_msat: u64,
     /// The amount that each hop's sender gets on top of its fee.
@@ -26,7 +26,7 @@ pub(crate) struct Amounts<'a> {
 }
 
 impl<'a> Amounts<'a> {
-    pub(crate) fn new(map: &'a Map, arcs: &'a [u32], arriving_msat: u64) -> Self {
+    pub(crate) fn new(map: &'a RoutingGraph, arcs: &'a [u32], arriving_msat: u64) -> Self {
         Self { map, arcs, arriving_msat, extras_msat: vec![0; arcs.len()] }
     }
 
@@ -44,7 +44,7 @@ impl<'a> Amounts<'a> {
         let mut hops = price(&self.arcs[1..], &self.extras_msat[1..])?;
         let next = *hops.first()?;
         let second = self.map.arc(self.arcs[1])?;
-        let fee_msat = Map::toll_msat(inbound(first), second, next.amount_msat);
+        let fee_msat = RoutingGraph::toll_msat(inbound(first), second, next.amount_msat);
         let amount_msat =
             next.amount_msat.checked_add(fee_msat)?.checked_add(self.extras_msat[1])?;
         let delta = next.delta.checked_add(second.policy.delta)?;

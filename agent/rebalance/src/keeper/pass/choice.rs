@@ -1,7 +1,7 @@
 //! The quotes for each need of a pass, and the choice among them.
 
 use super::{Advisers, Assessed, Memory};
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::keeper::offers::GroupTerms;
 use crate::keeper::quote::RouteSearch;
 use crate::keeper::runner::KeeperError;
@@ -91,7 +91,7 @@ impl Chooser<'_, '_, '_> {
     /// Leaves a need to the group's cycles while they have priority, or else chooses among quotes.
     fn choose(
         &mut self,
-        channel: &Channel,
+        channel: &LocalChannel,
         need: &Need,
         mut answers: QuoteResults,
         assessment: &mut Assessment,

@@ -12,7 +12,7 @@ pub use own_records::{Deletion, OwnRecords, SentHtlc};
 pub use round::{Round, run_round};
 
 use crate::RoutingHistory;
-use crate::engine::node::{Channel, HopResult};
+use crate::engine::node::{HopResult, LocalChannel};
 use crate::keeper::advice::Advisor;
 use crate::keeper::book::Pending;
 use crate::keeper::capacity::CapacityReading;
@@ -36,7 +36,7 @@ use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::{Curves, RefillCosts};
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::{
-    Book, Method, Need, Outcome, PROPOSAL_TTL_S, Policy, Proposal, Quote, Reason, Spent,
+    Method, Need, Outcome, PROPOSAL_TTL_S, Policy, Proposal, Quote, Reason, Spending, Spent,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -166,13 +166,13 @@ struct Context<'a> {
     terms: &'a Terms,
     policy: Arc<Policy>,
     advisor: Arc<Advisor>,
-    book: Book,
+    book: Spending,
     channel_ids: ChannelIds,
 }
 
 /// The reasons for a pass's decisions, for reports to the operator.
 struct Explanation {
-    verdicts: Vec<(Channel, Verdict)>,
+    verdicts: Vec<(LocalChannel, Verdict)>,
     details: BTreeMap<u64, VerdictDetails>,
     requests: Vec<AnsweredRequest>,
     capacity: CapacityReading,
@@ -183,14 +183,14 @@ struct Explanation {
 
 /// A channel with its need, and the pass's decision for it.
 struct Assessed<'a> {
-    channel: &'a Channel,
+    channel: &'a LocalChannel,
     assessment: Assessment,
     need: Option<Need>,
 }
 
 impl Assessed<'_> {
     /// The channel's entries in [`Explanation::verdicts`] and [`Explanation::details`].
-    fn split(self) -> ((Channel, Verdict), (u64, VerdictDetails)) {
+    fn split(self) -> ((LocalChannel, Verdict), (u64, VerdictDetails)) {
         let Assessment { verdict, details } = self.assessment;
         ((self.channel.clone(), verdict), (self.channel.id, details))
     }
@@ -339,7 +339,7 @@ fn assess_all<'a>(survey: &Survey<'a>) -> Vec<Assessed<'a>> {
 
 /// Withholds all offers while the payback limit is unknown. While rebate fees have overdrawn the
 /// limit, only loans are offered, since their rebates have a separate limit.
-fn withhold_offers_if_unsafe(inputs: &mut Inputs<'_>, book: &Book, policy: &Policy) {
+fn withhold_offers_if_unsafe(inputs: &mut Inputs<'_>, book: &Spending, policy: &Policy) {
     let Some(group) = &mut inputs.group else { return };
     let now_s = inputs.node.now_s;
 
@@ -375,7 +375,12 @@ fn use_new_policies(state: &mut NodeState, fees: &FeePolicies) {
 }
 
 /// For the fee learner: each channel's highest rebalancing cost in ppm, by the node's channel id.
-fn rebalance_costs(state: &NodeState, book: &Book, ids: &ChannelIds, since_s: u64) -> RefillCosts {
+fn rebalance_costs(
+    state: &NodeState,
+    book: &Spending,
+    ids: &ChannelIds,
+    since_s: u64,
+) -> RefillCosts {
     let cost = |channel: &debal_fees::state::Channel| {
         let ppm = book.highest_paid_ppm(ids.current(channel.chan_id), since_s);
         (channel.chan_id, u32::try_from(ppm).unwrap_or(u32::MAX))
@@ -410,7 +415,7 @@ fn use_current_ids(inputs: &mut Inputs<'_>, curves: &mut Curves, ids: &ChannelId
 
 /// Releases the fee reservations for group cycles that have expired, or whose channel is not in
 /// `expected`.
-fn release_cycles(book: &mut Book, expected: &BTreeSet<u64>, now_s: u64) {
+fn release_cycles(book: &mut Spending, expected: &BTreeSet<u64>, now_s: u64) {
     let cycles: Vec<_> = book.reservations().filter(|held| held.method == Method::Cycle).collect();
     for held in cycles {
         let expired = held.at_s.saturating_add(PROPOSAL_TTL_S) <= now_s;

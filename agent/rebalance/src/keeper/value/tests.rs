@@ -5,7 +5,7 @@ mod finite;
 mod loops;
 mod own_payments;
 
-use crate::engine::node::{Channel, Graph, Info};
+use crate::engine::node::{Info, LocalChannel, PublicGraph};
 use crate::keeper::advice::Advisor;
 use crate::keeper::config::{Mode, Terms};
 use crate::keeper::offers::{Bidding, GroupTerms};
@@ -16,7 +16,7 @@ use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::{NodeState, Options, Rules};
 use debal_learn::needs::{MODEL, NeedModel};
 use debal_liquidity::{
-    Book, ChannelSettings, Method, Need, Policy, Quote, Source, Thresholds, choose,
+    ChannelSettings, Method, Need, Policy, Quote, Source, Spending, Thresholds, choose,
 };
 use debal_protocol::cycles::{Offer, Tiers};
 use debal_types::NodeKey;
@@ -83,7 +83,7 @@ struct TestNode {
     paid_ppm: Option<u64>,
     /// The inbound fee discount on every channel.
     discount_ppm: i64,
-    book: Book,
+    book: Spending,
     /// A fixed demand, for tests that change balances. The state has no balance history, so an
     /// estimate from it would change with the balances.
     demand: Option<Arc<NodeDemand>>,
@@ -115,7 +115,7 @@ impl TestNode {
             earlier_sales_sat: 0,
             paid_ppm: None,
             discount_ppm: 0,
-            book: Book::default(),
+            book: Spending::default(),
             demand: None,
         }
     }
@@ -169,7 +169,7 @@ impl TestNode {
     }
 
     fn snapshot(&self) -> NodeSnapshot {
-        let channel = |(index, channel): (usize, &TestChannel)| Channel {
+        let channel = |(index, channel): (usize, &TestChannel)| LocalChannel {
             id: self.id(index),
             peer: NodeKey([if self.parallel { 0 } else { index as u8 }; 33]),
             name: String::new(),
@@ -185,7 +185,7 @@ impl TestNode {
         NodeSnapshot {
             info: Info { key: NodeKey([9; 33]), name: String::new(), height: HEIGHT },
             channels: self.channels.iter().enumerate().map(channel).collect(),
-            graph: Graph::default(),
+            graph: PublicGraph::default(),
             now_s: NOW_S,
         }
     }
@@ -230,7 +230,7 @@ impl TestNode {
             ..GroupTerms::default()
         };
         let offers = bidding.offers(&survey, &terms, &needs);
-        let verdict = |channel: &Channel| (channel.clone(), survey.assess(channel).0.verdict);
+        let verdict = |channel: &LocalChannel| (channel.clone(), survey.assess(channel).0.verdict);
         let channels: Vec<_> = snapshot.channels.iter().map(verdict).collect();
         let decisions =
             Decisions { channels: &channels, proposals: &[], asks_ppm: BTreeMap::new() };
@@ -266,7 +266,7 @@ impl TestNode {
 /// The amount of every rebalance in the property test; fixed, so that balances recur.
 const STEP_SAT: u64 = CAPACITY_SAT / 40;
 
-fn highest_own_price(survey: &Survey<'_>, need: &Need, source: &Channel) -> Option<u64> {
+fn highest_own_price(survey: &Survey<'_>, need: &Need, source: &LocalChannel) -> Option<u64> {
     let source = survey.state_of(source);
     if survey.spare_for(need, &source) < STEP_SAT {
         return None;

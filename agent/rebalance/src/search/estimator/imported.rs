@@ -6,7 +6,7 @@
 use super::history::{KEPT_S, Range};
 use super::{Beliefs, FADE_S, MAX_BOUNDS, Way};
 use crate::engine::node::{HopResult, ResultOf};
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl Imported {
 }
 
 /// The remote channel directions that match each node pair or channel in `results`.
-fn directions(map: &Map, results: &[&HopResult]) -> HashMap<ResultOf, Vec<Way>> {
+fn directions(map: &RoutingGraph, results: &[&HopResult]) -> HashMap<ResultOf, Vec<Way>> {
     let mut found: HashMap<ResultOf, Vec<Way>> =
         results.iter().map(|result| (result.of, Vec::new())).collect();
     for (number, arc) in (0..).zip(map.arcs()) {
@@ -62,7 +62,7 @@ fn directions(map: &Map, results: &[&HopResult]) -> HashMap<ResultOf, Vec<Way>> 
 impl Beliefs {
     /// Loads the newest [`MAX_BOUNDS`] results of the node's payment history, replacing any earlier
     /// import. They reveal whom the operator pays, so a group's planner must not call this.
-    pub fn import(&mut self, map: &Map, results: &[HopResult], now_s: u64) {
+    pub fn import(&mut self, map: &RoutingGraph, results: &[HopResult], now_s: u64) {
         let is_recent = |result: &&HopResult| now_s < result.at_s.saturating_add(KEPT_S);
         let mut results: Vec<&HopResult> = results.iter().filter(is_recent).collect();
         // Newest first. Within one second a failure counts as newer, so it overrides a success.
@@ -95,7 +95,7 @@ mod tests {
     const PAIR: ResultOf = ResultOf::Pair { from: NodeKey([1; 33]), to: NodeKey([2; 33]) };
 
     /// A triangle of our node 0 and the nodes 1 and 2, with these channels between the two.
-    fn map(ids: &[u64]) -> Map {
+    fn map(ids: &[u64]) -> RoutingGraph {
         let policy = Some(Policy { max_msat: 990_000_000, ..Policy::default() });
         let edge = |id, ends: [u8; 2]| Edge {
             id,
@@ -104,13 +104,13 @@ mod tests {
             policies: [policy; 2],
         };
         let between = ids.iter().map(|id| edge(*id, [1, 2]));
-        Map::new(
+        RoutingGraph::new(
             NodeKey([0; 33]),
             &between.chain([edge(1, [0, 1]), edge(2, [0, 2])]).collect::<Vec<_>>(),
         )
     }
 
-    fn relative_chance(map: &Map, results: &[HopResult], way: Way) -> f64 {
+    fn relative_chance(map: &RoutingGraph, results: &[HopResult], way: Way) -> f64 {
         let mut beliefs = Beliefs::default();
         let unknown = beliefs.chance(way, 200_000, NOW_S);
         beliefs.import(map, results, NOW_S);

@@ -3,7 +3,7 @@
 use super::Way;
 use super::scores::Losses;
 use super::shape::Shape;
-use crate::search::graph::Map;
+use crate::search::graph::RoutingGraph;
 use debal_learn::gnn::balances::{BalanceModel, Bimodal, Distribution, Known, Topology};
 use debal_learn::gnn::{Channel, Fee, Graph};
 use std::cmp::Ordering;
@@ -40,7 +40,7 @@ pub struct ModelGraph {
 impl ModelGraph {
     /// Builds the GNN's input from the channels of `map` that can be part of a route.
     #[must_use]
-    pub fn new(map: &Map) -> Self {
+    pub fn new(map: &RoutingGraph) -> Self {
         let enabled =
             |pair: &&[crate::search::graph::Arc; 2]| pair.iter().any(|arc| !arc.policy.disabled);
         let pairs = || map.arcs().as_chunks::<2>().0.iter().filter(enabled);

@@ -219,7 +219,7 @@ mod tests {
     use super::super::tests::{WAY, range};
     use super::super::{ModelGraph, Stored};
     use super::*;
-    use crate::search::graph::{Edge, Map, Policy};
+    use crate::search::graph::{Edge, Policy, RoutingGraph};
     use debal_types::NodeKey;
 
     const NOW_S: u64 = 1_000_000;
@@ -262,7 +262,7 @@ mod tests {
             ],
             policies: [policy(10), policy(900)],
         };
-        let map = Map::new(NodeKey([0; 33]), &(0..1_000).map(edge).collect::<Vec<_>>());
+        let map = RoutingGraph::new(NodeKey([0; 33]), &(0..1_000).map(edge).collect::<Vec<_>>());
         let own: Vec<(Way, u64)> = (900..1_000).map(|id| (way(id), local_sat)).collect();
         let mut beliefs = Beliefs::default();
         beliefs.estimate(&ModelGraph::new(&map), Prior::Model, &own, NOW_S);

@@ -2,7 +2,7 @@
 
 use super::{Report, RunResult};
 use crate::engine::Payer;
-use crate::engine::node::{Channel, OpenHtlc};
+use crate::engine::node::{LocalChannel, OpenHtlc};
 use crate::engine::pay::read_channels;
 use crate::engine::stop::Stop;
 use crate::search::targets::Read;
@@ -32,7 +32,7 @@ pub(crate) struct SplicingChannel {
 }
 
 impl SplicingChannel {
-    pub(crate) fn of(read: &Read, channel: &Channel) -> Option<Self> {
+    pub(crate) fn of(read: &Read, channel: &LocalChannel) -> Option<Self> {
         Some(Self {
             splice: channel.splice?,
             channel: ChannelId(channel.id).to_string(),
@@ -65,7 +65,7 @@ impl FinalReport {
         stop: &Stop,
     ) -> Self {
         let RunResult { report, open_payments, may_be_held: needs_another_run, .. } = result;
-        let splices = |channels: &[Channel]| -> Vec<_> {
+        let splices = |channels: &[LocalChannel]| -> Vec<_> {
             channels.iter().filter_map(|channel| SplicingChannel::of(read, channel)).collect()
         };
         if report.dry_run {
@@ -94,7 +94,7 @@ impl FinalReport {
             tokio::time::sleep(SETTLING_INTERVAL).await;
         }
 
-        let balance = |channel: &Channel| FinalBalance {
+        let balance = |channel: &LocalChannel| FinalBalance {
             channel: ChannelId(channel.id).to_string(),
             local_sat: channel.local_sat,
         };

@@ -12,7 +12,7 @@ mod verify;
 
 use super::RunNode;
 use crate::engine::cln::hex;
-use crate::engine::journal::{Entry, Journal, JournalError, Mark};
+use crate::engine::journal::{Entry, JournalError, Mark, PaymentJournal};
 use crate::engine::limits::BalanceLimits;
 use crate::engine::moves;
 use crate::engine::pay::{FINAL_CLTV_DELTA, Order, PayOptions, pay};
@@ -21,7 +21,7 @@ use crate::engine::stop::Stop;
 use crate::engine::{Outcome, PaymentHash, Preimage, Resolution};
 use crate::search::estimator::Beliefs;
 use crate::search::fee_limits::FeeLimits;
-use crate::search::graph::{Hop, Map};
+use crate::search::graph::{Hop, RoutingGraph};
 use crate::search::report::RunOutcome;
 use crate::search::routes::{MAX_DELTA, Route};
 use crate::search::selection::{Board, Choice, End, Past, Sight, Weights, Wish};
@@ -42,7 +42,7 @@ const SETTLING: Duration = Duration::from_millis(700);
 
 /// The limits on a run's total routing fees; `None` is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Budget {
+pub struct FeeAllowance {
     /// The fee budget of this run.
     pub run_msat: Option<u64>,
     /// The fee budget of all runs within a day.
@@ -52,7 +52,7 @@ pub struct Budget {
 /// A payment attempt and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Try {
-    /// The route, as indices into [`Map::arcs`].
+    /// The route, as indices into [`RoutingGraph::arcs`].
     pub ways: Vec<u32>,
     /// The amount to deliver, excluding fees.
     pub sat: u64,
@@ -85,13 +85,13 @@ struct InFlight {
 #[derive(Clone, Debug, Default)]
 pub struct Start {
     /// The channel graph.
-    pub map: Map,
+    pub map: RoutingGraph,
     /// The liquidity estimates.
     pub beliefs: Beliefs,
     /// The source and target channels, and the amounts to move.
     pub wish: Wish,
     /// The fee budget.
-    pub budget: Budget,
+    pub budget: FeeAllowance,
     /// The channel directions that are excluded from routes.
     pub barred: BTreeSet<u32>,
     /// The tuning parameters of route selection.
@@ -124,8 +124,8 @@ pub(crate) struct Rules {
 pub struct Session<'a> {
     /// The paying node; `None` in a dry run that only has a snapshot.
     node: Option<RunNode<'a>>,
-    journal: &'a mut Journal,
-    on_attempt: &'a mut dyn FnMut(&Map, &Try),
+    journal: &'a mut PaymentJournal,
+    on_attempt: &'a mut dyn FnMut(&RoutingGraph, &Try),
     /// The current graph, liquidity estimates and remaining amounts.
     pub now: Start,
     began: Instant,
@@ -179,8 +179,8 @@ impl<'a> Session<'a> {
     /// Creates a session, which calls `on_attempt` at the end of each payment.
     pub fn on(
         node: Option<RunNode<'a>>,
-        journal: &'a mut Journal,
-        on_attempt: &'a mut dyn FnMut(&Map, &Try),
+        journal: &'a mut PaymentJournal,
+        on_attempt: &'a mut dyn FnMut(&RoutingGraph, &Try),
         start: Start,
     ) -> Self {
         let mut session = Self {
@@ -397,7 +397,7 @@ impl<'a> Session<'a> {
 
     /// The remaining fee budget; `None` if it is unlimited.
     fn left_msat(&self) -> Option<u64> {
-        let Budget { run_msat, day_msat } = self.now.budget;
+        let FeeAllowance { run_msat, day_msat } = self.now.budget;
         let run = run_msat.map(|most| most.saturating_sub(self.spent_msat));
         let today = || self.journal.day_msat(self.now_s()).saturating_add(self.dry_run_fees_msat);
         let day = day_msat.map(|most| most.saturating_sub(today()));

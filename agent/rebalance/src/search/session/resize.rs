@@ -2,7 +2,7 @@
 
 use super::Session;
 use crate::engine::limits::{Breach, net_of_fee};
-use crate::engine::node::Channel;
+use crate::engine::node::LocalChannel;
 use crate::engine::pay::read_channels;
 use crate::search::report::Cause;
 use crate::search::selection::{Choice, End};
@@ -54,7 +54,7 @@ impl Session<'_> {
         self.stale = true;
     }
 
-    fn resize_channel(&mut self, end: &mut End, limit: Breach, channels: Option<&[Channel]>) {
+    fn resize_channel(&mut self, end: &mut End, limit: Breach, channels: Option<&[LocalChannel]>) {
         let room_sat = channels.map_or(end.most_sat, |channels| self.fit(*end, limit, channels));
 
         let superseded = self.resizing.superseded_parts.get(&end.arc).copied().unwrap_or(0);
@@ -70,7 +70,7 @@ impl Session<'_> {
     }
 
     /// The part of a channel's remaining amount that its limits and its liquidity still allow.
-    fn fit(&mut self, end: End, limit: Breach, channels: &[Channel]) -> u64 {
+    fn fit(&mut self, end: End, limit: Breach, channels: &[LocalChannel]) -> u64 {
         let id = self.now.map.arc(end.arc).map(|arc| arc.id);
         let Some(channel) = channels.iter().find(|channel| Some(channel.id) == id) else {
             return 0;

@@ -2,7 +2,7 @@
 
 use super::{Mode, NOW, World, keeper, pass, terms};
 use debal_rebalance::engine::Resolution;
-use debal_rebalance::engine::node::{FailureReason, Graph};
+use debal_rebalance::engine::node::{FailureReason, PublicGraph};
 use debal_rebalance::engine::payer::{Payer, PayerError, Result};
 use debal_rebalance::keeper::graph::PlanningGroup;
 use debal_rebalance::search::GraphSource;
@@ -24,7 +24,7 @@ pub(super) struct Gossip {
 }
 
 impl Gossip {
-    pub(super) fn whole(&self, graph: Graph) -> Result<Graph> {
+    pub(super) fn whole(&self, graph: PublicGraph) -> Result<PublicGraph> {
         if self.fails_whole { Err(PayerError::no_response("timeout")) } else { Ok(graph) }
     }
 

@@ -4,13 +4,13 @@
 mod balance;
 
 use super::payback::{LIMIT_MSAT, limit};
-use super::{Keeper, Mode, NOW, NodeDemand, Past, StateSource, World, keeper, terms};
+use super::{LiquidityManager, Mode, NOW, NodeDemand, Past, StateSource, World, keeper, terms};
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::payback::Scope;
 use debal_liquidity::{ChannelSettings, Method, Policy, Proposal};
 use debal_protocol::cycles::{Offer, Tiers};
-use debal_rebalance::engine::node::{Channel, Graph};
+use debal_rebalance::engine::node::{LocalChannel, PublicGraph};
 use debal_rebalance::keeper::payback::cycle_room;
 use debal_rebalance::keeper::preview::{OfferPreview, ProspectiveGroup};
 use debal_rebalance::keeper::{GroupOffers, GroupTerms};
@@ -44,7 +44,7 @@ impl StateSource for Member<'_> {
     fn prospective_group(&mut self, _: &NodeState) -> Option<ProspectiveGroup> {
         Some(ProspectiveGroup { terms: self.terms.clone(), mode: self.prospective_mode? })
     }
-    fn offer(&mut self, offers: GroupOffers, _: Option<&Graph>) {
+    fn offer(&mut self, offers: GroupOffers, _: Option<&PublicGraph>) {
         self.offers = offers;
     }
 }
@@ -67,12 +67,12 @@ impl<'a> Member<'a> {
     }
 
     /// One pass; after an epoch's plans if `planned`.
-    async fn pass(&mut self, keeper: &mut Keeper<'_>, planned: bool) -> Vec<Proposal> {
+    async fn pass(&mut self, keeper: &mut LiquidityManager<'_>, planned: bool) -> Vec<Proposal> {
         self.terms.planned = if planned { self.offers.bidding.clone() } else { BTreeSet::new() };
         keeper.plan(self, NOW).await.unwrap()
     }
 
-    fn offer_for(&self, channel: &Channel) -> Option<&Offer> {
+    fn offer_for(&self, channel: &LocalChannel) -> Option<&Offer> {
         self.offers.peers.get(&channel.peer)
     }
 }

@@ -17,15 +17,15 @@ use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::{NodeState, Options, Rules};
 use debal_liquidity::{ChannelSettings, Method, Policy, Proposal, Spent};
 use debal_rebalance::engine::node::{
-    Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
-    SendResult,
+    Arrival, ChannelAliases, HopResult, Info, LocalChannel, OpenHtlc, Payment, PaymentStatus,
+    PublicGraph, SendResult,
 };
 use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
 };
 use debal_rebalance::engine::simulated::{Network, read};
 use debal_rebalance::keeper::{
-    ApprovalQueue, Book, Keeper, Mode, StateSource, Terms,
+    ApprovalQueue, LiquidityManager, Mode, SpendingFile, StateSource, Terms,
     runner::{Event, Last},
 };
 use debal_rebalance::search::graph::Edge;
@@ -114,7 +114,7 @@ impl World {
     }
 
     /// The only channel with a peer.
-    async fn with(&self, name: &str) -> Channel {
+    async fn with(&self, name: &str) -> LocalChannel {
         let names = self.network.graph().await.unwrap().names;
         let (key, _) = names.into_iter().find(|(_, known)| known == name).unwrap();
         let channels = self.network.channels().await.unwrap();
@@ -127,7 +127,7 @@ impl Payer for World {
     async fn info(&self) -> Result<Info> {
         self.network.info().await
     }
-    async fn channels(&self) -> Result<Vec<Channel>> {
+    async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let mut channels = self.network.channels().await?;
         channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.hangs));
         if *self.rival.lock().unwrap() == Rival::Pending {
@@ -141,7 +141,7 @@ impl Payer for World {
     fn is_graph_syncing(&self) -> bool {
         self.gossip.lock().unwrap().is_syncing
     }
-    async fn graph(&self) -> Result<Graph> {
+    async fn graph(&self) -> Result<PublicGraph> {
         self.graph_reads.fetch_add(1, Ordering::Relaxed);
         let mut graph = self.network.graph().await?;
         graph.edges.retain(|edge| edge.id != self.unlisted.load(Ordering::Relaxed));
@@ -266,33 +266,36 @@ impl StateSource for Past<'_> {
 type Heard = Rc<RefCell<Vec<Event>>>;
 
 /// A keeper over a directory, and what it says.
-fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (Keeper<'a>, Heard) {
-    let approvals = Arc::new(ApprovalQueue::new(terms, Book::open(directory).unwrap()));
+fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (LiquidityManager<'a>, Heard) {
+    let approvals = Arc::new(ApprovalQueue::new(terms, SpendingFile::open(directory).unwrap()));
     let heard = Heard::default();
     let hears = Rc::clone(&heard);
     let tell = Box::new(move |news| hears.borrow_mut().push(news));
     let state = Some(directory.to_owned());
-    (Keeper { approvals, node: world, state, tell, graph_s: 0, last: Last::default() }, heard)
+    (
+        LiquidityManager { approvals, node: world, state, tell, graph_s: 0, last: Last::default() },
+        heard,
+    )
 }
 
-async fn pass(keeper: &mut Keeper<'_>, world: &World, now_s: u64) -> Vec<Proposal> {
+async fn pass(keeper: &mut LiquidityManager<'_>, world: &World, now_s: u64) -> Vec<Proposal> {
     let mut source = Past { world };
     let mut proposals = keeper.plan(&mut source, now_s).await.unwrap();
     proposals.retain(|proposal| proposal.quote.method == Method::Circular);
     proposals
 }
 
-async fn why(keeper: &Keeper<'_>, world: &World, peer: &str) -> Value {
+async fn why(keeper: &LiquidityManager<'_>, world: &World, peer: &str) -> Value {
     json!(keeper.approvals.explain(ChannelId(world.with(peer).await.id)).unwrap())
 }
 
 /// The fees that count in the hour and in the day before `now_s`.
-fn spent(keeper: &Keeper<'_>, now_s: u64) -> Spent {
+fn spent(keeper: &LiquidityManager<'_>, now_s: u64) -> Spent {
     keeper.approvals.book(|book| book.read().spent(now_s))
 }
 
 /// The time for which a rebalance cannot be reversed.
-fn reverse_cooldown_s(keeper: &Keeper<'_>, proposal: &Proposal, now_s: u64) -> u64 {
+fn reverse_cooldown_s(keeper: &LiquidityManager<'_>, proposal: &Proposal, now_s: u64) -> u64 {
     let reverse = (proposal.need.channel, proposal.quote.source_id());
     keeper
         .approvals
@@ -467,13 +470,13 @@ async fn channels_that_no_way_leads_to_do_not_keep_another_from_being_priced() {
     assert_eq!([found.quote.source.unwrap().alias, found.need.alias], ["hub", "z"]);
 }
 
-fn change_policy(keeper: &Keeper<'_>, change: impl FnOnce(&mut Policy)) {
+fn change_policy(keeper: &LiquidityManager<'_>, change: impl FnOnce(&mut Policy)) {
     let mut policy = Policy::clone(&keeper.approvals.policy());
     change(&mut policy);
     keeper.approvals.set_policy(policy);
 }
 
-fn set(keeper: &Keeper<'_>, channel: u64, change: impl FnOnce(&mut ChannelSettings)) {
+fn set(keeper: &LiquidityManager<'_>, channel: u64, change: impl FnOnce(&mut ChannelSettings)) {
     let mut settings = ChannelSettings::default();
     change(&mut settings);
     change_policy(keeper, |policy| _ = policy.settings.insert_channel(channel, settings));

@@ -5,10 +5,10 @@ use debal_fees::state::{Forward, Policy};
 use debal_fees::{NodeState, Options, Rules};
 use debal_learn::needs::{MODEL, NeedModel};
 use debal_liquidity::{Method, Need, Outcome, Proposal, Quote, Reason, Source};
-use debal_rebalance::engine::node::{Channel, Graph, Info};
+use debal_rebalance::engine::node::{Info, LocalChannel, PublicGraph};
 use debal_rebalance::keeper::NodeSnapshot;
 use debal_rebalance::keeper::pass::{Advisers, Inputs, Memory};
-use debal_rebalance::keeper::{Advisor, ApprovalQueue, Book, Terms};
+use debal_rebalance::keeper::{Advisor, ApprovalQueue, SpendingFile, Terms};
 use debal_types::NodeKey;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -49,7 +49,7 @@ impl Node {
     }
 
     fn look(&self, now_s: u64) -> NodeSnapshot {
-        let channel = |(id, local_sat): (u64, u64)| Channel {
+        let channel = |(id, local_sat): (u64, u64)| LocalChannel {
             id,
             peer: NodeKey([u8::from(id == TARGET); 33]),
             name: String::new(),
@@ -66,7 +66,7 @@ impl Node {
         NodeSnapshot {
             info,
             channels: self.balances().map(channel).into(),
-            graph: Graph::default(),
+            graph: PublicGraph::default(),
             now_s,
         }
     }
@@ -133,7 +133,7 @@ async fn a_neighbour_that_pays_in_a_circle_gains_no_more_than_the_payback_limit(
     let mut worst_msat = 0;
     for seed in 0..24 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let queue = ApprovalQueue::new(Terms::DEFAULT, Book::default());
+        let queue = ApprovalQueue::new(Terms::DEFAULT, SpendingFile::default());
         queue.set_policy(Terms::default_policy());
         if rng.random() {
             queue.set_advisor(Advisor::deciding(NeedModel::read(MODEL).unwrap()));

@@ -1,6 +1,6 @@
 //! The payback limit in whole passes, and the words for a rebalance that loses money.
 
-use super::{DAY_S, Heard, Keeper, Mode, NOW, Terms, World};
+use super::{DAY_S, Heard, LiquidityManager, Mode, NOW, Terms, World};
 use super::{change_policy, keeper, pass, set, terms, why};
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use serde_json::json;
@@ -9,20 +9,20 @@ use std::time::Duration;
 
 pub(super) const LIMIT_MSAT: u64 = 20_000;
 
-pub(super) fn limit(keeper: &Keeper<'_>, scope: Scope) {
+pub(super) fn limit(keeper: &LiquidityManager<'_>, scope: Scope) {
     change_policy(keeper, |policy| {
         policy.payback = PaybackLimits::new(scope, LIMIT_MSAT, 3 * LIMIT_MSAT);
     });
 }
 
-fn limited<'a>(world: &'a World, scope: Scope, directory: &Path) -> (Keeper<'a>, Heard) {
+fn limited<'a>(world: &'a World, scope: Scope, directory: &Path) -> (LiquidityManager<'a>, Heard) {
     let (keeper, events) = keeper(world, terms(Mode::Act), directory);
     limit(&keeper, scope);
     (keeper, events)
 }
 
 /// Runs a pass and its best payment, and returns the fee.
-async fn rebalance(keeper: &mut Keeper<'_>, world: &World, now_s: u64) -> u64 {
+async fn rebalance(keeper: &mut LiquidityManager<'_>, world: &World, now_s: u64) -> u64 {
     let mut source = super::Past { world };
     match keeper.plan(&mut source, now_s).await.unwrap().first() {
         Some(best) => keeper.pay_circular(best, now_s).await.unwrap().fee_msat,

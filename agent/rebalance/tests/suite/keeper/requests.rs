@@ -4,14 +4,14 @@ use super::*;
 use debal_liquidity::{Request, Thresholds};
 use std::time::Duration;
 
-fn set_thresholds(keeper: &Keeper<'_>, kappa_ppm: u32, serves_requests: bool) {
+fn set_thresholds(keeper: &LiquidityManager<'_>, kappa_ppm: u32, serves_requests: bool) {
     let mut policy = Policy::clone(&keeper.approvals.policy());
     policy.thresholds = Thresholds::new(kappa_ppm, 200_000, Duration::ZERO);
     policy.serves_requests = serves_requests;
     keeper.approvals.set_policy(policy);
 }
 
-fn answer(keeper: &Keeper<'_>, request: Request) -> Option<String> {
+fn answer(keeper: &LiquidityManager<'_>, request: Request) -> Option<String> {
     let requests = keeper.approvals.requests();
     requests.iter().find(|answered| answered.request == request).map(|answered| answered.text())
 }

@@ -6,7 +6,7 @@ use debal_liquidity::ChannelSettings;
 use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::Network;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 
 /// Options in which the channel on this line of the network has settings of its own.
 fn with_channel(line: u64, change: fn(&mut ChannelSettings)) -> Options {
@@ -20,11 +20,15 @@ fn with_channel(line: u64, change: fn(&mut ChannelSettings)) -> Options {
 async fn a_closed_channel_is_skipped_but_never_widens_the_run() {
     let gone = format!("400x1x0 {}", "02".repeat(33));
     let not_gone = words(&format!("!{}", gone.replace(' ', " !")));
-    let ask = Ask { avoid: words(&gone), from: not_gone, to: words("400x1x0 p1"), ..half(300) };
+    let ask =
+        NamedRequest { avoid: words(&gone), from: not_gone, to: words("400x1x0 p1"), ..half(300) };
     let done = run(&Network::new(&star(2, 0)), &ask, &Terms::default()).await;
     assert!(moved_to(&done, "p0") == 0 && moved_to(&done, "p1") > 330_000, "{done:?}");
     // An unknown name may be a typo, or a peer that has renamed itself.
-    for ask in [Ask { to: words(&gone), ..half(300) }, Ask { avoid: words("hubb"), ..half(300) }] {
+    for ask in [
+        NamedRequest { to: words(&gone), ..half(300) },
+        NamedRequest { avoid: words("hubb"), ..half(300) },
+    ] {
         let network = Network::new(&star(2, 0));
         let refused = rebalance(&network, &ask, &Terms::default(), &mut |_, _, _| {}).await;
         assert_eq!((refused.unwrap_err().code, network.attempts()), (3, 0));
@@ -42,7 +46,7 @@ async fn settings_keep_channels_out_even_when_they_are_named() {
         let (network, options) = (Network::new(&star(2, 0)), with_channel(2, change));
         let done = run_with(&network, &half(300), &options).await;
         assert!(moved_to(&done, "p0") == 0 && moved_to(&done, "p1") > 330_000, "{done:?}");
-        let (ask, terms) = (Ask { to: words("p0"), ..half(300) }, Terms::default());
+        let (ask, terms) = (NamedRequest { to: words("p0"), ..half(300) }, Terms::default());
         let named = rebalance_at(&network, &ask, &terms, &options, 1, &mut |_, _, _| {}).await;
         assert_eq!(named.unwrap_err().code, 3);
     }
@@ -52,7 +56,7 @@ async fn settings_keep_channels_out_even_when_they_are_named() {
 
 #[tokio::test(start_paused = true)]
 async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
-    let fixed = Ask {
+    let fixed = NamedRequest {
         from: words("hub"),
         to: words("p0"),
         aim: Aim::Amount(90_000),

@@ -11,8 +11,8 @@ use crate::{rebalance, rebalance_at};
 use async_trait::async_trait;
 use debal_rebalance::engine::ChannelId;
 use debal_rebalance::engine::node::{
-    Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
-    SendResult,
+    Arrival, ChannelAliases, HopResult, Info, LocalChannel, OpenHtlc, Payment, PaymentStatus,
+    PublicGraph, SendResult,
 };
 use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
@@ -21,8 +21,8 @@ use debal_rebalance::engine::simulated::{Best, Line, Network, best, read};
 use debal_rebalance::search::graph::Edge;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::session::Budget;
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::session::FeeAllowance;
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_rebalance::{Options, Stop};
 use debal_rebalance::{engine, search};
 use debal_types::NodeKey;
@@ -38,15 +38,15 @@ fn first() -> Network {
     networks().swap_remove(0).1
 }
 
-fn half(max_ppm: u64) -> Ask {
-    Ask { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm }
+fn half(max_ppm: u64) -> NamedRequest {
+    NamedRequest { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm }
 }
 
-async fn run(node: &dyn Payer, ask: &Ask, terms: &Terms) -> Report {
+async fn run(node: &dyn Payer, ask: &NamedRequest, terms: &Terms) -> Report {
     rebalance(node, ask, terms, &mut |_, _, _| {}).await.unwrap()
 }
 
-async fn run_with(node: &dyn Payer, ask: &Ask, options: &Options) -> Report {
+async fn run_with(node: &dyn Payer, ask: &NamedRequest, options: &Options) -> Report {
     rebalance_at(node, ask, &Terms::default(), options, 1, &mut |_, _, _| {}).await.unwrap()
 }
 
@@ -78,7 +78,7 @@ async fn optimum(network: &Network, max_ppm: u64) -> Best {
     let map = network.map();
     let ends = |pays: bool| -> Vec<(u32, u64)> {
         let of = channels.iter().filter(|one| pays == (one.local_sat * 2 > one.capacity_sat));
-        let end = |one: &Channel| {
+        let end = |one: &LocalChannel| {
             let out = map.leaving(one.id, map.me()).unwrap();
             (if pays { out } else { out ^ 1 }, (one.capacity_sat / 2).abs_diff(one.local_sat))
         };
@@ -128,7 +128,7 @@ async fn who_is_excepted_on_one_side_still_serves_on_the_other() {
         rows.map(|row| row.channel.clone()).collect()
     };
     let (pays, paid) = (ends(&all, "pays")[0].clone(), ends(&all, "is paid")[0].clone());
-    let ask = Ask { from: vec![format!("!{pays}"), format!("!{paid}")], ..half(300) };
+    let ask = NamedRequest { from: vec![format!("!{pays}"), format!("!{paid}")], ..half(300) };
     let less = run(&network, &ask, &terms).await;
     assert!(!ends(&less, "pays").contains(&pays), "{less:?}");
     assert_eq!(ends(&less, "is paid"), ends(&all, "is paid"));
@@ -137,8 +137,10 @@ async fn who_is_excepted_on_one_side_still_serves_on_the_other() {
 #[tokio::test(start_paused = true)]
 async fn a_budget_is_never_exceeded_and_the_reason_says_so() {
     let state = tempfile::tempdir().unwrap();
-    let budget =
-        |run_msat, day_msat| Terms { budget: Budget { run_msat, day_msat }, ..at(state.path()) };
+    let budget = |run_msat, day_msat| Terms {
+        budget: FeeAllowance { run_msat, day_msat },
+        ..at(state.path())
+    };
     let network = first();
     let done = run(&network, &half(1_000), &budget(Some(500_000), None)).await;
     assert!((1..=500_000).contains(&done.fee_msat), "{}", done.fee_msat);
@@ -156,8 +158,13 @@ async fn a_budget_is_never_exceeded_and_the_reason_says_so() {
 async fn named_peers_only_pay_and_are_paid_and_avoided_ones_are_not_on_the_way() {
     let network = first();
     let aim = Aim::Amount(400_000);
-    let ask =
-        Ask { from: words("gus"), to: words("fay"), avoid: words("kim"), aim, max_ppm: 2_000 };
+    let ask = NamedRequest {
+        from: words("gus"),
+        to: words("fay"),
+        avoid: words("kim"),
+        aim,
+        max_ppm: 2_000,
+    };
     let done = run(&network, &ask, &Terms::default()).await;
     assert_eq!((done.wished_sat, done.moved_sat), (400_000, 400_000), "{done:?}");
     for one in &done.payments {
@@ -165,7 +172,7 @@ async fn named_peers_only_pay_and_are_paid_and_avoided_ones_are_not_on_the_way()
         assert_eq!(one.via.last().unwrap(), "fay");
         assert!(!one.via.contains(&"kim".to_owned()));
     }
-    let nobody = Ask { from: words("bob"), ..half(300) };
+    let nobody = NamedRequest { from: words("bob"), ..half(300) };
     let refused = rebalance(&network, &nobody, &Terms::default(), &mut |_, _, _| {}).await;
     assert_eq!(refused.unwrap_err().code, 3);
 }
@@ -173,12 +180,12 @@ async fn named_peers_only_pay_and_are_paid_and_avoided_ones_are_not_on_the_way()
 #[tokio::test(start_paused = true)]
 async fn a_limit_that_is_too_low_is_answered_with_the_one_that_is_needed() {
     let network = first();
-    let ask = Ask { to: vec!["eve".to_owned()], ..half(10) };
+    let ask = NamedRequest { to: vec!["eve".to_owned()], ..half(10) };
     let done = run(&network, &ask, &Terms::default()).await;
     let reason = done.channels.iter().find_map(|row| row.reason.clone()).unwrap();
     let needs = reason.needs_ppm.unwrap();
     assert!(reason.text.contains(&format!("needs {needs} ppm, you allow 10")), "{reason:?}");
-    let ask = Ask { to: vec!["eve".to_owned()], ..half(needs) };
+    let ask = NamedRequest { to: vec!["eve".to_owned()], ..half(needs) };
     let done = run(&network, &ask, &Terms::default()).await;
     assert!(done.htlcs > 0, "{done:?}");
 }
@@ -207,7 +214,7 @@ async fn a_way_with_a_fixed_fee_is_used_at_amounts_that_pay_for_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_small_amount_that_is_asked_for_is_moved() {
-    let ask = Ask { aim: Aim::Amount(500), ..half(300) };
+    let ask = NamedRequest { aim: Aim::Amount(500), ..half(300) };
     assert_eq!(run(&Network::new(&star(1, 0)), &ask, &Terms::default()).await.moved_sat, 500);
 }
 
@@ -274,12 +281,12 @@ impl Payer for Wrong {
     async fn info(&self) -> Result<Info> {
         self.network.info().await
     }
-    async fn channels(&self) -> Result<Vec<Channel>> {
+    async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let mut channels = self.network.channels().await?;
         channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.hangs));
         Ok(channels)
     }
-    async fn graph(&self) -> Result<Graph> {
+    async fn graph(&self) -> Result<PublicGraph> {
         self.network.graph().await
     }
     async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
@@ -343,7 +350,7 @@ async fn what_a_crash_leaves_open_is_ended_by_the_next_run() {
     assert!(cut.is_err());
     assert_ne!(balances(&node.network).await, before, "an HTLC is held");
     node.dies = false;
-    let nothing = Ask { avoid: vec!["me".to_owned()], ..half(300) };
+    let nothing = NamedRequest { avoid: vec!["me".to_owned()], ..half(300) };
     let done = run(&node, &nothing, &terms).await;
     assert_eq!((done.ended_before, done.htlcs), (1, 0), "{done:?}");
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -418,7 +425,7 @@ struct CountingSource(std::sync::atomic::AtomicUsize);
 
 #[async_trait]
 impl search::GraphSource for CountingSource {
-    async fn graph(&self, node: &dyn engine::Payer, _: u64) -> engine::payer::Result<Graph> {
+    async fn graph(&self, node: &dyn engine::Payer, _: u64) -> engine::payer::Result<PublicGraph> {
         node.graph().await
     }
 

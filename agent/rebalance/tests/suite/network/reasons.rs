@@ -5,7 +5,7 @@ use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{Line, Network, read};
 use debal_rebalance::search::report::{Reason, Report};
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 
 /// We have 95 % towards ada and 5 % towards bob. Both charge this base fee and rate.
 fn triangle(base_msat: u64, ppm: u64) -> Vec<Line> {
@@ -17,7 +17,7 @@ fn triangle(base_msat: u64, ppm: u64) -> Vec<Line> {
     read(&text).swap_remove(0).1
 }
 
-async fn plan(lines: &[Line], ask: &Ask) -> Report {
+async fn plan(lines: &[Line], ask: &NamedRequest) -> Report {
     run(&Network::new(lines), ask, &Terms { dry_run: true, ..Terms::default() }).await
 }
 
@@ -30,7 +30,8 @@ async fn the_needed_limit_is_the_smallest_that_moves_the_amount() {
     assert_eq!(reason(&plan(&triangle(0, 50), &half(20)).await).needs_ppm, Some(101));
     for (base_msat, ppm) in [(0, 50), (0, 777), (1_000, 50), (1_000, 499), (25_000, 15)] {
         for aim in [Aim::Share(50), Aim::Amount(300_000), Aim::Amount(7_000)] {
-            let (lines, ask) = (triangle(base_msat, ppm), |max_ppm| Ask { aim, ..half(max_ppm) });
+            let (lines, ask) =
+                (triangle(base_msat, ppm), |max_ppm| NamedRequest { aim, ..half(max_ppm) });
             let needs = reason(&plan(&lines, &ask(20)).await).needs_ppm.unwrap();
             let done = run(&Network::new(&lines), &ask(needs), &Terms::default()).await;
             assert_eq!(done.moved_sat, done.wished_sat, "{base_msat} {ppm} {aim:?}: {done:?}");
@@ -46,7 +47,7 @@ async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
     let done = run(&Network::new(&lines), &half(300), &Terms::default()).await;
     assert_eq!(done.moved_sat, 900_000, "{done:?}");
     lines[2].policies[0].max_msat = 5_000_000;
-    let ask = Ask { aim: Aim::Amount(60_000), ..half(300) };
+    let ask = NamedRequest { aim: Aim::Amount(60_000), ..half(300) };
     let refused = plan(&lines, &ask).await;
     let text = &reason(&refused).text;
     assert!(text.starts_with("bob allows HTLCs of at most 5,000 sat"), "{text}");
@@ -60,9 +61,9 @@ async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
 #[tokio::test(start_paused = true)]
 async fn a_policy_or_an_option_that_rules_a_channel_out_is_named() {
     let mut lines = triangle(0, 50);
-    let avoided = plan(&lines, &Ask { avoid: words("bob"), ..half(300) }).await;
+    let avoided = plan(&lines, &NamedRequest { avoid: words("bob"), ..half(300) }).await;
     assert!(reason(&avoided).text.contains("--avoid"), "{avoided:?}");
-    let no_source = plan(&lines, &Ask { avoid: words("101x1x0"), ..half(300) }).await;
+    let no_source = plan(&lines, &NamedRequest { avoid: words("101x1x0"), ..half(300) }).await;
     assert!(reason(&no_source).text.contains("--avoid"), "{no_source:?}");
     lines[2].policies[0].min_msat = 1_000_000_000;
     assert!(reason(&plan(&lines, &half(300)).await).text.contains("minimum HTLC of 1,000,000 sat"));
@@ -74,7 +75,8 @@ async fn a_policy_or_an_option_that_rules_a_channel_out_is_named() {
 async fn draining_a_channel_that_nothing_takes_from_is_not_a_success() {
     let mut lines = triangle(0, 50);
     lines[2].local_sat = 1_000_000;
-    let done = plan(&lines, &Ask { from: words("ada"), aim: Aim::Share(20), ..half(300) }).await;
+    let done =
+        plan(&lines, &NamedRequest { from: words("ada"), aim: Aim::Share(20), ..half(300) }).await;
     assert_eq!((done.wished_sat, done.moved_sat, reason(&done).code), (2_997_000, 0, "no_target"));
 }
 

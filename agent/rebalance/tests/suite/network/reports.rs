@@ -7,7 +7,7 @@ use debal_rebalance::engine::simulated::{Network, read};
 use debal_rebalance::search::estimator::{Beliefs, Way, Witness};
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_rebalance::{engine::journal, engine::moves};
 use debal_types::NodeKey;
 use tempfile::TempDir;
@@ -59,7 +59,7 @@ impl Fork {
     }
 
     async fn rebalance(&self, max_ppm: u64, dry_run: bool) -> Report {
-        let ask = Ask { aim: Aim::Amount(1_000_000), ..half(max_ppm) };
+        let ask = NamedRequest { aim: Aim::Amount(1_000_000), ..half(max_ppm) };
         let terms = Terms { dry_run, ..at(self.state.path()) };
         rebalance_at(&self.network, &ask, &terms, &Options::default(), NOW_S, &mut |_, _, _| {})
             .await

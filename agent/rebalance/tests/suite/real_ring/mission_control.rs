@@ -7,7 +7,7 @@ use debal_lightning::lnd::{Config, Prefer};
 use debal_rebalance::engine::lnd::LndPayer;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_test_support::needs;
 use debal_tests::lnd_lab::{Lab, programs};
 use serde_json::Value;
@@ -21,7 +21,7 @@ fn run(lab: &Lab, keys: &[String], methods: &[&str], prefer: Prefer, dry_run: bo
     let grants: Vec<String> = methods.iter().map(|name| format!("uri:{name}")).collect();
     let grants: Vec<&str> = grants.iter().map(String::as_str).collect();
     let config = Config { prefer, ..lab.config(0, &grants) };
-    let ask = Ask {
+    let ask = NamedRequest {
         from: vec![keys[1].clone()],
         to: vec![keys[2].clone()],
         avoid: Vec::new(),

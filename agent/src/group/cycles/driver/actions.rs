@@ -21,7 +21,7 @@ use debal_protocol::cycles::{
 };
 use debal_rebalance::engine::Preimage;
 use debal_rebalance::engine::pay::Order;
-use debal_rebalance::group::Planner;
+use debal_rebalance::group::CyclePlanner;
 use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_rebalance::search::graph::Hop;
 use debal_types::{ChannelId, Now};
@@ -312,7 +312,7 @@ struct Payment {
 }
 
 /// Plans one round, on the planner's thread.
-fn plan_round(planner: &mut Planner, request: &PlanRequest, now_s: u64) -> Planned {
+fn plan_round(planner: &mut CyclePlanner, request: &PlanRequest, now_s: u64) -> Planned {
     // Without randomness amounts may repeat, which members refuse.
     let entropy = getrandom::u64().unwrap_or(now_s);
     let cycles = planner.plan_request(request, entropy, now_s);

@@ -24,12 +24,12 @@ pub(crate) enum Error {
 
 /// The journal on disk. Its first record creates it, so that an agent which never joins a group has
 /// none.
-pub(crate) struct Journal {
+pub(crate) struct CycleJournal {
     path: PathBuf,
     open: Option<debal_store::Journal>,
 }
 
-impl Journal {
+impl CycleJournal {
     /// The journal and the member that it describes. The member learns its own key on joining.
     pub(crate) fn open(path: PathBuf, credit: CreditLimits) -> Result<(Self, Member), Error> {
         let mut journal = Self { path, open: None };

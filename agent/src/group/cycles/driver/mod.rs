@@ -23,7 +23,7 @@ mod service;
 mod spans;
 
 pub use interceptor::intercept_messages;
-pub(super) use journal::Journal;
+pub(super) use journal::CycleJournal;
 pub(super) use reports::Reports;
 
 use super::invalid;
@@ -32,14 +32,14 @@ use crate::config::ConfigError;
 use crate::liquidity::Context;
 use crate::supervisor::Task;
 use debal_protocol::cycles::Input;
-use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::node::PublicGraph;
 use rebate_channels::RebateChannels;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 
 enum Command {
     /// The manager has made new offers; with the graph, if it has read it anew.
-    Pass(Option<Graph>),
+    Pass(Option<PublicGraph>),
     Operator(Input, oneshot::Sender<()>),
 }
 
@@ -54,7 +54,7 @@ impl Driver {
         Context { node, store, feed, supervisor, .. }: &Context,
         policy: Arc<CyclePolicy>,
         reports: Reports,
-        journal: Journal,
+        journal: CycleJournal,
     ) -> Result<Self, ConfigError> {
         let parts = service::Parts {
             policy,
@@ -79,7 +79,7 @@ impl Driver {
     }
 
     /// Wakes the driver for the manager's new offers, with the graph if the pass has read it anew.
-    pub(super) fn notify_pass(&self, graph: Option<Graph>) {
+    pub(super) fn notify_pass(&self, graph: Option<PublicGraph>) {
         // The service drains this queue at once unless it has ended.
         let _ = self.commands.try_send(Command::Pass(graph));
     }

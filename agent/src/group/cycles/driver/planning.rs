@@ -8,8 +8,10 @@ use crate::clock;
 use crate::supervisor::{Supervisor, Task};
 use debal_protocol::cycles::lending::Lending;
 use debal_protocol::cycles::{Attempt, Cycle, Outcome, PlanRequest, RefusedChannels, Summary};
-use debal_rebalance::engine::node::Graph;
-use debal_rebalance::group::{Calibration, EmptyPlan, IndexedGraph, Limit, Planner, PrivateGraph};
+use debal_rebalance::engine::node::PublicGraph;
+use debal_rebalance::group::{
+    Calibration, CyclePlanner, EmptyPlan, IndexedGraph, Limit, PrivateGraph,
+};
 use debal_rebalance::search::graph::{Edge, Hop};
 use debal_types::{ChannelId, NodeKey};
 use futures::stream::{self, StreamExt};
@@ -51,7 +53,7 @@ struct Indexed {
 /// One group's planner on the thread.
 pub(super) struct Worker {
     pub(super) me: NodeKey,
-    pub(super) planner: Planner,
+    pub(super) planner: CyclePlanner,
     jobs: mpsc::Receiver<Job>,
     graph: watch::Receiver<NodeGraph>,
     private: watch::Receiver<Arc<PrivateGraph>>,
@@ -83,7 +85,7 @@ impl Planning {
         Self { workers, graph: watch::Sender::default() }
     }
 
-    pub(super) fn add(&self, me: NodeKey, planner: Planner) -> GroupPlanner {
+    pub(super) fn add(&self, me: NodeKey, planner: CyclePlanner) -> GroupPlanner {
         let (jobs, queue) = mpsc::channel(QUEUE);
         let private = watch::Sender::default();
         let worker = Worker {
@@ -101,7 +103,7 @@ impl Planning {
     }
 
     /// Takes the node's announced channels, and its graph if that was read anew.
-    pub(super) fn set_graph(&self, graph: Option<Graph>, public: BTreeSet<u64>) {
+    pub(super) fn set_graph(&self, graph: Option<PublicGraph>, public: BTreeSet<u64>) {
         self.graph.send_if_modified(|known| {
             if graph.is_none() && *known.public == public {
                 return false;
@@ -109,7 +111,7 @@ impl Planning {
 
             known.version += 1;
             known.public = Arc::new(public);
-            if let Some(Graph { edges, names }) = graph {
+            if let Some(PublicGraph { edges, names }) = graph {
                 let aliases = names.into_iter();
                 known.aliases = Arc::new(aliases.collect());
                 known.edges = Arc::new(edges);
@@ -280,7 +282,7 @@ impl Worker {
         let is_public = |edge: &&Edge| !edge.ends.contains(&me) || public.contains(&edge.id);
 
         let edges = edges.iter().filter(is_public).cloned().chain(private.edges()).collect();
-        IndexedGraph::new(&Graph { edges, ..Graph::default() })
+        IndexedGraph::new(&PublicGraph { edges, ..PublicGraph::default() })
     }
 
     pub(super) fn sync(&mut self, foreign: &BTreeSet<NodeKey>, now_s: u64) -> Calibration {

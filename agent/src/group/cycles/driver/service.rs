@@ -2,7 +2,7 @@
 
 use super::actions::{AfterPoll, Continuation};
 use super::group_service::GroupService;
-use super::journal::{self, Journal};
+use super::journal::{self, CycleJournal};
 use super::link_events::{LinkEvent, LinkEvents};
 use super::node::{CheckedStatement, Lightning};
 use super::node_calls::NodeCalls;
@@ -21,7 +21,7 @@ use crate::node::NodeClient;
 use crate::supervisor::{self, Supervisor};
 use debal_protocol::cycles::{CycleId, GroupId, Input, Message, NodeState, PaymentHash, Task};
 use debal_rebalance::engine::Payer;
-use debal_rebalance::group::Planner;
+use debal_rebalance::group::CyclePlanner;
 use debal_rebalance::keeper::graph::GraphCache;
 use debal_types::NodeKey;
 use futures::future::LocalBoxFuture;
@@ -45,7 +45,7 @@ pub(super) struct Parts {
     pub(super) payer: Box<dyn Payer>,
     pub(super) node: NodeClient,
     pub(super) directory: PathBuf,
-    pub(super) journal: Journal,
+    pub(super) journal: CycleJournal,
     pub(super) rebate_channels: RebateChannels,
     pub(super) feed: Feed,
     pub(super) supervisor: Supervisor,
@@ -84,7 +84,7 @@ pub(super) struct Service<'a> {
     pub(super) graph: &'a GraphCache,
     pub(super) node: Lightning<'a>,
     directory: PathBuf,
-    pub(super) journal: Journal,
+    pub(super) journal: CycleJournal,
     feed: Feed,
     supervisor: Supervisor,
     pub(super) groups: BTreeMap<GroupId, GroupService<'a>>,
@@ -263,7 +263,7 @@ impl<'a> Service<'a> {
             report(&self.feed, "settings_problem", text);
         });
 
-        let planner = Planner::new(me, Some(&self.directory))
+        let planner = CyclePlanner::new(me, Some(&self.directory))
             .with_prior(config.prior)
             .with_scoring(scoring)
             .with_inbound_fees(self.node.payer.sees_inbound_fees());

@@ -3,7 +3,7 @@
 use super::{CyclePolicy, State};
 use crate::clock;
 use crate::group::cycles::{DAY_MS, HOUR_MS};
-use debal_liquidity::{Book, Method, Policy, Spent};
+use debal_liquidity::{Method, Policy, Spending, Spent};
 use debal_protocol::cycles::{Conditions, GroupId, Input, Member, Step};
 use debal_rebalance::keeper::payback;
 use std::collections::BTreeSet;
@@ -43,7 +43,7 @@ impl CyclePolicy {
         };
         self.approvals.book(|book| {
             let mut state = self.state();
-            let mirror = |book: &mut debal_rebalance::keeper::Book, state: &State| {
+            let mirror = |book: &mut debal_rebalance::keeper::SpendingFile, state: &State| {
                 let spent = spent(&state.member, now_ms);
                 // A book that cannot be written allows nothing.
                 book.update(|book| {
@@ -88,7 +88,7 @@ fn spent(member: &Member, now_ms: u64) -> Spent {
 }
 
 /// The budget available to cycles, and the channels that other methods are rebalancing.
-fn allowance(book: &Book, policy: &Policy, now_s: u64) -> (u64, BTreeSet<u64>) {
+fn allowance(book: &Spending, policy: &Policy, now_s: u64) -> (u64, BTreeSet<u64>) {
     // An approved price is set aside for cycles, so it does not count against them.
     let mut others = book.clone();
     let (approved, refilling): (Vec<_>, Vec<_>) =

@@ -7,7 +7,7 @@ use super::CyclePolicy;
 use crate::group::cycles::groups::List;
 use crate::group::link::GroupLink;
 use debal_liquidity::{Goal, Method, Origin, Policy, Proposal};
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -164,8 +164,8 @@ fn missing_sat(side_sat: u64, capacity_sat: u64, theta_sat: u64) -> Option<u64> 
 }
 
 /// The amount that a proposal's source or target needs; `None` if it can wait.
-fn needed_sat(channel: &Channel, proposal: &Proposal, policy: &Policy) -> Option<u64> {
-    let Channel { capacity_sat, local_sat, .. } = *channel;
+fn needed_sat(channel: &LocalChannel, proposal: &Proposal, policy: &Policy) -> Option<u64> {
+    let LocalChannel { capacity_sat, local_sat, .. } = *channel;
     let is_target = channel.id == proposal.need.channel;
     let settings = policy.settings.channel(channel.id, &channel.peer);
     // A target that the operator has set is met in full.
@@ -280,7 +280,7 @@ impl CyclePolicy {
         let list = List::of(link, &self.groups.rings());
         let mut channels = self.own_channels(&Vec::from_iter(left_s.keys().copied()));
         channels.retain(|channel| link.payment_rank().is_some() && list.contains(channel.peer));
-        let pause = |channel: &Channel| Pause {
+        let pause = |channel: &LocalChannel| Pause {
             ring: link.clone(),
             peer: channel.peer,
             left_s: left_s[&channel.id],
@@ -303,7 +303,7 @@ impl CyclePolicy {
     }
 
     /// Our channels with these ids, as of the last pass.
-    pub(super) fn own_channels(&self, ids: &[u64]) -> Vec<Channel> {
+    pub(super) fn own_channels(&self, ids: &[u64]) -> Vec<LocalChannel> {
         let found = self.approvals.picture(|pass| {
             let channels = pass.channels.iter().map(|(channel, _)| channel);
             channels.filter(|channel| ids.contains(&channel.id)).cloned().collect()

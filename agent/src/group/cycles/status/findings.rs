@@ -15,7 +15,7 @@ use crate::group::status::list;
 use debal_liquidity::status::RingCause;
 use debal_liquidity::{Goal, Mode};
 use debal_protocol::group::list::FORMING_MS;
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::group::EmptyPlan;
 use debal_rebalance::keeper::survey::channel_state;
 use debal_types::{ChannelId, NodeKey};
@@ -41,7 +41,7 @@ pub(super) struct RingView<'a> {
     /// The members and the listed nodes.
     pub(super) nodes: BTreeSet<NodeKey>,
     /// Our channels with `nodes`.
-    pub(super) channels: Vec<Channel>,
+    pub(super) channels: Vec<LocalChannel>,
     /// Our node's key; `None` before the first pass.
     pub(super) me: Option<NodeKey>,
     lends: bool,
@@ -395,7 +395,8 @@ impl<'a> RingView<'a> {
     }
 
     fn delay(&self) -> Finding {
-        let share = |own: &&Channel| own.local_sat.saturating_mul(100) / own.capacity_sat.max(1);
+        let share =
+            |own: &&LocalChannel| own.local_sat.saturating_mul(100) / own.capacity_sat.max(1);
         let emptiest = self.channels.iter().min_by_key(share);
         if let Some((reason, channel)) = self.missing_agents().zip(emptiest) {
             let why = format!("debal why {}", ChannelId(channel.id));

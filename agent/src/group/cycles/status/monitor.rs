@@ -16,7 +16,7 @@ use crate::{clock, task};
 use debal_liquidity::status::{
     RingCause, RingPayment, RingState, RingVerdict, RingWeek, partner_message,
 };
-use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::ring::{RingQuote, RingSnapshot};
 use debal_text::shell_word;
 use std::collections::BTreeMap;
@@ -262,7 +262,7 @@ impl Status {
             self.group_record(group.view.id).lock().network.note_graph(pairs);
         }
 
-        let graph = Graph { edges, names: Vec::new() };
+        let graph = PublicGraph { edges, names: Vec::new() };
         let snapshot = RingSnapshot { info, channels: ring.channels, graph, nodes };
         let quote = needs_quote.then(|| snapshot.quote(now_ms / 1_000)).flatten();
         let payment = quote.as_ref().and_then(|quote| payment(directory, &ring.role.label, quote));

@@ -58,7 +58,8 @@ impl Status {
             .policy
             .approvals
             .picture(|pass| pass.channels.iter().map(|(own, _)| own.clone()).collect());
-        let channels: Vec<debal_rebalance::engine::node::Channel> = channels.unwrap_or_default();
+        let channels: Vec<debal_rebalance::engine::node::LocalChannel> =
+            channels.unwrap_or_default();
         let summary = state.lock().published.clone().unwrap_or_default();
         let urgency = state.lock().participant.own_urgency(summary.epoch).cloned();
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
@@ -69,7 +70,7 @@ impl Status {
         // The summary can still name a channel whose sharing has ended.
         let private_names = self.records().known_names.clone();
         let disclosures = state.lock().private().disclosures.clone();
-        let published_id = |own: &debal_rebalance::engine::node::Channel| {
+        let published_id = |own: &debal_rebalance::engine::node::LocalChannel| {
             private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
         };
         let step = 100 / u64::from(BUCKETS);

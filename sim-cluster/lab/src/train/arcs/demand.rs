@@ -70,7 +70,7 @@ fn network(rng: &mut ChaCha8Rng) -> Network {
         name: String::new(),
         arcs,
         leaving,
-        graph: debal_rebalance::engine::node::Graph::default(),
+        graph: debal_rebalance::engine::node::PublicGraph::default(),
     }
 }
 

@@ -11,7 +11,7 @@ use super::{Arm, Job};
 use crate::train::Error;
 use crate::train::fees::learned_rules;
 use crate::train::group::announced_limits::{AnnouncedLimits, LimitRule};
-use crate::train::group::manager::{LiquidityManager, Quotes};
+use crate::train::group::manager::{Quotes, SimulatedAgent};
 use crate::train::group::run::Run;
 use crate::train::group::tally::Tally;
 use crate::train::group::world::{World, channel, key};
@@ -22,7 +22,7 @@ use debal_learn::needs::NeedModel;
 use debal_plan::topology::random::stream;
 use debal_protocol::cycles::limits::KEPT_TURNS;
 use debal_protocol::cycles::{Cycle, Outcome};
-use debal_rebalance::group::{Planner, Prior};
+use debal_rebalance::group::{CyclePlanner, Prior};
 use debal_rebalance::keeper::Advisor;
 use rand::seq::SliceRandom;
 use std::collections::BTreeSet;
@@ -181,14 +181,14 @@ impl Simulation<'_> {
         now_s + STEP_S == self.scenario.scale.measured_s()
     }
 
-    fn managers(&self, world: &World<'_>) -> Result<Vec<LiquidityManager>, Error> {
+    fn managers(&self, world: &World<'_>) -> Result<Vec<SimulatedAgent>, Error> {
         let Job { arm, experiment, small_members, has_payback_limit, .. } = self.job;
         let manager = |(place, node): (usize, &usize)| {
             let abstains = arm.is_for_large_members() && small_members.contains(&place);
             let rules = arm.learning_start().filter(|_| !abstains).map(learned_rules);
             let rules = rules.as_deref().unwrap_or(FIXED_FEES);
             let policy = experiment.policy(has_payback_limit);
-            LiquidityManager::new(
+            SimulatedAgent::new(
                 world,
                 *node,
                 policy,
@@ -267,7 +267,7 @@ impl Simulation<'_> {
     fn alone(&mut self, world: &mut World<'_>) -> Result<(), Error> {
         let mut managers = self.managers(world)?;
         let blank = blank(world, Prior::Model);
-        let mut planners: Vec<Planner> =
+        let mut planners: Vec<CyclePlanner> =
             world.members.iter().map(|node| blank.fork(key(*node))).collect();
         for now_s in steps(self.span_s()) {
             for manager in managers.iter_mut().filter(|_| self.sets_fees(now_s)) {
@@ -318,7 +318,7 @@ impl Simulation<'_> {
 
     fn pass(
         &self,
-        run: &mut Run<'_, LiquidityManager>,
+        run: &mut Run<'_, SimulatedAgent>,
         place: usize,
         quotes: Quotes,
     ) -> Result<(), Error> {
@@ -331,7 +331,7 @@ impl Simulation<'_> {
     /// tried their routes, they have no quotes left, and bid the full value in one more epoch.
     fn round(
         &mut self,
-        run: &mut Run<'_, LiquidityManager>,
+        run: &mut Run<'_, SimulatedAgent>,
         due: &[usize],
         step_s: u64,
     ) -> Result<(), Error> {

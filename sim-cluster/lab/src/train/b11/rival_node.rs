@@ -5,9 +5,9 @@ use super::world::{STEP_S, is_due};
 use crate::train::group::history::History;
 use crate::train::group::world::{Arc, Network, World, channel};
 use debal_fees::state::{FailedForward, Forward};
-use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::engine::simulated;
-use debal_rebalance::search::graph::{self, Edge, Map};
+use debal_rebalance::search::graph::{self, Edge, RoutingGraph};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,12 +56,12 @@ fn world(network: &simulated::Network, rates: &FeeRates) -> World<'static> {
     let local_msat =
         balances.map(|(sendable_msat, arc)| sendable_msat + arc.reserve_msat).collect();
     let edges = map.arcs().as_chunks().0.iter().map(|directions| edge(map, directions)).collect();
-    let graph = Graph { edges, names: Vec::new() };
+    let graph = PublicGraph { edges, names: Vec::new() };
     let network = Cow::Owned(Network { name: String::new(), arcs, leaving, graph });
     World { network, members: vec![me], local_msat }
 }
 
-fn edge(map: &Map, [there, back]: &[graph::Arc; 2]) -> Edge {
+fn edge(map: &RoutingGraph, [there, back]: &[graph::Arc; 2]) -> Edge {
     Edge {
         id: there.id,
         capacity_sat: there.capacity_sat,
@@ -71,7 +71,7 @@ fn edge(map: &Map, [there, back]: &[graph::Arc; 2]) -> Edge {
 }
 
 /// The records with the channel ids of B11.
-fn history(map: &Map, forwards: &[Forward], failed: &[FailedForward]) -> History {
+fn history(map: &RoutingGraph, forwards: &[Forward], failed: &[FailedForward]) -> History {
     let id =
         |own_id: u64| map.leaving(own_id, map.me()).map_or(u64::MAX, |arc| channel(arc as usize).0);
     let mut history = History::default();

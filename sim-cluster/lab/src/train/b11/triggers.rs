@@ -18,7 +18,7 @@ fn requests(world: &World<'_>, node: usize) -> Vec<Request> {
     let state = |number: &usize| {
         let arc = &world.network.arcs[*number];
         let local_sat = world.local_sat(*number);
-        ChannelState::new(channel(*number).0, key(arc.to).into(), arc.capacity_sat, local_sat)
+        ChannelState::new(channel(*number).0, key(arc.to), arc.capacity_sat, local_sat)
     };
     let channels: Vec<ChannelState> = world.network.leaving[node].iter().map(state).collect();
     // Tau is no longer than one step, so a forecast could start no pass earlier.

@@ -22,13 +22,13 @@ use debal_protocol::cycles::participant::PassReading;
 use debal_protocol::cycles::{
     Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
 };
-use debal_rebalance::engine::node::{Channel, Graph, Info};
-use debal_rebalance::group::Planner;
+use debal_rebalance::engine::node::{Info, LocalChannel, PublicGraph};
+use debal_rebalance::group::CyclePlanner;
 use debal_rebalance::keeper::NodeSnapshot;
 use debal_rebalance::keeper::lending::Partners;
 use debal_rebalance::keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory};
 use debal_rebalance::keeper::{
-    Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTerms, payback,
+    Advisor, ApprovalQueue, BookError, GroupOffers, GroupTerms, SpendingFile, payback,
 };
 use debal_types::{Bounded, ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,7 +112,7 @@ impl LoneOffers {
     }
 }
 
-pub(crate) struct LiquidityManager {
+pub(crate) struct SimulatedAgent {
     pub(crate) node: usize,
     /// The other members, under the goal `balance`.
     pub(crate) partners: Partners,
@@ -135,7 +135,7 @@ pub(crate) struct LiquidityManager {
     passed_s: u64,
 }
 
-impl LiquidityManager {
+impl SimulatedAgent {
     pub(crate) fn new(
         world: &World<'_>,
         node: usize,
@@ -144,7 +144,7 @@ impl LiquidityManager {
         rules: &str,
         tuning: Tuning,
     ) -> Result<Self, Error> {
-        let queue = ApprovalQueue::new(TERMS, Book::default());
+        let queue = ApprovalQueue::new(TERMS, SpendingFile::default());
         queue.set_policy(policy);
         queue.set_advisor(advisor);
         let channels = world.network.leaving[node].iter().map(|number| {
@@ -177,9 +177,9 @@ impl LiquidityManager {
     }
 
     fn snapshot(&self, world: &World<'_>, now_s: u64) -> NodeSnapshot {
-        let channels = world.network.leaving[self.node].iter().map(|number| Channel {
+        let channels = world.network.leaving[self.node].iter().map(|number| LocalChannel {
             id: channel(*number).0,
-            peer: key(world.network.arcs[*number].to).into(),
+            peer: key(world.network.arcs[*number].to),
             name: String::new(),
             capacity_sat: world.network.arcs[*number].capacity_sat,
             local_sat: world.local_sat(*number),
@@ -190,8 +190,8 @@ impl LiquidityManager {
             htlcs: Vec::new(),
             splice: None,
         });
-        let info = Info { key: key(self.node).into(), name: String::new(), height: HEIGHT };
-        NodeSnapshot { info, channels: channels.collect(), graph: Graph::default(), now_s }
+        let info = Info { key: key(self.node), name: String::new(), height: HEIGHT };
+        NodeSnapshot { info, channels: channels.collect(), graph: PublicGraph::default(), now_s }
     }
 
     fn node_state(&self, world: &World<'_>, history: &History, now_s: u64) -> NodeState {
@@ -339,7 +339,7 @@ impl LiquidityManager {
             for (channel, _) in &snapshot.channels {
                 let id = ChannelId(channel.id);
                 let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
-                let offer = self.offers.peers.get(&channel.peer.into());
+                let offer = self.offers.peers.get(&channel.peer);
                 if let Some(offer) = offer.filter(|_| !self.awaiting_cycles.contains(&channel.id)) {
                     let paid = offer.receive.iter().filter(|tier| tier.price_ppm > 0);
                     summary.receive = paid.copied().collect();
@@ -365,13 +365,13 @@ impl LiquidityManager {
     }
 
     /// Gives its own planner the balances of the last pass.
-    pub(crate) fn share_balances(&self, planner: &mut Planner, now_s: u64) {
+    pub(crate) fn share_balances(&self, planner: &mut CyclePlanner, now_s: u64) {
         planner.learn_summary(key(self.node), &self.summary(&self.lone_offers(), now_s), now_s);
     }
 
     fn plan(
         &self,
-        planner: &mut Planner,
+        planner: &mut CyclePlanner,
         offers: &LoneOffers,
         round: u64,
         now_s: u64,
@@ -384,7 +384,7 @@ impl LiquidityManager {
     }
 
     /// The quotes for meeting the needs of the last pass alone. That pass had no quotes.
-    pub(crate) fn quotes(&self, planner: &mut Planner, now_s: u64) -> Quotes {
+    pub(crate) fn quotes(&self, planner: &mut CyclePlanner, now_s: u64) -> Quotes {
         let offers = self.lone_offers();
         let mut quotes = Quotes::new();
         for cycle in self.plan(planner, &offers, 0, now_s) {
@@ -399,7 +399,7 @@ impl LiquidityManager {
     /// The last pass had no quotes. Returns whether any liquidity has moved.
     pub(crate) fn rebalance(
         &self,
-        planner: &mut Planner,
+        planner: &mut CyclePlanner,
         mut send: impl FnMut(&Cycle) -> Outcome,
         now_s: u64,
     ) -> Result<bool, Error> {
@@ -475,7 +475,7 @@ impl LiquidityManager {
     }
 }
 
-impl Manager for LiquidityManager {
+impl Manager for SimulatedAgent {
     fn offers(&self, _: &World<'_>, _: u64) -> Offers {
         let mut offers = Offers::default();
         offers.made_ms = self.passed_s * 1_000;

@@ -13,7 +13,7 @@ pub(crate) mod run;
 pub(crate) mod tally;
 pub(crate) mod world;
 
-use debal_rebalance::group::{Planner, Prior};
+use debal_rebalance::group::{CyclePlanner, Prior};
 use world::World;
 
 pub(crate) const DAY_S: u64 = 86_400;
@@ -25,8 +25,8 @@ pub(crate) const CYCLES_PER_PLAN: usize = 32;
 pub(crate) const PLANS: u64 = 100;
 
 /// A planner that knows the graph and nothing else. Its key is no node's.
-pub(crate) fn blank(world: &World<'_>, prior: Prior) -> Planner {
-    let mut planner = Planner::new(NodeKey([3; 33]), None).with_prior(prior);
+pub(crate) fn blank(world: &World<'_>, prior: Prior) -> CyclePlanner {
+    let mut planner = CyclePlanner::new(NodeKey([3; 33]), None).with_prior(prior);
     planner.set_graph(&world.network.graph, START_S);
     planner
 }

@@ -18,7 +18,7 @@ use debal_protocol::cycles::{
     NodeState, Observation, Offers, Outcome, PaybackRoom, PaymentHash, Plan, PlanRequest, Summary,
     Task,
 };
-use debal_rebalance::group::{Planner, Prior, RouteError};
+use debal_rebalance::group::{CyclePlanner, Prior, RouteError};
 use debal_types::{ChannelId, NodeKey};
 use rand::Rng;
 use refreshes::Timeline;
@@ -79,7 +79,7 @@ pub(crate) struct Agent<M> {
     pub(crate) member: Member,
     participant: Participant,
     pub(crate) lone: M,
-    pub(crate) planner: Planner,
+    pub(crate) planner: CyclePlanner,
     /// Whether policies may have changed since the planner read the graph.
     pub(crate) has_old_graph: bool,
     /// Whether its planner receives summaries and reports. One that never plans needs none.

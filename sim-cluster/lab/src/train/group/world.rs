@@ -6,7 +6,7 @@ use debal_learn::gnn::balances::Bimodal;
 use debal_plan::topology::generate::Generator;
 use debal_plan::topology::random::{beta, normal, stream};
 use debal_protocol::cycles::{Cycle, HopFailure, Outcome};
-use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::{ChannelId, NodeKey};
 use petgraph::algo::ford_fulkerson;
@@ -67,7 +67,7 @@ pub(crate) struct Network {
     pub(crate) arcs: Vec<Arc>,
     pub(crate) leaving: Vec<Vec<usize>>,
     /// The public graph, as seen in gossip.
-    pub(crate) graph: Graph,
+    pub(crate) graph: PublicGraph,
 }
 
 pub(crate) fn key(node: usize) -> NodeKey {
@@ -144,11 +144,11 @@ impl Network {
                     policy: policies[end],
                 });
             }
-            let ends = ends.map(|end| key(end).into());
+            let ends = ends.map(key);
             edges.push(Edge { id, capacity_sat, ends, policies: policies.map(Some) });
         }
         let name = format!("{nodes} nodes, {} usable channels", edges.len());
-        Self { name, arcs, leaving, graph: Graph { edges, names: Vec::new() } }
+        Self { name, arcs, leaving, graph: PublicGraph { edges, names: Vec::new() } }
     }
 
     /// The arcs of a route with their amounts, if `msat` arrive.

@@ -21,7 +21,7 @@ use customers::Trade;
 use debal_protocol::cycles::lending::{REQUEST_EPOCHS, WAIT_EPOCHS};
 use debal_protocol::cycles::limits::SUSPENSION_EPOCHS_MAX;
 use debal_protocol::cycles::refresh::spacing_ms;
-use debal_rebalance::group::Planner;
+use debal_rebalance::group::CyclePlanner;
 use manager::Manager;
 use rand::Rng;
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ pub(super) struct Rings {
     pub(super) channels: Channels,
     managers: [Manager; MEMBERS],
     /// Each is made at its first use after a start.
-    planners: BTreeMap<Seat, Planner>,
+    planners: BTreeMap<Seat, CyclePlanner>,
     /// One for each ring.
     trades: Vec<Trade>,
     /// The time of the last cycle or refresh.

@@ -6,8 +6,8 @@ use crate::forwarded::world::{World, key};
 use debal_protocol::cycles::participant::{CheckedRoutes, Participant, Update};
 use debal_protocol::cycles::private::{AgreedChannel, Forwarding};
 use debal_protocol::cycles::{Cycle, FeePolicy, Plan, PlanRequest};
-use debal_rebalance::engine::node::Graph;
-use debal_rebalance::group::{Planner, PrivateGraph};
+use debal_rebalance::engine::node::PublicGraph;
+use debal_rebalance::group::{CyclePlanner, PrivateGraph};
 use rand::Rng;
 
 /// The terms of either end.
@@ -22,7 +22,7 @@ pub(super) fn forwarding(channel: &Channel) -> Forwarding {
 }
 
 /// The public channels, and the private ones that count for a participant.
-fn graph(channels: &Channels, participant: &Participant) -> Graph {
+fn graph(channels: &Channels, participant: &Participant) -> PublicGraph {
     let mut known = participant.private_channels().agreed.clone();
     for channel in channels.all.iter().filter(|channel| channel.name.is_none()) {
         let public = AgreedChannel {
@@ -35,16 +35,16 @@ fn graph(channels: &Channels, participant: &Participant) -> Graph {
     }
 
     let edges = PrivateGraph { channels: known, ..PrivateGraph::default() }.edges().collect();
-    Graph { edges, ..Graph::default() }
+    PublicGraph { edges, ..PublicGraph::default() }
 }
 
 impl World {
     /// `None` in the market.
-    fn planner(&mut self, seat: Seat) -> Option<&mut Planner> {
+    fn planner(&mut self, seat: Seat) -> Option<&mut CyclePlanner> {
         let now_ms = self.clock_ms(seat.member);
         let rings = self.rings.as_mut()?;
         let planner = rings.planners.entry(seat).or_insert_with(|| {
-            let mut planner = Planner::new(key(seat.member), None);
+            let mut planner = CyclePlanner::new(key(seat.member), None);
             let graph = graph(&rings.channels, &self.memberships[&seat].participant);
             planner.set_graph(&graph, now_ms / 1_000);
             planner

@@ -9,7 +9,7 @@ use debal_fees_manager::{
     Announcer, Applied, ChannelLimit, ClnNode, FeeManager, FeeNode, Following, Outcome, Pace,
     Treatment,
 };
-use debal_lightning::cln::{Cln, Limits};
+use debal_lightning::cln::{Cln, Timeouts};
 use debal_tests::lnd_fake::proto::lnrpc::Htlc;
 use debal_tests::lnd_fake::{Fake, Fault, chan_id, lopsided};
 use serde_json::json;
@@ -53,7 +53,7 @@ impl World {
         match &self.node {
             Node::Lnd(fake) => Box::new(crate::connected(fake).await),
             Node::Cln(fake) => Box::new(
-                ClnNode::connect(Cln::new(fake.socket(), Limits::default())).await.unwrap(),
+                ClnNode::connect(Cln::new(fake.socket(), Timeouts::default())).await.unwrap(),
             ),
         }
     }

@@ -37,8 +37,14 @@ fn with_survey<T>(
     let policy = Arc::new(node.policy.clone());
 
     let curves = Default::default();
-    let survey =
-        Survey::new(&TERMS, policy, snapshot, (&rules, &state), Book::default(), BTreeSet::new());
+    let survey = Survey::new(
+        &TERMS,
+        policy,
+        snapshot,
+        (&rules, &state),
+        Spending::default(),
+        BTreeSet::new(),
+    );
     read(survey.with_history(node.demand.clone(), &curves))
 }
 
@@ -131,7 +137,7 @@ fn minutes_until_capacity_warning(change_terms: fn(&mut GroupTerms)) -> Option<u
         policies: [Some(Default::default()); 2],
     });
 
-    let mut book = Book::default();
+    let mut book = Spending::default();
     (0..60).find(|minute| {
         snapshot.now_s = NOW_S + 60 * minute;
         with_survey(&node, &snapshot, |survey| {

@@ -9,9 +9,9 @@ use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{
     CustomerPayment, Line, Network, PeerFault, SentHtlc, Splice, read,
 };
-use debal_rebalance::keeper::{Keeper, Mode, Terms};
+use debal_rebalance::keeper::{LiquidityManager, Mode, Terms};
 use debal_rebalance::search::report::Report;
-use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_rebalance::search::{RunNode, run};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -108,8 +108,13 @@ impl BusyNode {
 
     /// `debal rebalance --to-half --floor N% --ceiling 55%`
     async fn command(&self, floor_percent: u64) -> Report {
-        let ask =
-            Ask { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm: 500 };
+        let ask = NamedRequest {
+            from: vec![],
+            to: vec![],
+            avoid: vec![],
+            aim: Aim::Share(50),
+            max_ppm: 500,
+        };
         let terms = run::Terms { state: Some(self.state.path().into()), ..run::Terms::default() };
         let options = Options {
             floor_percent: Some(floor_percent),
@@ -123,7 +128,7 @@ impl BusyNode {
     }
 
     /// Starts an agent that keeps every channel at half. It remembers only what is on disk.
-    fn agent(&self, floor_percent: u32) -> Keeper<'_> {
+    fn agent(&self, floor_percent: u32) -> LiquidityManager<'_> {
         let terms = Terms { floor_ppm: floor_percent * 10_000, ..terms(Mode::Act) };
         let (agent, _) = keeper(&self.world, terms, self.state.path());
         agent.approvals.update_policy(|policy| policy.enforce_target = true);
@@ -131,7 +136,7 @@ impl BusyNode {
     }
 
     /// Pays proposals until none is left.
-    async fn round(&self, agent: &mut Keeper<'_>, minute: u64) {
+    async fn round(&self, agent: &mut LiquidityManager<'_>, minute: u64) {
         let now_s = NOW + minute * 60;
         agent.end_open().await.unwrap();
 

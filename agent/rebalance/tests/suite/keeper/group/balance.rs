@@ -8,7 +8,7 @@ use debal_rebalance::engine::Payer;
 use debal_types::{ChannelId, NodeKey};
 use std::time::Duration;
 
-fn choose_goal(keeper: &Keeper<'_>, theta_ppm: u32) {
+fn choose_goal(keeper: &LiquidityManager<'_>, theta_ppm: u32) {
     keeper.approvals.update_policy(|policy| {
         policy.thresholds = Thresholds::new(0, theta_ppm, Duration::ZERO);
         policy.goal = Goal::Balance;
@@ -22,22 +22,22 @@ impl<'a> Member<'a> {
         member
     }
 
-    fn has_request(&self, channel: &Channel) -> bool {
+    fn has_request(&self, channel: &LocalChannel) -> bool {
         self.offers.lending.as_ref().unwrap().requests.contains_key(&channel.peer)
     }
 
-    fn band(&self, channel: &Channel) -> Option<Band> {
+    fn band(&self, channel: &LocalChannel) -> Option<Band> {
         self.offers.lending.as_ref()?.bands.get(&channel.peer).copied()
     }
 }
 
 /// The fullest channel that has no parallel one.
-async fn fullest(world: &World) -> Channel {
+async fn fullest(world: &World) -> LocalChannel {
     let channels = world.channels().await.unwrap();
-    let is_single = |channel: &&Channel| {
+    let is_single = |channel: &&LocalChannel| {
         channels.iter().filter(|other| other.peer == channel.peer).count() == 1
     };
-    let share = |channel: &&Channel| channel.local_sat * 100 / channel.capacity_sat;
+    let share = |channel: &&LocalChannel| channel.local_sat * 100 / channel.capacity_sat;
     channels.iter().filter(is_single).max_by_key(share).unwrap().clone()
 }
 
@@ -189,7 +189,7 @@ async fn nothing_is_free_in_the_summary_and_bids_stay_within_the_payback_limit()
 
 /// Every other node is a partner that would lend on all its channels, which are at half.
 async fn balanced_partners(world: &World) -> impl Iterator<Item = (NodeKey, Lending)> {
-    let Graph { edges, names } = world.graph().await.unwrap();
+    let PublicGraph { edges, names } = world.graph().await.unwrap();
     names.into_iter().map(move |(key, _)| {
         let loans = edges.iter().filter(|edge| edge.ends.contains(&key)).map(|edge| {
             let band = Band { floor_sat: 0, ceiling_sat: edge.capacity_sat };

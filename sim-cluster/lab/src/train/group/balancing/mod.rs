@@ -15,7 +15,7 @@ mod reasons;
 mod tests;
 
 use super::history::Histories;
-use super::manager::{LiquidityManager, Quotes};
+use super::manager::{Quotes, SimulatedAgent};
 use super::run::Run;
 use super::world::{World, key};
 use super::{EPOCH_S, START_S};
@@ -67,7 +67,7 @@ impl Default for Settings {
 
 /// Members that all trust each other.
 pub(crate) struct Lenders<'a> {
-    pub(crate) run: Run<'a, LiquidityManager>,
+    pub(crate) run: Run<'a, SimulatedAgent>,
     epoch: u64,
     /// The balances that the last passes have read.
     passed_msat: Vec<u64>,
@@ -90,7 +90,7 @@ impl<'a> Lenders<'a> {
             let advisor = Advisor::default();
             let tuning = Tuning::default();
             let mut manager =
-                LiquidityManager::new(&world, *node, policy, advisor, FIXED_FEES, tuning)?;
+                SimulatedAgent::new(&world, *node, policy, advisor, FIXED_FEES, tuning)?;
             manager.partners.trusted = &roster - &BTreeSet::from([key(*node)]);
             manager.trusted_band_ppm = settings.trusted_band_ppm;
             manager.exposure_sat = settings.exposure_sat;

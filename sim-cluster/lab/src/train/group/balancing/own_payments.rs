@@ -5,7 +5,7 @@ use crate::train::Error;
 use crate::train::group::world::World;
 use crate::train::ldk::PaymentAttempt;
 use debal_protocol::cycles::{Cycle, Outcome};
-use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::node::PublicGraph;
 
 /// The most that leaves an arc within the default band, and no further from half.
 fn harmless_msat(world: &World<'_>, arc: usize) -> u64 {
@@ -14,7 +14,7 @@ fn harmless_msat(world: &World<'_>, arc: usize) -> u64 {
 }
 
 /// The graph in which HTLC limits keep `payer` from harming the other members' channels.
-fn permitted_graph(world: &World<'_>, payer: usize) -> Graph {
+fn permitted_graph(world: &World<'_>, payer: usize) -> PublicGraph {
     let mut graph = world.network.graph.clone();
     for (number, arc) in world.network.arcs.iter().enumerate() {
         let ends = [arc.from, arc.to];

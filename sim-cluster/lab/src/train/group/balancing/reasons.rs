@@ -4,7 +4,7 @@ use super::{Lenders, Settings};
 use crate::train::group::world::{World, channel, key};
 use debal_protocol::cycles::lending::{Lending, Loan};
 use debal_protocol::cycles::{Credit, PlanRequest, Tier};
-use debal_rebalance::group::{EmptyPlan, Limit, LimitKind, Planner, Prior};
+use debal_rebalance::group::{CyclePlanner, EmptyPlan, Limit, LimitKind, Prior};
 use debal_types::{Bounded, NodeKey};
 
 /// More than any cycle needs.
@@ -101,8 +101,8 @@ impl Inputs<'_> {
     }
 
     /// A planner that knows the members' balances.
-    fn planner(&self, member: NodeKey) -> Planner {
-        let mut planner = Planner::new(member, None).with_prior(Prior::Fixed);
+    fn planner(&self, member: NodeKey) -> CyclePlanner {
+        let mut planner = CyclePlanner::new(member, None).with_prior(Prior::Fixed);
         planner.set_graph(&self.world.network.graph, self.now_s);
         for (member, summary) in &self.request.offers {
             planner.learn_summary(*member, summary, self.now_s);

@@ -1,7 +1,4 @@
-//! How long flows, circulations and cycles take at the sizes that matter.
-//!
-//! It must never read a file: every graph comes from a seeded generator, so that anyone measures
-//! the same thing.
+//! Benchmarks flows, circulations and cycles on seeded graphs of the public network's size.
 
 use std::hint::black_box;
 
@@ -23,7 +20,7 @@ mod lightning;
 const NODES: u32 = 17_000;
 const CHANNELS: usize = 32_000;
 
-/// From nothing, in the three families.
+/// Cold starts, on the three families of problems.
 fn flows(bench: &mut Criterion) {
     let mut group = bench.benchmark_group("flow");
     group.sample_size(10);
@@ -38,8 +35,8 @@ fn flows(bench: &mut Criterion) {
     group.finish();
 }
 
-/// Again, after the cost of one arc in a hundred or what it can carry changes by up to a tenth.
-fn flows_again(bench: &mut Criterion) {
+/// Warm starts, after 1 % of the costs or capacities have changed by up to a tenth.
+fn warm_starts(bench: &mut Criterion) {
     let mut group = bench.benchmark_group("flow again");
     group.sample_size(10);
     for family in flow_families::FAMILIES {
@@ -52,7 +49,8 @@ fn flows_again(bench: &mut Criterion) {
                 run.iter(|| {
                     for _ in 0..problem.arcs.len() / 100 {
                         let arc = rng.random_range(0..problem.arcs.len());
-                        let (number, before) = (arc as u32, problem.arcs[arc]);
+                        let number = arc as u32;
+                        let before = problem.arcs[arc];
                         let _ = if costs {
                             solver.set_cost(number, before.cost * rng.random_range(90..=110) / 100)
                         } else {
@@ -79,7 +77,8 @@ fn circulations(bench: &mut Criterion) {
             run.iter(|| circulation::solve(NODES, black_box(&arcs), &scores));
         });
         let Ok(best) = circulation::solve(NODES, &arcs, &scores) else { continue };
-        let (flows, prices) = (best.flows_msat, best.potentials);
+        let flows = best.flows_msat;
+        let prices = best.potentials;
         group.bench_function(format!("certify, helpers {helpers:?}"), |run| {
             run.iter(|| certify(NODES, black_box(&arcs), &scores, &flows, &prices));
         });
@@ -91,5 +90,5 @@ fn circulations(bench: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, flows, flows_again, circulations);
+criterion_group!(benches, flows, warm_starts, circulations);
 criterion_main!(benches);

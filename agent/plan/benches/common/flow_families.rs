@@ -1,6 +1,4 @@
-//! The plain flow problems that all solvers and the benches get, from our own generators.
-//!
-//! It must never depend on anything but its arguments, so that anyone measures the same thing.
+//! Seeded generators of minimum-cost flow problems, for the benchmarks and the solver comparison.
 
 use debal_plan::solver::simplex::{Arc, Problem};
 use rand::seq::SliceRandom;
@@ -14,10 +12,10 @@ pub const FAMILIES: [&str; 3] = ["payment", "transit", "grid"];
 
 /// A feasible flow problem of a family.
 ///
-/// `payment` is a preferential-attachment graph like a payment-channel network, with a supply at
-/// many nodes; `transit` is what NETGEN makes: chains from a few sources to a few sinks that make
-/// it feasible, hidden among random arcs; `grid` is what GRIDGEN makes: a torus of one-way streets
-/// with dear random chords.
+/// `payment` is a preferential-attachment graph, like a payment-channel network, with supplies at
+/// many nodes. `transit` follows NETGEN: chains from a few sources to a few sinks make it feasible,
+/// among random arcs. `grid` follows GRIDGEN: a torus of one-way arcs, with expensive random
+/// chords.
 pub fn flow(family: &str, nodes: u32, arcs: usize, seed: u64) -> Problem {
     match family {
         "transit" => transit(nodes, arcs, seed),
@@ -32,7 +30,7 @@ fn transit(nodes: u32, arcs: usize, seed: u64) -> Problem {
     let mut problem = Problem { nodes, supplies: vec![0; nodes as usize], arcs: Vec::new() };
     let mut between: Vec<u32> = (ends..nodes - ends).collect();
     between.shuffle(&mut rng);
-    // One chain per source through its share of the nodes between, to one sink.
+    // Each source has a chain through its share of the transit nodes, to one sink.
     for (source, share) in (0..ends).zip(between.chunks(between.len().div_ceil(ends as usize))) {
         let sink = nodes - 1 - source;
         let amount = rng.random_range(1..=1_000) * 10;
@@ -45,11 +43,13 @@ fn transit(nodes: u32, arcs: usize, seed: u64) -> Problem {
             tail = head;
         }
     }
+
     while problem.arcs.len() < arcs {
         // Nothing enters a source or leaves a sink.
         let tail = rng.random_range(0..nodes - ends);
         let head = rng.random_range(ends..nodes);
-        let (capacity, cost) = (rng.random_range(1..=1_000), rng.random_range(1..=10_000));
+        let capacity = rng.random_range(1..=1_000);
+        let cost = rng.random_range(1..=10_000);
         if tail != head {
             problem.arcs.push(Arc { tail, head, capacity, cost });
         }
@@ -65,26 +65,32 @@ fn grid(nodes: u32, arcs: usize, seed: u64) -> Problem {
     let mut problem = Problem { nodes, supplies: vec![0; nodes as usize], arcs: Vec::new() };
     let at = |x: u32, y: u32| y % height * width + x % width;
     for (x, y) in (0..height).flat_map(|y| (0..width).map(move |x| (x, y))) {
-        // Streets alternate, as avenues do.
+        // Neighbouring rows and columns run in opposite directions.
         let east = if y % 2 == 0 { at(x + 1, y) } else { at(x + width - 1, y) };
         let south = if x % 2 == 0 { at(x, y + 1) } else { at(x, y + height - 1) };
         for head in [east, south] {
-            let (capacity, cost) = (rng.random_range(1..=20_000), rng.random_range(1..=10_000));
+            let capacity = rng.random_range(1..=20_000);
+            let cost = rng.random_range(1..=10_000);
             problem.arcs.push(Arc { tail: at(x, y), head, capacity, cost });
         }
     }
+
     let pairs = (nodes / 100).max(1);
     for _ in 0..pairs {
-        let (tail, head) = (rng.random_range(0..nodes), rng.random_range(0..nodes));
+        let tail = rng.random_range(0..nodes);
+        let head = rng.random_range(0..nodes);
         let amount = rng.random_range(1..=5_000);
         problem.supplies[tail as usize] += amount;
         problem.supplies[head as usize] -= amount;
-        // A chord that could carry it alone, so that the whole is feasible.
+        // A direct arc with enough capacity keeps the problem feasible.
         problem.arcs.push(Arc { tail, head, capacity: amount, cost: 400_000 });
     }
+
     while problem.arcs.len() < arcs {
-        let (tail, head) = (rng.random_range(0..nodes), rng.random_range(0..nodes));
-        let (capacity, cost) = (rng.random_range(1..=20_000), rng.random_range(1..=100_000));
+        let tail = rng.random_range(0..nodes);
+        let head = rng.random_range(0..nodes);
+        let capacity = rng.random_range(1..=20_000);
+        let cost = rng.random_range(1..=100_000);
         problem.arcs.push(Arc { tail, head, capacity, cost });
     }
     problem

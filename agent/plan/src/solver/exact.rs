@@ -1,14 +1,13 @@
-//! Exact decimals: fees and times as they were written, never as the nearest binary fraction.
-//!
-//! It must never round: what does not fit is refused.
+//! Exact decimals for fees and times. An operation whose result does not fit fails, and never
+//! rounds.
 
 use std::fmt;
 
 /// The longest text that is read as a number.
 const TEXT_MAX: usize = 80;
-/// The most digits behind the point, and of a whole number before it.
+/// The maximum number of decimal places.
 pub(crate) const PLACES_MAX: u32 = 18;
-/// The largest magnitude of the digits: more is no fee and no time.
+/// The largest magnitude of `digits` that is parsed.
 const DIGITS_MAX: i128 = 1_000_000_000_000_000_000_000_000_000_000_000_000;
 
 /// A decimal number: `digits` divided by ten to the power of `places`.
@@ -19,22 +18,24 @@ pub struct Decimal {
 }
 
 impl Decimal {
-    /// Nothing.
+    /// Zero.
     pub const ZERO: Decimal = Decimal { digits: 0, places: 0 };
     /// One.
     pub(crate) const ONE: Decimal = Decimal { digits: 1, places: 0 };
 
     /// `digits / 10^places`, with no more places than it needs.
     pub fn new(digits: i128, places: u32) -> Decimal {
-        let (mut digits, mut places) = (digits, places);
+        let mut digits = digits;
+        let mut places = places;
         while places > 0 && digits % 10 == 0 {
-            (digits, places) = (digits / 10, places - 1);
+            digits /= 10;
+            places -= 1;
         }
         Decimal { digits, places }
     }
 
-    /// Reads a JSON number, `-12.5e-3` for one. `None` for anything else (`NaN`, `Infinity`, more
-    /// than 18 places, more than about 36 digits).
+    /// Parses a JSON number, such as `-12.5e-3`. Returns `None` for anything else, including `NaN`,
+    /// `Infinity`, more than 18 places and more than about 36 digits.
     pub fn parse(text: &str) -> Option<Decimal> {
         if text.is_empty() || text.len() > TEXT_MAX {
             return None;
@@ -56,6 +57,7 @@ impl Decimal {
         if whole.is_empty() || !all_digits(whole) || !all_digits(fraction) {
             return None;
         }
+
         let mut digits: i128 = 0;
         for digit in whole.bytes().chain(fraction.bytes()) {
             digits = digits.checked_mul(10)?.checked_add(i128::from(digit - b'0'))?;
@@ -64,8 +66,10 @@ impl Decimal {
         if digits == 0 {
             return Some(Decimal::ZERO);
         }
+
         while places < 0 {
-            (digits, places) = (digits.checked_mul(10)?, places + 1);
+            digits = digits.checked_mul(10)?;
+            places += 1;
         }
         let found = Decimal::new(digits, u32::try_from(places).ok()?);
         if found.places > PLACES_MAX || found.digits > DIGITS_MAX {
@@ -74,7 +78,7 @@ impl Decimal {
         Some(if negative { Decimal { digits: -found.digits, ..found } } else { found })
     }
 
-    /// How many digits stand behind the point.
+    /// The number of decimal places.
     pub fn places(&self) -> u32 {
         self.places
     }

@@ -1,13 +1,12 @@
-//! The planner: exact integer optimisation for moving liquidity, as pure functions of their
-//! arguments.
+//! The planner's algorithms: exact integer optimisation for moving liquidity.
 //!
-//! It must never do IO, read a clock, start a thread, draw a random number or decide by floating
-//! point: the leader, every member that checks the leader, and the simulator must get the same
-//! answer to the last msat. Channels and nodes are dense `u32` indices here, and the caller keeps
-//! the names.
+//! No function here does IO, reads a clock, starts a thread, uses a source of randomness or decides
+//! by floating point. A group's leader, the members that check it and the simulator therefore get
+//! the same result, to the last msat. Channels and nodes are dense `u32` indices, and the caller
+//! keeps their names.
 //!
-//! Every module checks lengths, indices and magnitudes where data enters and names what it refuses;
-//! behind that it works on dense arrays by plain slice indexing.
+//! Every module checks lengths, indices and magnitudes at its entry points, and its errors name the
+//! invalid item. Inner code can therefore index slices directly.
 //!
 //! # Moving funds over a network
 //!
@@ -42,7 +41,7 @@
 //! assert_eq!(plan.steps.len(), 1);
 //! assert_eq!((plan.objective.to_string(), plan.proven_optimal), ("10".to_owned(), true));
 //!
-//! // Whoever executes it checks it without the solver, and its prices prove that none is cheaper.
+//! // The plan can be checked without the solver, and its certificate proves it optimal.
 //! assert_eq!(verify(&problem, &plan.steps, Some(&plan.after), None)?, plan.objective);
 //! let certificate = Certificate::of(&problem).ok_or("the figures fit")?;
 //! assert_eq!(certificate.bound(&problem), Some(plan.objective));
@@ -55,7 +54,7 @@
 //! | --- | --- |
 //! | [`network`] | which places and edges a definition means, and what is wrong with it |
 //! | [`plan`] | the best plan for a problem, or what makes it infeasible |
-//! | [`charge`] | the same below: flows over links that cost something once used |
+//! | [`charge`] | the underlying problem: flows over links with fixed charges |
 //! | [`schedule`] | in which order steps can be paid for |
 //! | [`simplex`] | the cheapest integer flow that meets given supplies |
 //! | [`circulation`] | the most valuable circulation of a residual graph, with a dual certificate |

@@ -1,7 +1,5 @@
-//! What unreliability costs: the uniform-prior score of Pickhardt and Richter, and its fixed-point
-//! logarithm.
-//!
-//! It must never let a floating-point number into a decision.
+//! The cost of unreliability: the uniform prior of Pickhardt and Richter. Its logarithm is computed
+//! in fixed point, so that no decision depends on floating point.
 //!
 //! Unreliability is counted in *micronats*: `-ln P` in millionths, so that the figures of the hops
 //! of a path add up. With nothing known about a channel of capacity `c`, each balance `0..=c` is
@@ -19,9 +17,8 @@ const FRACTION_BITS: u32 = 30;
 /// `ln 2` with 64 fraction bits.
 const LN_2: u128 = 12_786_308_645_202_655_660;
 
-/// What the unreliability of an arc costs, in parts per million of the amount moved. Never
-/// negative.
-/// Written and read as that number; what is read is held to [`Score::MAX`].
+/// The cost of an arc's unreliability, in parts per million of the amount moved. It is serialised
+/// as that number, and capped at [`Score::MAX`] when it is read.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -47,7 +44,7 @@ impl Score {
     /// The largest score, 2^40 ppm: a million times the amount moved.
     pub const MAX: Score = Score(1 << 40);
 
-    /// A score of `ppm` parts per million, held down to [`Score::MAX`].
+    /// A score of `ppm` parts per million, capped at [`Score::MAX`].
     pub fn from_ppm(ppm: u64) -> Score {
         Score(ppm.min(Self::MAX.0))
     }

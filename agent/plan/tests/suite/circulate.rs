@@ -1,17 +1,15 @@
-//! `debal plan circulate` on the shipped piece of the network.
-//!
-//! It must never compare times.
+//! Tests `debal plan circulate` on the sample of the public graph.
 
 use std::path::PathBuf;
 
 use crate::command;
 use debal_plan::solver::document::{Value, parse_json};
 
-/// The 12-node piece that the project ships.
-const PIECE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/ln-2026-02-03-0012.jsonl.gz");
+/// A sample of the public graph, with 12 nodes.
+const SAMPLE_GRAPH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/ln-2026-02-03-0012.jsonl.gz");
 
 fn found(words: &[&str]) -> Value {
-    let (code, out, err) = command(&[&["circulate", PIECE, "--json"], words].concat());
+    let (code, out, err) = command(&[&["circulate", SAMPLE_GRAPH, "--json"], words].concat());
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
     parse_json(&out).unwrap()
 }
@@ -65,7 +63,7 @@ fn fees_of_every_cycle_net_to_zero() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_plan_and_another_another() {
+fn the_plan_depends_only_on_the_seed() {
     let plan = |seed| found(&["--seed", seed]).get("cycles").unwrap().to_string();
     assert_eq!(plan("5"), plan("5"));
     assert_ne!(plan("5"), plan("6"));
@@ -73,7 +71,7 @@ fn the_same_seed_gives_the_same_plan_and_another_another() {
 
 #[test]
 fn balances_of_a_file_are_used_and_channels_without_one_left_out() {
-    let graph = debal_plan::topology::load(&PathBuf::from(PIECE)).unwrap();
+    let graph = debal_plan::topology::load(&PathBuf::from(SAMPLE_GRAPH)).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("balances.txt");
     let known = &graph.channels[..20];
@@ -91,7 +89,7 @@ fn balances_of_a_file_are_used_and_channels_without_one_left_out() {
         (format!("{0} 1\n{0} 1\n", known[0].id), "line 2: the channel is listed twice"),
     ] {
         std::fs::write(&file, wrong).unwrap();
-        let (code, out, err) = command(&["circulate", PIECE, "--json", "--balances", &name]);
+        let (code, out, err) = command(&["circulate", SAMPLE_GRAPH, "--json", "--balances", &name]);
         assert_eq!(code, 3, "{out}");
         assert!(err.contains(words), "{err}");
         assert!(out.starts_with("{\"error\":{\"kind\":\"invalid_graph\""), "{out}");
@@ -100,7 +98,8 @@ fn balances_of_a_file_are_used_and_channels_without_one_left_out() {
 
 #[test]
 fn the_table_fits_eighty_columns_and_names_its_units() {
-    let (code, out, _) = command(&["circulate", PIECE, "--balances", "bimodal", "--max-hops", "4"]);
+    let (code, out, _) =
+        command(&["circulate", SAMPLE_GRAPH, "--balances", "bimodal", "--max-hops", "4"]);
     assert_eq!(code, 0);
     assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     for words in ["12 nodes, 21 of 21 channels", "BTC", "msat", "seconds", "peak memory", "proven"]
@@ -110,10 +109,10 @@ fn the_table_fits_eighty_columns_and_names_its_units() {
 }
 
 #[test]
-fn what_is_no_graph_is_refused_with_the_file_named() {
+fn an_invalid_graph_is_rejected_with_its_file_name() {
     let (code, _, err) = command(&["circulate", "nowhere.jsonl.gz"]);
     assert_eq!(code, 3);
     assert!(err.contains("nowhere.jsonl.gz") && err.contains("cannot be read"), "{err}");
-    let (code, _, err) = command(&["circulate", PIECE, "--max-hops", "1"]);
+    let (code, _, err) = command(&["circulate", SAMPLE_GRAPH, "--max-hops", "1"]);
     assert_eq!(code, 2, "{err}");
 }

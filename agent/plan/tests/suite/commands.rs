@@ -1,6 +1,4 @@
-//! What the commands print, and their exit codes.
-//!
-//! It must never compare times.
+//! Tests the output and the exit codes of the commands.
 
 use std::path::PathBuf;
 
@@ -20,7 +18,7 @@ const PROBLEM: &str = r#"{
   "target": {"a": "0", "b": "100"}
 }"#;
 
-/// A scratch directory that goes away at the end.
+/// A temporary directory for input files.
 struct Files(tempfile::TempDir);
 
 impl Files {
@@ -78,10 +76,11 @@ fn a_certificate_proves_the_optimum_of_a_plan_without_charges() {
     let wanted =
         format!("{{\"valid\":true,\"objective_exact\":\"{said}\",\"bound_exact\":\"{said}\"}}\n");
     assert_eq!((code, out), (0, wanted));
-    // Prices that were tampered with prove less than they say.
+    // Altered potentials do not prove the stated bound.
     let certificate = plan.get("certificate").unwrap();
     let price = text(certificate.get("potentials").unwrap(), "@B");
-    let (old, new) = (format!("\"@B\":\"{price}\""), format!("\"@B\":\"{price}1\""));
+    let old = format!("\"@B\":\"{price}\"");
+    let new = format!("\"@B\":\"{price}1\"");
     let changed = plan.to_string().replace(&old, &new);
     assert_ne!(changed, plan.to_string());
     let (code, _, err) = command(&["verify", &files.write("plan.json", &changed), &file]);
@@ -114,7 +113,7 @@ fn an_edge_that_is_off_is_not_used() {
 }
 
 #[test]
-fn what_is_refused_is_named_with_exit_code_3() {
+fn invalid_input_is_reported_with_exit_code_3() {
     let files = Files::new();
     for (old, new, kind, blamed) in [
         ("0.25", "-0.25", "invalid_network", "network.edges[0].variable_fee"),
@@ -131,6 +130,7 @@ fn what_is_refused_is_named_with_exit_code_3() {
         let blame = &error.get("blame").and_then(Value::as_list).unwrap()[0];
         assert_eq!(text(blame, "field"), blamed);
     }
+
     let file = files.write("p.json", PROBLEM);
     let (code, out, _) = command(&["solve", &file, "--mode", "quickest", "--json"]);
     assert_eq!(code, 3);
@@ -221,7 +221,7 @@ fn a_broken_file_of_vectors_is_named_and_the_others_are_run() {
     assert!(lines[1].contains("the list of cases is missing"), "{out}");
     assert!(lines[2].ends_with("1 of 1 pass"), "{out}");
     assert_eq!(lines[3], "1 passed, 0 failed, 2 files not run");
-    // One case of a file can be solved as it stands, several cannot.
+    // A file with one case can be solved directly, but one with several cannot.
     let one = files.0.path().join("c.json").to_string_lossy().into_owned();
     assert_eq!(text(&solved(&["solve", &one, "--json"]), "objective_exact"), "212");
     let two = files.write("d.json", &format!("{{\"cases\":[{case},{case}]}}"));
@@ -231,7 +231,7 @@ fn a_broken_file_of_vectors_is_named_and_the_others_are_run() {
 }
 
 #[test]
-fn what_is_missing_or_misspelt_is_said_in_a_sentence() {
+fn missing_and_misspelt_fields_are_explained() {
     let files = Files::new();
     let file = files.write("p.json", PROBLEM);
     let (code, _, err) = command(&["solve", &file]);
@@ -266,7 +266,7 @@ fn a_split_transfer_pays_its_charges_once_and_is_drawn_once() {
 }
 
 #[test]
-fn wrong_usage_is_exit_code_2_and_help_is_none() {
+fn wrong_usage_exits_with_2_and_help_with_0() {
     assert_eq!(command(&["solve"]).0, 2);
     let (code, out, _) = command(&["--help"]);
     assert_eq!(code, 0);

@@ -1,6 +1,6 @@
-//! What is exported is what is solved: read back by a reader of its own and solved again.
+//! Checks that an exported problem has the same optimum as the original.
 //!
-//! It must never use the exporter's types: it reads lines, as another program would.
+//! The export is parsed from its text, as another program would, without the exporter's types.
 
 use crate::command;
 use debal_plan::solver::document::{Value, parse_json};
@@ -19,13 +19,13 @@ const PROBLEM: &str = r#"{"network":{"nodes":[{"id":"A"},{"id":"B"},{"id":"C"}],
   {"src":"C","dest":"B","variable_fee":0.05,"MINIMUM""time_sec":2.5,"capacity":"45"}]},
   "current":{"A":"100"},"target":{"A":"0","B":"90","C":"10"}}"#;
 
-/// What a reader of DIMACS sees, and what the comments add.
+/// A parsed DIMACS instance, with the extensions in its comments.
 #[derive(Default)]
 struct Instance {
     nodes: u32,
     supplies: Vec<i64>,
     arcs: Vec<Arc>,
-    /// Per arc, what using it costs and its minimum.
+    /// Each arc's fixed charge and minimum.
     charges: Vec<(i64, i64)>,
     places: u32,
     identical: bool,
@@ -33,7 +33,8 @@ struct Instance {
 
 fn read(text: &str) -> Instance {
     let mut found = Instance::default();
-    let (mut declared, mut charges) = (0, Vec::new());
+    let mut declared = 0;
+    let mut charges = Vec::new();
     for line in text.lines() {
         let words: Vec<&str> = line.split(' ').collect();
         let number = |at: usize| words[at].parse::<i64>().unwrap();
@@ -46,17 +47,20 @@ fn read(text: &str) -> Instance {
             ["c", "charge", _, _, _] => charges.push((number(2), number(3), number(4))),
             ["c", ..] => {}
             ["p", "min", ..] => {
-                (found.nodes, declared) = (number(2) as u32, number(3));
+                found.nodes = number(2) as u32;
+                declared = number(3);
                 found.supplies = vec![0; number(2) as usize];
             }
             ["n", _, _] => found.supplies[number(1) as usize - 1] = number(2),
             ["a", _, _, "0", _, _] => {
-                let (tail, head) = (number(1) as u32 - 1, number(2) as u32 - 1);
+                let tail = number(1) as u32 - 1;
+                let head = number(2) as u32 - 1;
                 found.arcs.push(Arc { tail, head, capacity: number(4), cost: number(5) });
             }
             _ => panic!("{line}"),
         }
     }
+
     assert_eq!(found.arcs.len() as i64, declared);
     found.charges = vec![(0, 0); found.arcs.len()];
     for (arc, fixed, minimum) in charges {
@@ -65,14 +69,15 @@ fn read(text: &str) -> Instance {
     found
 }
 
-/// The optimum of the instance by trying every choice of charged arcs; with `charged` false, that
-/// of the lines which every solver reads.
+/// The instance's optimum, by trying every subset of the charged arcs. If `charged` is false, the
+/// extensions are ignored.
 fn optimum(instance: &Instance, charged: bool) -> Decimal {
     let counts = |&arc: &usize| instance.charges[arc] != (0, 0);
     let choices: Vec<usize> = (0..instance.arcs.len()).filter(counts).filter(|_| charged).collect();
     let mut best: Option<i128> = None;
     for chosen in 0u32..1 << choices.len() {
-        let (mut arcs, mut supplies) = (instance.arcs.clone(), instance.supplies.clone());
+        let mut arcs = instance.arcs.clone();
+        let mut supplies = instance.supplies.clone();
         let mut cost = 0;
         for (bit, &arc) in choices.iter().enumerate() {
             let (fixed, minimum) = instance.charges[arc];
@@ -97,7 +102,7 @@ fn optimum(instance: &Instance, charged: bool) -> Decimal {
 }
 
 /// The exported instance and the objective that `solve` prints.
-fn both(file: &str, mode: &str) -> (Instance, Decimal) {
+fn export_and_solve(file: &str, mode: &str) -> (Instance, Decimal) {
     let (code, out, err) = command(&["export", file, "--dimacs", "--mode", mode]);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
     let (_, solved, _) = command(&["solve", file, "--mode", mode, "--json"]);
@@ -119,7 +124,7 @@ fn written(text: &str) -> (tempfile::TempDir, String) {
 fn a_problem_without_charges_is_exported_as_it_is() {
     let plain = PROBLEM.replace(r#""FIXED""#, "").replace(r#""MINIMUM""#, "");
     let (_directory, file) = written(&plain);
-    let (instance, objective) = both(&file, "cheapest");
+    let (instance, objective) = export_and_solve(&file, "cheapest");
     assert!(instance.identical);
     assert_eq!((instance.arcs.len(), instance.places), (4, 2), "what is off has no arc");
     assert_eq!(optimum(&instance, false), objective);
@@ -132,7 +137,7 @@ fn charges_stand_in_comments_and_the_rest_is_called_a_relaxation() {
         .replace(r#""MINIMUM""#, r#""min_amount":"40","#);
     let (_directory, file) = written(&charged);
     for mode in ["cheapest", "fastest", "cheapest-then-fastest", "fastest-then-cheapest"] {
-        let (instance, objective) = both(&file, mode);
+        let (instance, objective) = export_and_solve(&file, mode);
         assert!(!instance.identical, "{mode}");
         assert_eq!(optimum(&instance, true), objective, "{mode}");
         assert!(optimum(&instance, false) <= objective, "{mode}");
@@ -144,6 +149,6 @@ fn charges_stand_in_comments_and_the_rest_is_called_a_relaxation() {
 
 #[test]
 fn the_example_of_the_readme_is_the_same_problem_elsewhere() {
-    let (instance, objective) = both(EXAMPLE, "cheapest");
+    let (instance, objective) = export_and_solve(EXAMPLE, "cheapest");
     assert_eq!(optimum(&instance, true), objective);
 }

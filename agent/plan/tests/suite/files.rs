@@ -1,11 +1,10 @@
-//! Graphs, balances and problems as people save them: the right result, or the cause.
-//!
-//! It must never compare times.
+//! Tests graphs, balances and problems in the forms in which people save them. Each gives either
+//! the right result or an error with its cause.
 
 use crate::command;
 use debal_plan::solver::document::{Value, parse_json};
 
-/// A scratch folder that goes away at the end.
+/// A temporary directory for input files.
 struct Files(tempfile::TempDir);
 
 impl Files {
@@ -24,8 +23,8 @@ fn key(node: u64) -> String {
     format!("02{node:064x}")
 }
 
-/// A channel as lnd prints it; both ends ask 1,000 msat and 100 ppm, `extra` is in the second end's
-/// policy.
+/// A channel as lnd prints it. Both ends charge 1,000 msat and 100 ppm, and `extra` is added to the
+/// second end's policy.
 fn edge(block: u64, ends: [u64; 2], capacity: u64, ppm: u32, extra: &str) -> String {
     let policy = |extra: &str| {
         format!(
@@ -52,7 +51,7 @@ fn graph(names: &[&str], edges: &[String]) -> String {
     format!(r#"{{"nodes":[{}],"edges":[{}]}}"#, nodes.join(","), edges.join(","))
 }
 
-/// Fees and nodes of the paths from Alice to Dave, and what is said beside.
+/// The fees and nodes of the paths from Alice to Dave, and the command's notes.
 fn paths(file: &str, more: &[&str]) -> (Vec<(String, usize)>, String) {
     let ends = ["paths", file, "--from", "Alice", "--to", "Dave", "--amount-msat", "100000000"];
     let (code, out, err) = command(&[&ends[..], &["--json"], more].concat());
@@ -90,7 +89,7 @@ fn inbound_fees_decide_which_path_is_cheapest() {
 }
 
 #[test]
-fn unknown_capacities_are_told_and_the_path_found() {
+fn unknown_capacities_are_reported_and_the_path_is_found() {
     let files = Files::new();
     let edges = [edge(1, [1, 3], 0, 100, ""), edge(2, [3, 4], 0, 100, "")];
     let file = files.write("graph.json", graph(&FOUR, &edges));
@@ -111,14 +110,14 @@ fn a_name_that_fits_two_nodes_in_any_way_is_refused() {
     let (code, _, err) = to("2");
     assert_eq!(code, 3);
     assert!(err.contains("there is 1 (2, ") && err.contains("2 (x, "), "{err}");
-    // Digits with a zero in front are the start of a key: all of them here.
+    // Digits with a leading zero are a key prefix, which matches every node here.
     assert!(to("0200").2.contains("6 nodes are named"), "{}", to("0200").2);
     assert_eq!(to("beef").0, 0);
     assert_eq!(to(&key(3).to_uppercase()).0, 0);
 }
 
 #[test]
-fn a_way_out_and_straight_back_is_no_cycle_unless_asked_for_and_marked_as_a_path() {
+fn a_round_trip_is_only_planned_on_request_and_is_marked() {
     let files = Files::new();
     let edges = [
         edge(1, [1, 2], 1_000_000, 100, ""),
@@ -142,7 +141,7 @@ fn a_way_out_and_straight_back_is_no_cycle_unless_asked_for_and_marked_as_a_path
 }
 
 #[test]
-fn channels_without_a_balance_are_counted_and_their_part_told() {
+fn channels_without_a_balance_are_counted_and_reported() {
     let files = Files::new();
     let edges = [
         edge(1, [1, 2], 1_000_000, 0, ""),
@@ -186,6 +185,7 @@ fn balances_are_read_from_whatever_a_spreadsheet_saves() {
         assert_eq!(found.0, 0, "{text}: {}", found.2);
         assert!(!whole || found == plain, "{text}");
     }
+
     for (text, words) in [
         ("channel,balance\n1x1x0,900000\n", "line 1: the header does not give the unit"),
         ("1x1x0,900,000,000\n", "line 1: the row has 4 cells, but there are 2 columns"),
@@ -198,7 +198,7 @@ fn balances_are_read_from_whatever_a_spreadsheet_saves() {
 }
 
 #[test]
-fn other_balances_settle_a_mark_before_three_digits() {
+fn other_balances_decide_between_decimal_and_thousands_separator() {
     let files = Files::new();
     let edges = [[1, 2], [2, 3], [3, 1]].map(|ends| edge(ends[0], ends, 1_000_000, 0, ""));
     let file = files.write("graph.json", graph(&FOUR[..3], &edges));
@@ -249,6 +249,7 @@ fn a_problem_is_read_with_marks_comments_and_trailing_commas() {
         assert_eq!(code, 0, "{err}");
         assert!(out.contains("cheapest: 0.1 fees"), "{out}");
     }
+
     for (text, words) in [
         (text.replace('"', "'"), "line 1: single quotes"),
         (text.replace("0.01", "None"), "line 2: None is Python"),
@@ -278,7 +279,8 @@ fn balances_are_never_taken_for_the_wrong_end_or_unit_in_silence() {
     let edges = [edge(1, [1, 2], 1_000_000, 1, ""), edge(2, [2, 3], 1_000_000, 1, "")];
     let graph = files.write("g", graph(&["Alice", "Bob", "Carol"], &edges));
     let bob_pays = |table: &str| {
-        let (table, to) = (files.write("b", table), format!("{}@127.0.0.1:9735", key(1)));
+        let table = files.write("b", table);
+        let to = format!("{}@127.0.0.1:9735", key(1));
         let pay = ["paths", &graph, "--from", "Bob", "--to", &to, "--amount-msat", "500000000"];
         command(&[&pay[..], &["--balances", &table]].concat())
     };

@@ -1,6 +1,5 @@
-//! What is hostile is refused by name: mutated, nested, huge.
-//!
-//! It must never panic, and no error may leave out where it is. The seed is printed on failure.
+//! Tests mutated, deeply nested and huge input. Nothing may panic, and every error names its
+//! location. The seed is printed on failure.
 
 use debal_plan::solver::document::{Value, parse_json, parse_toml};
 use debal_plan::solver::network::InputError;
@@ -19,8 +18,8 @@ const TOML: &str = "mode = \"fastest\"\ncurrent = { a = \"5\" }\n[target]\na = 0
 const MOVES: &str = r#"{"nodes":[{"id":"@A"},{"id":"@B"}],"supply":{"@A":"8"},
   "moves":[{"id":"e0","src":"@A","dest":"@B","amount":"8"}]}"#;
 
-/// Pieces that are likely to matter to a reader.
-const PIECES: [&str; 22] = [
+/// Fragments that are likely to affect a parser.
+const FRAGMENTS: [&str; 22] = [
     "{",
     "}",
     "[",
@@ -45,10 +44,10 @@ const PIECES: [&str; 22] = [
     "\"edges\"",
 ];
 
-/// Xorshift: enough to pick places.
-struct Dice(u64);
+/// A small pseudo-random generator.
+struct Xorshift(u64);
 
-impl Dice {
+impl Xorshift {
     fn roll(&mut self, sides: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -57,25 +56,25 @@ impl Dice {
     }
 }
 
-/// A text with one to four bytes or pieces changed, put in, doubled or taken out.
-fn mutated(text: &str, dice: &mut Dice) -> Vec<u8> {
+/// A text in which one to four bytes or fragments are changed, inserted, doubled or removed.
+fn mutated(text: &str, rng: &mut Xorshift) -> Vec<u8> {
     let mut bytes = text.as_bytes().to_vec();
-    for _ in 0..=dice.roll(4) {
-        let at = dice.roll(bytes.len());
-        let end = (at + 1 + dice.roll(12)).min(bytes.len());
-        match dice.roll(8) {
-            0 => bytes[at] ^= 1 << dice.roll(8),
+    for _ in 0..=rng.roll(4) {
+        let at = rng.roll(bytes.len());
+        let end = (at + 1 + rng.roll(12)).min(bytes.len());
+        match rng.roll(8) {
+            0 => bytes[at] ^= 1 << rng.roll(8),
             1 => drop(bytes.drain(at..end)),
-            2 => drop(bytes.splice(at..at, PIECES[dice.roll(PIECES.len())].bytes())),
+            2 => drop(bytes.splice(at..at, FRAGMENTS[rng.roll(FRAGMENTS.len())].bytes())),
             3 => {
                 let copy = bytes[at..end].to_vec();
                 bytes.splice(at..at, copy);
             }
-            4 => drop(bytes.splice(at..end, PIECES[dice.roll(PIECES.len())].bytes())),
-            // Other digits keep the form: these reach what lies behind the reader.
+            4 => drop(bytes.splice(at..end, FRAGMENTS[rng.roll(FRAGMENTS.len())].bytes())),
+            // Changing digits keeps the syntax valid, and so tests the code behind the parser.
             _ => {
                 let digit = bytes[at..].iter().position(u8::is_ascii_digit);
-                digit.into_iter().for_each(|digit| bytes[at + digit] = b'0' + dice.roll(10) as u8);
+                digit.into_iter().for_each(|digit| bytes[at + digit] = b'0' + rng.roll(10) as u8);
             }
         }
         if bytes.is_empty() {
@@ -103,17 +102,18 @@ fn problem(value: &Value) -> Result<(), InputError> {
 }
 
 #[test]
-fn what_is_mutated_is_whole_before() {
+fn the_unmutated_inputs_are_valid() {
     assert_eq!(problem(&parse_json(JSON).unwrap()), Ok(()));
     assert_eq!(problem(&parse_toml(TOML).unwrap()), Ok(()));
 }
 
 #[test]
 fn mutated_problems_never_panic_and_every_refusal_says_where() {
-    let (mut read, mut refused) = (0, 0);
+    let mut read = 0;
+    let mut refused = 0;
     for seed in 1..=4_000u64 {
         for (text, toml) in [(JSON, false), (TOML, true)] {
-            let bytes = mutated(text, &mut Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+            let bytes = mutated(text, &mut Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
             let Ok(text) = String::from_utf8(bytes) else { continue };
             let parsed = if toml { parse_toml(&text) } else { parse_json(&text) };
             match parsed.map_err(InputError::from).and_then(|value| problem(&value)) {
@@ -135,16 +135,17 @@ fn mutated_files_end_every_command_with_a_known_code() {
     let name = path.display().to_string();
     let case = format!("{{\"cases\":[{}]}}", JSON.replacen('{', "{\"expect\":{},", 1));
     for seed in 1..=150u64 {
-        let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let mut rng = Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         for (text, words) in [
             (JSON, vec!["solve", &name, "--json", "--seconds", "1"]),
             (JSON, vec!["export", &name, "--dimacs", "--json"]),
             (MOVES, vec!["schedule", &name, "--json"]),
             (&case, vec!["vectors", directory.path().to_str().unwrap(), "--json"]),
         ] {
-            std::fs::write(&path, mutated(text, &mut dice)).unwrap();
+            std::fs::write(&path, mutated(text, &mut rng)).unwrap();
             let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-            let (mut out, mut err) = (Vec::new(), Vec::new());
+            let mut out = Vec::new();
+            let mut err = Vec::new();
             let code = debal_plan::run(&words, &mut out, &mut err);
             assert!([0, 1, 3].contains(&code), "seed {seed}: {words:?} ended with {code}");
             let out = String::from_utf8(out).unwrap();

@@ -1,14 +1,13 @@
-//! `debal plan paths` on the shipped piece of the network and on small graphs.
-//!
-//! It must never compare times.
+//! Tests `debal plan paths` on the sample of the public graph, and on small graphs.
 
 use crate::command;
 use debal_plan::solver::document::{Value, parse_json};
 
-/// The 12-node piece that the project ships.
-const PIECE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/ln-2026-02-03-0012.jsonl.gz");
+/// A sample of the public graph, with 12 nodes.
+const SAMPLE_GRAPH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/ln-2026-02-03-0012.jsonl.gz");
 
-/// Alice, Bob, Carol and Dave; a cheap slow way over Bob, a dear quick one over Carol.
+/// Alice, Bob, Carol and Dave. The path over Bob is cheap and slow, and that over Carol expensive
+/// and fast.
 const SMALL: &str = r#"{"nodes":[
   {"pub_key":"02aa","alias":"Alice"},{"pub_key":"02ab","alias":"Bob"},
   {"pub_key":"03ac","alias":"Carol"},{"pub_key":"03ad","alias":"Dave"},
@@ -39,6 +38,7 @@ impl Small {
             let long = format!("\"pub_key\":\"{name}{}\"", "0".repeat(62));
             text = text.replace(&short, &long);
         }
+
         let edges = [
             edge(1, ["02aa", "02ab"], 0, 10, 1),
             edge(2, ["02ab", "03ad"], 5, 144, 1),
@@ -49,6 +49,7 @@ impl Small {
         for (number, edge) in (1..).zip(&edges) {
             text = text.replace(&format!("EDGE{number}"), edge);
         }
+
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("graph.json"), text).unwrap();
         Small(directory)
@@ -58,7 +59,7 @@ impl Small {
         self.0.path().join(name).display().to_string()
     }
 
-    /// Runs `paths` on the graph with these words, as JSON.
+    /// Runs `paths` on the graph with these arguments, and parses its JSON.
     fn run(&self, words: &str) -> (u8, Value, String) {
         let graph = self.path("graph.json");
         let all = format!("paths {graph} --json {words}");
@@ -67,8 +68,8 @@ impl Small {
     }
 }
 
-/// Fee and lock of every path.
-fn figures(found: &Value) -> Vec<(String, String)> {
+/// The fee and the time lock of each path.
+fn fees_and_locks(found: &Value) -> Vec<(String, String)> {
     let paths = found.get("paths").and_then(Value::as_list).unwrap();
     let figure = |path: &Value, key: &str| match path.get(key).unwrap() {
         Value::Text(text) | Value::Number(text) => text.clone(),
@@ -87,12 +88,12 @@ fn the_cheapest_come_first_and_the_front_keeps_what_is_quicker() {
     let small = Small::new();
     let (code, found, err) = small.run("--from Alice --to Dave --amount-msat 1000000");
     assert_eq!((code, err.as_str()), (0, ""));
-    assert_eq!(figures(&found), pairs(&[("5", "144"), ("50", "20")]));
+    assert_eq!(fees_and_locks(&found), pairs(&[("5", "144"), ("50", "20")]));
     let (_, front, _) = small.run("--from 0 --to 03ad --amount-msat 1000000 --front");
-    assert_eq!(figures(&front), pairs(&[("5", "144"), ("50", "20")]));
+    assert_eq!(fees_and_locks(&front), pairs(&[("5", "144"), ("50", "20")]));
     assert_eq!(front.get("cut_short"), Some(&Value::Bool(false)));
     let (_, one, _) = small.run("--from 0 --to 3 --amount-msat 1000000 --max-paths 1");
-    assert_eq!(figures(&one), pairs(&[("5", "144")]));
+    assert_eq!(fees_and_locks(&one), pairs(&[("5", "144")]));
     let path = &one.get("paths").and_then(Value::as_list).unwrap()[0];
     // Two channels of 10^9 msat, a thousandth of each is asked for.
     let probability = path.get("success_probability").unwrap().to_string();
@@ -106,7 +107,7 @@ fn a_known_balance_carries_that_much_and_not_more() {
     let held = small.path("held");
     let words = format!("--from Alice --to Dave --amount-msat 1000000 --balances {held}");
     let (code, found, err) = small.run(&words);
-    assert_eq!((code, figures(&found)), (0, pairs(&[("50", "20")])), "{err}");
+    assert_eq!((code, fees_and_locks(&found)), (0, pairs(&[("50", "20")])), "{err}");
     let words = format!("--from Bob --to Alice --amount-msat 1000000 --balances {held}");
     let (code, found, _) = small.run(&words);
     assert_eq!((code, why(&found).as_str()), (3, "balances"));
@@ -120,7 +121,7 @@ fn why(found: &Value) -> String {
 }
 
 #[test]
-fn no_path_says_which_limit_closes_every_way() {
+fn without_a_path_the_blocking_limit_is_named() {
     let small = Small::new();
     for (words, reason, said) in [
         ("--from 0 --to 4 --amount-msat 1000", "disconnected", "different components"),
@@ -142,7 +143,7 @@ fn no_path_says_which_limit_closes_every_way() {
 }
 
 #[test]
-fn a_node_that_is_not_there_or_not_one_is_named() {
+fn an_unknown_or_ambiguous_node_is_reported() {
     let small = Small::new();
     for (name, kind, said) in [
         ("Mallory", "unknown_node", "no node is named \"Mallory\" (node numbers are 0 to 5)"),
@@ -183,7 +184,7 @@ fn a_circular_payment_leaves_by_one_channel_and_returns_by_another() {
         let (code, found, err) = small.run(&format!("{words}{front}"));
         assert_eq!((code, err.as_str()), (0, ""));
         // Bob asks 5 and 144 blocks, Dave 50 and 20, Carol nothing and 10.
-        assert_eq!(figures(&found), pairs(&[("55", "174")]));
+        assert_eq!(fees_and_locks(&found), pairs(&[("55", "174")]));
     }
 }
 
@@ -194,7 +195,7 @@ fn a_circular_payment_may_leave_one_end_open() {
     for end in ["--first 0x0x1", "--last 0x0x3", "--last 0x0x3 --front"] {
         let (code, found, err) = small.run(&format!("{words} {end}"));
         assert_eq!((code, err.as_str()), (0, ""));
-        assert_eq!(figures(&found), pairs(&[("55", "174")]), "{end}");
+        assert_eq!(fees_and_locks(&found), pairs(&[("55", "174")]), "{end}");
     }
     let (code, _, err) = small.run(words);
     assert!(code == 3 && err.contains("--first, --last or both"), "{err}");
@@ -203,7 +204,8 @@ fn a_circular_payment_may_leave_one_end_open() {
 #[test]
 fn the_table_fits_eighty_columns() {
     for more in [&[][..], &["--front"], &["--balances", "uniform", "--front"]] {
-        let words = ["paths", PIECE, "--from", "0", "--to", "11", "--amount-msat", "50000000"];
+        let words =
+            ["paths", SAMPLE_GRAPH, "--from", "0", "--to", "11", "--amount-msat", "50000000"];
         let (code, out, err) = command(&[&words, more].concat());
         assert_eq!((code, err.as_str()), (0, ""));
         assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");

@@ -14,7 +14,7 @@ use debal_plan::topology::InputError;
 use sim_cluster::error::ClusterError;
 use std::process::ExitCode;
 
-/// What ends a tool.
+/// An error that ends a tool.
 pub type Failure = Box<dyn std::error::Error>;
 
 #[derive(Debug, clap::Subcommand)]
@@ -31,7 +31,7 @@ pub enum Tool {
 }
 
 impl Tool {
-    /// Runs it; exit codes are those of `sim-cluster`.
+    /// Runs the tool. The exit codes are those of `sim-cluster`.
     pub fn run(self) -> ExitCode {
         let ended = match self {
             Self::Compare(options) => compare::run(&options),

@@ -1,15 +1,13 @@
-//! Rows for people or for programs.
-//!
-//! It must never be wider than 80 columns in text.
+//! Prints results as a text table of at most 80 columns, or as JSON lines.
 
 use debal_plan::solver::document::Value;
 
 use std::io::Write;
 
-/// One column: its heading, its width, whether it is a number (then it stands to the right).
+/// A column's heading, its width, and whether it is numeric and therefore aligned to the right.
 pub type Column = (&'static str, usize, bool);
 
-/// A table that is printed row by row, so that a long measurement shows how far it is.
+/// A table that is printed row by row, so that a long measurement shows its progress.
 #[derive(Debug)]
 pub struct Table {
     columns: Vec<Column>,
@@ -22,7 +20,7 @@ impl Table {
     pub fn start(json: bool, name: &'static str, title: &str, columns: &[Column]) -> Table {
         let table = Table { columns: columns.to_vec(), json, name };
         if !json {
-            say(&format!("\n{title}"));
+            print_line(&format!("\n{title}"));
             table.print(&columns.iter().map(|column| column.0.to_owned()).collect::<Vec<_>>());
         }
         table
@@ -43,7 +41,7 @@ impl Table {
         };
         let mut entries = vec![("table".to_owned(), Value::text(self.name))];
         entries.extend(self.columns.iter().zip(cells).map(cell));
-        say(&Value::Table(entries).to_string());
+        print_line(&Value::Table(entries).to_string());
     }
 
     fn print(&self, cells: &[String]) {
@@ -51,12 +49,12 @@ impl Table {
             if *number { format!("{text:>width$}") } else { format!("{text:<width$}") }
         };
         let line: Vec<String> = self.columns.iter().zip(cells).map(cell).collect();
-        say(line.join(" ").trim_end());
+        print_line(line.join(" ").trim_end());
     }
 }
 
-/// A reader that closed its end (`| head`) is no failure.
-fn say(line: &str) {
+/// Ignores errors, because the reader may have closed the pipe (`| head`).
+fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 

@@ -1,52 +1,52 @@
-//! Flows over links without charges and minimums: one minimum-cost flow, and what is left to choose
-//! among all that cost as little.
+//! Problems without fixed charges and minimums, which are a single minimum-cost flow.
 //!
-//! It must never call a flow optimal that the prices do not prove, nor close a link that some
-//! optimal flow uses.
+//! The flow's potentials also show which links differ between optimal flows. Later objectives
+//! choose only among those.
 
 use super::acyclic::cancel_cycles;
 use super::{Best, ChargeError, ChargeProblem, Progress};
-use crate::solver::simplex::{Cost, Engine, Way};
+use crate::solver::simplex::{Cost, Engine, InputArc};
 
-/// Pivots between two looks at the clock.
-const PIVOTS: u64 = 20_000;
-/// The optimum is worth waiting for, and more so a first flow: so many times the pivots made when
-/// time was up.
-const PATIENCE: [u64; 2] = [2, 4];
+const PIVOTS_PER_REPORT: u64 = 20_000;
+/// When `watch` asks to stop, the solver may continue up to a multiple of the pivots made so far.
+/// The first factor applies if it has a feasible flow, and the second if it has none.
+const OVERRUN_FACTORS: [u64; 2] = [2, 4];
 
-/// The cheapest flow, and the prices that prove it.
-pub(crate) struct Priced {
+/// A minimum-cost flow, with its potentials.
+pub(crate) struct PlainSolution {
     pub best: Best,
-    prices: Vec<i128>,
+    potentials: Vec<i128>,
 }
 
 impl ChargeProblem {
-    /// Whether no link that can be used has a charge or a minimum.
+    /// Whether no usable link has a fixed charge or a minimum.
     pub(crate) fn is_plain(&self) -> bool {
         let plain = |link: &super::ChargedLink| link.fixed_cost == 0 && link.minimum <= 1;
         self.links.iter().all(|link| link.capacity == 0 || plain(link))
     }
 }
 
-/// Solves a plain problem. `watch` may end it; then the flow is what it was, with its proven bound.
+/// Solves a plain problem. If `watch` stops it, the result is the current flow with its bound.
 ///
 /// # Errors
 /// As [`super::solve`].
 pub(crate) fn solve(
     problem: &ChargeProblem,
     watch: &mut dyn FnMut(&Progress) -> bool,
-) -> Result<Priced, ChargeError> {
+) -> Result<PlainSolution, ChargeError> {
     let nodes = problem.supplies.len() as i128 + 2;
     let usable = || problem.links.iter().filter(|link| link.capacity > 0);
-    let dearest = usable().map(|link| link.unit_cost).max().unwrap_or(0) + 1;
-    // As in `relax`: a potential sums at most `nodes` arcs, each at most prohibitive.
-    let span = dearest.checked_mul(nodes).and_then(|span| span.checked_mul(nodes * 64));
+    let max_cost = usable().map(|link| link.unit_cost).max().unwrap_or(0) + 1;
+    // A potential is a sum over at most `nodes` arcs, each with at most the prohibitive cost.
+    let span = max_cost.checked_mul(nodes).and_then(|span| span.checked_mul(nodes * 64));
     let span = span.filter(|span| *span < 1 << 126).ok_or(ChargeError::Range)?;
-    let worst = usable().try_fold(0i128, |sum, link| {
+    let max_objective = usable().try_fold(0i128, |sum, link| {
         sum.checked_add(link.unit_cost.checked_mul(i128::from(link.capacity))?)
     });
-    worst.filter(|worst| *worst < i128::MAX >> 8).ok_or(ChargeError::Range)?;
-    let prohibitive = dearest * nodes;
+    max_objective
+        .filter(|max_objective| *max_objective < i128::MAX >> 8)
+        .ok_or(ChargeError::Range)?;
+    let prohibitive = max_cost * nodes;
     if span < 1 << 62 {
         run::<i64>(problem, prohibitive, watch)
     } else {
@@ -58,80 +58,86 @@ fn run<C: Cost>(
     problem: &ChargeProblem,
     prohibitive: i128,
     watch: &mut dyn FnMut(&Progress) -> bool,
-) -> Result<Priced, ChargeError> {
-    let way = |link: &super::ChargedLink| {
-        let (tail, head, cost) = (link.tail, link.head, C::narrow(link.unit_cost));
-        Way { tail, head, capacity: link.capacity, cost }
+) -> Result<PlainSolution, ChargeError> {
+    let arc = |link: &super::ChargedLink| {
+        let tail = link.tail;
+        let head = link.head;
+        let cost = C::narrow(link.unit_cost);
+        InputArc { tail, head, capacity: link.capacity, cost }
     };
-    let ways = problem.links.iter().map(way);
-    let mut engine = Engine::new(&problem.supplies, ways, C::narrow(prohibitive));
-    let (mut pivots, mut up) = (0, None);
+    let arcs = problem.links.iter().map(arc);
+    let mut engine = Engine::new(&problem.supplies, arcs, C::narrow(prohibitive));
+    let mut pivots = 0;
+    let mut stopped_at = None;
     loop {
-        let (made, finished) = engine.run(PIVOTS);
-        pivots += made;
-        if up.is_none() && !watch(&Progress { objective: None, bound: 0, nodes: 0, pivots }) {
-            up = Some(pivots);
+        let (new_pivots, finished) = engine.run(PIVOTS_PER_REPORT);
+        pivots += new_pivots;
+        if stopped_at.is_none() && !watch(&Progress { objective: None, bound: 0, nodes: 0, pivots })
+        {
+            stopped_at = Some(pivots);
         }
-        let patience = PATIENCE[usize::from(engine.is_short())];
-        if finished || up.is_some_and(|up| pivots >= up * patience) {
+        let factor = OVERRUN_FACTORS[usize::from(engine.has_unmet_supply())];
+        if finished || stopped_at.is_some_and(|stopped_at| pivots >= stopped_at * factor) {
             break;
         }
     }
+
     let finished = engine.run(0).1;
-    if engine.is_short() {
+    if engine.has_unmet_supply() {
         let stopped = ChargeError::Stopped { nodes: 1 };
         return Err(if finished { ChargeError::Infeasible } else { stopped });
     }
+
     let mut flows = engine.flows();
-    // Links cost nothing or more, so a cycle in a cheapest flow costs nothing.
+    // No cost is negative, so cancelling cycles never makes the flow more expensive.
     let _ = cancel_cycles(problem, &mut flows);
-    let prices: Vec<i128> = engine.potentials().into_iter().map(Cost::widen).collect();
+    let potentials: Vec<i128> = engine.potentials().into_iter().map(Cost::widen).collect();
     let objective = problem.cost(&flows);
-    let bound = if finished { objective } else { bound(problem, &prices).min(objective) };
+    let bound = if finished { objective } else { bound(problem, &potentials).min(objective) };
     let best = Best { flows, objective, bound, nodes: 1, pivots };
-    Ok(Priced { best, prices })
+    Ok(PlainSolution { best, potentials })
 }
 
-/// What no flow costs less than, by any prices.
-fn bound(problem: &ChargeProblem, prices: &[i128]) -> i128 {
-    let sent = problem.supplies.iter().zip(prices);
-    let sent = sent.fold(0i128, |sum, (&supply, price)| {
-        sum.saturating_sub(price.saturating_mul(i128::from(supply)))
+/// The lower bound that any potentials prove, by weak duality.
+fn bound(problem: &ChargeProblem, potentials: &[i128]) -> i128 {
+    let sent = problem.supplies.iter().zip(potentials);
+    let sent = sent.fold(0i128, |sum, (&supply, potential)| {
+        sum.saturating_sub(potential.saturating_mul(i128::from(supply)))
     });
-    let saved = problem
-        .links
-        .iter()
-        .map(|link| reduced(link, prices).min(0).saturating_mul(i128::from(link.capacity)));
+    let saved = problem.links.iter().map(|link| {
+        reduced_cost(link, potentials).min(0).saturating_mul(i128::from(link.capacity))
+    });
     saved.fold(sent, i128::saturating_add).max(0)
 }
 
-fn reduced(link: &super::ChargedLink, prices: &[i128]) -> i128 {
-    link.unit_cost + prices[link.tail as usize] - prices[link.head as usize]
+fn reduced_cost(link: &super::ChargedLink, potentials: &[i128]) -> i128 {
+    link.unit_cost + potentials[link.tail as usize] - potentials[link.head as usize]
 }
 
-/// What other flows that cost as little may still change: links whose reduced cost is zero, but for
-/// those that hang on nothing else and must carry what they carry.
-pub(crate) struct Choice {
-    /// Per link, whether it is open to choice.
+/// The links on which optimal flows can differ: those with a reduced cost of zero that lie on or
+/// between cycles of such links.
+pub(crate) struct Ties {
+    /// For each link, whether its flow can differ.
     open: Vec<bool>,
-    /// What every cheapest flow has on the others.
+    /// The flow that every optimum has on the other links.
     settled: Vec<i64>,
-    /// What is left to send and take over the open links.
+    /// The supplies that remain for the open links.
     supplies: Vec<i64>,
 }
 
-impl Priced {
-    /// What is left to choose; nothing if the flow is the only one.
-    pub fn choice(&self, problem: &ChargeProblem) -> Option<Choice> {
+impl PlainSolution {
+    /// The links on which other optimal flows can differ. `None` if the optimum is unique.
+    pub fn ties(&self, problem: &ChargeProblem) -> Option<Ties> {
         let links = &problem.links;
         let free = |link: &super::ChargedLink| {
-            link.capacity > 0 && link.tail != link.head && reduced(link, &self.prices) == 0
+            link.capacity > 0 && link.tail != link.head && reduced_cost(link, &self.potentials) == 0
         };
         let mut open: Vec<bool> = links.iter().map(free).collect();
         close_leaves(problem, &mut open);
         if !open.contains(&true) {
             return None;
         }
+
         let mut supplies = problem.supplies.clone();
         let mut settled = self.best.flows.clone();
         for ((link, flow), open) in links.iter().zip(&mut settled).zip(&open) {
@@ -142,14 +148,14 @@ impl Priced {
                 supplies[link.head as usize] += *flow;
             }
         }
-        Some(Choice { open, settled, supplies })
+        Some(Ties { open, settled, supplies })
     }
 }
 
-impl Choice {
-    /// The part of another problem over the same links that is open to choice, and what the rest
-    /// costs there.
-    pub fn of(&self, mut problem: ChargeProblem) -> (ChargeProblem, i128) {
+impl Ties {
+    /// Restricts another problem over the same links to the open ones. Also returns the cost of the
+    /// settled flow in that problem.
+    pub fn restrict(&self, mut problem: ChargeProblem) -> (ChargeProblem, i128) {
         let settled = problem.cost(&self.settled);
         problem.supplies.clone_from(&self.supplies);
         for (link, open) in problem.links.iter_mut().zip(&self.open) {
@@ -160,29 +166,31 @@ impl Choice {
         (problem, settled)
     }
 
-    /// The open part of a flow.
+    /// A flow without its settled part.
     pub fn part(&self, flows: &[i64]) -> Vec<i64> {
         flows.iter().zip(&self.settled).map(|(flow, settled)| flow - settled).collect()
     }
 
-    /// The whole flow of an open part.
+    /// The inverse of [`Ties::part`].
     pub fn whole(&self, part: &[i64]) -> Vec<i64> {
         part.iter().zip(&self.settled).map(|(flow, settled)| flow + settled).collect()
     }
 }
 
-/// Closes links at whose one end no other open link is, again and again: their flow is given.
+/// Repeatedly closes each link that is the only open one at one of its ends, because its flow is
+/// determined.
 fn close_leaves(problem: &ChargeProblem, open: &mut [bool]) {
     let nodes = problem.supplies.len();
-    let mut around: Vec<Vec<u32>> = vec![Vec::new(); nodes];
+    let mut incident: Vec<Vec<u32>> = vec![Vec::new(); nodes];
     for (number, link) in (0u32..).zip(&problem.links).filter(|(n, _)| open[*n as usize]) {
-        around[link.tail as usize].push(number);
-        around[link.head as usize].push(number);
+        incident[link.tail as usize].push(number);
+        incident[link.head as usize].push(number);
     }
-    let mut degrees: Vec<usize> = around.iter().map(Vec::len).collect();
+
+    let mut degrees: Vec<usize> = incident.iter().map(Vec::len).collect();
     let mut leaves: Vec<u32> = (0..nodes as u32).filter(|&v| degrees[v as usize] == 1).collect();
     while let Some(leaf) = leaves.pop() {
-        for &number in &around[leaf as usize] {
+        for &number in &incident[leaf as usize] {
             if !std::mem::replace(&mut open[number as usize], false) {
                 continue;
             }
@@ -221,23 +229,23 @@ mod tests {
     }
 
     #[test]
-    fn the_only_cheapest_flow_leaves_no_choice() {
+    fn a_unique_optimum_has_no_ties() {
         let problem = problem(2);
         let found = solve(&problem, &mut |_| true).unwrap();
         assert_eq!((found.best.flows.as_slice(), found.best.objective), (&[6, 6, 0, 0, 4][..], 12));
-        assert!(found.best.is_proven() && found.choice(&problem).is_none());
+        assert!(found.best.is_proven() && found.ties(&problem).is_none());
     }
 
     #[test]
-    fn equal_ways_are_open_to_choice_and_nothing_else() {
+    fn only_equally_cheap_paths_are_tied() {
         let problem = problem(1);
         let found = solve(&problem, &mut |_| true).unwrap();
-        let choice = found.choice(&problem).unwrap();
-        assert_eq!(choice.open, [true, true, true, true, false]);
-        assert_eq!(choice.supplies, [6, 0, 0, -6]);
-        let part = choice.part(&found.best.flows);
-        assert_eq!(choice.whole(&part), found.best.flows);
-        let (open, settled) = choice.of(problem);
+        let ties = found.ties(&problem).unwrap();
+        assert_eq!(ties.open, [true, true, true, true, false]);
+        assert_eq!(ties.supplies, [6, 0, 0, -6]);
+        let part = ties.part(&found.best.flows);
+        assert_eq!(ties.whole(&part), found.best.flows);
+        let (open, settled) = ties.restrict(problem);
         assert_eq!((open.links.last().unwrap().capacity, settled), (0, 0));
     }
 

@@ -5,7 +5,7 @@
 
 use super::ChargeProblem;
 use super::cuts::Charges;
-use crate::solver::simplex::{Cost, Engine, Way};
+use crate::solver::simplex::{Cost, Engine, InputArc};
 
 /// What is decided about a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -46,6 +46,7 @@ impl Scale {
         if narrow >= 1 && narrow >= total / 64 {
             return Some(Scale::Narrow(narrow));
         }
+
         // What is divided is a charge times the scale.
         let charge = tight.links.iter().map(|link| link.fixed_cost).max().unwrap_or(0) + 1;
         let sum = charge.checked_mul(tight.links.len() as i128 + 1)?.checked_mul(64)?;
@@ -89,23 +90,27 @@ impl<'a, C: Cost> Relaxation<'a, C> {
     /// Nothing decided.
     pub fn new(tight: &'a ChargeProblem, scale: i128) -> Relaxation<'a, C> {
         let nodes = tight.supplies.len() as i128 + 1;
-        let (mut ways, mut arcs, mut dearest) = (Vec::new(), Vec::new(), 0);
+        let mut ways = Vec::new();
+        let mut arcs = Vec::new();
+        let mut dearest = 0;
         for link in &tight.links {
-            let (tail, head) = (link.tail, link.head);
+            let tail = link.tail;
+            let head = link.head;
             let cost = free_cost(link.unit_cost, link.fixed_cost, link.capacity, scale);
             dearest = dearest.max(cost);
             let first = ways.len() as u32;
             let cost = C::narrow(cost);
             let least = link.minimum.min(link.capacity);
             if least > 0 {
-                ways.push(Way { tail, head, capacity: least, cost });
-                ways.push(Way { tail, head, capacity: link.capacity - least, cost });
+                ways.push(InputArc { tail, head, capacity: least, cost });
+                ways.push(InputArc { tail, head, capacity: link.capacity - least, cost });
                 arcs.push((first, Some(first + 1)));
             } else {
-                ways.push(Way { tail, head, capacity: link.capacity, cost });
+                ways.push(InputArc { tail, head, capacity: link.capacity, cost });
                 arcs.push((first, None));
             }
         }
+
         let prohibitive = C::narrow((dearest + 1) * nodes);
         let engine = Engine::new(&tight.supplies, ways.into_iter(), prohibitive);
         let states = vec![State::Free; tight.links.len()];
@@ -121,18 +126,22 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         for link in 0..self.arcs.len() as u32 {
             self.set_state(link, states[link as usize]);
         }
+
         self.optimise();
         if !self.is_feasible() {
             return None;
         }
+
         let flows = self.flows();
-        let (mut exact, mut spread) = (0i128, self.charges.constant);
+        let mut exact = 0i128;
+        let mut spread = self.charges.constant;
         for (index, (link, &flow)) in self.tight.links.iter().zip(&flows).enumerate() {
             exact += link.unit_cost * i128::from(flow);
             if states[index] == State::Free {
                 spread += self.slope(index as u32) * i128::from(flow);
             }
         }
+
         let bound = exact + (spread + self.scale - 1).div_euclid(self.scale);
         let scaled = exact.saturating_mul(self.scale).saturating_add(spread);
         Some(Relaxed { bound, scaled, flows })
@@ -150,11 +159,11 @@ impl<'a, C: Cost> Relaxation<'a, C> {
             }
         }
         self.optimise();
-        (!self.engine.is_short()).then(|| self.flows())
+        (!self.engine.has_unmet_supply()).then(|| self.flows())
     }
 
     fn optimise(&mut self) {
-        self.engine.reprice_all();
+        self.engine.recompute_potentials();
         let (pivots, _) = self.engine.run(u64::MAX);
         self.pivots += pivots;
     }
@@ -218,7 +227,8 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         let (first, second) = self.arcs[link as usize];
         let limits = &self.tight.links[link as usize];
         let reduced = |arc: u32| self.engine.reduced(arc).widen();
-        let (below, above) = (reduced(first), second.map_or(i128::MAX, reduced));
+        let below = reduced(first);
+        let above = second.map_or(i128::MAX, reduced);
         let capacity = i128::from(limits.capacity);
         if flow == 0 {
             // Used for x: the charge in full instead of its share, and x times the reduced cost.
@@ -229,6 +239,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
             let at_least = charge.saturating_add(per_unit.saturating_mul(least));
             return at_least.min(per_unit.saturating_mul(capacity)) / self.scale;
         }
+
         if flow == limits.capacity {
             let above = if second.is_some() { above } else { below };
             let per_unit = (-below.max(above)).max(0);
@@ -238,7 +249,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
     }
 
     fn is_feasible(&self) -> bool {
-        if self.engine.is_short() {
+        if self.engine.has_unmet_supply() {
             return false;
         }
         let fits = |(index, &(first, second)): (usize, &(u32, Option<u32>))| {

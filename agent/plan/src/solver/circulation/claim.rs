@@ -1,8 +1,7 @@
-//! What a plan claims, cycle by cycle, and the check that anyone can make of it.
+//! A plan's claims about its cycles, and the check that any member can make of them.
 //!
-//! It must never run a solver, and never trust a figure of the claim: the value and the bound are
-//! recomputed from the published arcs in one pass each (and one sort, which is a pass too on arcs
-//! that stand channel by channel), exactly.
+//! The check runs no solver and trusts no number in the claim. It recomputes the value and the
+//! bound exactly from the published arcs.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -15,9 +14,9 @@ use crate::solver::score::Score;
 pub struct Move {
     /// The channel.
     pub label: u64,
-    /// Who pays.
+    /// The paying node.
     pub tail: u32,
-    /// Who is paid.
+    /// The receiving node.
     pub head: u32,
 }
 
@@ -26,34 +25,34 @@ pub struct Move {
 pub struct ClaimedCycle {
     /// The hops; each starts where the one before ends, the first where the last ends.
     pub moves: Vec<Move>,
-    /// What moves around, in msat.
+    /// The cycle's amount, in msat.
     pub amount_msat: u64,
 }
 
-/// What a plan says about itself.
+/// A plan's stated value, with its bound and the proof of that bound.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// One price per node, in ppm.
     pub potentials: Vec<i64>,
-    /// What the cycles are worth together, in millionths of a msat.
+    /// The total value of the cycles, in millionths of a msat.
     pub value: i128,
-    /// What the potentials prove that no circulation exceeds, in millionths of a msat.
+    /// The upper bound that the potentials prove for any circulation, in millionths of a msat.
     pub bound: i128,
 }
 
-/// What is wrong with a claim: the first violation.
+/// The first violation in a claim.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ClaimError {
-    /// The lists do not fit each other.
+    /// The potentials or scores do not match the arcs.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
-    /// A cycle names somebody who published nothing.
+    /// A cycle includes a node that published no summary.
     #[error("cycle {cycle} includes a node that published no summary")]
     Stranger {
         /// The cycle.
         cycle: usize,
     },
-    /// A cycle of nothing, or with fewer than two hops.
+    /// A cycle has a zero amount, or fewer than two hops.
     #[error("cycle {cycle} has a zero amount")]
     Empty {
         /// The cycle.
@@ -95,7 +94,7 @@ pub enum ClaimError {
         /// The direction.
         hop: Move,
     },
-    /// The cycles are worth something else.
+    /// The cycles do not have the stated value.
     #[error("the cycles are worth {found}, not {stated}")]
     Value {
         /// As claimed.
@@ -103,7 +102,7 @@ pub enum ClaimError {
         /// As recomputed.
         found: i128,
     },
-    /// The potentials prove something else.
+    /// The potentials do not prove the stated bound.
     #[error("the potentials prove {found}, not {stated}")]
     Bound {
         /// As claimed.
@@ -114,7 +113,7 @@ pub enum ClaimError {
 }
 
 impl ClaimError {
-    /// Short stable name.
+    /// A short description without any numbers, which is stable across versions.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -131,9 +130,9 @@ impl ClaimError {
     }
 }
 
-/// Checks that `cycles` are cycles of the published `arcs` within their capacities, that they are
-/// worth what `claim` says, and that its potentials prove the bound it says. What it returns is the
-/// gap: how much better another circulation could be at most, zero for a proven optimum.
+/// Checks that `cycles` are cycles of the published `arcs` within their capacities, that they have
+/// the claimed value, and that the potentials prove the claimed bound. Returns the gap: the most by
+/// which another circulation could be better.
 ///
 /// # Errors
 /// The first violation: cycles in order, then directions, then value, then bound.
@@ -149,16 +148,17 @@ pub fn check_claim(
     if value != claim.value {
         return Err(ClaimError::Value { stated: claim.value, found: value });
     }
+
     if found != claim.bound {
         return Err(ClaimError::Bound { stated: claim.bound, found });
     }
     Ok(found - value)
 }
 
-/// What `cycles` are worth together, in millionths of a msat.
+/// The total value of `cycles`, in millionths of a msat.
 ///
 /// # Errors
-/// As [`check_claim`], for all but the claim's two figures.
+/// Like [`check_claim`], except that there is no stated value or bound to compare.
 pub(crate) fn claimed_value(
     nodes: u32,
     arcs: &[ResidualArc],
@@ -166,33 +166,37 @@ pub(crate) fn claimed_value(
     cycles: &[ClaimedCycle],
 ) -> Result<i128, ClaimError> {
     if arcs.len() != scores.len() {
-        let (wanted, found) = (arcs.len(), scores.len());
+        let wanted = arcs.len();
+        let found = scores.len();
         return Err(CertificateError::Length { list: "scores", wanted, found }.into());
     }
+
     let arcs = &*net_gains(arcs);
     let directions = Directions::new(arcs, scores);
     let mut moved = vec![0u128; directions.count()];
-    // Per node, one more than the last cycle that visited it.
+    // For each node, one more than the index of the last cycle that visited it.
     let mut visited = vec![0usize; nodes as usize];
     for (index, cycle) in cycles.iter().enumerate() {
-        for direction in check_cycle(arcs, &directions, (index, cycle), &mut visited)? {
+        for direction in check_cycle(arcs, &directions, index, cycle, &mut visited)? {
             moved[direction as usize] += u128::from(cycle.amount_msat);
         }
     }
     value(arcs, scores, &directions, &moved)
 }
 
-/// The directions of a cycle, in its order.
+/// Checks the cycle with the index `cycle`, and returns its directions in order.
 fn check_cycle(
     arcs: &[ResidualArc],
     directions: &Directions,
-    (cycle, claimed): (usize, &ClaimedCycle),
+    cycle: usize,
+    claimed: &ClaimedCycle,
     visited: &mut [usize],
 ) -> Result<Vec<u32>, ClaimError> {
     let moves = &claimed.moves;
     let Some(last) = moves.last().filter(|_| moves.len() > 1 && claimed.amount_msat > 0) else {
         return Err(ClaimError::Empty { cycle });
     };
+
     let mut here = last.head;
     let mut found = Vec::with_capacity(moves.len());
     for &hop in moves {

@@ -1,17 +1,16 @@
-//! The directions of channels: parallel arcs of one channel that lead the same way, best first.
+//! Groups arcs into channel directions: the parallel arcs with the same label, tail and head.
 //!
-//! It must never guess: arcs belong together only by label and both nodes. One sort groups them,
-//! and on arcs that already stand channel by channel that sort is one pass.
+//! One sort does the grouping. It takes linear time if the arcs are already ordered by channel.
 
 use std::borrow::Cow;
 
 use super::{ResidualArc, net_cost};
 use crate::solver::score::Score;
 
-/// Every direction of a list of arcs.
+/// The channel directions of a list of arcs.
 #[derive(Debug, Clone)]
 pub struct Directions {
-    /// Arcs, direction by direction, best first within one.
+    /// The arcs' indices, grouped by direction. Within a direction, the best arc is first.
     arcs: Vec<u32>,
     /// Where each direction starts in `arcs`, and the end of the last.
     start: Vec<u32>,
@@ -24,18 +23,21 @@ impl Directions {
     #[must_use]
     pub fn new(arcs: &[ResidualArc], scores: &[Score]) -> Directions {
         let count = arcs.len().min(scores.len()) as u32;
-        let way = |arc: u32| {
+        let direction_key = |arc: u32| {
             let arc = &arcs[arc as usize];
             (channel(arc), arc.tail > arc.head)
         };
         let mut order: Vec<u32> = (0..count).collect();
-        order.sort_by_key(|&arc| (way(arc), net_cost(&arcs[arc as usize], scores[arc as usize])));
+        order.sort_by_key(|&arc| {
+            (direction_key(arc), net_cost(&arcs[arc as usize], scores[arc as usize]))
+        });
+
         let (mut start, mut of_arc) = (Vec::new(), vec![0; count as usize]);
-        let mut before = None;
-        for (place, &arc) in (0u32..).zip(&order) {
-            if before != Some(way(arc)) {
-                start.push(place);
-                before = Some(way(arc));
+        let mut previous_key = None;
+        for (position, &arc) in (0u32..).zip(&order) {
+            if previous_key != Some(direction_key(arc)) {
+                start.push(position);
+                previous_key = Some(direction_key(arc));
             }
             of_arc[arc as usize] = start.len() as u32 - 1;
         }
@@ -43,7 +45,7 @@ impl Directions {
         Directions { arcs: order, start, of_arc }
     }
 
-    /// How many there are.
+    /// The number of directions.
     #[must_use]
     pub fn count(&self) -> usize {
         self.start.len() - 1
@@ -62,21 +64,21 @@ impl Directions {
         bounds.map_or(&[], |(&first, &end)| &self.arcs[first as usize..end as usize])
     }
 
-    /// The direction of the channel `label` from `tail` to `head`, found by halving.
+    /// Finds the direction of the channel `label` from `tail` to `head`, by binary search.
     #[must_use]
     pub fn find(&self, arcs: &[ResidualArc], label: u64, tail: u32, head: u32) -> Option<u32> {
         let wanted = ((label, tail.min(head), tail.max(head)), tail > head);
-        let key = |place: u32| {
-            let arc = &arcs[self.arcs[place as usize] as usize];
+        let key = |position: u32| {
+            let arc = &arcs[self.arcs[position as usize] as usize];
             (channel(arc), arc.tail > arc.head)
         };
         let firsts = self.start.split_last().map_or(&[][..], |(_, firsts)| firsts);
-        let found = firsts.binary_search_by(|&place| key(place).cmp(&wanted)).ok()?;
+        let found = firsts.binary_search_by(|&position| key(position).cmp(&wanted)).ok()?;
         u32::try_from(found).ok()
     }
 
-    /// What moving `amount_msat` over a direction is worth, best arcs first, in millionths of a
-    /// msat; `None` if it cannot carry that much.
+    /// The value of moving `amount_msat` over a direction, in millionths of a msat. The best arcs
+    /// are filled first. `None` if the amount exceeds their capacity.
     #[must_use]
     pub fn worth(
         &self,
@@ -85,15 +87,16 @@ impl Directions {
         direction: u32,
         amount_msat: u64,
     ) -> Option<i128> {
-        let (mut left, mut worth) = (amount_msat, 0i128);
+        let mut remaining = amount_msat;
+        let mut worth = 0i128;
         for &arc in self.arcs(direction) {
             let (arc, score) = (&arcs[arc as usize], scores[arc as usize]);
-            let part = left.min(arc.capacity_msat);
-            // Within 2^61 times 2^42: parts of one direction add up far below 2^127.
+            let part = remaining.min(arc.capacity_msat);
+            // Each term is at most 2^61 times 2^42, so the sum stays far below 2^127.
             worth -= net_cost(arc, score) * i128::from(part);
-            left -= part;
+            remaining -= part;
         }
-        (left == 0).then_some(worth)
+        (remaining == 0).then_some(worth)
     }
 
     /// The directions in pairs `(lower node to higher, back)`, for channels that offer both.
@@ -108,13 +111,13 @@ impl Directions {
     pub fn fill(&self, arcs: &[ResidualArc], moved_msat: &[u64]) -> Option<Vec<u64>> {
         let mut flows = vec![0; self.arcs.len()];
         for (direction, &moved) in (0..self.count() as u32).zip(moved_msat) {
-            let mut left = moved;
+            let mut remaining = moved;
             for &arc in self.arcs(direction) {
-                let part = left.min(arcs[arc as usize].capacity_msat);
+                let part = remaining.min(arcs[arc as usize].capacity_msat);
                 flows[arc as usize] = part;
-                left -= part;
+                remaining -= part;
             }
-            if left > 0 {
+            if remaining > 0 {
                 return None;
             }
         }
@@ -122,19 +125,19 @@ impl Directions {
     }
 }
 
-/// What identifies a channel: its label and its two nodes.
+/// The key of an arc's channel: its label and its two nodes.
 fn channel(arc: &ResidualArc) -> (u64, u32, u32) {
     (arc.label, arc.tail.min(arc.head), arc.tail.max(arc.head))
 }
 
-/// Nets what the two directions of one channel both claim to gain. Moving out and back moves
-/// nothing, so where the best values `one` and `other` add up to more than nothing, each direction
-/// is worth its value less what it forgoes of the other: both of them shrink by the other's gain,
-/// or, where going back only costs too little, that cost rises to what going gained. Arcs of
-/// [`super::value_arcs`] never need it. The same arcs come back wherever nothing had to be netted.
+/// Lowers the values of channels on which a round trip would gain, although it moves nothing.
+///
+/// If the best values of a channel's two directions have a positive sum, each direction's values
+/// are reduced by the other's gain, but by no more than that sum. The arcs of [`super::value_arcs`]
+/// never need this. The input is returned borrowed if nothing changes.
 #[must_use]
 pub fn net_gains(arcs: &[ResidualArc]) -> Cow<'_, [ResidualArc]> {
-    // Scores do not matter here: a channel's two directions may be unreliable and still contradict.
+    // Scores are ignored, because unreliability does not resolve the contradiction.
     let mut netted = Cow::Borrowed(arcs);
     let mut order: Vec<u32> = (0..arcs.len() as u32).collect();
     let open = |arc: u32| arcs[arc as usize].capacity_msat > 0;
@@ -146,11 +149,12 @@ pub fn net_gains(arcs: &[ResidualArc]) -> Cow<'_, [ResidualArc]> {
             side.map(|&arc| arcs[arc as usize].value_ppm).max()
         };
         let (Some(one), Some(other)) = (best(true), best(false)) else { continue };
+
         let excess = i128::from(one) + i128::from(other);
         if excess <= 0 {
             continue;
         }
-        // What each side forgoes is the other's gain; together exactly the excess.
+        // The reductions of the upward and the downward direction.
         let lost = [excess.min(i128::from(other.max(0))), excess.min(i128::from(one.max(0)))];
         for &arc in group {
             let slot = &mut netted.to_mut()[arc as usize];

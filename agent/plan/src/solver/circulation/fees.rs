@@ -1,32 +1,33 @@
-//! Who pays whom in a cycle, so that nobody is worse off than what they stated.
-//!
-//! It must never create or lose a msat: what is paid out is what is paid in.
+//! Splits the fees of a cycle so that no party is worse off than it stated.
 
-/// Splits the fees of one cycle. `stated` is, per party, what the move is worth to it by its own
-/// statement, in millionths of a msat: a gain above zero, the price of helping below zero. The
-/// answer is, per party, what it receives (below zero: what it pays), in whole msat; it sums to
-/// zero, a helper receives at least its price, nobody pays more than its gain, and those who gain
-/// share in proportion to their gains.
+/// Splits the fees of one cycle. `stated` has each party's stated value of the cycle, in millionths
+/// of a msat: positive for a gain, and negative for the price of helping.
 ///
-/// `None` if the gains, in whole msat each, do not cover the prices: the cycle is worth less than
-/// the rounding.
+/// Returns the amount that each party receives, in whole msat, or a negative one if it pays. The
+/// amounts sum to zero. A helper receives at least its price. The others pay in proportion to their
+/// gains, and never more than those.
+///
+/// Returns `None` if the rounded gains do not cover the rounded prices.
 #[must_use]
 pub fn split_fees(stated: &[i128]) -> Option<Vec<i128>> {
     const MILLION: i128 = 1_000_000;
-    // Prices are rounded up and gains down: nobody loses by the rounding.
+    // Prices are rounded up and gains down, so that no party loses by rounding.
     let mut receives: Vec<i128> =
-        stated.iter().map(|&worth| -worth.min(0).div_euclid(MILLION)).collect();
-    let gains: Vec<i128> = stated.iter().map(|&worth| worth.max(0) / MILLION).collect();
+        stated.iter().map(|&value| -value.min(0).div_euclid(MILLION)).collect();
+    let gains: Vec<i128> = stated.iter().map(|&value| value.max(0) / MILLION).collect();
+
     let sum = |list: &[i128]| list.iter().try_fold(0i128, |sum, &part| sum.checked_add(part));
-    let (mut due, mut able) = (sum(&receives)?, sum(&gains)?);
-    if due > able {
+    let mut due = sum(&receives)?;
+    let mut payable = sum(&gains)?;
+    if due > payable {
         return None;
     }
     for (slot, gain) in receives.iter_mut().zip(gains) {
-        // The share of what is still due among those who can still pay; rounding moves on to the
-        // next, and the last one's share is what is left. Never more than the gain, as due <= able.
-        let share = if able == 0 { 0 } else { due.checked_mul(gain)? / able };
-        (due, able) = (due - share, able - gain);
+        // Each party pays its share of what is still due, so rounding errors pass to the next one,
+        // and the last pays the rest. As `due <= payable`, a share never exceeds the gain.
+        let share = if payable == 0 { 0 } else { due.checked_mul(gain)? / payable };
+        due -= share;
+        payable -= gain;
         *slot -= share;
     }
     (due == 0).then_some(receives)

@@ -1,9 +1,8 @@
-//! The most valuable circulation of a residual graph: who should push how much over which channel
-//! so that every node keeps what it owns and the sum of what channels gain is as large as possible.
+//! Finds the most valuable circulation of a residual graph: the amounts to move over channels so
+//! that each node's total stays the same, and the channels gain as much as possible.
 //!
-//! It must never approximate: flows are whole msat, and the potentials that come with them let
-//! anyone check in one pass over the arcs ([`certify`]) that no better circulation of the published
-//! arcs exists.
+//! The result is exact, in whole msat. Its potentials let anyone check in one pass over the arcs
+//! ([`certify`]) that no better circulation exists.
 //!
 //! ```
 //! use debal_plan::solver::circulation::{ResidualArc, certify, solve};
@@ -26,7 +25,7 @@ mod certificate;
 mod claim;
 mod direction;
 mod fees;
-mod full;
+mod saturate;
 mod value;
 
 use serde::{Deserialize, Serialize};
@@ -50,26 +49,24 @@ pub(crate) const MAX_CAPACITY_MSAT: u64 = 1 << 61;
 /// The largest value of an arc in either direction, 2^40 ppm.
 pub(crate) const MAX_VALUE_PPM: i64 = 1 << 40;
 
-/// How many pivots are made before whoever watches is told.
-const WATCH_PIVOTS: u64 = 10_000;
+const PIVOTS_PER_REPORT: u64 = 10_000;
 
-/// Some liquidity that can move from one node to another over one channel, all of it worth the
-/// same.
+/// Liquidity that can move from one node to another over one channel, at a constant value per unit.
 ///
-/// A channel whose value shrinks as more is moved is several parallel arcs, the best one first by
-/// itself: the optimum never uses a worse parallel arc before a better one is full.
+/// A channel whose value decreases with the amount is represented by several parallel arcs. An
+/// optimum never uses a worse one before a better one is full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResidualArc {
     /// The node that pays out.
     pub tail: u32,
     /// The node that receives.
     pub head: u32,
-    /// The most that can move.
+    /// The maximum flow.
     pub capacity_msat: u64,
-    /// What moving one million msat is worth, in msat; negative where it costs.
+    /// The value of moving one million msat, in msat. It is negative for a cost.
     pub value_ppm: i64,
-    /// The caller's name of the channel. Arcs with one label are one channel: its two directions
-    /// are netted, and so is what both of them claim to gain ([`net_gains`]).
+    /// The caller's id for the channel. Flows and gains in the two directions of one channel are
+    /// netted ([`net_gains`]).
     pub label: u64,
 }
 
@@ -82,11 +79,11 @@ pub struct Circulation {
     pub objective: i128,
     /// One price per node, in ppm: the dual certificate that [`certify`] checks.
     pub potentials: Vec<i64>,
-    /// How many basis changes it took.
+    /// The number of simplex pivots.
     pub pivots: u64,
 }
 
-/// Why a circulation cannot be computed. Every refusal names the arc.
+/// The reason for which a circulation cannot be computed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Error {
     /// There are not as many scores as arcs.
@@ -102,7 +99,7 @@ pub enum Error {
     CapacityRange {
         /// The arc.
         arc: u32,
-        /// Its capacity.
+        /// The arc's capacity.
         capacity_msat: u64,
     },
     /// A value beyond [`MAX_VALUE_PPM`] in either direction.
@@ -110,10 +107,10 @@ pub enum Error {
     ValueRange {
         /// The arc.
         arc: u32,
-        /// Its value.
+        /// The arc's value.
         value_ppm: i64,
     },
-    /// An arc from a node to itself: no channel does that.
+    /// An arc connects a node to itself.
     #[error("arc {arc} connects node {node} to itself")]
     SelfLoop {
         /// The arc.
@@ -121,7 +118,7 @@ pub enum Error {
         /// The node.
         node: u32,
     },
-    /// The solver refused the problem; it names the arc.
+    /// The simplex solver rejected the problem.
     #[error(transparent)]
     Solve(#[from] SolveError),
 }
@@ -136,7 +133,7 @@ pub fn solve(nodes: u32, arcs: &[ResidualArc], scores: &[Score]) -> Result<Circu
     solve_watched(nodes, arcs, scores, &mut |_| {})
 }
 
-/// As [`solve`]; `watch` is told now and then how many pivots have been made.
+/// Like [`solve`], but reports the number of pivots to `watch` at intervals.
 ///
 /// # Errors
 /// As [`solve`].
@@ -147,41 +144,47 @@ pub fn solve_watched(
     watch: &mut dyn FnMut(u64),
 ) -> Result<Circulation, Error> {
     let arcs = &*net_gains(arcs);
-    let asked = to_problem(nodes, arcs, scores)?;
-    let mut problem = asked.clone();
-    let turned = full::fill(&mut problem);
+    let original = to_problem(nodes, arcs, scores)?;
+    let mut problem = original.clone();
+    let reversed = saturate::reverse_gaining_arcs(&mut problem);
+
     let mut solver = Solver::new(problem)?;
-    solver.set_pivot_budget(WATCH_PIVOTS);
+    solver.set_pivot_budget(PIVOTS_PER_REPORT);
     let mut pivots = 0;
     let solution = loop {
         match solver.solve() {
-            Err(SolveError::Budget { pivots: made }) => {
-                pivots += made;
+            Err(SolveError::Budget { pivots: new_pivots }) => {
+                pivots += new_pivots;
                 watch(pivots);
             }
             other => break other?,
         }
     };
-    let (mut flows, mut potentials) = (solution.flows, solution.potentials);
-    if let Some(turned) = turned {
-        let taken_back =
-            flows.iter_mut().zip(&asked.arcs).zip(turned).filter(|(_, turned)| *turned);
-        taken_back.for_each(|((flow, arc), _)| *flow = arc.capacity - *flow);
-        full::still(&asked.arcs, &potentials, &mut flows);
-        potentials = full::plain(&asked.arcs, &flows, &potentials);
+
+    let mut flows = solution.flows;
+    let mut potentials = solution.potentials;
+    if let Some(reversed) = reversed {
+        for ((flow, arc), is_reversed) in flows.iter_mut().zip(&original.arcs).zip(reversed) {
+            if is_reversed {
+                *flow = arc.capacity - *flow;
+            }
+        }
+        saturate::cancel_zero_cost_cycles(&original.arcs, &potentials, &mut flows);
+        potentials = saturate::smallest_potentials(&original.arcs, &flows, &potentials);
     }
+
     let mut flows_msat: Vec<u64> = flows.iter().map(|flow| flow.unsigned_abs()).collect();
     net_opposite(arcs, scores, &mut flows_msat);
     let objective = worth(arcs, scores, &flows_msat).unwrap_or_default();
     Ok(Circulation { flows_msat, objective, potentials, pivots: pivots + solution.pivots })
 }
 
-/// The net cost per million of using an arc: what its unreliability costs less what it gains.
+/// An arc's cost in ppm: its unreliability score minus its value.
 pub(crate) fn net_cost(arc: &ResidualArc, score: Score) -> i128 {
     i128::from(score.ppm()) - i128::from(arc.value_ppm)
 }
 
-/// The sum of `(value_ppm - score) * amount` over all arcs; `None` where it leaves 128 bits.
+/// The sum of `(value_ppm - score) * amount` over all arcs. `None` on overflow.
 pub(crate) fn worth(arcs: &[ResidualArc], scores: &[Score], amounts_msat: &[u64]) -> Option<i128> {
     let mut priced = arcs.iter().zip(scores).zip(amounts_msat);
     priced.try_fold(0i128, |sum, ((arc, score), &amount)| {
@@ -212,8 +215,8 @@ fn to_problem(nodes: u32, arcs: &[ResidualArc], scores: &[Score]) -> Result<Prob
     Ok(Problem { nodes, supplies: vec![0; nodes as usize], arcs: converted })
 }
 
-/// Cancels what one channel would send both ways. Out and back never gain (see [`net_gains`]), and
-/// at an optimum never lose, so the objective and the certificate stay as they are.
+/// Cancels opposite flows on each channel. A round trip over one channel never gains (see
+/// [`net_gains`]), and at an optimum never loses, so the objective and the certificate stay valid.
 fn net_opposite(arcs: &[ResidualArc], scores: &[Score], flows_msat: &mut [u64]) {
     let directions = Directions::new(arcs, scores);
     for (one, other) in directions.opposites(arcs) {

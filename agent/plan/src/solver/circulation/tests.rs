@@ -1,6 +1,4 @@
-//! Facts about circulations and their certificates that a reader can check by hand.
-//!
-//! It must never need a generator; random instances are in the crate's `tests`.
+//! Small examples of circulations and their certificates, which a reader can check by hand.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use super::*;
@@ -43,7 +41,8 @@ fn the_better_part_of_a_channel_goes_first() {
 fn any_other_plan_or_price_is_refused() {
     let (arcs, scores) = (triangle(), [Score::ZERO; 3]);
     let best = solve(3, &arcs, &scores).unwrap();
-    let (flows, prices) = (best.flows_msat, best.potentials);
+    let flows = best.flows_msat;
+    let prices = best.potentials;
     let refuse = |flows: &[u64], prices: &[i64]| certify(3, &arcs, &scores, flows, prices);
     assert!(matches!(refuse(&[600; 3], &prices), Err(CertificateError::Underused { .. })));
     assert_eq!(refuse(&[701; 3], &prices), Err(CertificateError::OverCapacity { arc: 1 }));
@@ -59,14 +58,14 @@ fn any_other_plan_or_price_is_refused() {
 }
 
 #[test]
-fn money_that_stays_at_a_node_is_named() {
+fn a_node_that_does_not_conserve_flow_is_reported() {
     let arcs = [arc(0, 1, 5, 0, 1), arc(1, 0, 5, 0, 2)];
     let refused = certify(2, &arcs, &[Score::ZERO; 2], &[3, 2], &[0, 0]);
     assert_eq!(refused, Err(CertificateError::NotConserved { node: 0, surplus_msat: -1 }));
 }
 
 #[test]
-fn a_hostile_claim_is_refused_and_not_believed() {
+fn a_malformed_claim_is_rejected() {
     let arcs = [arc(0, 7, u64::MAX, i64::MIN, 1)];
     let refused = certify(2, &arcs, &[Score::MAX], &[u64::MAX], &[i64::MAX, i64::MIN]);
     assert_eq!(refused, Err(CertificateError::NodeOutOfRange { arc: 0, node: 7 }));
@@ -77,7 +76,7 @@ fn a_hostile_claim_is_refused_and_not_believed() {
 
 #[test]
 fn one_channel_never_moves_both_ways() {
-    // Forth gains 3, back costs 3: moving both ways is worth nothing and means nothing.
+    // One direction gains 3 and the other costs 3, so a round trip is worth nothing.
     let arcs = [arc(0, 1, 50, 3, 1), arc(1, 0, 50, -3, 1)];
     let mut flows = vec![20, 15];
     net_opposite(&arcs, &[Score::ZERO; 2], &mut flows);

@@ -1,53 +1,50 @@
-//! What moving liquidity over a channel is worth to its two ends, as parallel arcs, best first.
+//! Converts the preferences of a channel's two ends into parallel arcs, best first.
 //!
-//! It must never produce an arc that could take a balance below its reserve, nor let one channel
-//! gain both ways: the two ends state what they would like to *hold*, so out and back is worth
-//! nothing to either of them, and what one wants against the other is netted in the sum.
+//! No arc can take a balance below its reserve. Each end states the balance that it wants, so a
+//! round trip is worth nothing to it, and a channel never gains in both directions.
 //!
-//! For an end that holds `h`, all amounts in msat, rates in parts per million of the amount:
+//! Amounts are in msat, and rates in parts per million. For each end:
 //!
-//! * it aims at `aim = target + drain_per_hour * horizon_hours`, held to `0..=capacity`: what
-//!   payments will take from it must be there first;
-//! * holding `y` more or less than it aims at hurts by `rate(y) = urgency * k / tiers` for the next
-//!   msat, where `k` counts from 1 the slices of `capacity / (2 * tiers)` that lie within `y` (at
-//!   most `tiers`). One tier is the weighted distance from the target; many approach its square;
-//! * moving `x` is worth the hurt before less the hurt after, less `lend` for every msat that does
-//!   not bring the end nearer to its aim.
+//! * Its aim is `target + drain_per_hour * horizon_hours`, clamped to `0..=capacity`, so that it
+//!   covers the predicted payments.
+//! * At a distance `y` from the aim, the next msat has the penalty `urgency * k / tiers`. `k`
+//!   numbers the tiers of width `capacity / (2 * tiers)` from 1, up to `tiers`. With one tier the
+//!   penalty is the weighted distance; with many it approaches the square.
+//! * Moving `x` is worth the penalty before minus the penalty after, minus `lend` for each msat
+//!   that does not bring the end closer to its aim.
 //!
-//! That is a concave function of `x`, zero at zero; so is the sum over both ends, which is what the
-//! arcs say: as many as the sum has slopes, each with its width as capacity. Its slope at zero one
-//! way is never more than the loss the other way, so the two directions never both gain.
+//! This is a concave function of `x` through the origin, and so is the sum over both ends. Each
+//! linear piece of the sum becomes one arc, with the piece's width as its capacity.
 
 use super::ResidualArc;
 
-/// The largest urgency and the largest lending price that count, 2^38 ppm: four of them make the
-/// largest value.
+/// The cap on urgencies and lending prices, 2^38 ppm. Four of them add up to the largest arc value.
 pub const MAX_RATE_PPM: u64 = 1 << 38;
 
-/// The most tiers that count.
+/// The cap on the number of tiers.
 pub(crate) const MAX_TIERS: u32 = 16;
 
 /// One end of a channel, as its owner states it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChannelEnd {
-    /// What it would like to hold.
+    /// The balance that the owner wants.
     pub target_msat: u64,
-    /// What bringing one million msat nearer to the target is worth at the far tier, in msat.
+    /// The value in msat of moving one million msat towards the target, in the outermost tier.
     pub urgency_ppm: u64,
-    /// What payments are predicted to take from it per hour; negative where they refill it.
+    /// The predicted outflow per hour. It is negative if payments refill this end.
     pub drain_msat_per_hour: i64,
-    /// What it asks for one million msat moved that do not bring it nearer to its target, in msat.
+    /// The price in msat of moving one million msat other than towards the target.
     pub lend_ppm: u64,
-    /// What it must keep.
+    /// The balance that this end must keep.
     pub reserve_msat: u64,
-    /// The smallest HTLC that it pays.
+    /// The smallest HTLC that this end sends.
     pub htlc_min_msat: u64,
-    /// The largest HTLC that it pays. One plan moves no more than one HTLC may carry.
+    /// The largest HTLC that this end sends. A plan moves no more than this in total.
     pub htlc_max_msat: u64,
 }
 
 impl ChannelEnd {
-    /// An end that does not care and asks for nothing.
+    /// An end without a preference or a price.
     pub(crate) const INDIFFERENT: ChannelEnd = ChannelEnd {
         target_msat: 0,
         urgency_ppm: 0,
@@ -59,29 +56,29 @@ impl ChannelEnd {
     };
 }
 
-/// A channel with what both its ends state.
+/// A channel, and the preferences of its two ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChannelValue {
     /// The end whose balance is given.
     pub near: u32,
     /// The other end.
     pub far: u32,
-    /// The whole channel; what exceeds 2^61 msat does not count.
+    /// The channel's capacity. Anything above 2^61 msat is ignored.
     pub capacity_msat: u64,
-    /// What the near end holds; the far end holds the rest.
+    /// The near end's balance. The far end has the rest.
     pub balance_msat: u64,
-    /// What the near end and the far end state.
+    /// The preferences of the near end and of the far end.
     pub ends: [ChannelEnd; 2],
-    /// The caller's name of the channel.
+    /// The caller's id for the channel.
     pub label: u64,
 }
 
-/// What holds for all channels of a plan.
+/// The settings that apply to all channels of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ValueRules {
-    /// How far ahead drains count, in hours.
+    /// The period for which predicted outflows count, in hours.
     pub horizon_hours: u32,
-    /// How many steps urgency has between far and near, `1..=MAX_TIERS`.
+    /// The number of urgency tiers, in `1..=MAX_TIERS`.
     pub tiers: u32,
     /// The least amount worth moving over a channel; a direction that cannot move it is left out.
     pub useful_msat: u64,
@@ -104,24 +101,27 @@ pub fn value_arcs(channel: &ChannelValue, rules: &ValueRules, out: &mut Vec<Resi
         let nodes =
             if payer == 0 { [channel.near, channel.far] } else { [channel.far, channel.near] };
         let end = &channel.ends[payer];
-        // What leaves the payer's part enters the payee's, which may be as full as it likes: its
-        // reserve is what it must keep, not what it may hold.
+        // Only the payer limits the amount, because a balance has no upper limit.
         let room = holds[payer].saturating_sub(end.reserve_msat).min(end.htlc_max_msat);
         if room < rules.useful_msat.max(end.htlc_min_msat).max(1) {
             continue;
         }
-        let [mut pays, mut gets] = ends.map(|which| {
-            let above = Leaning::above_aim(&channel.ends[which], capacity, holds[which], rules);
-            if which == payer { above.falling() } else { above.rising() }
+
+        let [mut paying, mut receiving] = ends.map(|end_index| {
+            let above =
+                Deviation::above_aim(&channel.ends[end_index], capacity, holds[end_index], rules);
+            if end_index == payer { above.falling() } else { above }
         });
-        let mut left = room;
+        let mut remaining = room;
         let first = out.len();
-        while left > 0 {
-            let ((width, one), (other_width, other)) = (pays.slope(), gets.slope());
-            let capacity_msat = width.min(other_width).min(left);
-            let value_ppm = one + other;
-            left -= capacity_msat;
-            (pays.moved, gets.moved) = (pays.after(capacity_msat), gets.after(capacity_msat));
+        while remaining > 0 {
+            let (paying_width, paying_ppm) = paying.slope();
+            let (receiving_width, receiving_ppm) = receiving.slope();
+            let capacity_msat = paying_width.min(receiving_width).min(remaining);
+            let value_ppm = paying_ppm + receiving_ppm;
+            remaining -= capacity_msat;
+            paying.offset = paying.after(capacity_msat);
+            receiving.offset = receiving.after(capacity_msat);
             match out[first..].last_mut() {
                 Some(last) if last.value_ppm == value_ppm => last.capacity_msat += capacity_msat,
                 _ => out.push(ResidualArc {
@@ -136,111 +136,111 @@ pub fn value_arcs(channel: &ChannelValue, rules: &ValueRules, out: &mut Vec<Resi
     }
 }
 
-/// What it is worth to one end (0 near, 1 far) alone that its part rises, or falls, by
-/// `amount_msat`, in millionths of a msat. Over both ends that is what the arcs of [`value_arcs`]
-/// say.
+/// The value to one end (0 is near, 1 is far) of its balance rising or falling by `amount_msat`, in
+/// millionths of a msat. The sum over both ends equals the value of the arcs of [`value_arcs`].
 #[must_use]
 pub fn end_worth(
     channel: &ChannelValue,
     rules: &ValueRules,
-    which: usize,
+    end_index: usize,
     rises: bool,
     amount_msat: u64,
 ) -> i128 {
     let capacity = channel.capacity_msat.min(super::MAX_CAPACITY_MSAT);
     let held = channel.balance_msat.min(capacity);
-    let holds = if which == 0 { held } else { capacity - held };
-    let end = channel.ends.get(which).unwrap_or(&ChannelEnd::INDIFFERENT);
-    let above = Leaning::above_aim(end, capacity, holds, rules);
-    let mut leaning = if rises { above.rising() } else { above.falling() };
-    let (mut left, mut worth) = (amount_msat.min(capacity), 0i128);
-    while left > 0 {
-        let (width, slope) = leaning.slope();
-        let part = width.min(left);
-        worth += i128::from(slope) * i128::from(part);
-        leaning.moved = leaning.after(part);
-        left -= part;
+    let holds = if end_index == 0 { held } else { capacity - held };
+    let end = channel.ends.get(end_index).unwrap_or(&ChannelEnd::INDIFFERENT);
+    let above = Deviation::above_aim(end, capacity, holds, rules);
+    let mut deviation = if rises { above } else { above.falling() };
+
+    let mut remaining = amount_msat.min(capacity);
+    let mut value = 0i128;
+    while remaining > 0 {
+        let (width, slope) = deviation.slope();
+        let part = width.min(remaining);
+        value += i128::from(slope) * i128::from(part);
+        deviation.offset = deviation.after(part);
+        remaining -= part;
     }
-    worth
+    value
 }
 
-/// One end while liquidity moves one way: how far past its aim it is, seen in that way.
+/// The distance of one end's balance from its aim, measured in the direction of a move.
 #[derive(Debug, Clone, Copy)]
-struct Leaning {
-    /// Negative while moving still brings it nearer to its aim.
-    moved: i64,
-    /// The width of a tier.
-    slice: i64,
+struct Deviation {
+    /// Negative while the move still brings the balance closer to the aim.
+    offset: i64,
+    tier_width: i64,
     tiers: i64,
     urgency_ppm: i64,
     lend_ppm: i64,
 }
 
-impl Leaning {
-    /// How far above its aim an end is that holds `held`.
-    fn above_aim(end: &ChannelEnd, capacity: u64, held: u64, rules: &ValueRules) -> Leaning {
+impl Deviation {
+    /// The deviation of an end with the balance `held`, for a rising balance.
+    fn above_aim(end: &ChannelEnd, capacity: u64, held: u64, rules: &ValueRules) -> Deviation {
         let tiers = i64::from(rules.tiers.clamp(1, MAX_TIERS));
         let drained = i128::from(end.drain_msat_per_hour) * i128::from(rules.horizon_hours);
         let aim = (i128::from(end.target_msat) + drained).clamp(0, i128::from(capacity));
         // All of these are within `0..=2^61`.
-        let (aim, held, capacity) = (aim as i64, held as i64, capacity as i64);
-        Leaning {
-            moved: held - aim,
-            slice: (capacity / (2 * tiers)).max(1),
+        let aim = aim as i64;
+        let held = held as i64;
+        let capacity = capacity as i64;
+        Deviation {
+            offset: held - aim,
+            tier_width: (capacity / (2 * tiers)).max(1),
             tiers,
             urgency_ppm: end.urgency_ppm.min(MAX_RATE_PPM) as i64,
             lend_ppm: end.lend_ppm.min(MAX_RATE_PPM) as i64,
         }
     }
 
-    /// The end as its part rises.
-    fn rising(self) -> Leaning {
-        self
+    /// The same deviation, for a falling balance.
+    fn falling(self) -> Deviation {
+        Deviation { offset: -self.offset, ..self }
     }
 
-    /// The end as its part falls.
-    fn falling(self) -> Leaning {
-        Leaning { moved: -self.moved, ..self }
-    }
-
-    /// How much more can move at the present slope, and that slope in ppm.
+    /// Returns the width of the current linear piece, and its slope in ppm.
     fn slope(&self) -> (u64, i64) {
         let rate = |tier: i64| self.urgency_ppm * tier / self.tiers;
-        let inner = (self.tiers - 1) * self.slice;
-        if self.moved < 0 {
-            let distance = -self.moved;
-            let tier = ((distance - 1) / self.slice + 1).min(self.tiers);
-            ((distance - (tier - 1) * self.slice) as u64, rate(tier))
+        let inner = (self.tiers - 1) * self.tier_width;
+        if self.offset < 0 {
+            let distance = -self.offset;
+            let tier = ((distance - 1) / self.tier_width + 1).min(self.tiers);
+            ((distance - (tier - 1) * self.tier_width) as u64, rate(tier))
         } else {
-            let tier = (self.moved / self.slice + 1).min(self.tiers);
-            let width =
-                if self.moved < inner { (tier * self.slice - self.moved) as u64 } else { u64::MAX };
+            let tier = (self.offset / self.tier_width + 1).min(self.tiers);
+            let width = if self.offset < inner {
+                (tier * self.tier_width - self.offset) as u64
+            } else {
+                u64::MAX
+            };
             (width, -rate(tier) - self.lend_ppm)
         }
     }
 
-    /// Where it stands after `amount` more, at most 2^61.
+    /// The offset after a further `amount`, which is at most 2^61.
     fn after(&self, amount: u64) -> i64 {
-        self.moved + amount as i64
+        self.offset + amount as i64
     }
 }
 
-/// A channel whose balance one figure judges: the two forms of the published limit.
+/// A channel that only one end values, by its weighted distance from a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChannelShape {
     /// The end whose balance is given.
     pub near: u32,
     /// The other end.
     pub far: u32,
-    /// The whole channel, in msat.
+    /// The channel's capacity, in msat.
     pub capacity_msat: u64,
-    /// What the near end holds.
+    /// The near end's balance.
     pub balance_msat: u64,
-    /// What the near end should hold.
+    /// The near end's target balance.
     pub target_msat: u64,
-    /// What bringing one million msat nearer to the target is worth, in msat; not below zero.
+    /// The value in msat of moving one million msat towards the target. It must not be negative.
     pub weight_ppm: i64,
-    /// The caller's name of the channel.
+    /// The caller's id for the channel.
     pub label: u64,
 }
 
@@ -259,17 +259,17 @@ pub enum Helpers {
 pub fn channel_arcs(channel: &ChannelShape, helpers: Helpers, out: &mut Vec<ResidualArc>) {
     let ChannelShape { near, far, capacity_msat, balance_msat, target_msat, .. } = *channel;
     let urgency_ppm = u64::try_from(channel.weight_ppm).unwrap_or(0);
-    let wish = ChannelEnd { target_msat, urgency_ppm, ..ChannelEnd::INDIFFERENT };
-    let ends = [wish, ChannelEnd::INDIFFERENT];
+    let near_end = ChannelEnd { target_msat, urgency_ppm, ..ChannelEnd::INDIFFERENT };
+    let ends = [near_end, ChannelEnd::INDIFFERENT];
     let label = channel.label;
     let first = out.len();
     let value = ChannelValue { near, far, capacity_msat, balance_msat, ends, label };
     value_arcs(&value, &ValueRules::default(), out);
     if helpers == Helpers::Excluded {
-        let mut place = 0;
+        let mut position = 0;
         out.retain(|arc| {
-            place += 1;
-            place <= first || arc.value_ppm > 0
+            position += 1;
+            position <= first || arc.value_ppm > 0
         });
     }
 }

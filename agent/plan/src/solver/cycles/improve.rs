@@ -1,52 +1,52 @@
-//! What every channel can still move, and the search for short cycles that still gain there.
+//! Adds short cycles that still gain on the remaining capacities of the channels.
 //!
-//! It must never move a channel both ways, nor take a cycle that does not gain.
+//! No channel is moved in both directions, and every accepted cycle gains.
 //!
-//! A cycle that gains has a starting point from which every part of it gains so far (start after
-//! the worst part), so the search starts at every direction that gains at the present prices and
-//! drops whatever does not gain any more. The prices are the optimum's potentials: they cancel
-//! around a cycle, and with them nearly every direction costs something. The directions that
-//! leave a node stand cheapest first, so that the search ends at a node where it stops gaining.
-//! Labels go level by level, one level per hop; a later level counts only where it is better.
+//! Costs are reduced by the optimum's potentials, which cancel around a cycle and leave few
+//! directions with a negative cost. A gaining cycle can be rotated so that each of its prefixes
+//! gains. The search therefore starts at each direction with a negative cost, and drops a path once
+//! it no longer gains. A node's directions are sorted by cost, so the scan of a node ends at the
+//! first one that is too expensive.
 
 mod meet;
 
-use std::collections::BTreeMap;
-
-use super::capped::{Caps, Disjoint, PlannedCycle, Turn};
+use super::capped::{Caps, Disjoint, PlannedCycle};
 use crate::solver::circulation::{Directions, ResidualArc};
 use crate::solver::score::Score;
-use meet::{Search, Waves};
+use meet::{Outcome, Searches};
 
-/// A direction of a channel: its pieces, best first, and how much of them is used.
+/// One direction of a channel, and the amount that the plan moves over it.
 #[derive(Debug)]
-struct Lane {
+struct Direction {
     tail: u32,
     head: u32,
-    /// `(width, gain in ppm)`, best first.
+    /// The linear pieces of its value, as `(width, gain in ppm)`, best first.
     pieces: Vec<(u64, i128)>,
     moved: u64,
     /// The other direction of the same channel, if there is one.
     opposite: Option<u32>,
-    /// Where it stands in `Market::ways` and in `Market::entering`.
-    place: u32,
-    entry: u32,
+    /// Its indices in `Planner::leaving` and `Planner::entering`.
+    leaving_index: u32,
+    entering_index: u32,
 }
 
-impl Lane {
-    /// What `amount` more is worth; `None` if it does not fit.
+impl Direction {
+    /// The value of moving a further `amount`. `None` if that exceeds the capacity.
     fn gain(&self, amount: u64) -> Option<i128> {
-        let (mut skip, mut left, mut gain) = (self.moved, amount, 0i128);
+        let mut skip = self.moved;
+        let mut remaining = amount;
+        let mut gain = 0i128;
         for &(width, ppm) in &self.pieces {
             let used = skip.min(width);
-            let part = (width - used).min(left);
-            (skip, left) = (skip - used, left - part);
+            let part = (width - used).min(remaining);
+            skip -= used;
+            remaining -= part;
             gain += ppm * i128::from(part);
         }
-        (left == 0).then_some(gain)
+        (remaining == 0).then_some(gain)
     }
 
-    /// How much more can move at the next slope, and that slope; `None` when full.
+    /// The remaining width and the slope of the piece after a further `ahead`. `None` if full.
     fn slope(&self, ahead: u64) -> Option<(u64, i128)> {
         let mut skip = self.moved + ahead;
         for &(width, ppm) in &self.pieces {
@@ -59,195 +59,161 @@ impl Lane {
     }
 }
 
-/// What the search reads of a direction.
+/// An entry of an adjacency list.
 #[derive(Debug, Clone, Copy)]
-struct Way {
-    /// What the next smallest amount costs at the present prices; [`CLOSED`] where it does not fit
-    /// or may not be used.
+struct Entry {
+    /// The reduced cost of moving the minimum amount, or [`CLOSED`] if that is not possible.
     cost: i128,
-    /// The node it leads to; among those that enter a node, the one it comes from.
+    /// The node at the other end: the direction's head in `leaving`, and its tail in `entering`.
     head: u32,
-    lane: u32,
+    direction: u32,
 }
 
-/// How many arcs one search may look at, try after try: near cycles everywhere come before the
-/// proof that somewhere there is none. Only the last one proves that.
-const SEARCHES: [u64; 3] = [1 << 9, 1 << 12, u64::MAX];
+/// The number of arcs that one search may scan, in each round. Cycles that are easy to find are
+/// taken first. Only the last round proves that none is left.
+const SCAN_LIMITS: [u64; 3] = [1 << 9, 1 << 12, u64::MAX];
 
-/// More than any path gains.
+/// A cost above any path's gain.
 const CLOSED: i128 = i128::MAX / 4;
 
-/// The state of a plan in the making.
+/// The cycles chosen so far, and the capacities that remain.
 #[derive(Debug)]
-pub(super) struct Market<'a> {
-    lanes: Vec<Lane>,
-    /// Directions by their tail, cheapest first, and where each node's start.
-    ways: Vec<Way>,
-    start: Vec<u32>,
-    /// The same by their head.
-    entering: Vec<Way>,
-    entries: Vec<u32>,
+pub(super) struct Planner<'a> {
+    directions: Vec<Direction>,
+    /// The directions, sorted by tail and then by cost. `leaving_starts` indexes them by node.
+    leaving: Vec<Entry>,
+    leaving_starts: Vec<u32>,
+    /// The directions, sorted by head and then by cost.
+    entering: Vec<Entry>,
+    entering_starts: Vec<u32>,
     potentials: &'a [i64],
     caps: &'a Caps,
     /// The fewest hops of a cycle.
     pub fewest_hops: usize,
-    smallest: u64,
-    /// The most that one cycle moves.
-    pub largest: u64,
+    min_amount: u64,
     cycles: Vec<PlannedCycle>,
     /// Nodes that no further cycle may visit.
-    taken: Vec<bool>,
-    /// How many more cycles may visit each node; empty where nothing limits that.
-    room: Vec<u32>,
+    blocked: Vec<bool>,
     value: i128,
     scans: u64,
-    /// Pairs of directions that do not follow each other, ascending.
-    barred: Vec<(u32, u32)>,
-    waves: Waves,
+    searches: Searches,
 }
 
-impl<'a> Market<'a> {
-    /// Nothing moved yet.
+impl<'a> Planner<'a> {
     pub fn new(
         nodes: u32,
         arcs: &[ResidualArc],
         scores: &[Score],
-        directions: &Directions,
+        grouped: &Directions,
         potentials: &'a [i64],
         caps: &'a Caps,
-    ) -> Market<'a> {
+    ) -> Planner<'a> {
         let gain = |&arc: &u32| {
             let (arc, score) = (&arcs[arc as usize], scores[arc as usize]);
             (arc.capacity_msat, i128::from(arc.value_ppm) - i128::from(score.ppm()))
         };
-        let lane = |direction: u32| {
-            let parts = directions.arcs(direction);
+        let direction = |direction: u32| {
+            let parts = grouped.arcs(direction);
             let ResidualArc { tail, head, .. } = arcs[parts[0] as usize];
             let pieces = parts.iter().map(gain).collect();
-            Lane { tail, head, pieces, moved: 0, opposite: None, place: 0, entry: 0 }
+            Direction {
+                tail,
+                head,
+                pieces,
+                moved: 0,
+                opposite: None,
+                leaving_index: 0,
+                entering_index: 0,
+            }
         };
-        let mut lanes: Vec<Lane> = (0..directions.count() as u32).map(lane).collect();
-        for (one, other) in directions.opposites(arcs) {
-            lanes[one as usize].opposite = Some(other);
-            lanes[other as usize].opposite = Some(one);
+        let mut directions: Vec<Direction> = (0..grouped.count() as u32).map(direction).collect();
+        for (one, other) in grouped.opposites(arcs) {
+            directions[one as usize].opposite = Some(other);
+            directions[other as usize].opposite = Some(one);
         }
-        let starts = |end: fn(&Lane) -> u32| {
-            let mut start = vec![0u32; nodes as usize + 1];
-            lanes.iter().for_each(|lane| start[end(lane) as usize + 1] += 1);
-            (0..nodes as usize).for_each(|node| start[node + 1] += start[node]);
-            start
+
+        let starts = |end: fn(&Direction) -> u32| {
+            let mut starts = vec![0u32; nodes as usize + 1];
+            directions.iter().for_each(|direction| starts[end(direction) as usize + 1] += 1);
+            (0..nodes as usize).for_each(|node| starts[node + 1] += starts[node]);
+            starts
         };
-        let (start, entries) = (starts(|lane| lane.tail), starts(|lane| lane.head));
-        let mut market = Market {
-            lanes,
-            ways: Vec::new(),
-            start,
+        let leaving_starts = starts(|direction| direction.tail);
+        let entering_starts = starts(|direction| direction.head);
+
+        let mut planner = Planner {
+            directions,
+            leaving: Vec::new(),
+            leaving_starts,
             entering: Vec::new(),
-            entries,
+            entering_starts,
             potentials,
             caps,
             fewest_hops: 2,
-            smallest: caps.min_amount_msat.max(1),
-            largest: u64::MAX,
+            min_amount: caps.min_amount_msat.max(1),
             cycles: Vec::new(),
-            taken: vec![false; nodes as usize],
-            room: Vec::new(),
+            blocked: vec![false; nodes as usize],
             value: 0,
             scans: 0,
-            barred: Vec::new(),
-            waves: Waves::new(nodes as usize),
+            searches: Searches::new(nodes as usize),
         };
-        market.ways = (0u32..)
-            .zip(&market.lanes)
-            .map(|(index, lane)| Way { cost: market.price(lane), head: lane.head, lane: index })
-            .collect();
-        let lanes = &mut market.lanes;
-        market.ways.sort_by_key(|way| (lanes[way.lane as usize].tail, way.cost));
-        (0u32..).zip(&market.ways).for_each(|(p, way)| lanes[way.lane as usize].place = p);
-        let from = |way: &Way| Way { head: lanes[way.lane as usize].tail, ..*way };
-        market.entering = market.ways.iter().map(from).collect();
-        market.entering.sort_by_key(|way| (lanes[way.lane as usize].head, way.cost));
-        (0u32..).zip(&market.entering).for_each(|(p, way)| lanes[way.lane as usize].entry = p);
-        market
+        planner.sort_adjacency_lists();
+        planner
     }
 
-    /// Lets at most so many cycles visit each node.
-    pub fn limit(&mut self, room: &[u32]) {
-        self.room = room.to_vec();
-        for (taken, room) in self.taken.iter_mut().zip(room) {
-            *taken |= *room == 0;
+    fn sort_adjacency_lists(&mut self) {
+        let entry = |(index, direction): (u32, &Direction)| Entry {
+            cost: self.reduced_cost(direction),
+            head: direction.head,
+            direction: index,
+        };
+        self.leaving = (0u32..).zip(&self.directions).map(entry).collect();
+        let directions = &mut self.directions;
+        self.leaving.sort_by_key(|entry| (directions[entry.direction as usize].tail, entry.cost));
+        for (index, entry) in (0u32..).zip(&self.leaving) {
+            directions[entry.direction as usize].leaving_index = index;
+        }
+
+        let reversed =
+            |entry: &Entry| Entry { head: directions[entry.direction as usize].tail, ..*entry };
+        self.entering = self.leaving.iter().map(reversed).collect();
+        self.entering.sort_by_key(|entry| (directions[entry.direction as usize].head, entry.cost));
+        for (index, entry) in (0u32..).zip(&self.entering) {
+            directions[entry.direction as usize].entering_index = index;
         }
     }
 
-    /// Lets no cycle take these ways through nodes. `label` names the channel of a direction.
-    pub fn bar(&mut self, turns: &[Turn], label: impl Fn(u32) -> u64) {
-        if turns.is_empty() {
-            return;
-        }
-        let lanes = || (0u32..).zip(&self.lanes);
-        let leaving: BTreeMap<(u32, u64), u32> =
-            lanes().map(|(index, lane)| ((lane.tail, label(index)), index)).collect();
-        let entering: BTreeMap<(u32, u64), u32> =
-            lanes().map(|(index, lane)| ((lane.head, label(index)), index)).collect();
-        let pair = |turn: &Turn| {
-            let from = entering.get(&(turn.node, turn.from))?;
-            Some((*from, *leaving.get(&(turn.node, turn.to))?))
-        };
-        self.barred = turns.iter().filter_map(pair).collect();
-        self.barred.sort_unstable();
-    }
-
-    /// Whether one direction may follow another.
-    fn follows(&self, from: u32, to: u32) -> bool {
-        self.barred.is_empty() || self.barred.binary_search(&(from, to)).is_err()
-    }
-
-    /// Whether each direction of a cycle may follow the one before.
-    fn turns(&self, cycle: &[u32]) -> bool {
-        let after = cycle.iter().cycle().skip(1);
-        cycle.iter().zip(after).all(|(&from, &to)| self.follows(from, to))
-    }
-
-    /// What the cycles so far are worth.
+    /// The total value of the cycles so far.
     pub fn value(&self) -> i128 {
         self.value
     }
 
-    /// The cycles so far.
     pub fn into_cycles(self) -> Vec<PlannedCycle> {
         self.cycles
     }
 
-    /// Takes a cycle that fits and gains, if the caps still allow it.
+    /// Adds a cycle if it fits the capacities, gains, and is within the caps.
     pub fn offer(&mut self, cycle: Vec<u32>, amount: u64) {
-        let free = cycle.iter().all(|&lane| {
-            let Lane { tail, .. } = self.lanes[lane as usize];
-            self.cost(lane) < CLOSED && !self.taken[tail as usize]
+        let free = cycle.iter().all(|&direction| {
+            let Direction { tail, .. } = self.directions[direction as usize];
+            self.cost(direction) < CLOSED && !self.blocked[tail as usize]
         });
-        let long = cycle.len() >= self.fewest_hops;
-        if !free || !long || !self.turns(&cycle) {
-            return;
-        }
-        let parts = amount.div_ceil(self.largest).max(1);
-        for part in 0..parts {
-            let open = |&lane: &u32| !self.taken[self.lanes[lane as usize].tail as usize];
-            if self.cycles.len() < self.caps.max_cycles && cycle.iter().all(open) {
-                // The first parts carry what does not divide evenly.
-                let more = u64::from(part < amount % parts);
-                self.take(cycle.clone(), amount / parts + more);
-            }
+        let has_room = self.cycles.len() < self.caps.max_cycles;
+        if free && has_room && cycle.len() >= self.fewest_hops {
+            self.take(cycle, amount);
         }
     }
 
-    /// Adds cycles until none within the caps gains. False if the number of cycles or the effort
-    /// ended first.
-    pub fn improve(&mut self, least: &[u64]) -> bool {
-        let gaining = self.ways.iter().filter(|way| way.cost < 0);
-        let mut starts: Vec<(i128, u32)> = gaining.map(|way| (way.cost, way.lane)).collect();
+    /// Adds cycles until none within the caps gains. Returns false if the limit on cycles or on
+    /// effort was reached first.
+    pub fn improve(&mut self, min_amounts: &[u64]) -> bool {
+        let gaining = self.leaving.iter().filter(|entry| entry.cost < 0);
+        let mut starts: Vec<(i128, u32)> =
+            gaining.map(|entry| (entry.cost, entry.direction)).collect();
         starts.sort_unstable();
-        // Directions only get worse, so what does not gain now never will, and a search that ended
-        // without a cycle need not be made again. One that was cut short is made again, longer.
-        for scans in SEARCHES {
+        // Costs only rise, so a complete search without a result need not be repeated. A search
+        // that reached its scan limit is repeated in the next round.
+        for scans in SCAN_LIMITS {
             let mut unfinished = Vec::new();
             for (cost, start) in starts {
                 loop {
@@ -255,9 +221,9 @@ impl<'a> Market<'a> {
                         return false;
                     }
                     let cycle = match self.cycle_from(start, scans, scans == u64::MAX) {
-                        Search::Cycle(cycle) => cycle,
-                        Search::Nothing => break,
-                        Search::Unfinished => {
+                        Outcome::Cycle(cycle) => cycle,
+                        Outcome::Nothing => break,
+                        Outcome::Unfinished => {
                             unfinished.push((cost, start));
                             break;
                         }
@@ -265,8 +231,8 @@ impl<'a> Market<'a> {
                     if self.cycles.len() >= self.caps.max_cycles {
                         return false;
                     }
-                    let amount = self.best_amount(&cycle).min(self.largest);
-                    if cycle.iter().any(|&lane| least[lane as usize] > amount) {
+                    let amount = self.best_amount(&cycle);
+                    if cycle.iter().any(|&direction| min_amounts[direction as usize] > amount) {
                         break;
                     }
                     self.take(cycle, amount);
@@ -277,94 +243,93 @@ impl<'a> Market<'a> {
         starts.is_empty()
     }
 
-    /// Moves `amount` around `cycle`, unless that is worth nothing.
+    /// Moves `amount` around `cycle`, if that gains.
     fn take(&mut self, cycle: Vec<u32>, amount: u64) {
-        let gain = |&lane: &u32| self.lanes[lane as usize].gain(amount);
+        let gain = |&direction: &u32| self.directions[direction as usize].gain(amount);
         let Some(value) = cycle.iter().map(gain).sum::<Option<i128>>().filter(|gain| *gain > 0)
         else {
             return;
         };
         self.value += value;
-        for &lane in &cycle {
-            self.lanes[lane as usize].moved += amount;
+        for &direction in &cycle {
+            self.directions[direction as usize].moved += amount;
             let cost = match self.caps.disjoint {
-                Disjoint::Nothing => self.price(&self.lanes[lane as usize]),
+                Disjoint::Nothing => self.reduced_cost(&self.directions[direction as usize]),
                 Disjoint::Channels | Disjoint::Nodes => CLOSED,
             };
-            self.raise(lane, cost);
-            let Lane { tail, opposite, .. } = self.lanes[lane as usize];
-            let room = self.room.get_mut(tail as usize).map(|room| {
-                *room = room.saturating_sub(1);
-                *room
-            });
-            let full = room == Some(0) || self.caps.disjoint == Disjoint::Nodes;
-            self.taken[tail as usize] |= full;
+            self.raise_cost(direction, cost);
+            let Direction { tail, opposite, .. } = self.directions[direction as usize];
+            self.blocked[tail as usize] |= self.caps.disjoint == Disjoint::Nodes;
             if let Some(opposite) = opposite {
-                self.raise(opposite, CLOSED);
+                self.raise_cost(opposite, CLOSED);
             }
         }
         self.cycles.push(PlannedCycle { directions: cycle, amount_msat: amount, value });
     }
 
-    fn cost(&self, lane: u32) -> i128 {
-        self.ways[self.lanes[lane as usize].place as usize].cost
+    fn cost(&self, direction: u32) -> i128 {
+        self.leaving[self.directions[direction as usize].leaving_index as usize].cost
     }
 
-    /// What the next smallest amount costs at the present prices.
-    fn price(&self, lane: &Lane) -> i128 {
-        let price = |node: u32| i128::from(self.potentials[node as usize]);
-        let prices = (price(lane.tail) - price(lane.head)) * i128::from(self.smallest);
-        lane.gain(self.smallest).map_or(CLOSED, |gain| prices - gain)
+    /// The reduced cost of moving the minimum amount over a direction.
+    fn reduced_cost(&self, direction: &Direction) -> i128 {
+        let reduced_cost = |node: u32| i128::from(self.potentials[node as usize]);
+        let prices = (reduced_cost(direction.tail) - reduced_cost(direction.head))
+            * i128::from(self.min_amount);
+        direction.gain(self.min_amount).map_or(CLOSED, |gain| prices - gain)
     }
 
-    /// Sets a cost that is not below the one before, and moves the direction back in its node's
-    /// list.
-    fn raise(&mut self, lane: u32, cost: i128) {
-        let Lane { tail, head, place, entry, .. } = self.lanes[lane as usize];
-        let lanes = &mut self.lanes;
-        let end = self.start[tail as usize + 1];
-        move_back(&mut self.ways[..end as usize], place, cost, |lane, at| {
-            lanes[lane as usize].place = at;
+    /// Raises a direction's cost, and keeps both adjacency lists sorted.
+    fn raise_cost(&mut self, direction: u32, cost: i128) {
+        let Direction { tail, head, leaving_index, entering_index, .. } =
+            self.directions[direction as usize];
+        let directions = &mut self.directions;
+        let end = self.leaving_starts[tail as usize + 1];
+        move_back(&mut self.leaving[..end as usize], leaving_index, cost, |direction, at| {
+            directions[direction as usize].leaving_index = at;
         });
-        let end = self.entries[head as usize + 1];
-        move_back(&mut self.entering[..end as usize], entry, cost, |lane, at| {
-            lanes[lane as usize].entry = at;
+        let end = self.entering_starts[head as usize + 1];
+        move_back(&mut self.entering[..end as usize], entering_index, cost, |direction, at| {
+            directions[direction as usize].entering_index = at;
         });
     }
 
-    /// The amount of most gain around a cycle whose smallest amount gains.
+    /// The amount with the largest gain around a cycle on which the minimum amount gains.
     fn best_amount(&self, cycle: &[u32]) -> u64 {
         let mut amount = 0;
         loop {
-            let mut slopes = cycle.iter().map(|&lane| self.lanes[lane as usize].slope(amount));
+            let mut slopes =
+                cycle.iter().map(|&direction| self.directions[direction as usize].slope(amount));
             let joined = slopes.try_fold((u64::MAX, 0i128), |(width, gain), slope| {
                 let (more, ppm) = slope?;
                 Some((width.min(more), gain + ppm))
             });
             match joined {
-                Some((width, gain)) if gain > 0 || amount < self.smallest => amount += width,
+                Some((width, gain)) if gain > 0 || amount < self.min_amount => amount += width,
                 _ => return amount,
             }
             if joined.is_some_and(|(_, gain)| gain <= 0) {
-                // Past the best amount only because the smallest one is larger.
-                return self.smallest;
+                // The best amount is below the minimum.
+                return self.min_amount;
             }
         }
     }
 
-    /// A closed walk falls into cycles without repeated nodes; the one that gains most.
-    fn best_simple(&self, walk: &[u32]) -> Option<Vec<u32>> {
+    /// Splits a closed walk into simple cycles, and returns the one with the largest gain.
+    fn best_simple_cycle(&self, walk: &[u32]) -> Option<Vec<u32>> {
         let mut open: Vec<u32> = Vec::new();
         let mut best: Option<(i128, Vec<u32>)> = None;
-        for &lane in walk {
-            open.push(lane);
-            let head = self.lanes[lane as usize].head;
-            let closes = open.iter().position(|&lane| self.lanes[lane as usize].tail == head);
-            if let Some(place) = closes {
-                let cycle = open.split_off(place);
-                let cost = cycle.iter().map(|&lane| self.cost(lane)).sum();
-                let fits = cycle.len() >= self.fewest_hops && self.turns(&cycle);
-                if cost < 0 && fits && best.as_ref().is_none_or(|(least, _)| cost < *least) {
+        for &direction in walk {
+            open.push(direction);
+            let head = self.directions[direction as usize].head;
+            let closes =
+                open.iter().position(|&direction| self.directions[direction as usize].tail == head);
+            if let Some(first) = closes {
+                let cycle = open.split_off(first);
+                let cost = cycle.iter().map(|&direction| self.cost(direction)).sum();
+                let fits = cycle.len() >= self.fewest_hops;
+                if cost < 0 && fits && best.as_ref().is_none_or(|(best_cost, _)| cost < *best_cost)
+                {
                     best = Some((cost, cycle));
                 }
             }
@@ -373,15 +338,15 @@ impl<'a> Market<'a> {
     }
 }
 
-/// Sets the cost of a direction in its node's list, which ends where `ways` does, and moves it back
-/// behind those that cost less. Tells each that moved where it stands.
-fn move_back(ways: &mut [Way], place: u32, cost: i128, mut stands: impl FnMut(u32, u32)) {
-    let mut place = place as usize;
-    ways[place].cost = cost;
-    while place + 1 < ways.len() && ways[place + 1].cost < cost {
-        ways.swap(place, place + 1);
-        stands(ways[place].lane, place as u32);
-        place += 1;
+/// Raises the cost of `entries[index]`, and moves it behind the cheaper entries. `entries` ends
+/// with the node's list. `on_move` receives each moved direction and its new index.
+fn move_back(entries: &mut [Entry], index: u32, cost: i128, mut on_move: impl FnMut(u32, u32)) {
+    let mut index = index as usize;
+    entries[index].cost = cost;
+    while index + 1 < entries.len() && entries[index + 1].cost < cost {
+        entries.swap(index, index + 1);
+        on_move(entries[index].direction, index as u32);
+        index += 1;
     }
-    stands(ways[place].lane, place as u32);
+    on_move(entries[index].direction, index as u32);
 }

@@ -1,7 +1,6 @@
-//! Documents from outside, JSON or TOML, as plain values whose numbers keep the digits that were
-//! written.
+//! JSON and TOML documents as plain values, whose numbers keep the digits that were written.
 //!
-//! It must never turn a number into a float, recurse without a bound, or accept a key twice.
+//! Numbers are never converted to floats. Nesting is limited, and duplicate keys are errors.
 
 mod json;
 mod toml;
@@ -13,9 +12,8 @@ use thiserror::Error;
 pub use json::parse_json;
 pub use toml::parse_toml;
 
-/// The longest document that is read, bytes.
+/// The size limit of a document, in bytes.
 pub const DOCUMENT_MAX_BYTES: usize = 256 << 20;
-/// How deep lists and tables may nest.
 const DEPTH_MAX: usize = 32;
 
 /// A value of a document.
@@ -36,7 +34,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// What stands under `key`, if this is a table that has it.
+    /// The value under `key`, if this is a table that has it.
     pub fn get(&self, key: &str) -> Option<&Value> {
         match self {
             Value::Table(entries) => entries.iter().find(|(k, _)| k == key).map(|(_, v)| v),
@@ -112,7 +110,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// Why a text is no document.
+/// The reason for which a text cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("line {line}, column {column}: {reason}")]
 pub struct SyntaxError {
@@ -120,7 +118,7 @@ pub struct SyntaxError {
     pub line: usize,
     /// Column in bytes, from 1.
     pub column: usize,
-    /// What is wrong there.
+    /// A description of the error.
     pub reason: String,
 }
 

@@ -1,6 +1,4 @@
-//! TOML, with numbers as written.
-//!
-//! It must never read a float as binary: the digits of the text are what counts.
+//! Reads TOML, and keeps the digits of its numbers.
 
 use ::toml::de::{DeTable, DeValue};
 
@@ -25,7 +23,7 @@ pub fn parse_toml(text: &str) -> Result<Value, SyntaxError> {
 }
 
 fn table_value(text: &str, table: &DeTable<'_>, depth: usize) -> Result<Value, SyntaxError> {
-    // The table sorts its keys; the order of the text is where they stand.
+    // The table sorts its keys, so their offsets restore the order of the text.
     let mut entries = Vec::with_capacity(table.len());
     for (key, entry) in table.iter() {
         let at = key.span().start;
@@ -60,7 +58,7 @@ fn value(text: &str, from: &DeValue<'_>, at: usize, depth: usize) -> Result<Valu
     })
 }
 
-/// A number without the sign and the underscores that JSON does not know.
+/// Removes a leading plus sign and underscores, which JSON does not allow.
 fn number(text: &str) -> Value {
     let plain = text.strip_prefix('+').unwrap_or(text).replace('_', "");
     Value::Number(plain)

@@ -1,6 +1,4 @@
-//! From a definition to a checked network.
-//!
-//! It must never drop a link or a place: what cannot be used is refused here.
+//! Checks a network's definition, and numbers its places and edges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,22 +11,26 @@ impl NetworkDefinition {
     /// # Errors
     /// [`InputError::Network`] that names the first field that is wrong.
     pub fn build(&self) -> Result<Network, InputError> {
-        let (places, links) = (self.places.len(), self.links.len());
+        let places = self.places.len();
+        let links = self.links.len();
         if places > NETWORK_MAX || links > NETWORK_MAX {
             return Err(InputError::network("network", "more than four million places or links"));
         }
+
         let index = self.index()?;
-        let chains = self.chains(&index)?;
+        let hubs = self.hubs(&index)?;
         let mut edges = Vec::with_capacity(links);
         if self.auto_intra {
-            self.add_intra(&index, &chains, &mut edges);
+            self.add_leaf_links(&index, &hubs, &mut edges);
         }
+
         let mut seen = BTreeMap::new();
         for (number, link) in self.links.iter().enumerate() {
             let (tail, head) = check_link(&index, number, link)?;
             let tags: BTreeSet<&str> = link.tags.iter().map(String::as_str).collect();
             if let Some(first) = seen.insert((tail, head, tags), number) {
-                let (src, dest) = (&link.src, &link.dest);
+                let src = &link.src;
+                let dest = &link.dest;
                 return Err(InputError::network(
                     format!("network.edges[{number}]"),
                     format!(
@@ -39,7 +41,7 @@ impl NetworkDefinition {
             }
             edges.push(Edge { tail, head, auto: false, link: link.clone() });
         }
-        Ok(Network { places: self.places.clone(), edges, index, chains })
+        Ok(Network { places: self.places.clone(), edges, index, chains: hubs })
     }
 
     fn index(&self) -> Result<BTreeMap<String, u32>, InputError> {
@@ -59,8 +61,8 @@ impl NetworkDefinition {
         Ok(index)
     }
 
-    fn chains(&self, index: &BTreeMap<String, u32>) -> Result<Vec<u32>, InputError> {
-        let chain = |(number, place): (u32, &Place)| {
+    fn hubs(&self, index: &BTreeMap<String, u32>) -> Result<Vec<u32>, InputError> {
+        let hub_of = |(number, place): (u32, &Place)| {
             let Some(hub) = &place.hub else { return Ok(number) };
             let field = || format!("network.nodes[{number}].hub");
             let Some(&found) = index.get(hub) else {
@@ -73,24 +75,26 @@ impl NetworkDefinition {
             }
             Ok(found)
         };
-        (0u32..).zip(&self.places).map(chain).collect()
+        (0u32..).zip(&self.places).map(hub_of).collect()
     }
 
-    /// For every leaf, first to its hub and then from it, each only if no link is defined.
-    fn add_intra(&self, index: &BTreeMap<String, u32>, chains: &[u32], edges: &mut Vec<Edge>) {
+    /// Adds the link from each leaf to its hub and the link back, unless they are defined.
+    fn add_leaf_links(&self, index: &BTreeMap<String, u32>, hubs: &[u32], edges: &mut Vec<Edge>) {
         let number = |id: &String| index.get(id).copied();
         let defined: BTreeSet<_> =
             self.links.iter().map(|link| (number(&link.src), number(&link.dest))).collect();
         for (leaf, place) in (0u32..).zip(&self.places) {
             let Some(hub) = &place.hub else { continue };
-            let hub_number = chains[leaf as usize];
+            let hub_number = hubs[leaf as usize];
             let both = [(leaf, &place.id, hub_number, hub), (hub_number, hub, leaf, &place.id)];
             for (tail, src, head, dest) in both {
                 if defined.contains(&(Some(tail), Some(head))) {
                     continue;
                 }
-                let (src, dest) = (src.clone(), dest.clone());
-                let (variable_fee, time_sec) = (Decimal::ONE, Decimal::ONE);
+                let src = src.clone();
+                let dest = dest.clone();
+                let variable_fee = Decimal::ONE;
+                let time_sec = Decimal::ONE;
                 let link = Link { src, dest, variable_fee, time_sec, ..Link::default() };
                 edges.push(Edge { tail, head, auto: true, link });
             }
@@ -111,11 +115,13 @@ fn check_link(
             InputError::network(field(name), reason)
         })
     };
-    let (tail, head) = (find("src", &link.src)?, find("dest", &link.dest)?);
+    let tail = find("src", &link.src)?;
+    let head = find("dest", &link.dest)?;
     if tail == head {
         let reason = format!("the link connects {:?} to itself", link.src);
         return Err(InputError::network(field("dest"), reason));
     }
+
     let fees = [
         ("variable_fee", link.variable_fee),
         ("fixed_fee", link.fixed_fee),
@@ -126,6 +132,7 @@ fn check_link(
             return Err(InputError::network(field(name), format!("{value} is negative")));
         }
     }
+
     if link.transfer_limit == Some(0) {
         return Err(InputError::network(field("transfer_limit"), "0 would forbid every transfer"));
     }
@@ -138,7 +145,7 @@ pub(super) fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a String>) 
     let near = names
         .take(10_000)
         .filter(|name| name.len() <= 64 && wrong.len() <= 64)
-        .map(|name| (edits(wrong, name), name))
+        .map(|name| (edit_distance(wrong, name), name))
         .min();
     match near {
         Some((distance, name)) if distance <= 2 => format!("; did you mean {name:?}?"),
@@ -146,8 +153,8 @@ pub(super) fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a String>) 
     }
 }
 
-/// How many letters must be added, dropped or changed to make one word the other.
-fn edits(one: &str, other: &str) -> usize {
+/// The Levenshtein distance between two words.
+fn edit_distance(one: &str, other: &str) -> usize {
     let other: Vec<char> = other.chars().collect();
     let mut row: Vec<usize> = (0..=other.len()).collect();
     for (above, c) in one.chars().enumerate() {

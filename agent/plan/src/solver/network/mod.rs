@@ -1,8 +1,7 @@
-//! Flow networks as an operator writes them: places on hubs, directed links with fees, times and
-//! limits, and the automatic links between a leaf and its hub.
+//! Flow networks as an operator defines them: hubs and their leaves, directed links with fees,
+//! times and limits, and automatic links between each leaf and its hub.
 //!
-//! It must never guess: what a definition leaves open has one documented meaning, what it gets
-//! wrong is refused with the field named.
+//! Every omitted field has one documented default, and every error names its field.
 
 mod build;
 mod hubs;
@@ -26,32 +25,32 @@ pub(crate) const NETWORK_MAX: usize = 4_000_000;
 /// A place that holds funds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// Its unique name.
+    /// The place's unique name.
     pub id: String,
-    /// The hub it hangs on; `None` for a hub.
+    /// The hub to which a leaf belongs. `None` for a hub.
     pub hub: Option<String>,
 }
 
 /// A directed link as defined.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Link {
-    /// The place it leaves.
+    /// The source place.
     pub src: String,
-    /// The place it enters.
+    /// The destination place.
     pub dest: String,
-    /// What one unit costs, base units.
+    /// The fee per unit, in base units.
     pub variable_fee: Decimal,
-    /// What using it at all costs, base units.
+    /// The fee for using the link at all, in base units.
     pub fixed_fee: Decimal,
-    /// How long a transfer takes, seconds.
+    /// The duration of a transfer, in seconds.
     pub time_sec: Decimal,
-    /// The most it carries; `None` is unlimited, zero closes it.
+    /// The maximum flow. `None` is unlimited, and zero closes the link.
     pub capacity: Option<u64>,
-    /// It carries nothing or at least this much.
+    /// The minimum flow, if the link is used.
     pub min_amount: u64,
-    /// A transfer above this is split into several steps; `None` is no limit. Fixed fee and time
-    /// count once per used link, as the vectors define both, however many steps it takes; a link
-    /// that charges every transfer is written as parallel links of that capacity, with other tags.
+    /// The largest amount of one step, if there is a limit. The fixed fee and the time count once
+    /// for the link, however many steps it takes. A link that charges for every transfer is defined
+    /// as parallel links of that capacity, with different tags.
     pub transfer_limit: Option<u64>,
     /// Tells parallel links apart.
     pub tags: Vec<String>,
@@ -59,7 +58,7 @@ pub struct Link {
     pub off: bool,
 }
 
-/// What an operator writes.
+/// A network as an operator defines it, before it is checked.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkDefinition {
     /// The places, hubs and leaves, in any order.
@@ -70,12 +69,12 @@ pub struct NetworkDefinition {
     pub auto_intra: bool,
 }
 
-/// A link with its place in the network; edge number `n` is called `en`.
+/// A link with the numbers of its places. The edge with the number `n` is called `en`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Edge {
-    /// The number of the place it leaves.
+    /// The number of the source place.
     pub tail: u32,
-    /// The number of the place it enters.
+    /// The number of the destination place.
     pub head: u32,
     /// Whether it was added automatically.
     pub auto: bool,
@@ -137,32 +136,32 @@ impl Network {
     }
 }
 
-/// Why an input is refused before anything is solved.
+/// The reason for which an input is rejected before solving.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InputError {
-    /// The text is no JSON or TOML.
+    /// The text is not valid JSON or TOML.
     #[error("{0}")]
     Syntax(#[from] crate::solver::document::SyntaxError),
     /// The network is wrong.
     #[error("{field}: {reason}")]
     Network {
-        /// Where, `network.edges[3].capacity` for one.
+        /// The path of the field, such as `network.edges[3].capacity`.
         field: String,
-        /// What is wrong, in plain words.
+        /// A description of the error.
         reason: String,
     },
     /// A balance, target or other amount is wrong.
     #[error("{field}: {reason}")]
     Amount {
-        /// Where.
+        /// The path of the field.
         field: String,
-        /// What is wrong, in plain words.
+        /// A description of the error.
         reason: String,
     },
     /// A balance or target is given for a place that the network does not have.
     #[error("{field}: the network has no place {place:?}{hint}")]
     UnknownPlace {
-        /// Where.
+        /// The path of the field.
         field: String,
         /// The place.
         place: String,
@@ -172,7 +171,7 @@ pub enum InputError {
     /// The mode is none of the known ones.
     #[error("mode: {given}; the modes are {known}")]
     Mode {
-        /// What was given, as the start of the sentence.
+        /// A description of the given mode, as the start of the sentence.
         given: String,
         /// The known ones.
         known: String,
@@ -185,9 +184,9 @@ pub enum InputError {
         if .wanted > .held { "little" } else { "much" }
     )]
     Unbalanced {
-        /// What those places hold.
+        /// The total balance of the places with a target.
         held: u128,
-        /// What they should hold.
+        /// The sum of their targets.
         wanted: u128,
     },
 }
@@ -215,7 +214,7 @@ impl InputError {
         }
     }
 
-    /// The field that is to blame, if it is one.
+    /// The invalid field, if the error concerns one.
     pub fn field(&self) -> Option<&str> {
         match self {
             InputError::Network { field, .. }

@@ -1,6 +1,6 @@
-//! From a document to a definition.
+//! Reads a network's definition from a document.
 //!
-//! It must never ignore a key it does not know: a misspelt limit would be no limit.
+//! Unknown keys are errors, because a misspelt limit would otherwise be ignored.
 
 use super::build::nearest;
 use super::hubs;
@@ -34,7 +34,7 @@ const EDGE_KEYS: [&str; 14] = [
 /// [`InputError::Network`] that names the field.
 pub fn read_network(value: &Value) -> Result<NetworkDefinition, InputError> {
     known_keys(value, "network", &NETWORK_KEYS)?;
-    let auto_intra = truth(value, "network", "auto_intra")?.unwrap_or(true);
+    let auto_intra = boolean(value, "network", "auto_intra")?.unwrap_or(true);
     let nodes = list(value, "network", "nodes")?;
     let places = nodes.iter().enumerate().map(|(n, node)| read_place(node, n));
     let mut places = places.collect::<Result<_, _>>()?;
@@ -95,7 +95,7 @@ fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
         min_amount: limit("min_amount")?.unwrap_or(0),
         transfer_limit: limit("transfer_limit")?,
         tags,
-        off: truth(value, &at, "off")?.unwrap_or(false),
+        off: boolean(value, &at, "off")?.unwrap_or(false),
     })
 }
 
@@ -118,7 +118,7 @@ fn floor(value: &Value) -> Option<u64> {
     i64::try_from(whole).ok().map(i64::unsigned_abs)
 }
 
-/// What an amount's error says, without the field.
+/// The message of an amount's error, without the field.
 fn reason_of(error: &InputError) -> String {
     match error {
         InputError::Amount { reason, .. } => reason.clone(),
@@ -137,21 +137,24 @@ pub fn amount(value: &Value, field: &str) -> Result<u64, InputError> {
     if text.is_empty() {
         return Err(InputError::amount(field, "the amount is empty"));
     }
+
     let shown: String = text.chars().take(40).collect();
     if let Some(rest) = text.strip_prefix('-') {
         let digits = !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
         let reason = if digits { "is negative" } else { "is not a whole number" };
         return Err(InputError::amount(field, format!("{shown:?} {reason}")));
     }
+
     if !text.bytes().all(|b| b.is_ascii_digit()) {
         let reason = format!("{shown:?} is not a whole number of base units");
         return Err(InputError::amount(field, reason));
     }
+
     let parsed = text.parse::<i64>().ok().and_then(|value| u64::try_from(value).ok());
     parsed.ok_or_else(|| InputError::amount(field, format!("{shown} is above 2^63 - 1")))
 }
 
-/// Refuses keys that mean nothing.
+/// Rejects a table with a key that is not in `known`.
 pub(crate) fn known_keys(value: &Value, at: &str, known: &[&str]) -> Result<(), InputError> {
     let Some(entries) = value.as_table() else {
         return Err(InputError::network(at, "expected a table"));
@@ -181,10 +184,10 @@ fn list<'a>(value: &'a Value, at: &str, key: &str) -> Result<&'a [Value], InputE
     found.ok_or_else(|| InputError::network(format!("{at}.{key}"), "expected a list"))
 }
 
-fn truth(value: &Value, at: &str, key: &str) -> Result<Option<bool>, InputError> {
+fn boolean(value: &Value, at: &str, key: &str) -> Result<Option<bool>, InputError> {
     match present(value, key) {
         None => Ok(None),
-        Some(Value::Bool(truth)) => Ok(Some(*truth)),
+        Some(Value::Bool(boolean)) => Ok(Some(*boolean)),
         Some(_) => Err(InputError::network(format!("{at}.{key}"), "expected true or false")),
     }
 }

@@ -1,27 +1,24 @@
 //! The Pareto front of paths: those that no other path beats in fee, time and reliability at once.
 //!
-//! It must never drop a way that could still end on the front: where minimum amounts are in play, a
-//! dearer way may pass where a cheaper one is too small, so there only ways of the same amount,
-//! over nodes that the other one also visits, are compared.
+//! The search runs backwards from the target, because fees compound. It settles labels in the order
+//! of amount, time, unreliability and hops, each including a lower bound for the rest of the path
+//! (see `bounds`). None of these decreases along a path. So a label's dominators are settled before
+//! it, and complete paths are found in the order of their fees.
 //!
-//! The search runs backwards from the target, as fees compound, and settles labels in the order of
-//! amount, time, unreliability and hops, each with what is missing to the source at least (see
-//! `bounds`). None of the four ever shrinks on the way back, so whatever beats a label has been
-//! settled before it, paths end in the order of their fees, and a label that a path found already
-//! beats even with the least that is missing leads nowhere.
+//! With minimum HTLCs, a larger amount may pass where a smaller one does not. A label then
+//! dominates another only if it has the same amount, and visits a subset of its nodes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use serde::{Deserialize, Serialize};
 
-use super::bounds::{self, Missing};
-use super::ranked::priced;
+use super::bounds;
+use super::ranked::build_path;
 use super::search::{Point, Search};
 use super::{Graph, Path, PathError, Query, Reliability};
 
-/// How many labels a front may take where the caller has no reason for another number: about
-/// 100 MB.
+/// The default limit on the labels of a search, which take about 100 MB.
 pub const MAX_LABELS: usize = 1_000_000;
 
 /// At this price of a nat, a score in msat is a number of micronats.
@@ -33,7 +30,7 @@ pub(super) const NONE: u32 = u32::MAX;
 /// One path of a front.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FrontPath {
-    /// The path; its fee is the first figure.
+    /// The path, with its fee.
     pub path: Path,
     /// The sum of the times of its arcs, in the caller's unit.
     pub time: u64,
@@ -49,43 +46,49 @@ pub struct Front {
     pub paths: Vec<FrontPath>,
     /// Whether there may be more: `k` was reached, or the cap on labels.
     pub cut_short: bool,
-    /// Whether it was the cap on labels; then the paths shown are those found so far and some good
-    /// ones, of which none beats another but which others may beat.
+    /// Whether the cap on labels was reached. The paths then include seeds from a heuristic. None
+    /// of them dominates another, but unknown paths may dominate them.
     pub label_cap_hit: bool,
-    /// Labels made.
+    /// The number of labels created.
     pub labels: usize,
 }
 
-/// A way from some node to the target.
+/// A path from some node to the target.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Label {
     pub point: Point,
     pub time: u64,
-    /// The arc that leaves the node on this way, and the label at its other end.
+    /// The path's first arc, and the label for the rest of it.
     pub arc: u32,
     pub next: u32,
 }
 
-/// Amount, time, unreliability, hops: what labels are ranked and compared by.
-pub(super) type Figures = (u64, u64, u64, u32);
+/// The values by which labels are compared. The order of the fields is the order of settling.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Criteria {
+    pub amount_msat: u64,
+    pub time: u64,
+    pub unreliability: u64,
+    pub hops: u32,
+}
 
-pub(super) struct Fronts<'a> {
+pub(super) struct FrontSearch<'a> {
     pub graph: &'a Graph,
     pub search: Search<'a>,
     pub times: &'a [u32],
-    /// Per node, what is missing to the source; `None` where it cannot be reached.
-    missing: Vec<Option<Missing>>,
+    /// For each node, lower bounds for the path from the source. `None` if there is no such path.
+    remaining: Vec<Option<Criteria>>,
     pub labels: Vec<Label>,
-    /// Labels by the figures that a path that continues them has at least.
-    queue: BinaryHeap<Reverse<(Figures, u32)>>,
-    /// Per node, the labels that nothing beats.
+    /// The open labels, ordered by their lower bounds.
+    queue: BinaryHeap<Reverse<(Criteria, u32)>>,
+    /// The settled, undominated labels of each node.
     kept: BTreeMap<u32, Vec<u32>>,
-    /// The same at the source, least fee first.
-    pub ends: Vec<u32>,
-    /// Some paths that are hard to beat (see `seeds`).
+    /// The labels of the complete paths, lowest fee first.
+    pub paths_found: Vec<u32>,
+    /// Good paths from a heuristic (see `seeds`).
     pub seeds: Vec<u32>,
-    /// Whether some minimum is above the amount, so that less is not always better.
-    minimums: bool,
+    /// Whether some minimum HTLC exceeds the amount, so that a smaller amount is not always better.
+    has_minimums: bool,
 }
 
 impl Graph {
@@ -94,7 +97,7 @@ impl Graph {
     /// time). Exact, unless `max_labels` is reached, which the answer says.
     ///
     /// # Errors
-    /// [`PathError`] when the query makes no sense.
+    /// [`PathError`] if the query is invalid.
     pub fn front(
         &self,
         query: &Query<'_>,
@@ -114,56 +117,66 @@ impl Graph {
             }
             scores => scores,
         };
-        let counted = Query { reliability, ..query.clone() };
-        let most = query.amount_msat.saturating_add(query.max_fee_msat);
-        let minimums = self
+        let in_micronats = Query { reliability, ..query.clone() };
+
+        let max_sent_msat = query.amount_msat.saturating_add(query.max_fee_msat);
+        let has_minimums = self
             .arcs()
             .iter()
-            .any(|arc| arc.min_htlc_msat > query.amount_msat && arc.min_htlc_msat <= most);
-        let search = Search::new(self, &counted);
-        let mut fronts = Fronts {
+            .any(|arc| arc.min_htlc_msat > query.amount_msat && arc.min_htlc_msat <= max_sent_msat);
+
+        let search = Search::new(self, &in_micronats);
+        let mut front_search = FrontSearch {
             graph: self,
-            missing: bounds::missing(&search, times),
+            remaining: bounds::remaining(&search, times),
             search,
             times,
             labels: Vec::new(),
             queue: BinaryHeap::new(),
             kept: BTreeMap::new(),
-            ends: Vec::new(),
+            paths_found: Vec::new(),
             seeds: Vec::new(),
-            minimums,
+            has_minimums,
         };
-        let (cut_short, label_cap_hit) = fronts.run(query.k, max_labels.min(NONE as usize));
+
+        let (cut_short, label_cap_hit) = front_search.run(query.k, max_labels.min(NONE as usize));
         if label_cap_hit {
-            fronts.add_seeds(query.k);
+            front_search.add_seeds(query.k);
         }
         let shown = Search::new(self, query);
-        let paths = fronts.ends.iter().filter_map(|&end| fronts.present(end, &shown)).collect();
-        Ok(Front { paths, cut_short, label_cap_hit, labels: fronts.labels.len() })
+        let paths = front_search
+            .paths_found
+            .iter()
+            .filter_map(|&end| front_search.front_path(end, &shown))
+            .collect();
+        Ok(Front { paths, cut_short, label_cap_hit, labels: front_search.labels.len() })
     }
 }
 
-impl Fronts<'_> {
-    /// Settles labels until none is left. Whether it stopped early, and whether for want of labels.
+impl FrontSearch<'_> {
+    /// Settles labels until none is left. Returns whether it stopped early, and whether the label
+    /// limit was the reason.
     fn run(&mut self, k: usize, max_labels: usize) -> (bool, bool) {
         let target = self.search.target();
         let start = Label { point: target, time: 0, arc: NONE, next: NONE };
-        self.sow(start, max_labels);
+        self.find_seeds(start, max_labels);
         self.push(start);
-        while let Some(Reverse((figures, index))) = self.queue.pop() {
+        while let Some(Reverse((criteria, index))) = self.queue.pop() {
             let node = self.labels[index as usize].point.node;
-            let home = self.is_home(index);
-            let same = self.kept.get(&node).filter(|_| !home).map_or(&[][..], Vec::as_slice);
-            let beaten = self.ends.iter().any(|&end| self.ends_no_worse(end, figures))
-                || same.iter().any(|&other| self.no_worse(other, index));
-            if beaten {
+            let is_complete = self.is_complete(index);
+            let same = self.kept.get(&node).filter(|_| !is_complete).map_or(&[][..], Vec::as_slice);
+            let is_dominated =
+                self.paths_found.iter().any(|&end| self.path_dominates(end, criteria))
+                    || same.iter().any(|&other| self.label_dominates(other, index));
+            if is_dominated {
                 continue;
             }
-            if home {
-                if self.ends.len() == k {
+
+            if is_complete {
+                if self.paths_found.len() == k {
                     return (true, false);
                 }
-                self.ends.push(index);
+                self.paths_found.push(index);
                 continue;
             }
             self.kept.entry(node).or_default().push(index);
@@ -174,14 +187,14 @@ impl Fronts<'_> {
         (false, false)
     }
 
-    /// Adds every way that continues `index` by one arc; false where labels run out.
+    /// Extends a label by each arc that enters its node. Returns false at the label limit.
     fn expand(&mut self, index: u32, max_labels: usize) -> bool {
         let label = self.labels[index as usize];
-        let been = self.nodes(index);
+        let visited = self.nodes(index);
         let graph = self.graph;
         for &arc in graph.entering(label.point.node) {
             let tail = graph.arc(arc).tail;
-            if been.contains(&tail) && tail != self.search.source() {
+            if visited.contains(&tail) && tail != self.search.source() {
                 continue;
             }
             let Some(crossing) = self.search.cross(&label.point, arc) else { continue };
@@ -194,75 +207,80 @@ impl Fronts<'_> {
         true
     }
 
-    /// Queues a label by what a path that continues it has at least, unless that leads nowhere.
+    /// Queues a label, unless it exceeds the query's limits or a known path dominates it.
     fn push(&mut self, label: Label) {
         let index = self.labels.len() as u32;
         self.labels.push(label);
-        let beaten = |least: &Figures| {
-            self.ends.iter().any(|&end| self.ends_no_worse(end, *least))
-                || self.seeds.iter().any(|&seed| self.seed_beats(seed, *least))
+        let is_dominated = |lower_bound: &Criteria| {
+            self.paths_found.iter().any(|&end| self.path_dominates(end, *lower_bound))
+                || self.seeds.iter().any(|&seed| self.seed_dominates(seed, *lower_bound))
         };
-        match self.least(index).filter(|least| !beaten(least)) {
-            Some(least) => self.queue.push(Reverse((least, index))),
+        match self.lower_bound(index).filter(|lower_bound| !is_dominated(lower_bound)) {
+            Some(lower_bound) => self.queue.push(Reverse((lower_bound, index))),
             None => self.labels.truncate(index as usize),
         }
     }
 
-    /// Whether a label is a whole path.
-    pub fn is_home(&self, index: u32) -> bool {
+    /// Whether a label is a path from the source.
+    pub fn is_complete(&self, index: u32) -> bool {
         let label = self.labels[index as usize];
         label.point.node == self.search.source() && label.next != NONE
     }
 
-    /// What a path that continues the label has at least; `None` where none keeps the limits.
-    pub fn least(&self, index: u32) -> Option<Figures> {
-        let (sent_msat, time, doubt, hops) = self.figures(index);
+    /// Lower bounds for any complete path that extends a label. `None` if they exceed the limits.
+    pub fn lower_bound(&self, index: u32) -> Option<Criteria> {
+        let own = self.criteria(index);
         let node = self.labels[index as usize].point.node;
-        let missing = if self.is_home(index) {
-            (0, 0, 0, 0)
+        let remaining = if self.is_complete(index) {
+            Criteria::default()
         } else {
-            self.missing.get(node as usize).copied().flatten()?
+            self.remaining.get(node as usize).copied().flatten()?
         };
-        let least = (
-            sent_msat.saturating_add(missing.0),
-            time.saturating_add(missing.1),
-            doubt.saturating_add(missing.2),
-            hops + missing.3,
-        );
-        Some(least).filter(|least| !self.search.exceeds(least.0, least.3))
+        let bound = Criteria {
+            amount_msat: own.amount_msat.saturating_add(remaining.amount_msat),
+            time: own.time.saturating_add(remaining.time),
+            unreliability: own.unreliability.saturating_add(remaining.unreliability),
+            hops: own.hops + remaining.hops,
+        };
+        (!self.search.exceeds(bound.amount_msat, bound.hops)).then_some(bound)
     }
 
-    pub fn figures(&self, index: u32) -> Figures {
+    pub fn criteria(&self, index: u32) -> Criteria {
         let Label { point, time, .. } = self.labels[index as usize];
         let fee = point.amount_msat - self.search.target().amount_msat;
-        (point.least_msat(), time, point.cost_msat - fee, point.hops)
+        Criteria {
+            amount_msat: point.min_amount_msat(),
+            time,
+            unreliability: point.cost_msat - fee,
+            hops: point.hops,
+        }
     }
 
-    /// Whether everything that continues `other` is beaten by what continues `one`.
-    fn no_worse(&self, one: u32, other: u32) -> bool {
-        let (better, worse) = (self.figures(one), self.figures(other));
+    /// Whether each extension of `one` is at least as good as the same extension of `other`.
+    fn label_dominates(&self, one: u32, other: u32) -> bool {
+        let better = self.criteria(one);
+        let worse = self.criteria(other);
         let [one_msat, other_msat] =
             [one, other].map(|label| self.labels[label as usize].point.amount_msat);
-        let all = better.0 <= worse.0
-            && one_msat <= other_msat
-            && better.1 <= worse.1
-            && better.2 <= worse.2
-            && better.3 <= worse.3;
-        if !all || !self.minimums {
-            return all;
+        let is_no_worse =
+            self.path_dominates(one, worse) && one_msat <= other_msat && better.hops <= worse.hops;
+        if !is_no_worse || !self.has_minimums {
+            return is_no_worse;
         }
-        better.0 == worse.0
+        better.amount_msat == worse.amount_msat
             && one_msat == other_msat
             && self.nodes(one).is_subset(&self.nodes(other))
     }
 
-    /// Whether a path found is no worse than whatever has these figures at least.
-    pub(crate) fn ends_no_worse(&self, end: u32, figures: Figures) -> bool {
-        let found = self.figures(end);
-        found.0 <= figures.0 && found.1 <= figures.1 && found.2 <= figures.2
+    /// Whether a label is at least as good as `criteria` in amount, time and unreliability.
+    pub(crate) fn path_dominates(&self, end: u32, criteria: Criteria) -> bool {
+        let found = self.criteria(end);
+        found.amount_msat <= criteria.amount_msat
+            && found.time <= criteria.time
+            && found.unreliability <= criteria.unreliability
     }
 
-    /// The nodes on a way.
+    /// The nodes on a label's path.
     fn nodes(&self, mut index: u32) -> BTreeSet<u32> {
         let mut nodes = BTreeSet::new();
         while index != NONE {
@@ -273,14 +291,14 @@ impl Fronts<'_> {
         nodes
     }
 
-    fn present(&self, end: u32, search: &Search<'_>) -> Option<FrontPath> {
-        let (_, time, unreliability, _) = self.figures(end);
+    fn front_path(&self, end: u32, search: &Search<'_>) -> Option<FrontPath> {
+        let Criteria { time, unreliability, .. } = self.criteria(end);
         let mut arcs = Vec::new();
         let mut label = self.labels[end as usize];
         while label.next != NONE {
             arcs.push(label.arc);
             label = self.labels[label.next as usize];
         }
-        Some(FrontPath { path: priced(self.graph, search, &arcs)?, time, unreliability })
+        Some(FrontPath { path: build_path(self.graph, search, &arcs)?, time, unreliability })
     }
 }

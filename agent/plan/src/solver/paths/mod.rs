@@ -1,12 +1,11 @@
-//! The best payment paths for an amount, between two nodes or out over one channel and back over
-//! another.
+//! Finds the best payment paths for an amount, between two nodes or in a circle.
 //!
-//! It must never return a path that a node on it would refuse: limits, switched-off arcs and known
-//! balances hold for the amount that really crosses each arc, fees of later hops included.
+//! Every path respects the HTLC limits, disabled arcs and known balances, for the amount that
+//! crosses each arc including the fees of later hops.
 //!
-//! Amounts grow from the target towards the source, so the search runs backwards. Cost is fee plus
-//! what unreliability is worth. Ties go to fewer hops, then to the smaller amount, then to the
-//! order of arcs in the graph.
+//! Fees accumulate from the target towards the source, so the search runs backwards. A path's cost
+//! is its fee plus the price of its unreliability. Ties go to fewer hops, then to the smaller
+//! amount, and then to the order of the arcs.
 
 mod bounds;
 mod front;
@@ -34,32 +33,32 @@ pub struct PathArc {
     pub tail: u32,
     /// The node that receives.
     pub head: u32,
-    /// The whole channel, in msat.
+    /// The channel's capacity, in msat.
     pub capacity_msat: u64,
-    /// The least it forwards.
+    /// The minimum HTLC.
     pub min_htlc_msat: u64,
-    /// The most it forwards at once.
+    /// The maximum HTLC.
     pub max_htlc_msat: u64,
     /// The fixed part of the fee.
     pub base_fee_msat: u64,
     /// The proportional part, in millionths of the amount forwarded, rounded down.
     pub fee_ppm: u64,
-    /// Whether its owner has switched it off.
+    /// Whether the forwarding node has disabled the arc.
     pub disabled: bool,
 }
 
-/// What an arc's head asks for what comes in over the arc, beside its fee for sending it on; below
-/// zero a discount. Both together are never below zero. Whoever is paid asks for nothing.
+/// The fee that an arc's head charges for an incoming payment, in addition to its outbound fee. It
+/// is negative for a discount, but the sum of both is never negative. The recipient charges none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboundFee {
     /// The fixed part, in msat.
     pub base_msat: i32,
-    /// The proportional part, in millionths of what is sent on and the fee for it, rounded down.
+    /// The proportional part, in millionths of the forwarded amount plus its fee, rounded down.
     pub ppm: i32,
 }
 
 impl InboundFee {
-    /// What it comes to for an amount; no discount is more than the whole.
+    /// The inbound fee on an amount. A proportional discount is capped at 100 %.
     fn of(self, amount_msat: u64) -> i128 {
         let ppm = i128::from(self.ppm.max(-1_000_000));
         i128::from(self.base_msat) + (ppm * i128::from(amount_msat)).div_euclid(1_000_000)
@@ -70,14 +69,14 @@ impl InboundFee {
     }
 }
 
-/// A channel graph, built once and asked often.
+/// A channel graph, which is built once for many queries.
 #[derive(Debug, Clone)]
 pub struct Graph {
     nodes: u32,
     arcs: Vec<PathArc>,
-    /// Per arc, what its head asks for what comes in; empty where nobody asks anything.
+    /// Each arc's inbound fee. Empty if there are none.
     inbound: Vec<InboundFee>,
-    /// Per node, whether it gives a discount on some arc; empty as well.
+    /// For each node, whether it gives an inbound discount on any arc. Empty if `inbound` is.
     discounts: Vec<bool>,
     entering: Adjacency,
     leaving: Adjacency,
@@ -97,6 +96,7 @@ impl Adjacency {
         for arc in arcs {
             starts[end(arc) as usize + 1] += 1;
         }
+
         for node in 0..nodes as usize {
             starts[node + 1] += starts[node];
         }
@@ -116,41 +116,41 @@ impl Adjacency {
     }
 }
 
-/// How reliable arcs are taken to be.
+/// The model of the arcs' reliability.
 #[derive(Debug, Clone, Copy)]
 pub enum Reliability<'a> {
     /// The uniform prior on the channel's capacity, with this many msat for one nat of
     /// unreliability.
     UniformPrior {
-        /// What one nat (a success probability of 37 %) is worth avoiding, in msat.
+        /// The price of one nat of unreliability (a success probability of 37 %), in msat.
         nat_price_msat: u64,
     },
-    /// What a model says of each arc for the query's amount, with this many msat for one nat.
+    /// A model's prediction for each arc, at the query's amount.
     Model {
         /// Unreliability per arc, in micronats (see [`crate::solver::score`]).
         micronats: &'a [u64],
-        /// As above.
+        /// The price of one nat of unreliability, in msat.
         nat_price_msat: u64,
     },
     /// One score per arc, in ppm of the amount that crosses it.
     Scores(&'a [Score]),
 }
 
-/// What to look for.
+/// The parameters of a path search.
 #[derive(Debug, Clone)]
 pub struct Query<'a> {
     /// The node that pays. It charges itself nothing.
     pub source: u32,
-    /// The node that is paid. The same as `source` for a circular payment, which must name both
-    /// outer arcs.
+    /// The recipient. It equals `source` for a circular payment, which must set both `first_arc`
+    /// and `last_arc`.
     pub target: u32,
-    /// What arrives at the target, in msat.
+    /// The amount that must arrive at the target, in msat.
     pub amount_msat: u64,
-    /// How many paths are wanted, `1..=MAX_PATHS`.
+    /// The number of paths wanted, in `1..=MAX_PATHS`.
     pub k: usize,
     /// The most arcs of a path, `1..=MAX_HOPS`.
     pub max_hops: u32,
-    /// The most that all fees together may be.
+    /// The limit on the total fee.
     pub max_fee_msat: u64,
     /// The arc by which to leave the source, if it matters.
     pub first_arc: Option<u32>,
@@ -158,16 +158,16 @@ pub struct Query<'a> {
     pub last_arc: Option<u32>,
     /// Arcs that must not be used.
     pub excluded_arcs: &'a [u32],
-    /// Arcs whose sendable balance is known, in msat: they carry that much for certain, and not
-    /// more. The last entry for an arc counts.
+    /// Arcs with a known sendable balance, in msat. They carry up to that amount with certainty,
+    /// and no more. The last entry for an arc counts.
     pub known_msat: &'a [(u32, u64)],
-    /// What is believed about all other arcs.
+    /// The reliability of all other arcs.
     pub reliability: Reliability<'a>,
 }
 
 impl<'a> Query<'a> {
-    /// One path from `source` to `target` for `amount_msat`, with nothing known, nothing excluded,
-    /// unreliability free and no fee limit.
+    /// A query for one path, with no known balances, exclusions, fee limit or price of
+    /// unreliability.
     pub fn payment(source: u32, target: u32, amount_msat: u64) -> Query<'a> {
         Query {
             source,
@@ -187,7 +187,8 @@ impl<'a> Query<'a> {
     /// One circular payment of `node` that leaves by arc `from` and comes back by arc `to`, so that
     /// `amount_msat` arrives.
     pub fn circular(node: u32, from: u32, to: u32, amount_msat: u64) -> Query<'a> {
-        let (first_arc, last_arc) = (Some(from), Some(to));
+        let first_arc = Some(from);
+        let last_arc = Some(to);
         Query { first_arc, last_arc, ..Query::payment(node, node, amount_msat) }
     }
 }
@@ -197,11 +198,11 @@ impl<'a> Query<'a> {
 pub struct PathHop {
     /// The arc.
     pub arc: u32,
-    /// The node it arrives at.
+    /// The arc's head.
     pub node: u32,
-    /// What crosses it, in msat.
+    /// The amount that crosses the arc, in msat.
     pub amount_msat: u64,
-    /// What its tail keeps for forwarding over it, in msat; nothing on the first hop.
+    /// The fee that the arc's tail keeps, in msat. It is zero on the first hop.
     pub fee_msat: u64,
 }
 
@@ -210,17 +211,17 @@ pub struct PathHop {
 pub struct Path {
     /// The arcs from source to target.
     pub hops: Vec<PathHop>,
-    /// What the source sends: the amount and all fees.
+    /// The amount that the source sends, including all fees.
     pub sent_msat: u64,
     /// All fees together.
     pub total_fee_msat: u64,
-    /// What its unreliability is worth avoiding, in msat.
+    /// The price of the path's unreliability, in msat.
     pub score_msat: u64,
-    /// Fees and score together: what the paths are ranked by.
+    /// The sum of fees and score, by which paths are ranked.
     pub cost_msat: u64,
 }
 
-/// Why a query is not answered. A query without any path is answered: by an empty list.
+/// The reason for which a query is invalid. A valid query without a path returns an empty list.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PathError {
     /// The graph has more arcs or nodes than 32-bit indices name.
@@ -238,7 +239,7 @@ pub enum PathError {
         /// The arc.
         arc: u32,
     },
-    /// Nothing is to be paid.
+    /// The amount is zero.
     #[error("the amount is zero")]
     ZeroAmount,
     /// `k` is zero or above [`MAX_PATHS`].
@@ -297,11 +298,12 @@ impl Graph {
         }
         let entering = Adjacency::new(nodes, &arcs, |arc| arc.head);
         let leaving = Adjacency::new(nodes, &arcs, |arc| arc.tail);
-        let (inbound, discounts) = (Vec::new(), Vec::new());
+        let inbound = Vec::new();
+        let discounts = Vec::new();
         Ok(Graph { nodes, arcs, inbound, discounts, entering, leaving })
     }
 
-    /// The same graph with inbound fees, one for each arc; arcs beyond the list have none.
+    /// Adds inbound fees, one for each arc. Arcs beyond the end of the list have none.
     #[must_use]
     pub fn with_inbound(mut self, inbound: Vec<InboundFee>) -> Graph {
         if inbound.iter().any(|fee| *fee != InboundFee::default()) {
@@ -314,7 +316,7 @@ impl Graph {
         self
     }
 
-    /// What an arc's head asks for what comes in over it.
+    /// An arc's inbound fee.
     pub fn inbound(&self, arc: u32) -> InboundFee {
         self.inbound.get(arc as usize).copied().unwrap_or_default()
     }
@@ -324,7 +326,7 @@ impl Graph {
         self.discounts.get(node as usize).copied().unwrap_or(false)
     }
 
-    /// How many nodes there are.
+    /// The number of nodes.
     pub fn nodes(&self) -> u32 {
         self.nodes
     }
@@ -336,13 +338,12 @@ impl Graph {
 
     /// Up to `k` cheapest paths, cheapest first; empty where there is none.
     ///
-    /// They are the exact cheapest ones but for two kinds of case: where a dearer way to send
-    /// *more* through a node would pass a minimum amount further up, it is not seen; and of the
-    /// ways through one node none of which beats another in cost, amount and hops at once, only the
-    /// 64 cheapest are followed.
+    /// The result is exact, with two exceptions. A more expensive path is missed if only its larger
+    /// amount passes a minimum HTLC closer to the source. And at each node, only the 64 cheapest
+    /// labels that are Pareto-optimal in cost, amount and hops are extended.
     ///
     /// # Errors
-    /// [`PathError`] when the query makes no sense.
+    /// [`PathError`] if the query is invalid.
     pub fn paths(&self, query: &Query<'_>) -> Result<Vec<Path>, PathError> {
         self.check(query)?;
         Ok(ranked::cheapest(self, query))
@@ -376,6 +377,7 @@ impl Graph {
         if !(1..=MAX_HOPS).contains(&max_hops) {
             return Err(PathError::HopsRange { max_hops });
         }
+
         let scores = match query.reliability {
             Reliability::UniformPrior { .. } => self.arcs.len(),
             Reliability::Model { micronats, .. } => micronats.len(),
@@ -384,6 +386,7 @@ impl Graph {
         if scores != self.arcs.len() {
             return Err(PathError::ScoresLength { arcs: self.arcs.len(), scores });
         }
+
         let outer = first_arc.into_iter().chain(last_arc);
         let known = query.known_msat.iter().map(|&(arc, _)| arc);
         let mut named = query.excluded_arcs.iter().copied().chain(known).chain(outer);

@@ -1,66 +1,74 @@
-//! The `k` cheapest paths, by Yen's scheme turned around: keep the last arcs of a path found, close
-//! the arc it used before them, and search for the cheapest other way to get there.
+//! The `k` cheapest paths, by Yen's algorithm run backwards: keep a suffix of a known path, exclude
+//! the arc before it, and search for the cheapest other path to that point.
 //!
-//! It must never return a path twice or one that visits a node twice.
+//! No path is returned twice, or visits a node twice.
 
 use std::collections::BTreeSet;
 
-use super::search::{Closed, Point, Search};
+use super::search::{Exclusions, Point, Search};
 use super::{Graph, Path, PathHop, Query};
 
-/// A candidate, in the order of preference: cost, hops, arcs. Last, how many of its last arcs it
-/// shares with the path it deviates from.
-type Candidate = (u64, usize, Vec<u32>, usize);
+/// A path that may be returned next. The order of the fields is the order of preference.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    cost_msat: u64,
+    hops: usize,
+    arcs: Vec<u32>,
+    /// The length of the suffix that it shares with the path from which it deviates.
+    shared: usize,
+}
 
 /// The cheapest paths, cheapest first.
 pub(super) fn cheapest(graph: &Graph, query: &Query<'_>) -> Vec<Path> {
     let mut search = Search::new(graph, query);
     let mut found: Vec<Vec<u32>> = Vec::new();
     let mut paths = Vec::new();
-    let mut waiting: BTreeSet<Candidate> = BTreeSet::new();
-    let open = Closed { nodes: BTreeSet::new(), arcs: BTreeSet::new(), above_msat: u64::MAX };
-    if let Some(arcs) = search.cheapest(search.target(), &open) {
-        offer(graph, &search, arcs, 0, &mut waiting);
+    let mut candidates: BTreeSet<Candidate> = BTreeSet::new();
+    let no_exclusions =
+        Exclusions { nodes: BTreeSet::new(), arcs: BTreeSet::new(), above_msat: u64::MAX };
+    if let Some(arcs) = search.cheapest(search.target(), &no_exclusions) {
+        offer(graph, &search, arcs, 0, &mut candidates);
         if query.k > 1 {
-            search.guide();
+            search.compute_bounds();
         }
     }
-    while let Some((_, _, arcs, shared)) = waiting.pop_first() {
-        paths.extend(priced(graph, &search, &arcs));
+
+    while let Some(Candidate { arcs, shared, .. }) = candidates.pop_first() {
+        paths.extend(build_path(graph, &search, &arcs));
         if paths.len() >= query.k {
             break;
         }
         found.push(arcs);
-        deviate(graph, &search, &found, shared, query.k - paths.len(), &mut waiting);
+        deviate(graph, &search, &found, shared, query.k - paths.len(), &mut candidates);
     }
     paths
 }
 
-/// Adds the cheapest deviation from the last path found at each of its nodes but the source, where
-/// at least the last `shared` arcs stay: for fewer, the path it came from has been asked already,
-/// with the same arcs closed. Candidates beyond the `wanted` best are of no use.
+/// Adds the cheapest deviation from the last path found, for each suffix of at least `shared` arcs.
+/// Shorter suffixes were already searched for the path from which this one deviates. Only the
+/// `wanted` best candidates can still be returned.
 fn deviate(
     graph: &Graph,
     search: &Search<'_>,
     found: &[Vec<u32>],
     shared: usize,
     wanted: usize,
-    waiting: &mut BTreeSet<Candidate>,
+    candidates: &mut BTreeSet<Candidate>,
 ) {
     let Some(base) = found.last() else { return };
     let mut point = search.target();
     let mut nodes = BTreeSet::new();
     for kept in (1..=base.len()).rev() {
-        // The last arcs from `kept` on stay; every path that shares them has its arc before them
-        // closed.
-        let tail = &base[kept..];
-        if tail.len() >= shared {
-            let arcs = found.iter().filter_map(|path| before(path, tail)).collect();
-            let above_msat = waiting.iter().nth(wanted - 1).map_or(u64::MAX, |last| last.0);
-            let closed = Closed { nodes: nodes.clone(), arcs, above_msat };
-            if let Some(mut arcs) = search.cheapest(point, &closed) {
-                arcs.extend_from_slice(tail);
-                offer(graph, search, arcs, tail.len(), waiting);
+        // Keep the arcs from `kept` on. Exclude the preceding arc of each path with this suffix.
+        let suffix = &base[kept..];
+        if suffix.len() >= shared {
+            let arcs = found.iter().filter_map(|path| arc_before(path, suffix)).collect();
+            let above_msat =
+                candidates.iter().nth(wanted - 1).map_or(u64::MAX, |last| last.cost_msat);
+            let exclusions = Exclusions { nodes: nodes.clone(), arcs, above_msat };
+            if let Some(mut arcs) = search.cheapest(point, &exclusions) {
+                arcs.extend_from_slice(suffix);
+                offer(graph, search, arcs, suffix.len(), candidates);
             }
         }
         nodes.insert(point.node);
@@ -69,9 +77,9 @@ fn deviate(
     }
 }
 
-/// The arc that `path` uses before the arcs of `tail`, if it ends with them.
-fn before(path: &[u32], tail: &[u32]) -> Option<u32> {
-    path.strip_suffix(tail).and_then(|front| front.last().copied())
+/// The arc that precedes `suffix` in `path`, if the path ends with it.
+fn arc_before(path: &[u32], suffix: &[u32]) -> Option<u32> {
+    path.strip_suffix(suffix).and_then(|front| front.last().copied())
 }
 
 fn offer(
@@ -79,21 +87,22 @@ fn offer(
     search: &Search<'_>,
     arcs: Vec<u32>,
     shared: usize,
-    waiting: &mut BTreeSet<Candidate>,
+    candidates: &mut BTreeSet<Candidate>,
 ) {
-    if let Some(path) = priced(graph, search, &arcs) {
-        waiting.insert((path.cost_msat, arcs.len(), arcs, shared));
+    if let Some(path) = build_path(graph, search, &arcs) {
+        candidates.insert(Candidate { cost_msat: path.cost_msat, hops: arcs.len(), arcs, shared });
     }
 }
 
-/// The path over `arcs` with its amounts, computed from the target back.
-pub(super) fn priced(graph: &Graph, search: &Search<'_>, arcs: &[u32]) -> Option<Path> {
+/// Computes the amounts and fees of the path over `arcs`, backwards from the target.
+pub(super) fn build_path(graph: &Graph, search: &Search<'_>, arcs: &[u32]) -> Option<Path> {
     let target = search.target();
     let mut point: Point = target;
     let mut hops: Vec<PathHop> = Vec::with_capacity(arcs.len());
     for &arc in arcs.iter().rev() {
         let crossing = search.cross(&point, arc)?;
-        let (node, amount_msat) = (graph.arc(arc).head, crossing.amount_msat);
+        let node = graph.arc(arc).head;
+        let amount_msat = crossing.amount_msat;
         // The node that this arc reaches keeps its inbound fee too.
         if let Some(next) = hops.last_mut() {
             next.fee_msat = amount_msat.checked_sub(next.amount_msat)?;
@@ -101,9 +110,11 @@ pub(super) fn priced(graph: &Graph, search: &Search<'_>, arcs: &[u32]) -> Option
         hops.push(PathHop { arc, node, amount_msat, fee_msat: crossing.fee_msat });
         point = crossing.point;
     }
+
     hops.reverse();
     let total_fee_msat = point.amount_msat - target.amount_msat;
-    let (sent_msat, cost_msat) = (point.amount_msat, point.cost_msat);
+    let sent_msat = point.amount_msat;
+    let cost_msat = point.cost_msat;
     Some(Path {
         hops,
         sent_msat,

@@ -1,19 +1,15 @@
-//! One backward search: the cheapest way from the source to a given point of a path.
+//! A backward label-setting search for the cheapest path from the source to a given point.
 //!
-//! It must never relax an arc that would refuse the amount, and never compare costs in anything but
-//! integers.
+//! A label is a path from some node to the target. It is dropped if another label at the same node
+//! is no worse in cost, amount and hops. Fees and scores grow with the amount, so no extension of
+//! the dropped label could be better.
 //!
-//! A label is a way from some node to the target. It is dropped when another one at the same node
-//! is no worse in cost, in amount and in hops at once; since fees and scores grow with the amount,
-//! nothing that continues the dropped one could beat what continues the other.
+//! A node's inbound fee depends on the arc by which it is reached. Until that is known, a label
+//! treats the node's own fee as refundable, because an inbound discount may cancel it.
 //!
-//! An inbound fee is known only once it is known by which arc a node is reached. Until then a label
-//! counts the node's own fee as open: it may still be given back.
-//!
-//! Labels are settled in the order of their cost, without what is open, plus a bound on what is
-//! missing to the source. The bound is zero in a query's first search; where more paths are wanted
-//! it is worth computing once (see `bounds`), and each further search then hardly leaves the path
-//! it looks for.
+//! Labels are settled in the order of their cost without the refundable part, plus a lower bound
+//! for the rest of the path. That bound is zero in a query's first search. If more paths are
+//! wanted, it is computed once (see `bounds`), and makes the further searches very short.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -25,66 +21,62 @@ use crate::solver::score::uniform_prior_micronats;
 /// One million: ppm in a whole, micronats in a nat.
 const MILLION: u128 = 1_000_000;
 
-/// The most ways kept through one node. Real graphs stay far below; fees made up to keep many ways
-/// undominated would otherwise take any amount of work.
-const MAX_WAYS: usize = 64;
+/// Real graphs stay far below this limit. It bounds the work on graphs whose fees were chosen to
+/// keep many labels undominated.
+const MAX_LABELS_PER_NODE: usize = 64;
 
 /// No label.
 const NONE: u32 = u32::MAX;
 
-/// A point on the way back from the target: where it is, what must arrive there, what that costs so
-/// far.
+/// The state of a backward path at one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Point {
-    /// The node.
     pub node: u32,
-    /// What must arrive at the node, in msat.
+    /// The amount that must arrive at the node, in msat.
     pub amount_msat: u64,
     /// Fees and scores from here to the target, in msat.
     pub cost_msat: u64,
     /// Arcs from here to the target.
     pub hops: u32,
-    /// How much of the amount is the node's own fee, where it may give some back for what comes in
-    /// by one of its arcs; zero where it never does.
-    pub open_msat: u64,
+    /// The node's own fee, which is part of the amount, if the node gives inbound discounts.
+    /// Otherwise zero.
+    pub refundable_msat: u64,
 }
 
 impl Point {
-    /// What arrives at the node at least, whatever it gives back.
-    pub fn least_msat(&self) -> u64 {
-        self.amount_msat - self.open_msat
+    /// The amount that must arrive at the node if it refunds its whole fee.
+    pub fn min_amount_msat(&self) -> u64 {
+        self.amount_msat - self.refundable_msat
     }
 
-    /// Whether whatever continues `other`, a point of the same node and no better cost, is beaten
-    /// by what continues this one. Where a discount is open, what is sent on and what is not a fee
-    /// must be no worse too.
-    fn beats(&self, other: &Point) -> bool {
-        let plain = self.amount_msat <= other.amount_msat && self.hops <= other.hops;
-        if self.open_msat == 0 && other.open_msat == 0 {
-            return plain;
+    /// Whether this point dominates `other`, which is at the same node and costs at least as much.
+    /// With a refundable fee, the forwarded amount and the score must be no worse either.
+    fn dominates(&self, other: &Point) -> bool {
+        let is_no_worse = self.amount_msat <= other.amount_msat && self.hops <= other.hops;
+        if self.refundable_msat == 0 && other.refundable_msat == 0 {
+            return is_no_worse;
         }
-        let scores = (
-            u128::from(self.cost_msat) + u128::from(other.amount_msat),
-            u128::from(other.cost_msat) + u128::from(self.amount_msat),
-        );
-        plain && self.least_msat() <= other.least_msat() && scores.0 <= scores.1
+        // This compares `cost - amount` of both points, without a negative number.
+        let own_score = u128::from(self.cost_msat) + u128::from(other.amount_msat);
+        let other_score = u128::from(other.cost_msat) + u128::from(self.amount_msat);
+        is_no_worse && self.min_amount_msat() <= other.min_amount_msat() && own_score <= other_score
     }
 }
 
-/// What crosses an arc and what that adds.
+/// The result of extending a path backwards by one arc.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Crossing {
     /// The point before the arc.
     pub point: Point,
-    /// What crosses the arc, in msat.
+    /// The amount that crosses the arc, in msat.
     pub amount_msat: u64,
-    /// What the arc's tail keeps, in msat, before it knows where that comes in.
+    /// The outbound fee of the arc's tail, in msat.
     pub fee_msat: u64,
 }
 
-/// What a search may not touch besides what the query excludes.
+/// The restrictions of one search, in addition to those of the query.
 #[derive(Debug)]
-pub(super) struct Closed {
+pub(super) struct Exclusions {
     /// Nodes already on the path.
     pub nodes: BTreeSet<u32>,
     /// Arcs that would repeat a path already found.
@@ -100,14 +92,14 @@ pub(super) struct Search<'a> {
     query: &'a Query<'a>,
     excluded: BTreeSet<u32>,
     known: BTreeMap<u32, u64>,
-    /// Per node, what is at least missing to the source; empty where nothing is known.
+    /// Each node's lower bound from the source. Empty until [`Search::compute_bounds`].
     bounds: Vec<Option<Bound>>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Label {
     point: Point,
-    /// The arc that leaves the node on this way.
+    /// The path's first arc.
     arc: u32,
     /// The label at the other end of that arc.
     next: u32,
@@ -122,7 +114,7 @@ impl<'a> Search<'a> {
 
     /// Computes the bounds that guide all further searches. They change how long a search takes,
     /// not what it finds.
-    pub fn guide(&mut self) {
+    pub fn compute_bounds(&mut self) {
         self.bounds = bounds::from_source(self);
     }
 
@@ -137,36 +129,40 @@ impl<'a> Search<'a> {
     /// The end of every path.
     pub fn target(&self) -> Point {
         let &Query { target, amount_msat, .. } = self.query;
-        Point { node: target, amount_msat, cost_msat: 0, hops: 0, open_msat: 0 }
+        Point { node: target, amount_msat, cost_msat: 0, hops: 0, refundable_msat: 0 }
     }
 
-    /// The cheapest arcs from the source to `start`, in order of travel, around what is `closed`.
-    pub fn cheapest(&self, start: Point, closed: &Closed) -> Option<Vec<u32>> {
+    /// The cheapest path from the source to `start` that respects `exclusions`, in order of travel.
+    pub fn cheapest(&self, start: Point, exclusions: &Exclusions) -> Option<Vec<u32>> {
         let mut labels = vec![Label { point: start, arc: NONE, next: NONE }];
         let mut queue: BinaryHeap<_> = self.rank(&start, 0).map(Reverse).into_iter().collect();
         let mut settled: BTreeMap<u32, Vec<Point>> = BTreeMap::new();
-        while let Some(Reverse((least_msat, .., index))) = queue.pop() {
-            if least_msat > closed.above_msat {
+        while let Some(Reverse((min_cost_msat, .., index))) = queue.pop() {
+            if min_cost_msat > exclusions.above_msat {
                 return None;
             }
             let point = labels[index as usize].point;
             if point.node == self.query.source && index > 0 {
-                return Some(walk(&labels, index));
+                return Some(arcs_of(&labels, index));
             }
+
             let kept = settled.entry(point.node).or_default();
-            if kept.len() >= MAX_WAYS || kept.iter().any(|other| other.beats(&point)) {
+            if kept.len() >= MAX_LABELS_PER_NODE || kept.iter().any(|other| other.dominates(&point))
+            {
                 continue;
             }
             kept.push(point);
             for &arc in self.graph.entering(point.node) {
                 let tail = self.graph.arc(arc).tail;
-                let home = tail == self.query.source;
-                if closed.arcs.contains(&arc) || (closed.nodes.contains(&tail) && !home) {
+                let is_source = tail == self.query.source;
+                if exclusions.arcs.contains(&arc)
+                    || (exclusions.nodes.contains(&tail) && !is_source)
+                {
                     continue;
                 }
                 if let Some(crossing) = self.cross(&point, arc) {
-                    let fresh = labels.len() as u32;
-                    queue.extend(self.rank(&crossing.point, fresh).map(Reverse));
+                    let new_index = labels.len() as u32;
+                    queue.extend(self.rank(&crossing.point, new_index).map(Reverse));
                     labels.push(Label { point: crossing.point, arc, next: index });
                 }
             }
@@ -174,63 +170,67 @@ impl<'a> Search<'a> {
         None
     }
 
-    /// The point before `arc` on the way back from `after`, or `None` if the arc may not or would
-    /// not carry that.
+    /// Extends a path backwards from `after` over `arc`. `None` if the arc is excluded, or cannot
+    /// carry the amount.
     pub fn cross(&self, after: &Point, arc: u32) -> Option<Crossing> {
         let query = self.query;
         let policy = self.graph.arc(arc);
-        let first = policy.tail == query.source;
+        let is_first = policy.tail == query.source;
         let crossing_msat = self.crossing_msat(after, arc)?;
-        let barred = policy.disabled
+        let is_unusable = policy.disabled
             || after.hops >= query.max_hops
             || self.excluded.contains(&arc)
-            || (first && query.first_arc.is_some_and(|wanted| wanted != arc))
+            || (is_first && query.first_arc.is_some_and(|wanted| wanted != arc))
             || (after.hops == 0 && query.last_arc.is_some_and(|wanted| wanted != arc))
             || !(policy.min_htlc_msat..=policy.max_htlc_msat).contains(&crossing_msat);
-        if barred {
+        if is_unusable {
             return None;
         }
+
         let score_msat = self.score(arc, policy, crossing_msat)?;
-        let fee_msat = if first { 0 } else { fee(policy, crossing_msat)? };
+        let fee_msat = if is_first { 0 } else { fee(policy, crossing_msat)? };
         let amount_msat = crossing_msat.checked_add(fee_msat)?;
-        let open_msat = if self.graph.gives_discounts(policy.tail) { fee_msat } else { 0 };
-        if amount_msat - open_msat - query.amount_msat > query.max_fee_msat {
+        let refundable_msat = if self.graph.gives_discounts(policy.tail) { fee_msat } else { 0 };
+        if amount_msat - refundable_msat - query.amount_msat > query.max_fee_msat {
             return None;
         }
         // The inbound fee is part of the cost from here on; it may be below zero.
-        let before_msat = (after.cost_msat - after.open_msat)
-            .checked_add(crossing_msat.checked_sub(after.least_msat())?)?;
+        let before_msat = (after.cost_msat - after.refundable_msat)
+            .checked_add(crossing_msat.checked_sub(after.min_amount_msat())?)?;
         let cost_msat = before_msat.checked_add(fee_msat)?.checked_add(score_msat)?;
-        let (node, hops) = (policy.tail, after.hops + 1);
-        let point = Point { node, amount_msat, cost_msat, hops, open_msat };
+        let node = policy.tail;
+        let hops = after.hops + 1;
+        let point = Point { node, amount_msat, cost_msat, hops, refundable_msat };
         Some(Crossing { point, amount_msat: crossing_msat, fee_msat })
     }
 
-    /// What crosses `arc` so that its head can go on from `after`: with the head's inbound fee,
-    /// which never takes back more than the head's own fee. Whoever is paid asks for nothing.
+    /// The amount that crosses `arc`, including its head's inbound fee. A discount never exceeds
+    /// the head's own fee, and the recipient charges nothing.
     fn crossing_msat(&self, after: &Point, arc: u32) -> Option<u64> {
         let inbound = self.graph.inbound(arc);
         if after.hops == 0 || inbound == InboundFee::default() {
             return Some(after.amount_msat);
         }
         let asked = i128::from(after.amount_msat) + inbound.of(after.amount_msat);
-        u64::try_from(asked.max(i128::from(after.least_msat()))).ok()
+        u64::try_from(asked.max(i128::from(after.min_amount_msat()))).ok()
     }
 
     /// The least fee and score of any path of the query that crosses `arc`; `None` if none may.
-    pub fn least(&self, arc: u32) -> Option<(u64, u64)> {
-        let (query, policy) = (self.query, self.graph.arc(arc));
-        let first = policy.tail == query.source;
-        let barred = policy.disabled
+    pub fn min_fee_and_score(&self, arc: u32) -> Option<(u64, u64)> {
+        let query = self.query;
+        let policy = self.graph.arc(arc);
+        let is_first = policy.tail == query.source;
+        let is_unusable = policy.disabled
             || policy.max_htlc_msat < query.amount_msat
             || self.excluded.contains(&arc)
-            || (first && query.first_arc.is_some_and(|wanted| wanted != arc));
-        if barred {
+            || (is_first && query.first_arc.is_some_and(|wanted| wanted != arc));
+        if is_unusable {
             return None;
         }
+
         let score_msat = self.score(arc, policy, query.amount_msat)?;
         // A node that gives discounts may keep nothing.
-        let free = first || self.graph.gives_discounts(policy.tail);
+        let free = is_first || self.graph.gives_discounts(policy.tail);
         let fee_msat = if free { 0 } else { fee(policy, query.amount_msat)? };
         Some((fee_msat, score_msat))
     }
@@ -241,23 +241,22 @@ impl<'a> Search<'a> {
         hops > max_hops || sent_msat - amount_msat > max_fee_msat
     }
 
-    /// The order in which labels are settled: cost, then hops, both with what is missing at least;
-    /// then the amount. `None` where the source cannot be reached.
+    /// The key by which labels are settled: the lower bounds on cost and hops, and then the amount.
+    /// `None` if the source cannot reach the point.
     fn rank(&self, point: &Point, label: u32) -> Option<(u64, u32, u64, u32)> {
         let (cost, hops) = match self.bounds.get(point.node as usize) {
             Some(bound) => (*bound)?,
             None => (0, 0),
         };
         Some((
-            (point.cost_msat - point.open_msat).checked_add(cost)?,
+            (point.cost_msat - point.refundable_msat).checked_add(cost)?,
             point.hops.saturating_add(hops),
             point.amount_msat,
             label,
         ))
     }
 
-    /// What the unreliability of the arc is worth at this amount; `None` where the arc cannot carry
-    /// it.
+    /// The price of the arc's unreliability at this amount. `None` if the arc cannot carry it.
     fn score(&self, arc: u32, policy: &PathArc, amount_msat: u64) -> Option<u64> {
         if let Some(&balance) = self.known.get(&arc) {
             return (amount_msat <= balance).then_some(0);
@@ -265,6 +264,7 @@ impl<'a> Search<'a> {
         if amount_msat > policy.capacity_msat {
             return None;
         }
+
         let millionths = match self.query.reliability {
             Reliability::UniformPrior { nat_price_msat: 0 } => 0,
             Reliability::UniformPrior { nat_price_msat } => {
@@ -282,13 +282,13 @@ impl<'a> Search<'a> {
     }
 }
 
-/// What the arc's tail charges for forwarding `amount_msat`.
+/// The fee that the arc's tail charges for forwarding `amount_msat`.
 fn fee(policy: &PathArc, amount_msat: u64) -> Option<u64> {
     let part = u128::from(amount_msat) * u128::from(policy.fee_ppm) / MILLION;
     u64::try_from(part).ok()?.checked_add(policy.base_fee_msat)
 }
 
-fn walk(labels: &[Label], from: u32) -> Vec<u32> {
+fn arcs_of(labels: &[Label], from: u32) -> Vec<u32> {
     let mut arcs = Vec::new();
     let mut label = labels[from as usize];
     while label.next != NONE {

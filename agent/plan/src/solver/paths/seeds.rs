@@ -1,18 +1,18 @@
-//! Good paths found before the front is searched: whatever one of them beats need not be followed,
-//! and where the search runs out of room they stand in for what it did not reach.
+//! Finds good paths (seeds) before the search for the Pareto front.
 //!
-//! It must never drop what a seed only equals: the search itself must still find it.
+//! A label that a seed strictly dominates is pruned. If the search reaches its label limit, the
+//! seeds also stand in for the paths that it did not find.
 //!
-//! Each seed is the best path by a weighted sum of the three figures, with one way kept per node.
-//! That is quick and not exact: a seed need not be on the front.
+//! Each seed minimises a weighted sum of the three criteria, with one label for each node. That is
+//! fast but inexact, so a seed need not be on the front.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-use super::front::{Figures, Fronts, Label};
+use super::front::{Criteria, FrontSearch, Label};
 
-/// How the weights of fee, time and unreliability are shared out: their logarithms to base four.
-const SHARES: [[u32; 3]; 13] = [
+/// The relative weights of fee, time and unreliability, as logarithms to base four.
+const WEIGHT_EXPONENTS: [[u32; 3]; 13] = [
     [0, 0, 0],
     [1, 0, 0],
     [0, 1, 0],
@@ -27,44 +27,49 @@ const SHARES: [[u32; 3]; 13] = [
     [3, 0, 3],
     [0, 3, 3],
 ];
-/// What a whole spread of a figure weighs.
+/// The weight of the whole range of a criterion among the first three seeds.
 const UNIT: u128 = 1 << 40;
 
-impl Fronts<'_> {
-    /// Finds the seeds: best by each figure alone, then by sums that weigh the figures by how much
-    /// those paths differ in them.
-    pub(crate) fn sow(&mut self, start: Label, max_labels: usize) {
-        for alone in [[1, 0, 0], [0, 1, 0], [0, 0, 1]] {
-            self.sow_one(start, alone, max_labels);
+impl FrontSearch<'_> {
+    /// Finds the best path for each criterion alone, and then for weighted sums. The weights are
+    /// normalised by the ranges of the criteria among those first paths.
+    pub(crate) fn find_seeds(&mut self, start: Label, max_labels: usize) {
+        for weights in [[1, 0, 0], [0, 1, 0], [0, 0, 1]] {
+            self.find_seed(start, weights, max_labels);
         }
-        let spread = |figure: &dyn Fn(Figures) -> u64| {
-            let all = self.seeds.iter().map(|&seed| figure(self.figures(seed)));
-            let (least, most) = all.fold((u64::MAX, 0), |(l, m), f| (f.min(l), f.max(m)));
-            u128::from(most.saturating_sub(least)).max(1)
+        let spread = |criterion: &dyn Fn(Criteria) -> u64| {
+            let values = self.seeds.iter().map(|&seed| criterion(self.criteria(seed)));
+            let (min, max) =
+                values.fold((u64::MAX, 0), |(min, max), value| (value.min(min), value.max(max)));
+            u128::from(max.saturating_sub(min)).max(1)
         };
-        let spreads = [spread(&|f| f.0), spread(&|f| f.1), spread(&|f| f.2)];
-        for shares in SHARES {
-            let weight = |at: usize| (UNIT << (2 * shares[at])) / spreads[at];
-            self.sow_one(start, [weight(0), weight(1), weight(2)], max_labels);
+        let spreads =
+            [spread(&|c| c.amount_msat), spread(&|c| c.time), spread(&|c| c.unreliability)];
+        for exponents in WEIGHT_EXPONENTS {
+            let weight = |at: usize| (UNIT << (2 * exponents[at])) / spreads[at];
+            self.find_seed(start, [weight(0), weight(1), weight(2)], max_labels);
         }
     }
 
-    fn sow_one(&mut self, start: Label, weights: [u128; 3], max_labels: usize) {
+    fn find_seed(&mut self, start: Label, weights: [u128; 3], max_labels: usize) {
         let amount_msat = start.point.amount_msat;
-        let weigh = |figures: Figures| {
-            let parts = [figures.0 - amount_msat, figures.1, figures.2];
+        let weigh = |criteria: Criteria| {
+            let parts = [criteria.amount_msat - amount_msat, criteria.time, criteria.unreliability];
             let parts = parts.iter().zip(weights).map(|(&part, w)| w.saturating_mul(part.into()));
-            (parts.fold(0u128, u128::saturating_add), figures)
+            (parts.fold(0u128, u128::saturating_add), criteria)
         };
+
         let before = self.labels.len();
         let first = before as u32;
         self.labels.push(start);
         let mut queue = BinaryHeap::new();
-        queue.extend(self.least(first).map(|least| Reverse((weigh(least), first))));
+        queue.extend(
+            self.lower_bound(first).map(|lower_bound| Reverse((weigh(lower_bound), first))),
+        );
         let mut settled = BTreeSet::new();
         while let Some(Reverse((_, index))) = queue.pop() {
             let label = self.labels[index as usize];
-            if self.is_home(index) {
+            if self.is_complete(index) {
                 self.seeds.push(index);
                 return;
             }
@@ -74,35 +79,36 @@ impl Fronts<'_> {
             for &arc in self.graph.entering(label.point.node) {
                 let Some(crossing) = self.search.cross(&label.point, arc) else { continue };
                 let time = label.time.saturating_add(u64::from(self.times[arc as usize]));
-                let fresh = self.labels.len() as u32;
+                let new_index = self.labels.len() as u32;
                 self.labels.push(Label { point: crossing.point, time, arc, next: index });
-                match self.least(fresh) {
-                    Some(least) => queue.push(Reverse((weigh(least), fresh))),
-                    None => self.labels.truncate(fresh as usize),
+                match self.lower_bound(new_index) {
+                    Some(lower_bound) => queue.push(Reverse((weigh(lower_bound), new_index))),
+                    None => self.labels.truncate(new_index as usize),
                 }
             }
         }
         self.labels.truncate(before);
     }
 
-    /// Whether a seed beats whatever has these figures at least, and does not only equal it.
-    pub(crate) fn seed_beats(&self, seed: u32, figures: Figures) -> bool {
-        let found = self.figures(seed);
-        self.ends_no_worse(seed, figures)
-            && (found.0, found.1, found.2) != (figures.0, figures.1, figures.2)
+    /// Whether a seed strictly dominates these criteria. An equal path must not be pruned, because
+    /// the search itself has to find it.
+    pub(crate) fn seed_dominates(&self, seed: u32, criteria: Criteria) -> bool {
+        let is_equal =
+            self.criteria(seed) == Criteria { hops: self.criteria(seed).hops, ..criteria };
+        self.path_dominates(seed, criteria) && !is_equal
     }
 
-    /// Puts the seeds that no path found beats among those, `most` in all.
-    pub(crate) fn add_seeds(&mut self, most: usize) {
-        let mut all: Vec<u32> = self.ends.iter().chain(&self.seeds).copied().collect();
-        all.sort_by_key(|&end| self.figures(end));
-        self.ends.clear();
+    /// Merges the seeds into the paths found, and keeps at most `max_paths` undominated ones.
+    pub(crate) fn add_seeds(&mut self, max_paths: usize) {
+        let mut all: Vec<u32> = self.paths_found.iter().chain(&self.seeds).copied().collect();
+        all.sort_by_key(|&end| self.criteria(end));
+        self.paths_found.clear();
         for end in all {
-            let figures = self.figures(end);
-            if !self.ends.iter().any(|&better| self.ends_no_worse(better, figures)) {
-                self.ends.push(end);
+            let criteria = self.criteria(end);
+            if !self.paths_found.iter().any(|&better| self.path_dominates(better, criteria)) {
+                self.paths_found.push(end);
             }
         }
-        self.ends.truncate(most);
+        self.paths_found.truncate(max_paths);
     }
 }

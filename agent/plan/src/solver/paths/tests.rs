@@ -1,6 +1,4 @@
-//! Facts about payment paths that a reader can check by hand.
-//!
-//! It must never need a generator; random graphs are in the crate's `tests`.
+//! Small examples of payment paths, which a reader can check by hand.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use super::*;
@@ -22,7 +20,7 @@ fn arcs_of(path: &Path) -> Vec<u32> {
     path.hops.iter().map(|hop| hop.arc).collect()
 }
 
-/// 0 -> 1 -> 2 -> 3, and a dearer way 0 -> 4 -> 3.
+/// The path 0 -> 1 -> 2 -> 3, and the more expensive 0 -> 4 -> 3.
 fn line() -> Vec<PathArc> {
     vec![
         arc(0, 1, 9_000, 9_000),
@@ -88,7 +86,7 @@ fn exclusions_hops_fees_and_outer_arcs_are_respected() {
 }
 
 #[test]
-fn a_known_balance_replaces_the_guess() {
+fn a_known_balance_replaces_the_prior() {
     let graph = Graph::new(5, line()).unwrap();
     let reliability = Reliability::UniformPrior { nat_price_msat: 1_000_000_000 };
     let doubtful = Query { reliability, ..Query::payment(0, 3, 1_000_000) };
@@ -104,7 +102,7 @@ fn a_known_balance_replaces_the_guess() {
 #[test]
 fn a_model_s_unreliability_is_priced_by_the_nat_and_shown_on_the_front() {
     let graph = Graph::new(5, line()).unwrap();
-    // One nat on the short way's arcs costs 10,000 msat: more than the fees of the other.
+    // One nat on the short path's arcs costs 10,000 msat, which exceeds the other path's fees.
     let micronats = [0, 1_000_000, 0, 0, 0];
     let reliability = Reliability::Model { micronats: &micronats, nat_price_msat: 10_000 };
     let query = Query { reliability, k: 2, ..Query::payment(0, 3, 1_000_000) };
@@ -146,9 +144,8 @@ fn a_circle_leaves_by_one_channel_and_returns_by_another() {
 }
 
 #[test]
-fn a_hop_cap_finds_the_dearer_short_way() {
-    // The cheap way to node 1 is long; only the dear one fits the cap, though it passes the same
-    // node.
+fn a_hop_limit_selects_the_shorter_more_expensive_path() {
+    // The cheap path to node 1 is too long for the hop limit, so the expensive one must be kept.
     let arcs = vec![
         arc(0, 1, 0, 0),
         arc(1, 2, 10, 0),
@@ -167,7 +164,7 @@ fn a_hop_cap_finds_the_dearer_short_way() {
 }
 
 #[test]
-fn queries_without_sense_are_refused_by_name() {
+fn invalid_queries_are_rejected() {
     let graph = Graph::new(5, line()).unwrap();
     let payment = Query::payment(0, 3, 1);
     let refuse = |query: Query<'_>| graph.paths(&query).unwrap_err();

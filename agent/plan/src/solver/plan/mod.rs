@@ -1,8 +1,6 @@
-//! Plans: which amounts move over which edges, in which order, at what cost, and how far from the
-//! optimum they can be.
+//! Plans: the amounts to move over each edge, their order, their cost, and a lower bound.
 //!
-//! It must never return a plan that [`verify::verify`] refuses, and never call optimal what is not
-//! proven.
+//! Every plan passes [`verify::verify`], and is called optimal only if that is proven.
 
 mod certificate;
 mod diagnose;
@@ -24,7 +22,7 @@ pub use diagnose::{Diagnosis, Raise};
 pub use problem::{InFlight, Problem, read_problem};
 pub use progress::Progress;
 
-/// What is best.
+/// The objectives to minimise, in order of priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mode {
     /// The smallest sum of fees; then the fewest steps.
@@ -35,8 +33,8 @@ pub enum Mode {
     CheapestThenFastest,
     /// The smallest sum of times; among those the smallest fees; then the fewest steps.
     FastestThenCheapest,
-    /// The earliest end if every step waits for all that enters its source: the longest chain of
-    /// used edges is shortest.
+    /// The earliest end if every step waits for all steps into its source. This minimises the
+    /// duration of the longest chain of used edges.
     Earliest,
 }
 
@@ -50,21 +48,21 @@ impl Mode {
         ("earliest", Mode::Earliest),
     ];
 
-    /// The mode of a name.
+    /// Parses a mode's name.
     ///
     /// # Errors
     /// [`InputError::Mode`] with the known names.
     pub fn parse(name: &str) -> Result<Mode, InputError> {
-        let found = Mode::ALL.iter().find(|(known, _)| *known == name);
+        let entry = Mode::ALL.iter().find(|(known, _)| *known == name);
         let names: Vec<&str> = Mode::ALL.iter().map(|(known, _)| *known).collect();
         let shown: String = name.chars().take(40).collect();
-        found.map(|(_, mode)| *mode).ok_or(InputError::Mode {
+        entry.map(|(_, mode)| *mode).ok_or(InputError::Mode {
             given: format!("{shown:?} is unknown"),
             known: names.join(", "),
         })
     }
 
-    /// Its name.
+    /// The mode's name in files and on the command line.
     pub fn name(&self) -> &'static str {
         Mode::ALL.iter().find(|(_, mode)| mode == self).map_or("", |(name, _)| name)
     }
@@ -75,67 +73,67 @@ impl Mode {
 pub struct Step {
     /// The number of the edge.
     pub edge: u32,
-    /// The place it leaves.
+    /// The source place.
     pub src: u32,
-    /// The place it enters.
+    /// The destination place.
     pub dest: u32,
-    /// How much, base units.
+    /// The amount, in base units.
     pub amount: u64,
 }
 
 /// A plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// What it is best at.
+    /// The mode that was solved.
     pub mode: Mode,
-    /// The steps in an order in which each can be paid for.
+    /// The steps, in an order in which each one is funded.
     pub steps: Vec<Step>,
-    /// Per step, the earlier steps whose funds it spends.
+    /// For each step, the earlier steps whose funds it spends.
     pub after: Vec<Vec<u32>>,
-    /// What the mode minimises (its first figure): fees in base units, or seconds.
+    /// The value of the mode's first objective: fees in base units, or seconds.
     pub objective: Decimal,
-    /// No plan has less.
+    /// A proven lower bound on the objective of any plan.
     pub bound: Decimal,
-    /// Whether everything that the mode names is proven optimal.
+    /// Whether the plan is proven optimal in all of the mode's objectives, apart from the steps.
     pub proven_optimal: bool,
-    /// Whether no equally good plan has fewer steps, for certain.
+    /// Whether it is proven that no equally good plan has fewer steps.
     pub fewest_steps: bool,
-    /// All fees.
+    /// The sum of all fees.
     pub cost: Decimal,
     /// The sum of the times of used edges.
     pub time_sec: Decimal,
-    /// When the last step ends if independent steps run side by side.
+    /// The time until the last step ends, if independent steps run in parallel.
     pub duration_sec: Option<Decimal>,
-    /// Branching nodes looked at.
+    /// The number of branch-and-bound nodes processed.
     pub nodes: u64,
-    /// Basis changes made.
+    /// The number of simplex pivots.
     pub pivots: u64,
 }
 
 impl Plan {
-    /// How far the objective is from the bound, relative to the objective, in millionths, rounded
-    /// up; zero if it is proven.
+    /// The gap between objective and bound, in millionths of the objective, rounded up. It is zero
+    /// for a proven optimum.
     pub fn gap_ppm(&self) -> u64 {
         if self.proven_optimal { 0 } else { progress::gap_ppm(self.objective, self.bound) }
     }
 }
 
-/// Why there is no plan.
+/// The reason for which there is no plan.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PlanError {
-    /// The input is refused.
+    /// The input is invalid.
     #[error("{0}")]
     Input(#[from] InputError),
     /// No plan reaches the targets.
     #[error("{0}")]
     Infeasible(Box<Diagnosis>),
-    /// The watcher ended the search before any plan was found.
+    /// The `watch` callback stopped the search before any plan was found.
     #[error("stopped before any plan was found; allow more time")]
     Stopped,
 }
 
-/// Finds the best plan. `watch` is told how far the search is and ends it by answering false; apart
-/// from that the same problem always gives the same plan.
+/// Finds the best plan. `watch` receives the progress, and stops the search by returning false.
+/// Unless it does, the same problem always gives the same plan.
 ///
 /// # Errors
 /// [`PlanError::Input`] for fees and amounts whose product does not fit, [`PlanError::Infeasible`]
@@ -158,24 +156,24 @@ pub fn solve(
     }
 }
 
-/// What the first figure of the problem's mode is as a fixed-charge flow, and by which power of ten
-/// its costs are multiplied. `None` if they do not fit.
+/// The fixed-charge flow problem for the mode's first objective, and the power of ten by which its
+/// costs are scaled. `None` if the costs overflow.
 pub fn charge_problem(problem: &Problem) -> Option<(ChargeProblem, u32)> {
-    let figure = problem.mode.figures().first()?;
-    let places = figure.places(problem.network.edges());
-    Some((figure.charge(problem).ok()?, places))
+    let objective = problem.mode.objectives().first()?;
+    let places = objective.places(problem.network.edges());
+    Some((objective.charge_problem(problem).ok()?, places))
 }
 
 fn find(problem: &Problem, watch: &mut dyn FnMut(&Progress) -> bool) -> Result<Plan, ChargeError> {
-    let found = match problem.mode {
+    let solved = match problem.mode {
         Mode::Earliest => earliest::find(problem, watch)?,
         _ => stages::find(problem, watch)?,
     };
-    Ok(present(problem, found))
+    Ok(build_plan(problem, solved))
 }
 
-/// A flow with what is known about it.
-pub(crate) struct Found {
+/// The result of a search, before it is divided into steps.
+pub(crate) struct SolvedFlow {
     pub flows: Vec<i64>,
     pub objective: Decimal,
     pub bound: Decimal,
@@ -185,44 +183,46 @@ pub(crate) struct Found {
     pub pivots: u64,
 }
 
-/// Puts a flow into steps and adds up what it costs.
-fn present(problem: &Problem, found: Found) -> Plan {
+/// Divides a flow into ordered steps, and adds up its fees and times.
+fn build_plan(problem: &Problem, solved: SolvedFlow) -> Plan {
     let network = &problem.network;
-    let moves = moves_of(network, &found.flows);
+    let moves = moves_of(network, &solved.flows);
     let chain = |place: u32| network.chain(place);
     let schedule = schedule::order(network.places().len(), chain, &problem.funds(), &moves);
     let step = |&index: &usize| {
         let Move { number, src, dest, amount, .. } = moves[index];
         Step { edge: number, src, dest, amount }
     };
-    let (cost, time_sec) = verify::totals(network, &found.flows).unwrap_or_default();
+    let (cost, time_sec) = verify::totals(network, &solved.flows).unwrap_or_default();
     Plan {
         mode: problem.mode,
         steps: schedule.order.iter().map(step).collect(),
         after: schedule.after,
-        objective: found.objective,
-        bound: found.bound,
-        proven_optimal: found.proven,
-        fewest_steps: found.fewest_steps,
+        objective: solved.objective,
+        bound: solved.bound,
+        proven_optimal: solved.proven,
+        fewest_steps: solved.fewest_steps,
         cost,
         time_sec,
         duration_sec: schedule.duration_sec,
-        nodes: found.nodes,
-        pivots: found.pivots,
+        nodes: solved.nodes,
+        pivots: solved.pivots,
     }
 }
 
-/// One move per used edge, or as many as its transfer limit asks for.
+/// One move for each used edge, or several if the flow exceeds the edge's transfer limit.
 fn moves_of(network: &Network, flows: &[i64]) -> Vec<Move> {
     let mut moves = Vec::new();
     for (number, (edge, &flow)) in (0u32..).zip(network.edges().iter().zip(flows)) {
-        let mut left = flow.unsigned_abs();
+        let mut remaining = flow.unsigned_abs();
         let limit = edge.link.transfer_limit.unwrap_or(u64::MAX);
-        while left > 0 {
-            let amount = left.min(limit);
-            let (src, dest, time_sec) = (edge.tail, edge.head, edge.link.time_sec);
+        while remaining > 0 {
+            let amount = remaining.min(limit);
+            let src = edge.tail;
+            let dest = edge.head;
+            let time_sec = edge.link.time_sec;
             moves.push(Move { number, src, dest, amount, time_sec });
-            left -= amount;
+            remaining -= amount;
         }
     }
     moves

@@ -1,6 +1,6 @@
-//! A problem: a network, what every place holds, what it should hold, and what is best.
+//! A planning problem: a network, the current and target balances, and a mode.
 //!
-//! It must never reach a solver unbalanced or out of range.
+//! A [`Problem`] is always balanced and in range, so the solvers need not check that again.
 
 use super::Mode;
 use crate::solver::document::Value;
@@ -8,13 +8,13 @@ use crate::solver::exact::Decimal;
 use crate::solver::network::{AMOUNT_MAX, InputError, Network, amount, read_network};
 use crate::solver::schedule::Funds;
 
-/// What a problem file may hold; the second line is what a case of the vectors adds.
+/// The keys of a problem file. Those from `format` on belong to the cases of the test vectors.
 const KEYS: [&str; 11] = [
     "network",
     "current",
     "target",
     "mode",
-    "in_flight", // the problem
+    "in_flight",
     "format",
     "name",
     "category",
@@ -22,19 +22,18 @@ const KEYS: [&str; 11] = [
     "note",
     "expect",
 ];
-/// The keys of a transfer under way.
 const IN_FLIGHT_KEYS: [&str; 3] = ["dest", "amount", "remaining_sec"];
-/// The most steps that transfer limits may make of one edge.
+/// The most steps into which a transfer limit may split one edge's flow.
 const STEPS_PER_EDGE_MAX: u64 = 10_000;
 
 /// A transfer that an earlier plan started and that has not arrived yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InFlight {
-    /// The place it will arrive at.
+    /// The destination place.
     pub dest: u32,
-    /// How much.
+    /// The amount, in base units.
     pub amount: u64,
-    /// In how many seconds.
+    /// The time until it arrives, in seconds.
     pub remaining_sec: Decimal,
 }
 
@@ -43,15 +42,15 @@ pub struct InFlight {
 pub struct Problem {
     /// The network.
     pub network: Network,
-    /// What every place holds now.
+    /// Each place's current balance.
     pub current: Vec<u64>,
-    /// What it should hold; `None` leaves it as it is, what is under way included.
+    /// Each place's target balance. With `None`, a place keeps its balance and what is in flight.
     pub target: Vec<Option<u64>>,
-    /// What is under way.
+    /// The transfers that have not arrived yet.
     pub in_flight: Vec<InFlight>,
-    /// What is best.
+    /// The objectives to minimise.
     pub mode: Mode,
-    /// Per place, what it sends (positive) or takes (negative).
+    /// Each place's surplus (positive) or deficit (negative).
     pub(super) supplies: Vec<i64>,
 }
 
@@ -71,14 +70,18 @@ impl Problem {
         if current.len() != places || target.len() != places {
             return Err(InputError::amount("current", "expected one entry per place"));
         }
+
         let mut held: Vec<u128> = current.iter().map(|&c| u128::from(c)).collect();
         for transfer in &in_flight {
             let slot = held.get_mut(transfer.dest as usize);
             let slot = slot.ok_or_else(|| InputError::amount("in_flight", "unknown place"))?;
             *slot += u128::from(transfer.amount);
         }
-        let (mut supplies, mut sent) = (Vec::with_capacity(places), 0u128);
-        let (mut has, mut wants) = (0u128, 0u128);
+
+        let mut supplies = Vec::with_capacity(places);
+        let mut sent = 0u128;
+        let mut total_held = 0u128;
+        let mut total_wanted = 0u128;
         for (place, (&held, target)) in (0u32..).zip(held.iter().zip(&target)) {
             let limit = |field: &str, amount: u128| {
                 if amount <= u128::from(AMOUNT_MAX) {
@@ -93,12 +96,14 @@ impl Problem {
                 continue;
             };
             limit("target", target)?;
-            (has, wants) = (has + held, wants + target);
+            total_held += held;
+            total_wanted += target;
             sent += held.saturating_sub(target);
             supplies.push(held as i64 - target as i64);
         }
-        if has != wants {
-            return Err(InputError::Unbalanced { held: has, wanted: wants });
+
+        if total_held != total_wanted {
+            return Err(InputError::Unbalanced { held: total_held, wanted: total_wanted });
         }
         if sent > 2 * u128::from(AMOUNT_MAX) {
             return Err(InputError::amount(
@@ -106,40 +111,41 @@ impl Problem {
                 format!("the total to move, {sent}, is above 2^62"),
             ));
         }
+
         check_limits(&network, sent)?;
         Ok(Problem { network, current, target, in_flight, mode, supplies })
     }
 
-    /// Per place, what it sends (positive) or takes (negative).
+    /// Each place's surplus (positive) or deficit (negative).
     pub fn supplies(&self) -> &[i64] {
         &self.supplies
     }
 
-    /// What the surplus places may spend, and when it is there.
+    /// The funds that places with a surplus may spend, and when they become available.
     pub(crate) fn funds(&self) -> Vec<Funds> {
         let mut funds = Vec::new();
         for (place, &supply) in (0u32..).zip(&self.supplies) {
-            let mut left = supply.max(0).unsigned_abs();
-            let now = left.min(self.current[place as usize]);
+            let mut remaining = supply.max(0).unsigned_abs();
+            let now = remaining.min(self.current[place as usize]);
             if now > 0 {
                 funds.push(Funds { place, amount: now, ready_sec: Decimal::ZERO });
             }
-            left -= now;
-            let mut coming: Vec<&InFlight> =
+            remaining -= now;
+            let mut arriving: Vec<&InFlight> =
                 self.in_flight.iter().filter(|t| t.dest == place).collect();
-            coming.sort_by_key(|transfer| transfer.remaining_sec);
-            for transfer in coming {
-                let amount = left.min(transfer.amount);
+            arriving.sort_by_key(|transfer| transfer.remaining_sec);
+            for transfer in arriving {
+                let amount = remaining.min(transfer.amount);
                 if amount > 0 {
                     funds.push(Funds { place, amount, ready_sec: transfer.remaining_sec });
                 }
-                left -= amount;
+                remaining -= amount;
             }
         }
         funds
     }
 
-    /// The same problem with other supplies that sum to zero, for partial plans.
+    /// A copy with other supplies, which must sum to zero. It is used for partial plans.
     pub(super) fn with_supplies(&self, supplies: Vec<i64>) -> Problem {
         Problem { supplies, ..self.clone() }
     }
@@ -149,10 +155,10 @@ impl Problem {
 fn check_limits(network: &Network, sent: u128) -> Result<(), InputError> {
     for (number, edge) in network.edges().iter().enumerate() {
         let Some(limit) = edge.link.transfer_limit else { continue };
-        let most = sent.min(edge.link.capacity.map_or(u128::MAX, u128::from));
-        if most / u128::from(limit.max(1)) > u128::from(STEPS_PER_EDGE_MAX) {
+        let max_flow = sent.min(edge.link.capacity.map_or(u128::MAX, u128::from));
+        if max_flow / u128::from(limit.max(1)) > u128::from(STEPS_PER_EDGE_MAX) {
             let reason =
-                format!("{limit} would split {most} into more than {STEPS_PER_EDGE_MAX} steps");
+                format!("{limit} would split {max_flow} into more than {STEPS_PER_EDGE_MAX} steps");
             let field = format!("e{number}.transfer_limit");
             return Err(InputError::network(field, reason));
         }
@@ -174,6 +180,7 @@ pub fn read_problem(value: &Value, mode: Option<&str>) -> Result<Problem, InputE
         let field = if key.is_empty() { "the empty key" } else { key };
         return Err(InputError::network(field, "unknown key in a problem"));
     }
+
     let named = match (mode, value.get("mode")) {
         (Some(mode), _) => mode,
         (None, Some(found)) => found.as_text().unwrap_or("not a string"),
@@ -190,7 +197,7 @@ pub fn read_problem(value: &Value, mode: Option<&str>) -> Result<Problem, InputE
     Problem::new(network, current, target, in_flight, mode)
 }
 
-/// A table of amounts by place.
+/// Reads the table of amounts by place under `key`.
 fn amounts(value: &Value, key: &str, network: &Network) -> Result<Vec<Option<u64>>, InputError> {
     let mut found = vec![None; network.places().len()];
     let table = match value.get(key) {

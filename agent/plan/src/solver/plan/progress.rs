@@ -1,45 +1,44 @@
-//! How far a search is, in the figures of the file.
+//! Progress reports in the user's units.
 //!
-//! It must never show a scaled or weighted number: what is searched for may be one, what is told
-//! is fees in base units, seconds or steps.
+//! A search works with scaled and weighted integers, but reports fees in base units, seconds or
+//! steps.
 
 use crate::solver::charge;
 use crate::solver::exact::Decimal;
 
-/// How far a search is.
+/// The state of a running search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// What is being minimised: `fees` (base units), `seconds`, `steps`, or `units not placed`
-    /// while the reasons of an infeasible problem are looked for.
+    /// The quantity that is being minimised: `fees` (base units), `seconds` or `steps`. It is
+    /// `units not placed` while an infeasible problem is being diagnosed.
     pub figure: &'static str,
-    /// The best so far.
+    /// The best value so far.
     pub objective: Option<Decimal>,
-    /// No plan has less.
+    /// A proven lower bound.
     pub bound: Decimal,
-    /// Branching nodes looked at for this figure.
+    /// The branch-and-bound nodes processed for this quantity.
     pub nodes: u64,
-    /// Basis changes made for this figure.
+    /// The simplex pivots made for this quantity.
     pub pivots: u64,
 }
 
-/// Of which figure a search tells, and what its numbers mean.
+/// The conversion from a search's integers to the user's units.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Unit {
+pub(super) struct DisplayUnit {
     pub figure: &'static str,
-    /// One is this power of ten, downwards.
+    /// The integers are scaled by `10^places`.
     pub places: u32,
-    /// What earlier figures make of each number.
+    /// The part of each integer that is due to earlier objectives.
     pub offset: i128,
 }
 
-impl Unit {
-    /// What a search says, in these units.
-    pub fn show(&self, progress: &charge::Progress) -> Progress {
-        let plain = |number: i128| Decimal::new(number.saturating_sub(self.offset), self.places);
+impl DisplayUnit {
+    pub fn convert(&self, progress: &charge::Progress) -> Progress {
+        let unscale = |number: i128| Decimal::new(number.saturating_sub(self.offset), self.places);
         Progress {
             figure: self.figure,
-            objective: progress.objective.map(plain),
-            bound: plain(progress.bound.max(self.offset)),
+            objective: progress.objective.map(unscale),
+            bound: unscale(progress.bound.max(self.offset)),
             nodes: progress.nodes,
             pivots: progress.pivots,
         }
@@ -47,21 +46,24 @@ impl Unit {
 }
 
 impl Progress {
-    /// How far the best so far is from the bound, relative to the best, in millionths, rounded up.
+    /// The gap between objective and bound, in millionths of the objective, rounded up.
     pub fn gap_ppm(&self) -> Option<u64> {
         self.objective.map(|objective| gap_ppm(objective, self.bound))
     }
 }
 
-/// How far `objective` is from `bound`, relative to the objective, in millionths, rounded up.
 pub(super) fn gap_ppm(objective: Decimal, bound: Decimal) -> u64 {
     let places = objective.places().max(bound.places());
-    let (Some(have), Some(least)) = (objective.scaled(places), bound.scaled(places)) else {
+    let (Some(objective_digits), Some(bound_digits)) =
+        (objective.scaled(places), bound.scaled(places))
+    else {
         return if objective == bound { 0 } else { 1_000_000 };
     };
-    let missing = (have - least).max(0);
-    let ppm = missing.checked_mul(1_000_000).map(|m| (m + have.max(1) - 1) / have.max(1));
-    // Only sums above 2^107 are too large to multiply; then parts are exact enough.
-    let ppm = ppm.unwrap_or_else(|| missing / (have / 1_000_000).max(1) + 1);
+    let gap = (objective_digits - bound_digits).max(0);
+    let ppm = gap
+        .checked_mul(1_000_000)
+        .map(|m| (m + objective_digits.max(1) - 1) / objective_digits.max(1));
+    // The product overflows only above 2^107, where dividing first is precise enough.
+    let ppm = ppm.unwrap_or_else(|| gap / (objective_digits / 1_000_000).max(1) + 1);
     u64::try_from(ppm).unwrap_or(u64::MAX)
 }

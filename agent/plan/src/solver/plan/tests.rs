@@ -1,6 +1,4 @@
-//! Facts about plans that a reader can check by hand.
-//!
-//! It must never need a generator.
+//! Small examples of plans, which a reader can check by hand.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use super::*;
@@ -39,7 +37,7 @@ fn edges_of(plan: &Plan) -> Vec<u32> {
 const MOVE_TEN: (&str, &str) = (r#""A":"10""#, r#""A":"0","B":"10""#);
 
 #[test]
-fn a_later_figure_only_breaks_ties_of_an_earlier_one() {
+fn a_later_objective_only_breaks_ties() {
     let edges = ["A B 1 0 30", "A C 0.5 0 1", "C B 0.5 0 1", r#"A B 1.1 0 1 "tags":["x"]"#];
     let objective = |mode| {
         let plan = solved(&problem(&edges, MOVE_TEN.0, MOVE_TEN.1, mode));
@@ -65,8 +63,8 @@ fn earliest_looks_at_the_longest_chain_and_not_at_the_sum() {
 }
 
 #[test]
-fn earliest_leaves_a_chain_that_two_short_ways_would_make() {
-    // Every way alone takes 11 at most, but using both middle edges would chain 10 + 10.
+fn earliest_avoids_a_chain_formed_by_two_short_paths() {
+    // Each path alone takes at most 11, but using both middle edges would chain 10 + 10.
     let edges = ["A B 0 0 10", "A C 0 0 1", "B D 0 0 10", "B C 0 0 1", "C D 0 0 10"];
     let (current, target) = (r#""A":"4","B":"4""#, r#""A":"0","B":"2","D":"6""#);
     let plan = solved(&problem(&edges, current, target, "earliest"));
@@ -84,7 +82,7 @@ fn a_transfer_limit_splits_steps_that_run_side_by_side() {
 }
 
 #[test]
-fn what_is_under_way_counts_and_is_waited_for() {
+fn funds_in_flight_count_and_are_waited_for() {
     let text = r#"{"network":{"nodes":[{"id":"A"},{"id":"B"}],"edges":[
         {"src":"A","dest":"B","variable_fee":0,"time_sec":5}]},
         "current":{"A":"3"},"target":{"A":"0","B":"10"},"mode":"fastest",
@@ -96,7 +94,7 @@ fn what_is_under_way_counts_and_is_waited_for() {
 }
 
 #[test]
-fn the_diagnosis_raises_the_least() {
+fn the_diagnosis_suggests_the_smallest_increase() {
     let edges = [r#"A B 0 0 1 "capacity":"3""#, r#"B C 0 0 1 "capacity":"9""#];
     let refused =
         solve(&problem(&edges, r#""A":"10""#, r#""A":"0","C":"10""#, "cheapest"), &mut |_| true);
@@ -110,7 +108,7 @@ fn the_diagnosis_raises_the_least() {
 }
 
 #[test]
-fn minimums_that_are_to_blame_are_found_among_very_many() {
+fn conflicting_minimums_are_found_among_many() {
     let tagged = |number: usize, src: &str, dest: &str, least: u64| {
         format!(r#"{src} {dest} 0 0 1 "min_amount":"{least}","tags":["{number}"]"#)
     };
@@ -122,17 +120,17 @@ fn minimums_that_are_to_blame_are_found_among_very_many() {
             other => panic!("{other:?}"),
         }
     };
-    // A hundred edges with minimums that matter to nobody, and one that nothing can meet.
+    // A hundred edges have irrelevant minimums, and one has a minimum that cannot be met.
     let mut edges: Vec<String> = (0..100).map(|n| tagged(n, "C", "D", 2)).collect();
     edges.push(tagged(100, "A", "B", 20));
     let found = refused(&edges);
     assert_eq!((found.minimums.as_slice(), found.unexamined), (&[100][..], 0));
-    // Eighty ways that are all too wide: every one of them is to blame.
+    // Eighty parallel edges all have too high a minimum, so each is part of the conflict.
     let edges: Vec<String> = (0..80).map(|n| tagged(n, "A", "B", 20)).collect();
     let found = refused(&edges);
     assert_eq!((found.minimums.len(), found.unexamined), (80, 0));
     assert!(found.message.contains("and 75 more"), "{}", found.message);
-    // So many that the effort ends first, and the message says so.
+    // With this many edges the limit on checks is reached, and the message says so.
     let edges: Vec<String> = (0..600).map(|n| tagged(n, "A", "B", 20)).collect();
     let found = refused(&edges);
     assert!(found.unexamined > 0 && found.minimums.len() == 600);
@@ -174,7 +172,7 @@ fn prices_prove_a_bound_and_meet_the_optimum_where_nothing_is_charged() {
     let timed = problem(&edges, MOVE_TEN.0, MOVE_TEN.1, "fastest");
     let bound = Certificate::of(&timed).unwrap().bound(&timed).unwrap();
     assert!(bound <= solved(&timed).objective && bound > Decimal::ONE, "{bound}");
-    // Any prices prove something, and never too much.
+    // Any potentials prove a valid bound.
     let nonsense = Certificate { potentials: vec![Decimal::new(-3, 1); 4] };
     assert!(nonsense.bound(&linear).unwrap() <= plan.objective);
     assert_eq!(Certificate { potentials: vec![] }.bound(&linear), None);

@@ -1,8 +1,7 @@
-//! Checking a plan against its problem, independently of how it was found: whoever executes a plan
-//! need not trust who made it.
+//! Checks a plan against its problem, so that its executor need not trust its author.
 //!
-//! It must never use the solver. Its graph algorithms are petgraph's, so that it shares no
-//! mistake with the solver's own.
+//! This module does not use the solver. Its graph algorithms are petgraph's, so that the two cannot
+//! share a bug.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +15,19 @@ use crate::solver::convert::subgraph;
 use crate::solver::exact::Decimal;
 use crate::solver::network::Network;
 
-/// Why a plan is refused.
+/// The reason for which a plan is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Refusal {
-    /// A step names an edge that the network does not have, or has elsewhere.
+    /// A step's edge does not exist, or does not connect the step's places.
     #[error("step {step}: edge e{edge} does not lead from {src} to {dest}")]
     NoSuchEdge {
         /// The step, from 0.
         step: usize,
-        /// The edge it names.
+        /// The step's edge.
         edge: u32,
-        /// Where it says the edge starts.
+        /// The step's source.
         src: String,
-        /// Where it says the edge ends.
+        /// The step's destination.
         dest: String,
     },
     /// A step moves nothing.
@@ -50,7 +49,7 @@ pub enum Refusal {
     TransferLimit {
         /// The step.
         step: usize,
-        /// What it moves.
+        /// The step's amount.
         amount: u64,
         /// The limit.
         limit: u64,
@@ -60,9 +59,9 @@ pub enum Refusal {
     OverCapacity {
         /// The edge.
         edge: u32,
-        /// What all steps together move over it.
+        /// The total amount of all steps over the edge.
         amount: u128,
-        /// Its capacity.
+        /// The edge's capacity.
         capacity: u64,
     },
     /// An edge is used for less than its minimum.
@@ -70,21 +69,21 @@ pub enum Refusal {
     BelowMinimum {
         /// The edge.
         edge: u32,
-        /// What all steps together move over it.
+        /// The total amount of all steps over the edge.
         amount: u128,
-        /// Its minimum.
+        /// The edge's minimum.
         minimum: u64,
     },
-    /// A step cannot be paid for when its turn comes.
+    /// A step's source lacks the funds when the step is due.
     #[error("step {step}: {place} has only {held} of the {amount} to move")]
     Unpayable {
         /// The step.
         step: usize,
-        /// The place it leaves.
+        /// The step's source.
         place: String,
-        /// What is there.
+        /// The funds available there.
         held: u128,
-        /// What it moves.
+        /// The step's amount.
         amount: u64,
     },
     /// A place does not end at its target.
@@ -92,37 +91,38 @@ pub enum Refusal {
     WrongEnd {
         /// The place.
         place: String,
-        /// What it has too much (positive) or too little.
+        /// The final balance minus the target.
         difference: i128,
     },
-    /// A step waits for one that is not before it, or the lists are not as many as the steps.
+    /// A step depends on one that does not precede it, or the number of lists is wrong.
     #[error("step {step}: its list of dependencies is invalid")]
     WrongAfter {
         /// The step.
         step: usize,
     },
-    /// Flow goes in a circle.
+    /// The flow has a cycle.
     #[error("the plan has a cycle over edge e{edge}")]
     Circle {
-        /// An edge of the circle.
+        /// An edge of the cycle.
         edge: u32,
     },
-    /// The plan says it costs or takes something else than it does.
+    /// The stated objective differs from that of the steps.
     #[error("the plan states {said}, but its steps add up to {real}")]
     WrongObjective {
-        /// What the plan says.
+        /// The stated objective.
         said: Decimal,
-        /// What it is.
+        /// The objective of the steps.
         real: Decimal,
     },
-    /// Sums do not fit.
+    /// A sum overflows.
     #[error("the plan's totals overflow 128 bits")]
     Range,
 }
 
-/// Fees and times of flows, one per edge; `None` if they do not fit.
+/// The total fees and the total time of a flow. `None` on overflow.
 pub fn totals(network: &Network, flows: &[i64]) -> Option<(Decimal, Decimal)> {
-    let (mut cost, mut time) = (Decimal::ZERO, Decimal::ZERO);
+    let mut cost = Decimal::ZERO;
+    let mut time = Decimal::ZERO;
     for (edge, &flow) in network.edges().iter().zip(flows).filter(|(_, flow)| **flow > 0) {
         cost = cost.plus(&edge.link.variable_fee.times(i128::from(flow))?)?;
         cost = cost.plus(&edge.link.fixed_fee)?;
@@ -131,9 +131,9 @@ pub fn totals(network: &Network, flows: &[i64]) -> Option<(Decimal, Decimal)> {
     Some((cost, time))
 }
 
-/// Checks that steps are executable in their order, respect every limit, go in no circle, end at
-/// the targets, and are worth what the plan says. Linear in steps and edges but for one sort.
-/// Returns the objective.
+/// Checks that the steps can be executed in order, respect every limit, form no cycle, reach the
+/// targets, and have the stated objective. Returns the objective. Apart from one sort, the time is
+/// linear in the steps and edges.
 ///
 /// # Errors
 /// The first [`Refusal`].
@@ -155,10 +155,12 @@ pub fn verify(
             return Err(Refusal::WrongAfter { step });
         }
     }
+
     let used = subgraph(&problem.network, |number, _| flows[number as usize] > 0);
-    if let Some(edge) = edge_on_circle(&used) {
+    if let Some(edge) = edge_on_cycle(&used) {
         return Err(Refusal::Circle { edge });
     }
+
     let (cost, time) = totals(&problem.network, &flows).ok_or(Refusal::Range)?;
     let real = match problem.mode {
         Mode::Cheapest | Mode::CheapestThenFastest => cost,
@@ -171,22 +173,24 @@ pub fn verify(
     }
 }
 
-/// Executes the steps on the balances; what every edge carries.
+/// Executes the steps on the balances, and returns each edge's flow.
 fn replay(problem: &Problem, steps: &[Step]) -> Result<Vec<i64>, Refusal> {
     let network = &problem.network;
-    // What may be spent is the surplus; what a place keeps is not touched.
+    // Only a place's surplus may be spent.
     let surplus = |&supply: &i64| u128::from(supply.max(0).unsigned_abs());
     let mut held: Vec<u128> = problem.supplies().iter().map(surplus).collect();
     let mut carried: BTreeMap<u32, u128> = BTreeMap::new();
+
     for (number, step) in steps.iter().enumerate() {
         let edge = network.edges().get(step.edge as usize);
         let edge = edge.filter(|edge| (edge.tail, edge.head) == (step.src, step.dest));
         let Some(edge) = edge else {
             let name = |place: u32| network.places().get(place as usize).map(|p| p.id.clone());
-            let (src, dest) = (name(step.src).unwrap_or_default(), name(step.dest));
-            let (dest, edge) = (dest.unwrap_or_default(), step.edge);
-            return Err(Refusal::NoSuchEdge { step: number, edge, src, dest });
+            let src = name(step.src).unwrap_or_default();
+            let dest = name(step.dest).unwrap_or_default();
+            return Err(Refusal::NoSuchEdge { step: number, edge: step.edge, src, dest });
         };
+
         let amount = step.amount;
         if amount == 0 {
             return Err(Refusal::Empty { step: number });
@@ -197,21 +201,25 @@ fn replay(problem: &Problem, steps: &[Step]) -> Result<Vec<i64>, Refusal> {
         if let Some(limit) = edge.link.transfer_limit.filter(|limit| amount > *limit) {
             return Err(Refusal::TransferLimit { step: number, amount, limit });
         }
+
         let from = &mut held[step.src as usize];
         if *from < u128::from(amount) {
-            let (place, held) = (network.name(step.src).to_owned(), *from);
+            let place = network.name(step.src).to_owned();
+            let held = *from;
             return Err(Refusal::Unpayable { step: number, place, held, amount });
         }
         *from -= u128::from(amount);
         held[step.dest as usize] += u128::from(amount);
         *carried.entry(step.edge).or_default() += u128::from(amount);
     }
+
     for (place, (&held, &supply)) in (0u32..).zip(held.iter().zip(problem.supplies())) {
         let difference = held as i128 - i128::from((-supply).max(0));
         if difference != 0 {
             return Err(Refusal::WrongEnd { place: network.name(place).to_owned(), difference });
         }
     }
+
     let mut flows = vec![0; network.edges().len()];
     for (&edge, &amount) in &carried {
         let link = &network.edges()[edge as usize].link;
@@ -226,10 +234,10 @@ fn replay(problem: &Problem, steps: &[Step]) -> Result<Vec<i64>, Refusal> {
     Ok(flows)
 }
 
-/// An edge that lies on a circle: both its ends are in one strongly connected component.
-fn edge_on_circle(used: &DiGraph<(), u32>) -> Option<u32> {
+/// Finds an edge on a cycle: one whose ends are in the same strongly connected component.
+fn edge_on_cycle(used: &DiGraph<(), u32>) -> Option<u32> {
     let mut component = vec![0; used.node_count()];
-    // Kosaraju's needs no recursion, and a plan may be one chain through all places.
+    // Kosaraju's algorithm needs no recursion, which matters if a plan is one long chain.
     for (number, places) in kosaraju_scc(used).into_iter().enumerate() {
         for place in places {
             component[place.index()] = number;
@@ -240,7 +248,7 @@ fn edge_on_circle(used: &DiGraph<(), u32>) -> Option<u32> {
         .map(|edge| *edge.weight())
 }
 
-/// How long the longest chain of used edges takes; they form no circle.
+/// The duration of the longest chain of used edges, which must be acyclic.
 fn longest_chain(network: &Network, used: &DiGraph<(), u32>) -> Option<Decimal> {
     let mut ends = vec![Decimal::ZERO; used.node_count()];
     for place in toposort(used, None).ok()? {
@@ -259,10 +267,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_edge_that_is_named_lies_on_the_circle_and_not_behind_it() {
+    fn the_reported_edge_lies_on_the_cycle() {
         let mut used = DiGraph::from_edges([(0, 1, 10), (2, 0, 11), (2, 3, 12)]);
-        assert_eq!(edge_on_circle(&used), None);
+        assert_eq!(edge_on_cycle(&used), None);
         used.extend_with_edges([(3, 2, 13)]);
-        assert_eq!(edge_on_circle(&used), Some(12));
+        assert_eq!(edge_on_cycle(&used), Some(12));
     }
 }

@@ -1,33 +1,28 @@
-//! The numbers that costs and potentials are made of: 64 bits for speed, 128 where amounts of 2^60
-//! meet fees with many decimals.
-//!
-//! It must never hold a type that rounds.
+//! The integer types for costs and potentials: `i64` for speed, and `i128` for problems that
+//! combine amounts of 2^60 with fees that have many decimals.
 
 use std::fmt::Debug;
 use std::ops::{Add, Neg, Sub};
 
-/// An exact signed number that costs and potentials are made of.
+/// A signed integer type for costs and potentials.
 pub(crate) trait Cost:
     Copy + Ord + Debug + Add<Output = Self> + Sub<Output = Self> + Neg<Output = Self>
 {
-    /// Nothing.
     const ZERO: Self;
 
-    /// The number times a sign of -1, 0 or 1.
+    /// Multiplies by a sign of -1, 0 or 1.
     fn signed(self, sign: i8) -> Self;
 
-    /// The sum, modulo the width. Potentials are only ever used as differences, and the entrance
-    /// keeps every difference within the width, so a sum that wraps is still exact.
+    /// Wrapping addition. Only differences of potentials are used, and the input checks keep every
+    /// difference in range, so a sum that wraps still gives exact results.
     fn plus(self, other: Self) -> Self;
 
-    /// The difference, modulo the width; see [`Cost::plus`].
+    /// Wrapping subtraction; see [`Cost::plus`].
     fn minus(self, other: Self) -> Self;
 
-    /// The number in this width; the caller has checked that it fits. What does not fit becomes the
-    /// largest number, which no path can use.
+    /// Converts a value whose range the caller has checked. Any other value becomes the maximum.
     fn narrow(wide: i128) -> Self;
 
-    /// The number in 128 bits.
     fn widen(self) -> i128;
 }
 

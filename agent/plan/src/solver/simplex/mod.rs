@@ -1,17 +1,16 @@
-//! Minimum-cost flow by a primal network simplex of our own, in exact integers.
+//! Minimum-cost flow by the primal network simplex method, in exact integers.
 //!
-//! It must never round, overflow silently, or index with anything that the entrance has not
-//! checked: [`solve`] checks every index and magnitude once, and the engine below it (`tree`,
-//! `pricing`, `pivot`) then works on dense arrays by plain slice indexing.
+//! The entry points check every index and magnitude once. The engine (`tree`, `pricing`, `pivot`)
+//! can then index slices directly, and never rounds or overflows silently.
 //!
-//! The method: one artificial arc joins every node to an artificial root, so that a spanning tree
-//! exists from the start; arcs that violate their reduced cost enter, the tree stays *strongly
-//! feasible* (every node can send a positive amount to the root), which forbids endless degenerate
-//! pivots without perturbing anything.
+//! An artificial arc joins every node to an artificial root, so that a spanning tree exists from
+//! the start. Arcs that violate their optimality condition enter the tree. The tree stays *strongly
+//! feasible* (every node can send a positive amount to the root), which prevents endless degenerate
+//! pivots without any perturbation.
 
 mod cost;
 mod pivot;
-mod prices;
+mod potentials;
 mod pricing;
 mod repair;
 mod tree;
@@ -21,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 pub(crate) use cost::Cost;
-pub(crate) use pivot::{Engine, Way};
+pub(crate) use pivot::{Engine, InputArc};
 pub use pricing::Pricing;
 pub use warm::Solver;
 
@@ -43,20 +42,20 @@ pub struct Arc {
     pub tail: u32,
     /// The node that the arc enters.
     pub head: u32,
-    /// The most it can carry, `0..=MAX_CAPACITY`.
+    /// The maximum flow, in `0..=MAX_CAPACITY`.
     pub capacity: i64,
-    /// What one unit of flow costs; negative where it earns.
+    /// The cost per unit of flow. It may be negative.
     pub cost: i64,
 }
 
 /// A minimum-cost flow problem.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// How many nodes there are; they are `0..nodes`.
+    /// The number of nodes, which are numbered `0..nodes`.
     pub nodes: u32,
-    /// Per node, what it sends (positive) or takes (negative). The sum is zero.
+    /// Each node's supply (positive) or demand (negative). The sum is zero.
     pub supplies: Vec<i64>,
-    /// The arcs; answers keep their order.
+    /// The arcs. A solution lists their flows in the same order.
     pub arcs: Vec<Arc>,
 }
 
@@ -70,11 +69,11 @@ pub struct Solution {
     pub potentials: Vec<i64>,
     /// The sum of `cost * flow`.
     pub objective: i128,
-    /// How many basis changes it took (bound flips included).
+    /// The number of pivots, including bound flips.
     pub pivots: u64,
 }
 
-/// Why supplies cannot be met: a set of nodes that holds more than can leave it.
+/// A proof of infeasibility: a set of nodes whose supply exceeds the capacity that leaves it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cut {
     /// The nodes of the set, ascending.
@@ -82,14 +81,14 @@ pub struct Cut {
     /// The arcs that leave the set, ascending: all of them are full, and their capacities bound
     /// what can leave.
     pub arcs: Vec<u32>,
-    /// By how much the supply of the set exceeds the capacity that leaves it.
+    /// The amount by which the set's supply exceeds the capacity that leaves it.
     pub excess: i64,
 }
 
-/// Why there is no [`Solution`].
+/// The reason for which there is no [`Solution`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SolveError {
-    /// There are more nodes and arcs together than a 32-bit index names.
+    /// The nodes and arcs together do not fit a 32-bit index.
     #[error("{nodes} nodes and {arcs} arcs are too many for 32-bit indices")]
     TooLarge {
         /// Nodes given.
@@ -110,7 +109,7 @@ pub enum SolveError {
     NodeOutOfRange {
         /// The arc.
         arc: u32,
-        /// The node it names.
+        /// The unknown node.
         node: u32,
     },
     /// A capacity below zero.
@@ -118,7 +117,7 @@ pub enum SolveError {
     NegativeCapacity {
         /// The arc.
         arc: u32,
-        /// Its capacity.
+        /// The arc's capacity.
         capacity: i64,
     },
     /// A capacity above [`MAX_CAPACITY`].
@@ -126,7 +125,7 @@ pub enum SolveError {
     CapacityRange {
         /// The arc.
         arc: u32,
-        /// Its capacity.
+        /// The arc's capacity.
         capacity: i64,
     },
     /// A cost too large for this many nodes; see [`MAX_COST_SPAN`].
@@ -134,7 +133,7 @@ pub enum SolveError {
     CostRange {
         /// The arc.
         arc: u32,
-        /// Its cost.
+        /// The arc's cost.
         cost: i64,
     },
     /// A supply above [`MAX_CAPACITY`], or all of them together above [`MAX_TOTAL_SUPPLY`].
@@ -142,7 +141,7 @@ pub enum SolveError {
     SupplyRange {
         /// The node.
         node: u32,
-        /// Its supply.
+        /// The node's supply.
         supply: i64,
     },
     /// The supplies do not sum to zero.
@@ -178,32 +177,36 @@ pub fn solve(problem: &Problem) -> Result<Solution, SolveError> {
     Solver::new(problem.clone())?.solve()
 }
 
-/// Refuses whatever the engine could not index or add safely.
+/// Rejects input that the engine could not index or add safely.
 fn check(problem: &Problem) -> Result<(), SolveError> {
-    let (nodes, arcs) = (problem.nodes, problem.arcs.len());
+    let nodes = problem.nodes;
+    let arcs = problem.arcs.len();
     if u64::from(nodes) + arcs as u64 + 2 > u64::from(u32::MAX) {
         return Err(SolveError::TooLarge { nodes, arcs });
     }
+
     if problem.supplies.len() != nodes as usize {
         return Err(SolveError::SuppliesLength { nodes, given: problem.supplies.len() });
     }
     check_supplies(&problem.supplies)?;
-    let mut worth: i128 = 0;
+    let mut max_objective: i128 = 0;
     for (index, arc) in (0u32..).zip(&problem.arcs) {
         check_arc(nodes, index, arc)?;
-        let most = i128::from(arc.cost.unsigned_abs()) * i128::from(arc.capacity);
-        worth = worth.checked_add(most).ok_or(SolveError::ObjectiveRange { arc: index })?;
+        let max_cost = i128::from(arc.cost.unsigned_abs()) * i128::from(arc.capacity);
+        max_objective =
+            max_objective.checked_add(max_cost).ok_or(SolveError::ObjectiveRange { arc: index })?;
     }
     Ok(())
 }
 
 fn check_supplies(supplies: &[i64]) -> Result<(), SolveError> {
-    let (mut excess, mut sent) = (0i128, 0i128);
+    let mut excess = 0i128;
+    let mut sent = 0i128;
     for (node, &supply) in (0u32..).zip(supplies) {
         excess += i128::from(supply);
         sent += i128::from(supply.max(0));
-        let alone = supply.unsigned_abs() > MAX_CAPACITY.unsigned_abs();
-        if alone || sent > i128::from(MAX_TOTAL_SUPPLY) {
+        let too_large = supply.unsigned_abs() > MAX_CAPACITY.unsigned_abs();
+        if too_large || sent > i128::from(MAX_TOTAL_SUPPLY) {
             return Err(SolveError::SupplyRange { node, supply });
         }
     }
@@ -216,10 +219,12 @@ fn check_arc(nodes: u32, index: u32, arc: &Arc) -> Result<(), SolveError> {
             return Err(SolveError::NodeOutOfRange { arc: index, node });
         }
     }
+
     let capacity = arc.capacity;
     if capacity < 0 {
         return Err(SolveError::NegativeCapacity { arc: index, capacity });
     }
+
     if capacity > MAX_CAPACITY {
         return Err(SolveError::CapacityRange { arc: index, capacity });
     }

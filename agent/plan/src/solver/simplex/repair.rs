@@ -1,37 +1,37 @@
-//! What happens between runs: a flow that no longer fits is repaired, and one that cannot exist is
-//! explained.
+//! Repairs the basis after supplies or capacities have changed, and proves infeasibility.
 //!
-//! It must never lose a unit: what a repaired basis cannot carry goes over artificial arcs, which
-//! the next run empties.
+//! Flow that a repaired basis cannot carry goes over artificial arcs, which the next run empties.
 
 use super::Cut;
 use super::cost::Cost;
 use super::pivot::{Engine, Load};
-use super::pricing::{ArcState, Priced};
-use super::tree::{Hung, Tree};
+use super::pricing::{ArcState, PricingArc};
+use super::tree::{ParentArc, Tree};
 
 impl<C: Cost> Engine<C> {
-    /// At the optimum: the set of nodes that holds more than can leave it, if there is one. Supply
-    /// that still flows to the root could not be placed; what it can still reach cannot let it out.
+    /// For an optimal basis, returns the cut that proves the problem infeasible, if it is. The cut
+    /// has the nodes that still send flow to the root, and all that they reach in the residual
+    /// graph.
     pub fn cut(&self) -> Option<Cut> {
-        let nodes = self.spots.len() - 1;
+        let nodes = self.positions.len() - 1;
         let mut reached = vec![false; nodes];
         let mut queue: Vec<u32> = Vec::new();
         let mut excess = 0;
-        for (&spot, arc) in self.spots.iter().zip(self.real_arcs..self.priced.len()) {
-            if self.loads[arc].flow > 0 && self.priced[arc].tail == spot {
+        for (&position, arc) in self.positions.iter().zip(self.real_arcs..self.arcs.len()) {
+            if self.loads[arc].flow > 0 && self.arcs[arc].tail == position {
                 excess += self.loads[arc].flow;
-                reached[spot as usize] = true;
-                queue.push(spot);
+                reached[position as usize] = true;
+                queue.push(position);
             }
         }
+
         if queue.is_empty() {
             return None;
         }
-        let around = self.incidence(nodes);
+        let incident = self.incidence(nodes);
         while let Some(node) = queue.pop() {
-            for &arc in &around[node as usize] {
-                let Priced { tail, head, .. } = self.priced[arc as usize];
+            for &arc in &incident[node as usize] {
+                let PricingArc { tail, head, .. } = self.arcs[arc as usize];
                 let Load { flow, capacity } = self.loads[arc as usize];
                 let open = if tail == node { flow < capacity } else { flow > 0 };
                 let other = if tail == node { head } else { tail };
@@ -41,91 +41,103 @@ impl<C: Cost> Engine<C> {
                 }
             }
         }
+
         let leaves = |arc: &u32| {
-            let arc = self.priced[self.slots[*arc as usize] as usize];
+            let arc = self.arcs[self.slots[*arc as usize] as usize];
             reached[arc.tail as usize] && !reached[arc.head as usize]
         };
         let arcs = (0..self.real_arcs as u32).filter(leaves).collect();
-        let nodes =
-            (0..nodes as u32).filter(|&node| reached[self.spots[node as usize] as usize]).collect();
+        let nodes = (0..nodes as u32)
+            .filter(|&node| reached[self.positions[node as usize] as usize])
+            .collect();
         Some(Cut { nodes, arcs, excess })
     }
 
     fn incidence(&self, nodes: usize) -> Vec<Vec<u32>> {
-        let mut around = vec![Vec::new(); nodes];
-        for (index, arc) in (0u32..).zip(&self.priced[..self.real_arcs]) {
-            around[arc.tail as usize].push(index);
-            around[arc.head as usize].push(index);
+        let mut incident = vec![Vec::new(); nodes];
+        for (index, arc) in (0u32..).zip(&self.arcs[..self.real_arcs]) {
+            incident[arc.tail as usize].push(index);
+            incident[arc.head as usize].push(index);
         }
-        around
+        incident
     }
 
-    /// Makes the flow meet `supplies` within the present capacities again, keeping as much of the
-    /// basis as can stay strongly feasible: a tree arc that would have to carry too much, too
-    /// little, or could send nothing towards the root, leaves for the artificial arc of the node
-    /// below it. Potentials are stale afterwards. False if an artificial flow would not fit 64
-    /// bits; then only a fresh start helps.
+    /// Makes the flow meet `supplies` within the current capacities, and keeps as much of the basis
+    /// as possible. A tree arc that would leave its bounds, or could send nothing towards the root,
+    /// is replaced by the artificial arc of the node below it. The potentials are stale afterwards.
+    ///
+    /// Returns false if an artificial flow would not fit 64 bits. The engine must then be rebuilt.
     pub(crate) fn repair(&mut self, supplies: &[i64]) -> bool {
         let nodes = supplies.len() as u32;
         let mut excess: Vec<i128> = vec![0; supplies.len() + 1];
-        for (&spot, &supply) in self.spots.iter().zip(supplies) {
-            excess[spot as usize] = i128::from(supply);
+        for (&position, &supply) in self.positions.iter().zip(supplies) {
+            excess[position as usize] = i128::from(supply);
         }
+
         for arc in 0..self.real_arcs {
             let load = &mut self.loads[arc];
-            match self.standings[arc] {
+            match self.states[arc] {
                 ArcState::Basic => continue,
                 ArcState::Empty => load.flow = 0,
                 ArcState::Full => load.flow = load.capacity,
             }
-            let Priced { tail, head, .. } = self.priced[arc];
+            let PricingArc { tail, head, .. } = self.arcs[arc];
             excess[tail as usize] -= i128::from(load.flow);
             excess[head as usize] += i128::from(load.flow);
         }
+
         let mut order = Vec::with_capacity(supplies.len());
         let mut node = self.tree.next(nodes);
         while node != nodes {
             order.push(node);
             node = self.tree.next(node);
         }
-        let mut hung = vec![Hung::default(); supplies.len()];
+
+        let mut parents = vec![ParentArc::default(); supplies.len()];
         for &node in order.iter().rev() {
-            let Some(place) = self.settle(node, nodes, &mut excess) else { return false };
-            hung[node as usize] = place;
+            let Some(parent_arc) = self.repair_node(node, nodes, &mut excess) else { return false };
+            parents[node as usize] = parent_arc;
         }
-        self.tree = Tree::hang_all(&hung);
+
+        self.tree = Tree::from_parents(&parents);
         true
     }
 
-    /// One step of [`Engine::repair`]: decides what `node` hangs by and passes its excess on.
-    fn settle(&mut self, node: u32, root: u32, excess: &mut [i128]) -> Option<Hung> {
-        let place = *self.tree.at(node);
-        let arc = place.arc as usize;
-        let here = excess[node as usize];
-        let wanted = if place.up { here } else { -here };
+    /// Chooses the arc from `node` to its parent, and passes the node's excess on to the parent.
+    fn repair_node(&mut self, node: u32, root: u32, excess: &mut [i128]) -> Option<ParentArc> {
+        let parent_arc = *self.tree.at(node);
+        let arc = parent_arc.arc as usize;
+        let node_excess = excess[node as usize];
+        let needed = if parent_arc.up { node_excess } else { -node_excess };
         let capacity = i128::from(self.loads[arc].capacity);
-        let holds = wanted >= 0 && wanted <= capacity;
-        let loose = if place.up { wanted < capacity } else { wanted > 0 };
-        if holds && loose {
-            self.loads[arc].flow = i64::try_from(wanted).ok()?;
-            excess[place.parent as usize] += here;
-            return Some(Hung { parent: place.parent, arc: place.arc, up: place.up });
+        let within_bounds = needed >= 0 && needed <= capacity;
+        let strongly_feasible = if parent_arc.up { needed < capacity } else { needed > 0 };
+        if within_bounds && strongly_feasible {
+            self.loads[arc].flow = i64::try_from(needed).ok()?;
+            excess[parent_arc.parent as usize] += node_excess;
+            return Some(ParentArc {
+                parent: parent_arc.parent,
+                arc: parent_arc.arc,
+                up: parent_arc.up,
+            });
         }
-        let mut left = here;
+
+        let mut rest = node_excess;
         if arc < self.real_arcs {
-            let flow = i64::try_from(wanted.clamp(0, capacity)).ok()?;
+            let flow = i64::try_from(needed.clamp(0, capacity)).ok()?;
             self.loads[arc].flow = flow;
-            self.standings[arc] = if flow == 0 { ArcState::Empty } else { ArcState::Full };
-            let sent = if place.up { i128::from(flow) } else { -i128::from(flow) };
-            excess[place.parent as usize] += sent;
-            left -= sent;
+            self.states[arc] = if flow == 0 { ArcState::Empty } else { ArcState::Full };
+            let sent = if parent_arc.up { i128::from(flow) } else { -i128::from(flow) };
+            excess[parent_arc.parent as usize] += sent;
+            rest -= sent;
         }
-        let artificial = self.real_arcs as u32 + self.names[node as usize];
-        let up = left >= 0;
-        self.loads[artificial as usize].flow = i64::try_from(left.abs()).ok()?;
-        let priced = &mut self.priced[artificial as usize];
-        (priced.tail, priced.head) = if up { (node, root) } else { (root, node) };
-        self.standings[artificial as usize] = ArcState::Basic;
-        Some(Hung { parent: root, arc: artificial, up })
+
+        let artificial = self.real_arcs as u32 + self.node_at[node as usize];
+        let up = rest >= 0;
+        self.loads[artificial as usize].flow = i64::try_from(rest.abs()).ok()?;
+        let arcs = &mut self.arcs[artificial as usize];
+        (arcs.tail, arcs.head) = if up { (node, root) } else { (root, node) };
+        self.states[artificial as usize] = ArcState::Basic;
+        Some(ParentArc { parent: root, arc: artificial, up })
     }
 }

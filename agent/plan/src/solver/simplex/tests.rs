@@ -1,7 +1,4 @@
-//! Facts about the simplex that a reader can check by hand; random instances are in the crate's
-//! `tests`.
-//!
-//! It must never need a generator: each case here is small enough to solve on paper.
+//! Small flow problems, which a reader can solve by hand. Random ones are in the crate's `tests`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use super::*;
@@ -15,7 +12,7 @@ fn problem(supplies: &[i64], arcs: &[Arc]) -> Problem {
 }
 
 #[test]
-fn the_cheap_way_fills_before_the_dear_one() {
+fn the_cheaper_path_fills_first() {
     let arcs = [arc(0, 1, 4, 1), arc(1, 2, 4, 1), arc(0, 2, 10, 5)];
     let solution = solve(&problem(&[7, 0, -7], &arcs)).unwrap();
     assert_eq!(solution.flows, [4, 4, 3]);
@@ -23,7 +20,7 @@ fn the_cheap_way_fills_before_the_dear_one() {
 }
 
 #[test]
-fn nothing_is_solved_by_nothing() {
+fn an_empty_problem_has_an_empty_solution() {
     let empty = Solution { flows: vec![], potentials: vec![], objective: 0, pivots: 0 };
     assert_eq!(solve(&Problem::default()), Ok(empty));
 }
@@ -86,7 +83,7 @@ fn the_largest_costs_are_still_compared_exactly() {
 }
 
 #[test]
-fn what_cannot_leave_is_named_by_a_cut() {
+fn an_infeasible_problem_is_explained_by_a_cut() {
     // Node 0 and 1 hold 10; only 4 and 3 can leave them.
     let arcs = [arc(0, 1, 9, 1), arc(1, 2, 4, 1), arc(0, 3, 3, 1), arc(2, 3, 9, 1)];
     let refused = solve(&problem(&[8, 2, 0, -10], &arcs)).unwrap_err();
@@ -107,7 +104,8 @@ fn input_out_of_range_is_refused_by_name() {
     assert_eq!(refuse(&[3, -2], &[]), SolveError::SupplyImbalance { excess: 1 });
     let supply = MAX_CAPACITY + 1;
     assert_eq!(refuse(&[0, supply], &[]), SolveError::SupplyRange { node: 1, supply });
-    let (most, supplies) = (MAX_CAPACITY, [MAX_CAPACITY, MAX_CAPACITY, 1]);
+    let most = MAX_CAPACITY;
+    let supplies = [MAX_CAPACITY, MAX_CAPACITY, 1];
     assert_eq!(refuse(&supplies, &[]), SolveError::SupplyRange { node: 2, supply: 1 });
     assert_eq!(refuse(&[i64::MIN], &[]), SolveError::SupplyRange { node: 0, supply: i64::MIN });
     let wrong = refuse(&[0, 0], &[arc(0, 1, most, i64::MIN)]);
@@ -125,7 +123,7 @@ fn the_same_problem_gives_the_same_answer() {
 }
 
 #[test]
-fn room_on_a_full_arc_is_taken_up_and_room_taken_away_is_given_back() {
+fn a_warm_start_follows_capacity_changes_of_a_saturated_arc() {
     let arcs = [arc(0, 1, 4, 1), arc(1, 2, 9, 1), arc(0, 2, 10, 5)];
     let mut solver = Solver::new(problem(&[7, 0, -7], &arcs)).unwrap();
     assert_eq!(solver.solve().unwrap().flows, [4, 4, 3]);
@@ -142,7 +140,7 @@ fn room_on_a_full_arc_is_taken_up_and_room_taken_away_is_given_back() {
 }
 
 #[test]
-fn new_room_waits_where_the_budget_ended_the_last_solution() {
+fn a_capacity_can_be_raised_after_an_interrupted_solve() {
     let arcs = [arc(0, 1, 4, 1), arc(1, 2, 9, 1), arc(0, 2, 10, 5)];
     let mut solver = Solver::new(problem(&[7, 0, -7], &arcs)).unwrap();
     solver.set_pivot_budget(1);

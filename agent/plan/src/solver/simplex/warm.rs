@@ -1,19 +1,18 @@
-//! A solver that keeps its basis, so that solving again after a change costs only what changed.
+//! A solver that keeps its basis for warm starts.
 //!
-//! It must never answer from a stale basis: every change is checked when it is made and brought
-//! into the basis when [`Solver::solve`] is called.
+//! Each change is checked when it is made, and applied to the basis by the next [`Solver::solve`].
 
-use super::pivot::{Engine, Way};
+use super::pivot::{Engine, InputArc};
 use super::{Pricing, Problem, Solution, SolveError, check, check_arc, check_supplies};
 
-/// What has changed since the engine's last run and is not in its basis yet.
+/// The changes since the last run, which the engine has not seen yet.
 #[derive(Debug, Clone, Default)]
 struct Changes {
     /// Arcs whose cost changed.
     costs: Vec<u32>,
-    /// Arcs that may carry more.
+    /// Arcs whose capacity increased.
     wider: Vec<u32>,
-    /// Arcs that may carry less.
+    /// Arcs whose capacity decreased.
     narrower: Vec<u32>,
     /// Whether supplies changed.
     supplies: bool,
@@ -39,9 +38,9 @@ pub struct Solver {
     changes: Changes,
     pricing: Pricing,
     /// The sum of `|cost| * capacity`, so that a change is checked without looking at all arcs.
-    worth: i128,
+    max_cost: i128,
     /// The largest `|cost|` that any arc has had.
-    largest: i64,
+    largest_cost: i64,
     /// Whether the basis was optimal before the changes.
     optimal: bool,
 }
@@ -53,31 +52,33 @@ impl Solver {
     /// A named [`SolveError`] for input out of range.
     pub fn new(problem: Problem) -> Result<Solver, SolveError> {
         check(&problem)?;
-        let engine = start(&problem);
-        let worth = problem.arcs.iter().map(worth).sum();
-        let largest = largest(&problem);
-        let (budget, changes, pricing) = (u64::MAX, Changes::default(), Pricing::default());
+        let engine = new_engine(&problem);
+        let max_cost = problem.arcs.iter().map(max_cost).sum();
+        let largest_cost = largest_cost(&problem);
+        let budget = u64::MAX;
+        let changes = Changes::default();
+        let pricing = Pricing::default();
         let optimal = false;
-        Ok(Solver { problem, engine, budget, changes, pricing, worth, largest, optimal })
+        Ok(Solver { problem, engine, budget, changes, pricing, max_cost, largest_cost, optimal })
     }
 
-    /// The most pivots that one [`Solver::solve`] may make.
+    /// Limits the pivots of each call of [`Solver::solve`].
     pub fn set_pivot_budget(&mut self, pivots: u64) {
         self.budget = pivots;
     }
 
-    /// Chooses entering arcs by another rule than the default from now on.
+    /// Changes the rule that selects entering arcs.
     pub fn set_pricing(&mut self, rule: Pricing) {
         self.pricing = rule;
         self.engine.set_pricing(rule);
     }
 
-    /// The problem as it stands.
+    /// The problem, with all changes so far.
     pub fn problem(&self) -> &Problem {
         &self.problem
     }
 
-    /// Changes what one unit on `arc` costs.
+    /// Changes the cost per unit of `arc`.
     ///
     /// # Errors
     /// [`SolveError::CostRange`], or [`SolveError::ObjectiveRange`] for an arc that does not exist
@@ -110,7 +111,8 @@ impl Solver {
     /// [`SolveError::SuppliesLength`], [`SolveError::SupplyRange`],
     /// [`SolveError::SupplyImbalance`].
     pub fn set_supplies(&mut self, supplies: &[i64]) -> Result<(), SolveError> {
-        let (nodes, given) = (self.problem.nodes, supplies.len());
+        let nodes = self.problem.nodes;
+        let given = supplies.len();
         if given != nodes as usize {
             return Err(SolveError::SuppliesLength { nodes, given });
         }
@@ -127,33 +129,36 @@ impl Solver {
     /// [`SolveError::Infeasible`] with a cut, [`SolveError::Budget`] when the pivot budget ends
     /// first (solving again goes on from there).
     pub fn solve(&mut self) -> Result<Solution, SolveError> {
-        let widened = self.refresh();
+        let widened = self.apply_changes();
         let (pivots, optimal) = self.engine.run(self.budget);
         self.optimal = optimal;
         let pivots = pivots + widened;
         if !optimal {
             return Err(SolveError::Budget { pivots });
         }
+
         if let Some(cut) = self.engine.cut() {
             return Err(SolveError::Infeasible(Box::new(cut)));
         }
-        let (flows, potentials) = (self.engine.flows(), self.engine.potentials());
+        let flows = self.engine.flows();
+        let potentials = self.engine.potentials();
         let cost = |(a, &f): (&super::Arc, &i64)| i128::from(a.cost) * i128::from(f);
         let objective = self.problem.arcs.iter().zip(&flows).map(cost).sum();
         Ok(Solution { flows, potentials, objective, pivots })
     }
 
-    /// Brings the changes since the last solution into the basis: new room while the prices are
-    /// those of that solution, then new costs. How many pivots that took.
-    fn refresh(&mut self) -> u64 {
+    /// Applies the pending changes to the basis, and returns the number of pivots. Capacities come
+    /// first, because raising them needs the potentials of the last solution.
+    fn apply_changes(&mut self) -> u64 {
         let Changes { costs, wider, narrower, supplies } = std::mem::take(&mut self.changes);
         let capacity = |arc: u32| self.problem.arcs[arc as usize].capacity;
-        let stays = |&arc: &u32| self.engine.fits(arc, capacity(arc));
-        let room = wider.is_empty() || self.optimal;
-        let fits = room && !supplies && narrower.iter().all(stays);
+        let still_fits = |&arc: &u32| self.engine.fits(arc, capacity(arc));
+        let can_widen = wider.is_empty() || self.optimal;
+        let fits = can_widen && !supplies && narrower.iter().all(still_fits);
         for &arc in &narrower {
             self.engine.set_capacity(arc, capacity(arc));
         }
+
         let mut pivots = 0;
         for &arc in &wider {
             if fits {
@@ -162,21 +167,22 @@ impl Solver {
                 self.engine.set_capacity(arc, capacity(arc));
             }
         }
+
         for &arc in &costs {
             self.engine.set_cost(arc, self.problem.arcs[arc as usize].cost);
         }
-        let artificial = prohibitive(self.largest, self.problem.nodes);
+        let artificial = prohibitive(self.largest_cost, self.problem.nodes);
         if !fits && !self.engine.repair(&self.problem.supplies) {
-            self.engine = start(&self.problem);
+            self.engine = new_engine(&self.problem);
             self.engine.set_pricing(self.pricing);
         } else if !fits || !costs.is_empty() {
             self.engine.set_artificial_cost(artificial);
-            self.engine.reprice_all();
+            self.engine.recompute_potentials();
         }
         pivots
     }
 
-    /// Edits an arc; whether that changed anything.
+    /// Edits an arc. Returns whether it changed.
     fn change(&mut self, arc: u32, edit: impl Fn(&mut super::Arc)) -> Result<bool, SolveError> {
         let slot = self.problem.arcs.get_mut(arc as usize);
         let slot = slot.ok_or(SolveError::ObjectiveRange { arc })?;
@@ -185,46 +191,47 @@ impl Solver {
         if changed == *slot {
             return Ok(false);
         }
+
         check_arc(self.problem.nodes, arc, &changed)?;
-        let rest = self.worth - worth(slot);
-        let sum = rest.checked_add(worth(&changed)).ok_or(SolveError::ObjectiveRange { arc })?;
+        let rest = self.max_cost - max_cost(slot);
+        let sum = rest.checked_add(max_cost(&changed)).ok_or(SolveError::ObjectiveRange { arc })?;
         *slot = changed;
-        (self.worth, self.largest) = (sum, self.largest.max(changed.cost.abs()));
+        self.max_cost = sum;
+        self.largest_cost = self.largest_cost.max(changed.cost.abs());
         Ok(true)
     }
 }
 
-/// The artificial start for `problem`.
-fn start(problem: &Problem) -> Engine<i64> {
-    let ways = problem.arcs.iter().map(|a| {
-        let (tail, head) = (a.tail, a.head);
-        Way { tail, head, capacity: a.capacity, cost: a.cost }
+fn new_engine(problem: &Problem) -> Engine<i64> {
+    let input_arcs = problem.arcs.iter().map(|a| {
+        let tail = a.tail;
+        let head = a.head;
+        InputArc { tail, head, capacity: a.capacity, cost: a.cost }
     });
-    Engine::new(&problem.supplies, ways, artificial_cost(problem))
+    Engine::new(&problem.supplies, input_arcs, artificial_cost(problem))
 }
 
-/// A cost that no path can outweigh, so that artificial arcs empty whenever they can. Where no node
-/// has a supply they never carry anything at all (each points at the root, and none can be emptied
-/// below zero), so they may be free; then potentials are plain prices instead of prices plus a
-/// large constant.
+/// The cost of artificial arcs. It exceeds that of any path, so that they are emptied if possible.
+/// In a problem without supplies they never carry flow, so they are free; the potentials then have
+/// no large constant term.
 fn artificial_cost(problem: &Problem) -> i64 {
     if problem.supplies.iter().all(|&supply| supply == 0) {
         return 0;
     }
-    prohibitive(largest(problem), problem.nodes)
+    prohibitive(largest_cost(problem), problem.nodes)
 }
 
 /// The largest `|cost|`.
-fn largest(problem: &Problem) -> i64 {
+fn largest_cost(problem: &Problem) -> i64 {
     problem.arcs.iter().map(|arc| arc.cost.abs()).max().unwrap_or(0)
 }
 
-/// More than any path can cost.
-fn prohibitive(largest: i64, nodes: u32) -> i64 {
-    (largest + 1) * (i64::from(nodes) + 1)
+/// A cost above that of any path.
+fn prohibitive(largest_cost: i64, nodes: u32) -> i64 {
+    (largest_cost + 1) * (i64::from(nodes) + 1)
 }
 
-/// The most that an arc can add to the objective or take from it.
-fn worth(arc: &super::Arc) -> i128 {
+/// The largest magnitude of an arc's term in the objective.
+fn max_cost(arc: &super::Arc) -> i128 {
     i128::from(arc.cost.unsigned_abs()) * i128::from(arc.capacity)
 }

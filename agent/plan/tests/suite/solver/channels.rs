@@ -1,6 +1,6 @@
-//! Random channels: what they are worth, plans of short cycles, and the claims and fees of plans.
+//! Property tests of channel values, plans of short cycles, claims and fees.
 //!
-//! It must never judge a plan by the code that made it: values come from the two ends' own worth.
+//! The expected values come from each end's own valuation, and not from the planning code.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +55,7 @@ fn rules() -> impl Strategy<Value = ValueRules> {
 
 type Case = (u32, Vec<ChannelValue>, ValueRules);
 
-/// Networks of `2..=most_nodes` nodes whose two ends state what they like, contradictions included.
+/// Networks of `2..=most_nodes` nodes with arbitrary preferences, including contradictory ones.
 fn networks(most_nodes: u32, most_channels: usize) -> impl Strategy<Value = Case> {
     (2..=most_nodes).prop_flat_map(move |nodes| {
         let list = prop::collection::vec(channel(nodes), 0..=most_channels);
@@ -74,7 +74,7 @@ fn arcs_of((_, channels, rules): &Case) -> Vec<ResidualArc> {
 }
 
 #[test]
-fn the_arcs_of_a_channel_say_what_its_two_ends_say() {
+fn a_channels_arcs_equal_the_sum_of_its_ends_values() {
     let property = |(channel, rules): (ChannelValue, ValueRules)| {
         let case = (2, vec![channel], rules);
         let arcs = arcs_of(&case);
@@ -104,7 +104,7 @@ fn the_arcs_of_a_channel_say_what_its_two_ends_say() {
     judge::runner(2_000).run(&(channel(2), rules()), property).unwrap();
 }
 
-/// Arcs that may claim anything, both ways of one channel included.
+/// Arcs with arbitrary values, which may gain in both directions of a channel.
 fn claims(nodes: u32) -> impl Strategy<Value = Vec<ResidualArc>> {
     let arc = (0..nodes, 1..nodes, 0u64..=50, -20i64..=20, 0u64..5);
     let list = prop::collection::vec(arc, 0..=14);
@@ -192,7 +192,7 @@ fn planned(case: &Case, caps: &Caps) -> Result<Planned, TestCaseError> {
     Ok(Planned { arcs, scores, plan, cycles, claim })
 }
 
-/// What the ends of a cycle's channels state for it, after the cycles before it.
+/// The value of a cycle to the ends of its channels, after the preceding cycles.
 fn stated(case: &Case, cycles: &[ClaimedCycle], index: usize) -> Vec<i128> {
     let hops = &cycles[index].moves;
     let mut stated = vec![0; hops.len()];
@@ -220,7 +220,8 @@ fn a_capped_plan_keeps_its_caps_and_its_claim_holds() {
         prop_assert_eq!((claim.bound, plan.loss()), (plan.optimum, plan.optimum - plan.value));
         prop_assert!(plan.cut_value <= plan.value && plan.value <= plan.optimum);
         prop_assert!(cycles.len() <= caps.max_cycles);
-        let (mut nodes, mut channels) = (BTreeSet::new(), BTreeSet::new());
+        let mut nodes = BTreeSet::new();
+        let mut channels = BTreeSet::new();
         for (index, cycle) in cycles.iter().enumerate() {
             prop_assert!(cycle.moves.len() <= caps.max_hops as usize);
             prop_assert!(cycle.amount_msat >= caps.min_amount_msat.max(1));
@@ -265,7 +266,7 @@ fn without_caps_the_plan_is_the_optimum() {
 }
 
 /// Whether a closed walk of at most `hops` moves gains with one msat more on each channel.
-fn short_gain(case: &Case, planned: &Planned, hops: u32) -> bool {
+fn has_short_gaining_cycle(case: &Case, planned: &Planned, hops: u32) -> bool {
     let Planned { arcs, scores, plan, cycles, .. } = planned;
     let ways = 0..plan.directions.count() as u32;
     let first = |way: u32| arcs[plan.directions.arcs(way)[0] as usize];
@@ -277,7 +278,8 @@ fn short_gain(case: &Case, planned: &Planned, hops: u32) -> bool {
     let open: Vec<(u32, u32, i128)> = ways
         .filter_map(|way| {
             let arc = first(way);
-            let (ahead, back) = (moved(arc.label, arc.tail), moved(arc.label, arc.head));
+            let ahead = moved(arc.label, arc.tail);
+            let back = moved(arc.label, arc.head);
             let worth = |amount| plan.directions.worth(arcs, scores, way, amount);
             let gain = worth(ahead + 1)? - worth(ahead)?;
             (back == 0).then_some((arc.tail, arc.head, gain))
@@ -317,7 +319,10 @@ fn no_short_cycle_that_gains_is_left_behind() {
         };
         let planned = planned(&case, &caps)?;
         prop_assert!(planned.plan.exhausted);
-        prop_assert!(!short_gain(&case, &planned, max_hops), "a short cycle still gains");
+        prop_assert!(
+            !has_short_gaining_cycle(&case, &planned, max_hops),
+            "a short cycle still gains"
+        );
         Ok(())
     };
     judge::runner(2_000).run(&(networks(8, 20), 2u32..6), property).unwrap();
@@ -329,7 +334,8 @@ fn a_perturbed_claim_is_refused_unless_it_says_the_same() {
     type Change = (u32, prop::sample::Index, i64, bool);
     let property = |(case, caps, (kind, pick, size, less)): (Case, Caps, Change)| {
         let good = planned(&case, &caps)?;
-        let (mut cycles, mut claim) = (good.cycles.clone(), good.claim.clone());
+        let mut cycles = good.cycles.clone();
+        let mut claim = good.claim.clone();
         let change = if less { -size } else { size };
         let count = cycles.len();
         match kind {
@@ -367,7 +373,7 @@ fn a_perturbed_claim_is_refused_unless_it_says_the_same() {
     judge::runner(3_000).run(&(networks(6, 14), caps(), what), property).unwrap();
 }
 
-/// Everything a split promises.
+/// Checks all guarantees of a fee split.
 fn check_split(stated: &[i128], receives: &[i128]) -> Result<(), TestCaseError> {
     prop_assert_eq!(receives.iter().sum::<i128>(), 0, "fees net to zero");
     for (&worth, &receives) in stated.iter().zip(receives) {

@@ -1,7 +1,5 @@
-//! Fixed-charge flows against enumeration and a mixed-integer solver; whole problems against the
-//! checker; broken documents against everything.
-//!
-//! It must never accept an optimum that only the search itself vouches for.
+//! Compares fixed-charge flows with enumeration and with a mixed-integer solver. Also checks whole
+//! plans with the verifier, and tests corrupted documents.
 
 use debal_plan::solver::charge::{ChargeError, ChargeProblem, ChargedLink, solve};
 use debal_plan::solver::document::{parse_json, parse_toml};
@@ -40,7 +38,7 @@ fn problems(
     })
 }
 
-/// The optimum with its flow proven feasible, `None` if infeasible.
+/// Solves a problem and checks its flow. Returns the optimum, or `None` if it is infeasible.
 fn found(problem: &ChargeProblem) -> Result<Option<i128>, TestCaseError> {
     match solve(problem, None, &mut |_| true) {
         Ok(best) => {
@@ -54,7 +52,7 @@ fn found(problem: &ChargeProblem) -> Result<Option<i128>, TestCaseError> {
     }
 }
 
-/// Limits, minimums, conservation, no cycle.
+/// Checks capacities, minimums and flow conservation, and that there is no cycle.
 fn is_plan(problem: &ChargeProblem, flows: &[i64]) -> bool {
     let mut rest = problem.supplies.clone();
     for (link, &flow) in problem.links.iter().zip(flows) {
@@ -64,6 +62,7 @@ fn is_plan(problem: &ChargeProblem, flows: &[i64]) -> bool {
         rest[link.tail as usize] -= flow;
         rest[link.head as usize] += flow;
     }
+
     // Without a cycle, removing links whose tail nothing enters empties the graph.
     let mut used: Vec<&ChargedLink> =
         problem.links.iter().zip(flows).filter(|(_, f)| **f > 0).map(|(l, _)| l).collect();
@@ -116,6 +115,7 @@ fn by_integer_program(problem: &ChargeProblem) -> Option<f64> {
             rows[link.head as usize].add(flow, -1.0);
         }
     }
+
     for (row, &supply) in rows.into_iter().zip(&problem.supplies) {
         program.add_constraint(row, ComparisonOp::Eq, supply as f64);
     }
@@ -141,7 +141,7 @@ fn tiny_charges_and_minimums_agree_with_enumeration() {
 fn small_charges_agree_with_an_integer_program() {
     let property = |problem: ChargeProblem| {
         match (found(&problem)?, by_integer_program(&problem)) {
-            // The optimum is whole; the oracle takes a millionth of a charge for nothing.
+            // The optimum is an integer, but the oracle has a tolerance.
             (Some(ours), Some(theirs)) => {
                 prop_assert!((ours as f64 - theirs).abs() < 1e-3, "{ours}, not {theirs}");
             }
@@ -154,7 +154,7 @@ fn small_charges_agree_with_an_integer_program() {
 
 #[test]
 fn amounts_of_two_to_the_sixty_scale_exactly() {
-    // Units 2^56 times as small cost as much less each: the optimum stays, to the last unit.
+    // Scaling all amounts and fixed charges by 2^56 scales the optimum exactly.
     let property = |problem: ChargeProblem| {
         let mut large = problem.clone();
         for link in &mut large.links {
@@ -202,7 +202,7 @@ fn files() -> impl Strategy<Value = String> {
     })
 }
 
-/// Solves and checks; the objective, `None` if infeasible.
+/// Solves and verifies a problem. `None` if it is infeasible.
 fn planned(problem: &Problem) -> Result<Option<plan::Plan>, TestCaseError> {
     match plan::solve(problem, &mut |_| true) {
         Ok(plan) => {
@@ -251,8 +251,10 @@ fn broken_documents_are_refused_and_nothing_else_happens() {
     let property = |(file, from, to, noise): (String, _, _, String)| {
         let (from, to): (prop::sample::Index, prop::sample::Index) = (from, to);
         let chars: Vec<char> = file.chars().collect();
-        let (one, other) = (from.index(chars.len() + 1), to.index(chars.len() + 1));
-        let (start, end) = (one.min(other), one.max(other).min(one.min(other) + 12));
+        let one = from.index(chars.len() + 1);
+        let other = to.index(chars.len() + 1);
+        let start = one.min(other);
+        let end = one.max(other).min(one.min(other) + 12);
         let broken: String = chars[..start]
             .iter()
             .copied()

@@ -1,6 +1,4 @@
-//! Random circulations: the optimum, its certificate, and the cycles that carry it.
-//!
-//! It must never accept a certificate for something that is not optimal.
+//! Property tests of optimal circulations, their certificates and their decomposition into cycles.
 
 use std::collections::BTreeSet;
 
@@ -22,13 +20,16 @@ fn graphs(most_nodes: u32, most_channels: usize) -> impl Strategy<Value = Case> 
         let way = (0..nodes, 1..nodes, 0u64..=50, -20i64..=20, 0u64..=5);
         let back = prop::option::of((0u64..=50, 0i64..4));
         prop::collection::vec((way, back), 0..=most_channels).prop_map(move |list| {
-            let (mut arcs, mut scores) = (Vec::new(), Vec::new());
+            let mut arcs = Vec::new();
+            let mut scores = Vec::new();
             for (label, ((tail, step, capacity_msat, value_ppm, score), back)) in (0..).zip(list) {
                 let head = (tail + step) % nodes;
                 let way = ResidualArc { tail, head, capacity_msat, value_ppm, label };
                 arcs.push(way);
                 if let Some((capacity_msat, loss)) = back {
-                    let (tail, head, value_ppm) = (way.head, way.tail, -value_ppm - loss);
+                    let tail = way.head;
+                    let head = way.tail;
+                    let value_ppm = -value_ppm - loss;
                     arcs.push(ResidualArc { tail, head, capacity_msat, value_ppm, label });
                 }
                 scores.resize(arcs.len(), Score::from_ppm(score));
@@ -47,6 +48,7 @@ fn optimum_by_linear_program((nodes, arcs, scores): &Case) -> f64 {
         rows[arc.tail as usize].add(flow, 1.0);
         rows[arc.head as usize].add(flow, -1.0);
     }
+
     for row in rows {
         program.add_constraint(row, ComparisonOp::Eq, 0.0);
     }
@@ -97,7 +99,7 @@ fn a_perturbed_plan_passes_only_if_it_is_worth_as_much() {
         if arcs.is_empty() {
             return Ok(());
         }
-        let parts = decompose(*nodes, arcs, scores, &best.flows_msat, &ALL).unwrap();
+        let parts = decompose(*nodes, arcs, scores, &best.flows_msat, &NO_LIMITS).unwrap();
         let touched = match parts.cycles.get(pick.index(parts.cycles.len().max(1))) {
             Some(cycle) if around => cycle.arcs.clone(),
             _ => vec![pick.index(arcs.len()) as u32],
@@ -123,12 +125,11 @@ fn perturbed_prices_pass_only_for_an_optimal_plan() {
         let (nodes, arcs, scores) = &case;
         let mut prices = best.potentials.clone();
         prices[pick.index(*nodes as usize)] += change;
-        // Whatever prices pass, they prove an empty plan optimal only where it is.
+        // Potentials can prove the empty plan optimal only if it is.
         let empty = vec![0; arcs.len()];
         let verdict = certify(*nodes, arcs, scores, &empty, &prices);
         prop_assert!(verdict.is_err() || best.objective == 0);
-        // A price that leaves every reduced cost's sign as it must be still proves the plan; any
-        // other is refused.
+        // A changed potential passes exactly if every reduced cost keeps a valid sign.
         let holds = arcs.iter().zip(scores).zip(&best.flows_msat).all(|((arc, score), &flow)| {
             let cost = score.ppm() as i64 - arc.value_ppm;
             let reduced = cost + prices[arc.tail as usize] - prices[arc.head as usize];
@@ -141,9 +142,9 @@ fn perturbed_prices_pass_only_for_an_optimal_plan() {
     judge::runner(2_000).run(&strategy, property).unwrap();
 }
 
-const ALL: Limits = Limits { max_hops: u32::MAX, min_amount_msat: 1, max_cycles: usize::MAX };
+const NO_LIMITS: Limits = Limits { max_hops: u32::MAX, min_amount_msat: 1, max_cycles: usize::MAX };
 
-/// Checks everything a decomposition promises.
+/// Checks all guarantees of a decomposition.
 fn check_parts(
     case: &Case,
     flows: &[u64],
@@ -163,6 +164,7 @@ fn check_parts(
         prop_assert!(cycle.amount_msat >= limits.min_amount_msat.max(1));
         cycle.arcs.iter().for_each(|&arc| sum[arc as usize] += cycle.amount_msat);
     }
+
     prop_assert!(parts.cycles.len() <= limits.max_cycles);
     prop_assert!(parts.cycles.is_sorted_by_key(|cycle| cycle.arcs.len()), "not shortest first");
     prop_assert_eq!(&sum[..], flows);
@@ -179,8 +181,8 @@ fn cycles_and_leftover_add_up_to_the_circulation() {
         let limits = Limits { max_hops, min_amount_msat, max_cycles };
         let parts = decompose(*nodes, arcs, scores, &best.flows_msat, &limits).unwrap();
         check_parts(&case, &best.flows_msat, &limits, &parts)?;
-        let whole = decompose(*nodes, arcs, scores, &best.flows_msat, &ALL).unwrap();
-        check_parts(&case, &best.flows_msat, &ALL, &whole)?;
+        let whole = decompose(*nodes, arcs, scores, &best.flows_msat, &NO_LIMITS).unwrap();
+        check_parts(&case, &best.flows_msat, &NO_LIMITS, &whole)?;
         prop_assert!(whole.leftover_msat.iter().all(|&left| left == 0), "nothing may be left");
         Ok(())
     };
@@ -189,8 +191,7 @@ fn cycles_and_leftover_add_up_to_the_circulation() {
 
 #[test]
 fn no_cycle_within_the_caps_is_left_behind() {
-    // What is left must have no cycle that the limits would still allow: enumerate short ones by
-    // walking.
+    // Enumerate short cycles in the leftover. None may be within the limits.
     let property = |(case, max_hops, min_amount_msat): (Case, u32, u64)| {
         let best = certified(&case)?;
         let (nodes, arcs, scores) = &case;
@@ -213,7 +214,8 @@ fn no_cycle_within_the_caps_is_left_behind() {
 
 #[test]
 fn a_lightning_sized_graph_is_optimal_and_adds_up() {
-    let (nodes, channels) = (3_000, 6_000);
+    let nodes = 3_000;
+    let channels = 6_000;
     for helpers in [Helpers::Excluded, Helpers::Included] {
         let list = lightning::lightning_like(nodes, channels, 5);
         let arcs = lightning::uniform_balances(&list, helpers, 5);

@@ -1,7 +1,4 @@
-//! Seeded generators of the graphs that tests, benches and measurements share.
-//!
-//! It must never depend on anything but its arguments: the same seed gives the same graph
-//! everywhere.
+//! Seeded graph generators for tests and benchmarks. A seed gives the same graph on every machine.
 
 use debal_plan::solver::simplex::{Arc, Problem};
 use rand::{Rng, SeedableRng};
@@ -16,6 +13,7 @@ pub fn attachment(nodes: u32, channels: usize, rng: &mut ChaCha8Rng) -> Vec<(u32
         joined.push((node, other));
         ends.extend([node, other]);
     }
+
     while joined.len() < channels {
         let one = ends[rng.random_range(0..ends.len())];
         let other = if rng.random_range(0..3) == 0 {
@@ -45,8 +43,7 @@ pub fn flow_problem(nodes: u32, arcs: usize, seed: u64) -> Problem {
             let cost = if free { 0 } else { rng.random_range(1..=1000) };
             problem.arcs.push(Arc { tail, head, capacity, cost });
             if rng.random_range(0..20) == 0 {
-                // Some of what fits over the arc must go from its tail to its head, so the whole is
-                // feasible.
+                // The supplies come from a flow within the capacities, so the problem is feasible.
                 let moved = rng.random_range(0..=capacity * 3 / 10);
                 problem.supplies[tail as usize] += moved;
                 problem.supplies[head as usize] -= moved;

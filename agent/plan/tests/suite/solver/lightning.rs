@@ -1,7 +1,4 @@
 //! Seeded generators of payment-channel graphs with balances.
-//!
-//! It must never depend on anything but its arguments: the same seed gives the same graph
-//! everywhere.
 
 use debal_plan::solver::circulation::{ChannelShape, Helpers, ResidualArc, channel_arcs};
 use rand::{Rng, SeedableRng};

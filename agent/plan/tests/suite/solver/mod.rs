@@ -1,7 +1,5 @@
-//! Random instances against oracles that share no code with the planner. `DEBAL_CASES` and
-//! `DEBAL_SEED` choose how many and which.
-//!
-//! It must never accept an answer that only the planner itself vouches for.
+//! Compares the planner with independent oracles on random instances. `DEBAL_CASES` sets their
+//! number, and `DEBAL_SEED` their seed.
 mod channels;
 mod charge;
 mod circulation;

@@ -1,6 +1,5 @@
-//! The k cheapest paths against trying every path of a small graph.
-//!
-//! It must never share arithmetic with the search: fees are computed again here.
+//! Compares the path searches with an enumeration of all paths in small graphs. Fees are computed
+//! here independently of the searches.
 
 use debal_plan::solver::paths::{Graph, InboundFee, MAX_LABELS, Path, PathArc, Query, Reliability};
 use debal_plan::solver::score::Score;
@@ -48,9 +47,9 @@ fn cases() -> impl Strategy<Value = Case> {
     })
 }
 
-/// What the node between two arcs keeps when it sends `amount` on: its fee for that, and what it
-/// asks or gives back for what comes in, never less than nothing.
-fn kept(graph: &Graph, enters: usize, leaves: usize, amount: u64) -> u64 {
+/// The fee of the node between two arcs for forwarding `amount`: its outbound plus its inbound fee,
+/// but at least zero.
+fn node_fee(graph: &Graph, enters: usize, leaves: usize, amount: u64) -> u64 {
     let arc = &graph.arcs()[leaves];
     let outbound = (arc.base_fee_msat + amount * arc.fee_ppm / 1_000_000) as i64;
     let InboundFee { base_msat, ppm } = graph.inbound(enters as u32);
@@ -61,7 +60,8 @@ fn kept(graph: &Graph, enters: usize, leaves: usize, amount: u64) -> u64 {
 /// Fee and score of a path in order of travel, or `None` if some arc refuses.
 fn cost(case: &Case, path: &[usize]) -> Option<(u64, u64)> {
     let (graph, scores, _, max_fee_msat) = case;
-    let (mut amount, mut score) = (AMOUNT, 0);
+    let mut amount = AMOUNT;
+    let mut score = 0;
     for (place, &index) in path.iter().enumerate().rev() {
         let arc = &graph.arcs()[index];
         if arc.disabled || amount > arc.capacity_msat || amount > arc.max_htlc_msat {
@@ -69,14 +69,15 @@ fn cost(case: &Case, path: &[usize]) -> Option<(u64, u64)> {
         }
         score += scores[index].ppm() * amount / 1_000_000;
         if place > 0 {
-            amount += kept(graph, path[place - 1], index, amount);
+            amount += node_fee(graph, path[place - 1], index, amount);
         }
     }
+
     let fee = amount - AMOUNT;
     (fee <= *max_fee_msat).then_some((fee, fee + score))
 }
 
-/// Every simple path, as `(cost, hops)`, by walking. `ends` is where to start and where to stop.
+/// Enumerates all simple paths between the two `ends`, as `(cost, hops)`.
 fn every_path(case: &Case, ends: (u32, u32), outer: Option<(u32, u32)>) -> Vec<(u64, usize)> {
     let mut all = Vec::new();
     let mut open: Vec<Vec<usize>> = vec![Vec::new()];
@@ -99,6 +100,7 @@ fn every_path(case: &Case, ends: (u32, u32), outer: Option<(u32, u32)>) -> Vec<(
             }
         }
     }
+
     all.sort_unstable();
     all
 }
@@ -116,10 +118,11 @@ fn check(
         let fees = (path.total_fee_msat, path.cost_msat);
         prop_assert_eq!(cost(case, &arcs), Some(fees));
         prop_assert_eq!(path.sent_msat, AMOUNT + path.total_fee_msat);
-        let kept: u64 = path.hops.iter().map(|hop| hop.fee_msat).sum();
-        prop_assert_eq!(kept, path.total_fee_msat);
+        let node_fee: u64 = path.hops.iter().map(|hop| hop.fee_msat).sum();
+        prop_assert_eq!(node_fee, path.total_fee_msat);
         prop_assert_eq!(path.sent_msat, path.hops[0].amount_msat);
     }
+
     let mut different: Vec<_> = found.iter().map(|path| &path.hops).collect();
     different.sort_by_key(|hops| hops.iter().map(|hop| hop.arc).collect::<Vec<_>>());
     different.dedup();
@@ -130,7 +133,8 @@ fn check(
 #[test]
 fn the_cheapest_paths_are_those_that_trying_all_finds() {
     let property = |(case, k): (Case, usize)| {
-        let (max_hops, max_fee_msat) = (case.2, case.3);
+        let max_hops = case.2;
+        let max_fee_msat = case.3;
         let reliability = Reliability::Scores(&case.1);
         let query =
             Query { k, max_hops, max_fee_msat, reliability, ..Query::payment(0, 2, AMOUNT) };
@@ -150,7 +154,8 @@ fn the_cheapest_circles_are_those_that_trying_all_finds() {
         let (Some(from), Some(to)) = (from, to) else { return Ok(()) };
         let reliability = Reliability::Scores(scores);
         let circle = Query::circular(0, from, to, AMOUNT);
-        let (max_hops, max_fee_msat) = (*max_hops, *max_fee_msat);
+        let max_hops = *max_hops;
+        let max_fee_msat = *max_fee_msat;
         let query = Query { k, max_hops, max_fee_msat, reliability, ..circle };
         let found = graph.paths(&query).unwrap();
         check(&case, &found, &every_path(&case, (0, 0), Some((from, to))), k)
@@ -159,7 +164,7 @@ fn the_cheapest_circles_are_those_that_trying_all_finds() {
 }
 
 /// A path's fee, time and score, or `None` if some arc refuses; minimums count here.
-fn figures(case: &Case, times: &[u32], path: &[usize]) -> Option<(u64, u64, u64)> {
+fn criteria(case: &Case, times: &[u32], path: &[usize]) -> Option<(u64, u64, u64)> {
     let (fee, total) = cost(case, path)?;
     let mut amount = AMOUNT;
     for (place, &index) in path.iter().enumerate().rev() {
@@ -168,14 +173,14 @@ fn figures(case: &Case, times: &[u32], path: &[usize]) -> Option<(u64, u64, u64)
             return None;
         }
         if place > 0 {
-            amount += kept(&case.0, path[place - 1], index, amount);
+            amount += node_fee(&case.0, path[place - 1], index, amount);
         }
     }
     let time = path.iter().map(|&index| u64::from(times[index])).sum();
     Some((fee, time, total - fee))
 }
 
-/// The figures that no others beat, ascending, from every simple path.
+/// The Pareto front of all simple paths, in ascending order.
 fn whole_front(case: &Case, times: &[u32]) -> Vec<(u64, u64, u64)> {
     let mut all = Vec::new();
     let mut open: Vec<Vec<usize>> = vec![Vec::new()];
@@ -183,7 +188,7 @@ fn whole_front(case: &Case, times: &[u32]) -> Vec<(u64, u64, u64)> {
         let arcs = case.0.arcs();
         let here = path.last().map_or(0, |&arc| arcs[arc].head);
         if here == 2 {
-            all.extend(figures(case, times, &path));
+            all.extend(criteria(case, times, &path));
             continue;
         }
         if path.len() < case.2 as usize {
@@ -194,6 +199,7 @@ fn whole_front(case: &Case, times: &[u32]) -> Vec<(u64, u64, u64)> {
             }
         }
     }
+
     all.sort_unstable();
     all.dedup();
     let beats =
@@ -211,7 +217,8 @@ fn the_front_is_what_trying_all_paths_leaves_unbeaten() {
         let inbound = (0..arcs.len() as u32).map(|arc| case.0.inbound(arc)).collect();
         case.0 = Graph::new(case.0.nodes(), arcs).unwrap().with_inbound(inbound);
         let times: Vec<u32> = extra.iter().map(|entry| entry.0).take(case.0.arcs().len()).collect();
-        let (max_hops, max_fee_msat) = (case.2, case.3);
+        let max_hops = case.2;
+        let max_fee_msat = case.3;
         let reliability = Reliability::Scores(&case.1);
         let query =
             Query { k, max_hops, max_fee_msat, reliability, ..Query::payment(0, 2, AMOUNT) };
@@ -223,9 +230,9 @@ fn the_front_is_what_trying_all_paths_leaves_unbeaten() {
         prop_assert_eq!(front.cut_short, wanted.len() > k);
         for path in &front.paths {
             let arcs: Vec<usize> = path.path.hops.iter().map(|hop| hop.arc as usize).collect();
-            let figures = figures(&case, &times, &arcs);
+            let criteria = criteria(&case, &times, &arcs);
             prop_assert_eq!(
-                figures,
+                criteria,
                 Some((path.path.total_fee_msat, path.time, path.unreliability))
             );
         }
@@ -237,8 +244,8 @@ fn the_front_is_what_trying_all_paths_leaves_unbeaten() {
 #[test]
 fn policies_of_any_size_are_survived() {
     let figure = || prop_oneof![0u64..3, any::<u64>(), Just(u64::MAX)];
-    let figures = (figure(), figure(), figure(), figure(), figure());
-    let arc = (0u32..4, 0u32..4, figures).prop_map(|(tail, head, (a, b, c, d, e))| PathArc {
+    let criteria = (figure(), figure(), figure(), figure(), figure());
+    let arc = (0u32..4, 0u32..4, criteria).prop_map(|(tail, head, (a, b, c, d, e))| PathArc {
         tail,
         head,
         capacity_msat: a,

@@ -1,6 +1,4 @@
-//! The simplex against oracles that share no code with it: an LP solver, enumeration, and duality.
-//!
-//! It must never accept an answer that only the simplex itself vouches for.
+//! Compares the network simplex with independent oracles: an LP solver, enumeration, and duality.
 
 use debal_plan::solver::simplex::{
     Arc, MAX_CAPACITY, MAX_COST_SPAN, Pricing, Problem, SolveError, Solver, solve,
@@ -40,6 +38,7 @@ fn by_linear_program(problem: &Problem) -> Option<f64> {
             rows[arc.head as usize].add(flow, -1.0);
         }
     }
+
     for (row, &supply) in rows.into_iter().zip(&problem.supplies) {
         program.add_constraint(row, ComparisonOp::Eq, supply as f64);
     }
@@ -100,7 +99,8 @@ fn proven(problem: &Problem) -> Result<Option<i128>, TestCaseError> {
 #[test]
 fn small_problems_agree_with_a_linear_program() {
     let property = |problem: Problem| {
-        let (ours, theirs) = (proven(&problem)?, by_linear_program(&problem));
+        let ours = proven(&problem)?;
+        let theirs = by_linear_program(&problem);
         match (ours, theirs) {
             (Some(ours), Some(theirs)) => prop_assert!((ours as f64 - theirs).abs() < 1e-6),
             (ours, theirs) => prop_assert_eq!(ours.is_some(), theirs.is_some()),
@@ -142,7 +142,7 @@ fn amounts_of_two_to_the_sixty_scale_exactly() {
     judge::runner(2_000).run(&problems(8, 24, 20), property).unwrap();
 }
 
-/// Problems at the very edge of every range: overflow checks are on in tests, so none may happen.
+/// Problems at the limits of every range. Overflow checks are on in tests.
 fn extremes() -> impl Strategy<Value = Problem> {
     problems(8, 30, 20).prop_map(|mut problem| {
         let dearest = MAX_COST_SPAN / (i64::from(problem.nodes) + 1) - 1;
@@ -163,8 +163,8 @@ fn the_largest_figures_never_overflow() {
     judge::runner(2_000).run(&extremes(), property).unwrap();
 }
 
-/// Anything at all, mostly nonsense.
-fn nonsense() -> impl Strategy<Value = Problem> {
+/// Arbitrary problems, most of which are invalid.
+fn arbitrary_problems() -> impl Strategy<Value = Problem> {
     let figure = || prop_oneof![-3i64..4, any::<i64>(), Just(MAX_CAPACITY), Just(i64::MIN)];
     let arc = (0u32..5, 0u32..5, figure(), figure());
     let arc = arc.prop_map(|(tail, head, capacity, cost)| Arc { tail, head, capacity, cost });
@@ -174,12 +174,12 @@ fn nonsense() -> impl Strategy<Value = Problem> {
 }
 
 #[test]
-fn nonsense_is_refused_by_name_or_solved() {
+fn an_arbitrary_problem_is_rejected_or_solved() {
     let property = |problem: Problem| match solve(&problem) {
         Ok(_) | Err(SolveError::Infeasible(_)) => proven(&problem).map(|_| ()),
         Err(_) => Ok(()),
     };
-    judge::runner(2_000).run(&nonsense(), property).unwrap();
+    judge::runner(2_000).run(&arbitrary_problems(), property).unwrap();
 }
 
 #[test]

@@ -1,6 +1,5 @@
-//! Solving again after changes against solving from nothing.
-//!
-//! It must never compare flows: several may be optimal.
+//! Compares warm starts with cold ones. Only objectives are compared, because several flows may be
+//! optimal.
 
 use debal_plan::solver::simplex::{Problem, SolveError, Solver, solve};
 use proptest::prelude::*;
@@ -10,9 +9,10 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::solver::{graphs, judge};
 
-/// Changes some arcs and supplies of what `solver` holds.
+/// Changes some arcs and supplies of the solver's problem.
 fn change(solver: &mut Solver, rng: &mut ChaCha8Rng) -> Result<(), SolveError> {
-    let (nodes, arcs) = (solver.problem().nodes, solver.problem().arcs.len() as u32);
+    let nodes = solver.problem().nodes;
+    let arcs = solver.problem().arcs.len() as u32;
     for _ in 0..rng.random_range(1..=8) {
         match rng.random_range(0..3) {
             0 => solver.set_cost(rng.random_range(0..arcs), rng.random_range(-50..=1_000))?,
@@ -29,7 +29,7 @@ fn change(solver: &mut Solver, rng: &mut ChaCha8Rng) -> Result<(), SolveError> {
     Ok(())
 }
 
-/// Both ways say the same, and the warm answer proves itself.
+/// Checks that a warm and a cold start agree, and that the warm result is optimal.
 fn agrees(solver: &mut Solver) -> Result<(), TestCaseError> {
     let problem: Problem = solver.problem().clone();
     match (solver.solve(), solve(&problem)) {
@@ -46,7 +46,7 @@ fn agrees(solver: &mut Solver) -> Result<(), TestCaseError> {
 }
 
 #[test]
-fn solving_again_gives_what_solving_anew_gives() {
+fn a_warm_start_agrees_with_a_cold_one() {
     let property = |(seed, nodes): (u64, u32)| {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let arcs = nodes as usize * 4;

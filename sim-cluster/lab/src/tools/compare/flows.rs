@@ -1,7 +1,7 @@
-//! Plain minimum-cost flows: ours beside LEMON, HiGHS and OR-tools, by pricing rule, and by size.
+//! Compares minimum-cost flows with LEMON, HiGHS and OR-tools, and compares our pricing rules.
 //!
-//! It must never time reading or writing an instance; solvers take turns, so that what else runs on
-//! the machine hits all alike.
+//! Reading and writing an instance is not timed. The solvers take turns, so that other load on the
+//! machine affects them alike.
 
 use debal_plan::solver::simplex::{Pricing, Problem, Solver, solve};
 
@@ -9,41 +9,41 @@ use super::peers::{Peers, write_flow};
 use super::{Failure, Options, clock, flow_families};
 use crate::tools::table::{Column, Table, milliseconds};
 
-/// What several runs of one solver took, in seconds, ascending.
+/// The durations of several runs of one solver, in seconds, in ascending order.
 #[derive(Debug, Clone, Default)]
 pub struct Times(Vec<f64>);
 
 impl Times {
-    /// Takes one more.
+    /// Records a run.
     pub fn add(&mut self, seconds: f64) {
-        let place = self.0.partition_point(|&other| other < seconds);
-        self.0.insert(place, seconds);
+        let position = self.0.partition_point(|&other| other < seconds);
+        self.0.insert(position, seconds);
     }
 
-    /// The shortest.
+    /// The shortest duration.
     pub fn best(&self) -> f64 {
         self.0.first().copied().unwrap_or(f64::NAN)
     }
 
-    /// The middle one.
+    /// The median duration.
     pub fn median(&self) -> f64 {
         self.0.get(self.0.len() / 2).copied().unwrap_or(f64::NAN)
     }
 }
 
-/// One solver's row.
+/// One solver's results on an instance.
 #[derive(Debug)]
 pub struct Row {
     /// The solver.
     pub solver: &'static str,
-    /// Its times; none where it gave no answer.
+    /// The durations of the runs that gave an answer.
     pub times: Times,
-    /// Whether its objective was ours every time; `None` where it gave none.
+    /// Whether the solver's objective always equalled ours. `None` if it never answered.
     pub agrees: Option<bool>,
 }
 
-/// All solvers in turns on one instance. The first row is ours.
-pub fn race(
+/// Runs our solver and the named peers in turns on one instance. The first row is ours.
+pub fn measure(
     problem: &Problem,
     peers: &Peers,
     names: &[&str],
@@ -80,7 +80,7 @@ const FLOW_COLUMNS: [Column; 6] = [
     ("objective", 9, false),
 ];
 
-/// The families at one size, beside all peers.
+/// Compares all solvers on each family, at one size.
 pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     let (nodes, arcs) = size(options);
     let title =
@@ -88,7 +88,7 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     let table = Table::start(options.json, "flows", &title, &FLOW_COLUMNS);
     for family in flow_families::FAMILIES {
         let problem = flow_families::flow(family, nodes, arcs, options.seed);
-        let rows = race(&problem, peers, &["LEMON", "HiGHS", "OR-tools"], options.runs)?;
+        let rows = measure(&problem, peers, &["LEMON", "HiGHS", "OR-tools"], options.runs)?;
         let ours = rows[0].times.best();
         for row in &rows {
             let Some(agrees) = row.agrees else {
@@ -96,7 +96,7 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
                 continue;
             };
             let best = row.times.best();
-            // A time for a wrong answer would be no time.
+            // The time of a wrong answer is not shown.
             let shown = |seconds: f64| if agrees { milliseconds(seconds) } else { "-".to_owned() };
             table.row(&[
                 family.to_owned(),
@@ -124,7 +124,7 @@ const PRICING_COLUMNS: [Column; 5] = [
     ("pivots", 9, true),
 ];
 
-/// The pricing rules on the same instances.
+/// Compares the pricing rules on the same instances.
 pub fn pricing(options: &Options) -> Result<(), Failure> {
     let (nodes, arcs) = size(options);
     let title = format!("Pricing rules, {nodes} nodes, {arcs} arcs, {} runs each", options.runs);
@@ -136,7 +136,7 @@ pub fn pricing(options: &Options) -> Result<(), Failure> {
         let mut rows = rules.map(|rule| (rule, Times::default(), 0, 0));
         for run in 0..options.runs {
             for (rule, times, pivots, objective) in &mut rows {
-                // Looking at every arc for every pivot takes minutes; once is enough.
+                // This rule takes minutes, so it runs only once.
                 if *rule == Pricing::Best && run > 0 {
                     continue;
                 }
@@ -145,7 +145,8 @@ pub fn pricing(options: &Options) -> Result<(), Failure> {
                 solver.set_pricing(*rule);
                 let solution = solver.solve()?;
                 times.add(clock::seconds() - start);
-                (*pivots, *objective) = (solution.pivots, solution.objective);
+                *pivots = solution.pivots;
+                *objective = solution.objective;
             }
         }
         for (rule, times, pivots, objective) in &rows {
@@ -153,7 +154,8 @@ pub fn pricing(options: &Options) -> Result<(), Failure> {
                 return Err(format!("{rule:?} found a different objective value").into());
             }
             let name = format!("{rule:?}").to_lowercase();
-            let (best, median) = (milliseconds(times.best()), milliseconds(times.median()));
+            let best = milliseconds(times.best());
+            let median = milliseconds(times.median());
             table.row(&[family.to_owned(), name, best, median, pivots.to_string()]);
         }
     }

@@ -1,10 +1,8 @@
-//! How cost grows with size: 1,000 to 1,000,000 arcs, as a table and a plot.
-//!
-//! It must never draw a point that is not in the table.
+//! Measures how the time grows from 1,000 to 1,000,000 arcs, as a table and a plot.
 
 use plotters::prelude::*;
 
-use super::flows::race;
+use super::flows::measure;
 use super::peers::Peers;
 use super::{Failure, Options, flow_families};
 use crate::tools::table::{Column, Table, milliseconds};
@@ -21,14 +19,15 @@ const COLUMNS: [Column; 6] = [
 /// A line of the plot: its name, and per size the arcs and the seconds.
 type Line = (String, Vec<(f64, f64)>);
 
-/// Sizes in half decades up to the one asked for.
+/// Measures sizes in steps of half a decade, up to `--arcs`.
 pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     let most = options.arcs.unwrap_or(1_000_000);
     let title = format!("Growth, best of up to {} runs", options.runs);
     let table = Table::start(options.json, "growth", &title, &COLUMNS);
     let mut lines: Vec<Line> = Vec::new();
     for family in flow_families::FAMILIES {
-        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        let mut ours = Vec::new();
+        let mut theirs = Vec::new();
         let sizes = [1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000];
         for arcs in sizes.into_iter().filter(|arcs| *arcs <= most) {
             let problem = flow_families::flow(family, (arcs * 3 / 20) as u32, arcs, options.seed);
@@ -39,7 +38,7 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
                 _ => 1,
             };
             let runs = options.runs.min(most_runs);
-            let rows = race(&problem, peers, &["LEMON"], runs)?;
+            let rows = measure(&problem, peers, &["LEMON"], runs)?;
             let best = rows[0].times.best();
             ours.push((arcs as f64, best));
             let mut cells = vec![family.to_owned(), arcs.to_string(), milliseconds(best)];
@@ -55,7 +54,7 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
         }
         lines.push((format!("{family}, ours"), ours));
         lines.push((format!("{family}, LEMON"), theirs));
-        // After every family, so that a run that is stopped leaves a plot of what it has.
+        // Draw after each family, so that an interrupted run leaves a plot.
         if let Some(file) = &options.svg {
             draw(file, &lines)?;
         }
@@ -66,7 +65,8 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
 fn draw(file: &str, lines: &[Line]) -> Result<(), Failure> {
     let points = || lines.iter().flat_map(|line| &line.1);
     let most = |figure: fn(&(f64, f64)) -> f64| points().map(figure).fold(1e-4, f64::max) * 1.5;
-    let (widest, slowest) = (most(|point| point.0), most(|point| point.1 * 1e3));
+    let widest = most(|point| point.0);
+    let slowest = most(|point| point.1 * 1e3);
     let area = SVGBackend::new(file, (760, 480)).into_drawing_area();
     area.fill(&WHITE)?;
     let mut chart = ChartBuilder::on(&area)
@@ -80,7 +80,8 @@ fn draw(file: &str, lines: &[Line]) -> Result<(), Failure> {
     for (number, (name, points)) in lines.iter().enumerate().filter(|(_, line)| !line.1.is_empty())
     {
         // Ours is drawn thick, the peer's line in the same colour thin.
-        let (colour, ours) = (colours[number / 2 % 3], number % 2 == 0);
+        let colour = colours[number / 2 % 3];
+        let ours = number % 2 == 0;
         let style = colour.stroke_width(if ours { 3 } else { 1 });
         let scaled: Vec<(f64, f64)> = points.iter().map(|p| (p.0, p.1 * 1e3)).collect();
         chart.draw_series(scaled.iter().map(|&at| Circle::new(at, 3, colour.filled())))?;
@@ -89,6 +90,7 @@ fn draw(file: &str, lines: &[Line]) -> Result<(), Failure> {
             .label(name)
             .legend(move |(x, y)| PathElement::new([(x, y), (x + 18, y)], style));
     }
+
     chart
         .configure_series_labels()
         .position(SeriesLabelPosition::UpperLeft)

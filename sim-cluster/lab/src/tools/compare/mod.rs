@@ -1,6 +1,6 @@
-//! Puts the planner beside other solvers on identical instances, in one run, and prints the ratios.
+//! Compares the planner with other solvers, on identical instances and in one run.
 //!
-//! It must never fail because a peer is not installed, nor print a time for a wrong answer.
+//! A solver that is not installed is skipped, and no time is shown for a wrong answer.
 
 mod charges;
 mod clock;
@@ -56,6 +56,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     for peer in &peers.found {
         eprintln!("{} {}", peer.name, peer.version);
     }
+
     for (name, hint) in &peers.missing {
         eprintln!("{name} is not installed: {hint}");
     }
@@ -63,12 +64,14 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     if wanted("flows") {
         flows::run(options, &peers)?;
     }
+
     if wanted("pricing") {
         flows::pricing(options)?;
     }
     if wanted("warm") {
         warm::run(options)?;
     }
+
     if wanted("charges") {
         charges::run(options, &peers)?;
     }

@@ -1,7 +1,6 @@
-//! The other solvers: found where they are installed, run as processes of their own on the same
-//! file.
+//! Finds the other solvers (peers), and runs each as a process on an instance file.
 //!
-//! It must never fail for want of one: a peer that is not there is named, with what installs it.
+//! A missing peer is reported with the command that installs it.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -14,7 +13,7 @@ use debal_plan::solver::simplex::Problem;
 
 use super::Failure;
 
-/// Sources of ours that speak to each peer, unpacked next to the instances.
+/// The driver programs for the peers, which are written next to the instances.
 const SOURCES: [(&str, &str); 5] = [
     ("lemon.cpp", include_str!("peers/lemon.cpp")),
     ("shared.py", include_str!("peers/shared.py")),
@@ -26,77 +25,79 @@ const SOURCES: [(&str, &str); 5] = [
 /// One other solver.
 #[derive(Debug)]
 pub struct Peer {
-    /// What it is called.
+    /// The solver's name.
     pub name: &'static str,
-    /// Which version was found.
+    /// The installed version.
     pub version: String,
+    /// The command that starts the driver.
     words: Vec<OsString>,
 }
 
-/// All that were found, and where they work.
+/// The installed peers, and their temporary directory.
 #[derive(Debug)]
 pub struct Peers {
-    /// Those that are there.
+    /// The installed peers.
     pub found: Vec<Peer>,
-    /// Those that are not: what they are called and what installs them.
+    /// The name and the installation command of each missing peer.
     pub missing: Vec<(&'static str, &'static str)>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
-/// What a peer answered.
+/// A solver's result.
 #[derive(Debug, Clone, Default)]
 pub struct Answer {
-    /// How long its solver ran.
+    /// The time for solving, without reading and building the instance.
     pub seconds: f64,
-    /// What it found, in scaled costs.
+    /// The best objective, in scaled costs.
     pub objective: Option<f64>,
-    /// What it proved, in scaled costs.
+    /// The proven lower bound, in scaled costs.
     pub bound: Option<f64>,
-    /// Whether it says that it is done.
+    /// Whether the solver reports its result as optimal.
     pub done: bool,
 }
 
 impl Peers {
-    /// Looks for every peer; compiles what must be compiled.
+    /// Looks for every peer, and compiles LEMON's driver.
     pub fn find() -> Result<Peers, Failure> {
-        let folder = std::env::temp_dir().join(format!("debal-compare-{}", std::process::id()));
-        std::fs::create_dir_all(&folder)?;
+        let directory = std::env::temp_dir().join(format!("debal-compare-{}", std::process::id()));
+        std::fs::create_dir_all(&directory)?;
         for (name, text) in SOURCES {
-            std::fs::write(folder.join(name), text)?;
+            std::fs::write(directory.join(name), text)?;
         }
-        let mut peers = Peers { found: Vec::new(), missing: Vec::new(), folder };
-        let lemon = peers.folder.join("lemon");
+
+        let mut peers = Peers { found: Vec::new(), missing: Vec::new(), directory };
+        let lemon = peers.directory.join("lemon");
         let compile = Command::new("c++")
             .args(["-O3", "-DNDEBUG", "-o"])
             .arg(&lemon)
-            .arg(peers.folder.join("lemon.cpp"))
+            .arg(peers.directory.join("lemon.cpp"))
             .stderr(Stdio::null())
             .status();
         let words = match compile {
             Ok(status) if status.success() => vec![lemon.into_os_string()],
             _ => Vec::new(),
         };
-        peers.admit("LEMON", words, "apt install g++ liblemon-dev");
+        peers.probe("LEMON", words, "apt install g++ liblemon-dev");
         for (name, program, file, hint) in [
             ("HiGHS", "python3", "highs.py", "pip install highspy"),
             ("OR-tools", "python3", "or_tools.py", "pip install ortools numpy"),
             ("javascript", "node", "javascript.js", "npm install -g javascript-lp-solver"),
         ] {
-            let script = peers.folder.join(file).into_os_string();
-            peers.admit(name, vec![program.into(), script], hint);
+            let script = peers.directory.join(file).into_os_string();
+            peers.probe(name, vec![program.into(), script], hint);
         }
         Ok(peers)
     }
 
-    /// Where a file for the peers goes.
+    /// The path of an instance file in the temporary directory.
     pub fn file(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+        self.directory.join(name)
     }
 
-    fn admit(&mut self, name: &'static str, words: Vec<OsString>, hint: &'static str) {
+    fn probe(&mut self, name: &'static str, words: Vec<OsString>, hint: &'static str) {
         let peer = Peer { name, version: String::new(), words };
-        let asked = peer.run(&["version".as_ref()], Duration::from_secs(60));
-        let version = asked.as_deref().and_then(|text| text.trim().strip_prefix("version "));
+        let output = peer.run(&["version".as_ref()], Duration::from_secs(60));
+        let version = output.as_deref().and_then(|text| text.trim().strip_prefix("version "));
         match version {
             Some(version) => {
                 self.found.push(Peer { version: version.to_owned(), ..peer });
@@ -108,8 +109,8 @@ impl Peers {
 
 impl Drop for Peers {
     fn drop(&mut self) {
-        // A folder of temporary files that cannot be removed is the system's to clear.
-        let _ = std::fs::remove_dir_all(&self.folder);
+        // If this fails, the system cleans its temporary directory later.
+        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
 
@@ -139,7 +140,7 @@ impl Peer {
         })
     }
 
-    /// What the peer prints, or `None` where it cannot be started, fails, or takes too long.
+    /// The peer's output. `None` if it cannot be started, fails, or exceeds `limit`.
     fn run(&self, words: &[&std::ffi::OsStr], limit: Duration) -> Option<String> {
         let (program, first) = self.words.split_first()?;
         let mut command = Command::new(program);
@@ -158,7 +159,7 @@ fn ends_within(child: &mut Child, limit: Duration) -> bool {
     while start.elapsed() < limit {
         match child.try_wait() {
             Ok(Some(_)) => return true,
-            // What a peer prints is one line, far below what a pipe holds.
+            // A peer prints only one line, so it cannot block on the pipe.
             Ok(None) => std::thread::sleep(Duration::from_millis(5)),
             Err(_) => return false,
         }
@@ -176,14 +177,15 @@ pub fn write_flow(path: &Path, problem: &Problem) -> Result<(), Failure> {
         writeln!(file, "n {} {supply}", node + 1)?;
     }
     for arc in &problem.arcs {
-        let (tail, head) = (arc.tail + 1, arc.head + 1);
+        let tail = arc.tail + 1;
+        let head = arc.head + 1;
         writeln!(file, "a {tail} {head} 0 {} {}", arc.capacity, arc.cost)?;
     }
     Ok(file.flush()?)
 }
 
-/// Writes a fixed-charge problem in the same format, with two more columns on every arc: what
-/// using it costs and the least it carries if used. Costs are multiplied by `10^places`.
+/// Writes a fixed-charge problem in the same format, with each arc's fixed charge and minimum as
+/// two more columns. Costs are scaled by `10^places`.
 pub fn write_charged(path: &Path, problem: &ChargeProblem, places: u32) -> Result<(), Failure> {
     let mut file = std::io::BufWriter::new(std::fs::File::create(path)?);
     writeln!(file, "c scale {}", 10u64.pow(places))?;
@@ -191,9 +193,13 @@ pub fn write_charged(path: &Path, problem: &ChargeProblem, places: u32) -> Resul
     for (node, supply) in problem.supplies.iter().enumerate().filter(|(_, s)| **s != 0) {
         writeln!(file, "n {} {supply}", node + 1)?;
     }
+
     for link in &problem.links {
-        let (tail, head) = (link.tail + 1, link.head + 1);
-        let (unit, fixed, minimum) = (link.unit_cost, link.fixed_cost, link.minimum);
+        let tail = link.tail + 1;
+        let head = link.head + 1;
+        let unit = link.unit_cost;
+        let fixed = link.fixed_cost;
+        let minimum = link.minimum;
         writeln!(file, "a {tail} {head} 0 {} {unit} {fixed} {minimum}", link.capacity)?;
     }
     Ok(file.flush()?)

@@ -1,7 +1,6 @@
-//! Solving again after a change, beside solving from nothing.
+//! Compares warm starts after a change with cold starts.
 //!
-//! It must never time the change itself apart from the solution it leads to: what `set_cost` and
-//! `set_capacity` take is part of the warm time.
+//! The warm time includes `set_cost` and `set_capacity`.
 
 use debal_plan::solver::simplex::{Arc, Solution, SolveError, Solver, solve};
 use rand::{Rng, SeedableRng};
@@ -11,9 +10,9 @@ use super::flows::Times;
 use super::{Failure, Options, clock, flow_families};
 use crate::tools::table::{Column, Table, milliseconds};
 
-/// The kinds of change, each on one arc in a hundred: what it is called, by how many percent costs
-/// and capacities move. In the last it is one node in a hundred that takes a little from another,
-/// which may be more than fits: then both ways must say so.
+/// The kinds of change: a name, and the percentages by which costs and capacities move on 1 % of
+/// the arcs. The last kind moves supplies instead. That may make the problem infeasible, which both
+/// starts must then report.
 const CHANGES: [(&str, i64, i64); 5] = [
     ("costs by up to 10 %", 10, 0),
     ("capacities by up to 20 %", 0, 20),
@@ -22,7 +21,6 @@ const CHANGES: [(&str, i64, i64); 5] = [
     (SUPPLIES, 0, 0),
 ];
 
-/// The change of supplies.
 const SUPPLIES: &str = "supplies, 1 % of nodes";
 
 const COLUMNS: [Column; 7] = [
@@ -35,7 +33,7 @@ const COLUMNS: [Column; 7] = [
     ("cold", 7, true),
 ];
 
-/// One row per family and change: the best of the runs, each on a further change.
+/// Prints one row for each family and kind of change. Each run applies a further change.
 pub fn run(options: &Options) -> Result<(), Failure> {
     let arcs = options.arcs.unwrap_or(100_000);
     let nodes = (arcs * 3 / 20) as u32;
@@ -47,10 +45,12 @@ pub fn run(options: &Options) -> Result<(), Failure> {
             let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
             let mut solver = Solver::new(problem.clone())?;
             solver.solve()?;
-            let (mut warm, mut cold, mut pivots) = (Times::default(), Times::default(), (0, 0));
+            let mut warm = Times::default();
+            let mut cold = Times::default();
+            let mut pivots = (0, 0);
             for _ in 0..options.runs {
-                let changed = draw(&solver, family, (costs, capacities), &mut rng);
-                let supplies = (name == SUPPLIES).then(|| shift(&solver, &mut rng));
+                let changed = changed_arcs(&solver, family, (costs, capacities), &mut rng);
+                let supplies = (name == SUPPLIES).then(|| changed_supplies(&solver, &mut rng));
                 let start = clock::seconds();
                 for (number, arc) in changed {
                     solver.set_cost(number, arc.cost)?;
@@ -59,22 +59,24 @@ pub fn run(options: &Options) -> Result<(), Failure> {
                 if let Some(supplies) = &supplies {
                     solver.set_supplies(supplies)?;
                 }
-                let again = solver.solve();
+                let warm_result = solver.solve();
                 warm.add(clock::seconds() - start);
-                let anew = solver.problem().clone();
+                let problem = solver.problem().clone();
                 let start = clock::seconds();
-                let anew = solve(&anew);
+                let cold_result = solve(&problem);
                 cold.add(clock::seconds() - start);
-                let (Ok(again), Ok(anew)) = (&again, &anew) else {
-                    if excess(&again).is_none() || excess(&again) != excess(&anew) {
+                let (Ok(warm_result), Ok(cold_result)) = (&warm_result, &cold_result) else {
+                    if excess(&warm_result).is_none()
+                        || excess(&warm_result) != excess(&cold_result)
+                    {
                         return Err("warm and cold starts give different results".into());
                     }
                     continue;
                 };
-                if again.objective != anew.objective {
+                if warm_result.objective != cold_result.objective {
                     return Err("warm and cold starts give different results".into());
                 }
-                pivots = (pivots.0 + again.pivots, pivots.1 + anew.pivots);
+                pivots = (pivots.0 + warm_result.pivots, pivots.1 + cold_result.pivots);
             }
             let runs = options.runs as u64;
             table.row(&[
@@ -91,7 +93,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-/// By how much the supplies cannot be met, if they cannot.
+/// The shortfall of an infeasible problem.
 fn excess(answer: &Result<Solution, SolveError>) -> Option<i64> {
     match answer {
         Err(SolveError::Infeasible(cut)) => Some(cut.excess),
@@ -99,12 +101,12 @@ fn excess(answer: &Result<Solution, SolveError>) -> Option<i64> {
     }
 }
 
-/// The supplies after one node in a hundred took a little from another.
-fn shift(solver: &Solver, rng: &mut ChaCha8Rng) -> Vec<i64> {
+/// The supplies after small transfers between 1 % of the nodes.
+fn changed_supplies(solver: &Solver, rng: &mut ChaCha8Rng) -> Vec<i64> {
     let mut supplies = solver.problem().supplies.clone();
     for _ in 0..supplies.len() / 100 {
-        let (one, other) =
-            (rng.random_range(0..supplies.len()), rng.random_range(0..supplies.len()));
+        let one = rng.random_range(0..supplies.len());
+        let other = rng.random_range(0..supplies.len());
         let amount = rng.random_range(0..=20);
         supplies[one] += amount;
         supplies[other] -= amount;
@@ -112,8 +114,8 @@ fn shift(solver: &Solver, rng: &mut ChaCha8Rng) -> Vec<i64> {
     supplies
 }
 
-/// Arcs to change, and what they become.
-fn draw(
+/// Draws 1 % of the arcs, with their new costs and capacities.
+fn changed_arcs(
     solver: &Solver,
     family: &str,
     (costs, capacities): (i64, i64),
@@ -121,7 +123,7 @@ fn draw(
 ) -> Vec<(u32, Arc)> {
     let arcs = &solver.problem().arcs;
     let most = arcs.iter().map(|arc| arc.cost).max().unwrap_or(0);
-    // Elsewhere than in `payment` some arcs are just wide enough for the whole to be feasible.
+    // In the other families, some arcs have just enough capacity for feasibility.
     let least = if family == "payment" { 100 - capacities } else { 100 };
     (0..arcs.len() / 100)
         .map(|_| {

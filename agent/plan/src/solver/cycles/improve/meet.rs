@@ -1,38 +1,36 @@
-//! Short cycles that gain, found by two waves: one goes along the directions from where the first
-//! of them leads, one against them from where it leaves, and a cycle is closed where they meet.
+//! Bidirectional search for a short gaining cycle through a given direction.
 //!
-//! Half the way from either end is a small part of all that lies within the whole way. It must
-//! never say that no cycle is left before both waves have gone as far as one could reach.
+//! One half searches forward from the direction's head, and the other backward from its tail. A
+//! node that both reach closes a cycle. Two half-length searches visit far fewer nodes than one of
+//! full length.
 
-use super::{Lane, Market, Way};
+use super::{Direction, Entry, Planner};
 
-/// No direction, no label: where a way begins.
-const NOWHERE: u32 = u32::MAX;
+/// Marks the absence of a direction or label, at the start of a path.
+const NONE: u32 = u32::MAX;
 
-/// How a search ended.
 #[derive(Debug)]
-pub(super) enum Search {
+pub(super) enum Outcome {
     Cycle(Vec<u32>),
     /// No short cycle through the start gains.
     Nothing,
-    /// It may not look any further.
+    /// The search was incomplete, so a cycle may still exist.
     Unfinished,
 }
 
-/// A place that a wave has reached.
+/// A path that one half of the search has found.
 #[derive(Debug, Clone, Copy)]
 struct Label {
     node: u32,
-    /// What the way costs: from the start to here, or from here back to where the start leaves.
+    /// The path's reduced cost.
     cost: i128,
-    /// The direction that led here, and the label it came from.
-    lane: u32,
+    /// The path's last direction, and the label that it extends.
+    direction: u32,
     from: u32,
-    /// How many directions the way has.
     hops: u32,
 }
 
-/// The best label of a node in one wave, its cost, and the search it is of.
+/// A node's best label. It is valid only during the search with the number `search`.
 #[derive(Debug, Clone, Copy, Default)]
 struct Best {
     search: u32,
@@ -40,33 +38,33 @@ struct Best {
     cost: i128,
 }
 
-/// One of the two waves.
+/// The forward or the backward half of the search.
 #[derive(Debug)]
-struct Wave {
+struct HalfSearch {
     labels: Vec<Label>,
     best: Vec<Best>,
-    /// Where its last level starts.
-    front: usize,
+    /// The index in `labels` at which the last level starts.
+    level_start: usize,
 }
 
-impl Wave {
-    fn new(nodes: usize) -> Wave {
-        Wave { labels: Vec::new(), best: vec![Best::default(); nodes], front: 0 }
+impl HalfSearch {
+    fn new(nodes: usize) -> HalfSearch {
+        HalfSearch { labels: Vec::new(), best: vec![Best::default(); nodes], level_start: 0 }
     }
 
     fn restart(&mut self, search: u32, first: Label) {
         self.best[first.node as usize] = Best { search, label: 0, cost: first.cost };
         self.labels.clear();
         self.labels.push(first);
-        self.front = 0;
+        self.level_start = 0;
     }
 
-    fn breadth(&self) -> usize {
-        self.labels.len() - self.front
+    fn width(&self) -> usize {
+        self.labels.len() - self.level_start
     }
 
-    /// Takes a place in, unless a way known already is as good. Its number.
-    fn reach(&mut self, search: u32, label: Label) -> Option<u32> {
+    /// Adds a label and returns its index, unless its node has one that is at least as cheap.
+    fn insert(&mut self, search: u32, label: Label) -> Option<u32> {
         let best = &mut self.best[label.node as usize];
         if best.search == search && best.cost <= label.cost {
             return None;
@@ -77,164 +75,170 @@ impl Wave {
         Some(number)
     }
 
-    /// Whether a better way to the same node was found on the same level: then only that goes on.
-    fn is_beaten(&self, number: usize, last: usize) -> bool {
+    /// Whether a cheaper label for the same node exists among the first `last` labels.
+    fn is_dominated(&self, number: usize, last: usize) -> bool {
         let best = self.best[self.labels[number].node as usize].label as usize;
         best != number && best < last
     }
 
-    /// The directions that led to a label, the last one first.
-    fn way(&self, mut number: u32) -> Vec<u32> {
-        let mut way = Vec::new();
-        while let Some(label) = self.labels.get(number as usize).filter(|it| it.lane != NOWHERE) {
-            way.push(label.lane);
+    /// The directions of a label's path, in reverse order.
+    fn path(&self, mut number: u32) -> Vec<u32> {
+        let mut path = Vec::new();
+        while let Some(label) = self.labels.get(number as usize).filter(|it| it.direction != NONE) {
+            path.push(label.direction);
             number = label.from;
         }
-        way
+        path
     }
 }
 
-/// Both waves of the present search, and the best place where they have met.
+/// Both halves of the current search.
 #[derive(Debug)]
-pub(super) struct Waves {
+pub(super) struct Searches {
     search: u32,
-    ahead: Wave,
-    behind: Wave,
+    forward: HalfSearch,
+    backward: HalfSearch,
+    /// The cost of the best cycle so far, and its labels in the forward and the backward half.
     met: Option<(i128, u32, u32)>,
-    /// The direction that every cycle of the search begins with.
-    start: u32,
 }
 
-impl Waves {
-    /// For a graph of so many nodes.
-    pub fn new(nodes: usize) -> Waves {
-        Waves {
+impl Searches {
+    pub fn new(nodes: usize) -> Searches {
+        Searches {
             search: 0,
-            ahead: Wave::new(nodes),
-            behind: Wave::new(nodes),
+            forward: HalfSearch::new(nodes),
+            backward: HalfSearch::new(nodes),
             met: None,
-            start: NOWHERE,
         }
     }
 
-    /// Notes where the waves meet, if that closes a better cycle of enough hops.
-    fn meet(&mut self, node: u32, fewest: usize) {
-        let (ahead, behind) = (self.ahead.best[node as usize], self.behind.best[node as usize]);
-        if ahead.search != self.search || behind.search != self.search {
+    /// Records the cycle through `node`, if both halves have reached it and it is the best so far.
+    fn meet(&mut self, node: u32, fewest_hops: usize) {
+        let forward = self.forward.best[node as usize];
+        let backward = self.backward.best[node as usize];
+        if forward.search != self.search || backward.search != self.search {
             return;
         }
-        let hops = self.ahead.labels[ahead.label as usize].hops
-            + self.behind.labels[behind.label as usize].hops;
-        let cost = ahead.cost + behind.cost;
-        if hops as usize >= fewest && cost < self.met.map_or(0, |(least, _, _)| least) {
-            self.met = Some((cost, ahead.label, behind.label));
+        let hops = self.forward.labels[forward.label as usize].hops
+            + self.backward.labels[backward.label as usize].hops;
+        let cost = forward.cost + backward.cost;
+        if hops as usize >= fewest_hops && cost < self.met.map_or(0, |(least, _, _)| least) {
+            self.met = Some((cost, forward.label, backward.label));
         }
     }
 }
 
-impl Market<'_> {
-    /// A short cycle through `start` that gains, with no node twice. With `whole`, the answer that
-    /// there is none holds.
-    pub(super) fn cycle_from(&mut self, start: u32, scans: u64, whole: bool) -> Search {
-        let Lane { tail: home, head, .. } = self.lanes[start as usize];
+impl Planner<'_> {
+    /// Searches for a short simple cycle that begins with `start` and gains. Only an `exhaustive`
+    /// search can prove that there is none.
+    pub(super) fn cycle_from(&mut self, start: u32, scans: u64, exhaustive: bool) -> Outcome {
+        let Direction { tail: origin, head, .. } = self.directions[start as usize];
         let cost = self.cost(start);
-        if cost >= 0 || self.taken[home as usize] || self.taken[head as usize] {
-            return Search::Nothing;
+        if cost >= 0 || self.blocked[origin as usize] || self.blocked[head as usize] {
+            return Outcome::Nothing;
         }
-        self.waves.search += 1;
-        let search = self.waves.search;
-        let first = Label { node: head, cost, lane: start, from: NOWHERE, hops: 1 };
-        self.waves.ahead.restart(search, first);
-        let last = Label { node: home, cost: 0, lane: NOWHERE, from: NOWHERE, hops: 0 };
-        self.waves.behind.restart(search, last);
-        (self.waves.met, self.waves.start) = (None, start);
-        let most = self.scans.saturating_add(scans).min(self.caps.effort);
-        // What the wave ahead has gained at most pays for the wave behind: to be sure, that one
-        // starts when the other has gone half the way.
+
+        self.searches.search += 1;
+        let search = self.searches.search;
+        let first = Label { node: head, cost, direction: start, from: NONE, hops: 1 };
+        self.searches.forward.restart(search, first);
+        let last = Label { node: origin, cost: 0, direction: NONE, from: NONE, hops: 0 };
+        self.searches.backward.restart(search, last);
+        self.searches.met = None;
+
+        let scan_limit = self.scans.saturating_add(scans).min(self.caps.effort);
+        // The backward half is limited by the forward half's largest gain. An exhaustive search
+        // therefore completes the forward half first.
         let half = self.caps.max_hops / 2;
         for level in 1..self.caps.max_hops {
-            let [ahead, behind] = [&self.waves.ahead, &self.waves.behind].map(Wave::breadth);
-            let forward = match whole {
+            let [forward, backward] =
+                [&self.searches.forward, &self.searches.backward].map(HalfSearch::width);
+            let is_forward = match exhaustive {
                 true => level < half.max(2),
-                false => behind == 0 || (ahead > 0 && ahead <= behind),
+                false => backward == 0 || (forward > 0 && forward <= backward),
             };
-            if !self.advance(forward, most) {
-                return self.closed().map_or(Search::Unfinished, Search::Cycle);
+            if !self.advance(is_forward, scan_limit) {
+                return self.closed_cycle().map_or(Outcome::Unfinished, Outcome::Cycle);
             }
-            if let Some(cycle) = self.closed() {
-                return Search::Cycle(cycle);
+            if let Some(cycle) = self.closed_cycle() {
+                return Outcome::Cycle(cycle);
             }
         }
-        if whole { Search::Nothing } else { Search::Unfinished }
+        if exhaustive { Outcome::Nothing } else { Outcome::Unfinished }
     }
 
-    /// One level more of a wave; false if it may not look any further.
-    fn advance(&mut self, forward: bool, most: u64) -> bool {
-        let wave = if forward { &self.waves.ahead } else { &self.waves.behind };
-        let (first, last) = (wave.front, wave.labels.len());
-        let able = match forward {
+    /// Adds one level to one half. Returns false if the scan limit was reached.
+    fn advance(&mut self, is_forward: bool, scan_limit: u64) -> bool {
+        let half_search = if is_forward { &self.searches.forward } else { &self.searches.backward };
+        let first = half_search.level_start;
+        let last = half_search.labels.len();
+        let max_cost = match is_forward {
             true => 0,
-            false => -self.waves.ahead.labels.iter().map(|label| label.cost).min().unwrap_or(0),
+            false => {
+                -self.searches.forward.labels.iter().map(|label| label.cost).min().unwrap_or(0)
+            }
         };
         for from in first..last {
-            if self.scans >= most {
+            if self.scans >= scan_limit {
                 return false;
             }
-            self.expand(forward, from, last, able);
+            self.expand(is_forward, from, last, max_cost);
         }
-        if forward {
-            self.waves.ahead.front = last
+
+        if is_forward {
+            self.searches.forward.level_start = last
         } else {
-            self.waves.behind.front = last
+            self.searches.backward.level_start = last
         }
         true
     }
 
-    /// Reaches all places next to a label as long as the way there costs less than `able`.
-    fn expand(&mut self, forward: bool, from: usize, last: usize, able: i128) {
-        let (ways, starts) =
-            if forward { (&self.ways, &self.start) } else { (&self.entering, &self.entries) };
-        let wave = if forward { &self.waves.ahead } else { &self.waves.behind };
-        if wave.is_beaten(from, last) {
+    /// Extends the label `from` by each direction that keeps its cost below `max_cost`.
+    fn expand(&mut self, is_forward: bool, from: usize, last: usize, max_cost: i128) {
+        let (entries, starts) = if is_forward {
+            (&self.leaving, &self.leaving_starts)
+        } else {
+            (&self.entering, &self.entering_starts)
+        };
+        let half_search = if is_forward { &self.searches.forward } else { &self.searches.backward };
+        if half_search.is_dominated(from, last) {
             return;
         }
-        let here = wave.labels[from];
-        // Where this way closes a cycle by itself, and the hops that the other wave adds there.
-        let other = if forward { &self.waves.behind } else { &self.waves.ahead };
-        let Label { node: end_of_way, hops: rest, .. } = other.labels[0];
-        let (begin, end) = (starts[here.node as usize], starts[here.node as usize + 1]);
-        for &Way { cost, head: node, lane } in &ways[begin as usize..end as usize] {
+        let here = half_search.labels[from];
+
+        // A path that reaches the other half's first node closes a cycle by itself.
+        let other = if is_forward { &self.searches.backward } else { &self.searches.forward };
+        let Label { node: closing_node, hops: rest, .. } = other.labels[0];
+        let begin = starts[here.node as usize];
+        let end = starts[here.node as usize + 1];
+        for &Entry { cost, head: node, direction } in &entries[begin as usize..end as usize] {
             self.scans += 1;
             let cost = here.cost + cost;
-            if cost >= able {
-                // The others cost more.
+            if cost >= max_cost {
+                // The entries are sorted by cost.
                 break;
             }
             let hops = here.hops + 1;
-            // What closes too short a cycle must not hide the longer ones.
-            let short = node == end_of_way && ((hops + rest) as usize) < self.fewest_hops;
-            let follows = match (forward, here.lane) {
-                (true, before) => self.follows(before, lane),
-                (false, NOWHERE) => self.follows(lane, self.waves.start),
-                (false, after) => self.follows(lane, after),
-            };
-            if self.taken[node as usize] || short || !follows {
+            // A label that closes too short a cycle must not dominate longer paths.
+            let too_short = node == closing_node && ((hops + rest) as usize) < self.fewest_hops;
+            if self.blocked[node as usize] || too_short {
                 continue;
             }
-            let label = Label { node, cost, lane, from: from as u32, hops };
-            let wave = if forward { &mut self.waves.ahead } else { &mut self.waves.behind };
-            if wave.reach(self.waves.search, label).is_some() {
-                self.waves.meet(node, self.fewest_hops);
+            let label = Label { node, cost, direction, from: from as u32, hops };
+            let half_search =
+                if is_forward { &mut self.searches.forward } else { &mut self.searches.backward };
+            if half_search.insert(self.searches.search, label).is_some() {
+                self.searches.meet(node, self.fewest_hops);
             }
         }
     }
 
-    /// The cycle that the waves have closed.
-    fn closed(&self) -> Option<Vec<u32>> {
-        let (_, ahead, behind) = self.waves.met?;
-        let mut walk = self.waves.ahead.way(ahead);
+    /// The best simple cycle at the point where the two halves have met.
+    fn closed_cycle(&self) -> Option<Vec<u32>> {
+        let (_, forward, backward) = self.searches.met?;
+        let mut walk = self.searches.forward.path(forward);
         walk.reverse();
-        walk.extend(self.waves.behind.way(behind));
-        self.best_simple(&walk)
+        walk.extend(self.searches.backward.path(backward));
+        self.best_simple_cycle(&walk)
     }
 }

@@ -1,6 +1,5 @@
-//! How long a large node takes: 10,000 channels, 20 sections, 100,000 forwards, on one core.
-//!
-//! It must never time the drawing of the state.
+//! Times the evaluation of a large node on one core: 10,000 channels, 20 sections and 100,000
+//! forwards.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "../tests/suite/states.rs"]
@@ -15,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 const CHANNELS: usize = 10_000;
 const FORWARDS: usize = 100_000;
 
-/// Rules of charge-lnd's language alone, so that the original can run the same file.
+/// Rules in charge-lnd's dialect, so that charge-lnd can be timed on the same file.
 fn original_rules() -> String {
     let mut text = "[limits]\nmax_htlc_msat_ratio = 0.9\nmin_fee_ppm_delta = 20\n".to_owned();
     for number in 0..17 {
@@ -59,7 +58,7 @@ fn bench(criterion: &mut Criterion) {
     let original = compile(&original_rules());
     let superset = compile(include_str!("../examples/advanced.conf"));
     if let Ok(path) = std::env::var("DEBAL_FEES_BENCH_STATE") {
-        // The same node and rules for whoever wants to time something else on them.
+        // Export the node and the rules, to time another program on them.
         std::fs::write(&path, serde_json::to_string(&state).unwrap()).unwrap();
         std::fs::write(format!("{path}.conf"), original_rules()).unwrap();
     }

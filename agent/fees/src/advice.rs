@@ -1,31 +1,31 @@
-//! Advice from outside: whoever remembers a channel's past names its fee.
+//! The interface through which the rules ask a learner for a channel's fee rate.
 //!
-//! The rules say within which limits and how much must be known; the adviser answers. Rules stay
-//! pure: without an adviser `learning_enabled` changes nothing. An adviser must never be asked for
-//! a channel whose section does not set `learning_enabled`.
+//! The rules pass their limits and the minimum amount of data, and the adviser returns a rate. This
+//! keeps evaluation pure: without an adviser, `learning_enabled` has no effect. The adviser is
+//! asked only about channels whose section sets that key.
 
 use crate::learning_start::LearningStart;
 
-/// What the rules ask an adviser.
+/// A request for a channel's fee rate.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Ask {
+pub struct AdviceRequest {
     /// The channel.
     pub chan_id: u64,
-    /// The fee rate in force, ppm.
+    /// The current fee rate.
     pub present_ppm: u32,
     /// The lowest rate allowed, ppm.
     pub min_fee_ppm: u32,
     /// The highest rate allowed, ppm.
     pub max_fee_ppm: u32,
-    /// Hours in which the channel could forward before anything is advised.
-    pub least_hours: f64,
-    /// Forwards before anything is advised.
-    pub least_forwards: u32,
+    /// The minimum number of hours in which the channel could forward, before a rate is advised.
+    pub min_hours: f64,
+    /// The minimum number of forwards before a rate is advised.
+    pub min_forwards: u32,
     /// The channel's capacity, sat.
     pub capacity_sat: u64,
 }
 
-/// The settings of a learning section that an [`Ask`] does not carry.
+/// The settings of a learning section that an [`AdviceRequest`] does not carry.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SectionTerms {
     /// The rate that the strategy would set, if it has one of its own.
@@ -38,30 +38,30 @@ pub struct SectionTerms {
     pub(crate) trial_forwards: u32,
 }
 
-/// What an adviser answers.
+/// An adviser's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advice {
-    /// Too little is known: what the strategy says holds.
+    /// There is too little data, so the strategy's rate applies.
     Fallback {
-        /// Why, for people.
+        /// The reason, for the operator.
         why: String,
     },
-    /// This rate.
+    /// A rate that replaces the strategy's.
     Fee {
         /// The rate, ppm.
         fee_ppm: u32,
-        /// How it came about, for people.
+        /// How the rate was derived, for the operator.
         why: String,
     },
 }
 
-/// Whoever remembers channels' pasts.
+/// A source of fee rates that are based on the channels' history.
 pub trait Adviser {
-    /// The rate of a channel.
-    fn advise(&self, ask: &Ask) -> Advice;
+    /// Returns the advice for one channel.
+    fn advise(&self, request: &AdviceRequest) -> Advice;
 
-    /// The same, with further settings of the channel's section.
-    fn advise_section(&self, ask: &Ask, _terms: &SectionTerms) -> Advice {
-        self.advise(ask)
+    /// Like [`Self::advise`], with further settings of the channel's section.
+    fn advise_section(&self, request: &AdviceRequest, _terms: &SectionTerms) -> Advice {
+        self.advise(request)
     }
 }

@@ -1,9 +1,9 @@
-//! What a run against the recorded node would have done: the vectors' `expect` object.
+//! Simulates a run of charge-lnd against a recorded node. The result is the `expect` object of the
+//! test vectors.
 //!
-//! The node's own rules (what it refuses, what it keeps) live here and nowhere else. It must never
-//! change a decision.
+//! This is the only model of which updates a node rejects, and of its policy after those that it
+//! accepts. The simulation never changes a decision.
 
-use crate::ids::IdMap;
 use std::collections::BTreeMap;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -15,43 +15,44 @@ use crate::decision::{Decision, ErrorKind, PolicyUpdate, Status, Target, Warning
 use crate::evaluate::{Evaluation, evaluate_advised};
 use crate::fault::Fault;
 use crate::flags::Flags;
+use crate::ids::IdMap;
 use crate::learned::LearnedFees;
 use crate::names::Property;
 use crate::rules::{Options, Rules};
 use crate::state::{Channel, NodeState, Policy, Refusal};
 
-/// What a run would have done.
+/// The result of a simulated run.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Answer {
-    /// charge-lnd's exit code: 0 it ran, 1 it did not.
+    /// charge-lnd's exit code: 0 for success, 1 for a failure.
     pub exit_code: u8,
-    /// Why it did not run.
+    /// The reason for a failure.
     pub error: Option<RunError>,
-    /// What became of each channel, in the state's order.
-    #[serde(serialize_with = "by_id")]
+    /// The result for each channel, in the state's order.
+    #[serde(serialize_with = "serialize_by_id")]
     pub channels: Vec<ChannelAnswer>,
-    /// What the companion service was told, if there is one.
+    /// The changes sent to the circuit breaker, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub circuitbreaker: Option<BreakerChange>,
 }
 
-/// Why a run ended.
+/// The reason why a run failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RunError {
     /// There is no rule file.
     ConfigMissing,
-    /// The rule file cannot be read as one.
+    /// The rule file has a syntax error.
     ConfigSyntax,
-    /// The rule file has a value that nobody could use.
+    /// The rule file has a threshold that is not an integer.
     ConfigInvalid,
-    /// The companion service guards another node.
+    /// The circuit breaker belongs to another node.
     CircuitbreakerMismatch,
-    /// There is no companion service.
+    /// There is no circuit breaker.
     CircuitbreakerUnreachable,
 }
 
-/// What became of a channel.
+/// The result of a simulated run for one channel.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct ChannelAnswer {
     /// The channel.
@@ -62,26 +63,26 @@ pub struct ChannelAnswer {
     /// The section of the included file that applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inner_section: Option<String>,
-    /// The strategy in force.
+    /// The strategy that applied.
     pub strategy: Option<String>,
-    /// What failed.
+    /// The kind of error, if the channel was skipped.
     pub error: Option<ErrorKind>,
-    /// What was odd.
+    /// The warnings from evaluating the rules.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
-    /// What the rules ask for.
+    /// The values that the rules ask for.
     pub target: Option<Target>,
     /// The channel's policy afterwards.
     #[serde(flatten)]
     pub policy: Policy,
     /// The update that was sent.
     pub update: Option<PolicyUpdate>,
-    /// The switch that was sent last.
+    /// The last status change that was sent.
     pub status_action: Option<&'static str>,
-    /// How the node refused the update.
+    /// The way in which the node rejected the update.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejected: Option<Refusal>,
-    /// Why it did.
+    /// The reason for `rejected`.
     #[serde(skip)]
     pub rejected_why: Option<String>,
     /// Whether anything was sent.
@@ -90,7 +91,10 @@ pub struct ChannelAnswer {
     pub reported: bool,
 }
 
-fn by_id<S: Serializer>(channels: &[ChannelAnswer], serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_by_id<S: Serializer>(
+    channels: &[ChannelAnswer],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     let mut map = serializer.serialize_map(Some(channels.len()))?;
     for channel in channels {
         map.serialize_entry(&channel.chan_id.to_string(), channel)?;
@@ -98,19 +102,19 @@ fn by_id<S: Serializer>(channels: &[ChannelAnswer], serializer: S) -> Result<S::
     map.end()
 }
 
-/// A run: its answer and how it came about.
+/// A simulated run, with the rules and decisions behind its result.
 #[derive(Debug)]
 pub struct Run {
-    /// The answer.
+    /// The result.
     pub answer: Answer,
-    /// The rules and what they decided, if it came to that.
+    /// The compiled rules and their decisions; `None` if the run ended before the evaluation.
     pub decided: Option<(Rules, Evaluation)>,
-    /// The fault that refused the rule file.
+    /// The error for which the rule file was rejected.
     pub fault: Option<Fault>,
 }
 
-/// Runs a rule file against a recorded node, as charge-lnd with these flags would; without the
-/// defects that its users suffer from. No `config` means that the file does not exist.
+/// Runs a rule file against a recorded node, as charge-lnd would with these flags, apart from the
+/// intentional differences in `DESIGN.md`. `config` is `None` if the file does not exist.
 pub fn answer(
     config: Option<&str>,
     file: &str,
@@ -132,7 +136,7 @@ pub struct NodeHistory {
 }
 
 impl NodeHistory {
-    /// That of a recorded state.
+    /// The empty history, for a recorded state.
     pub const NONE: Self = Self { ids: IdMap::EMPTY, learned: None };
 }
 
@@ -146,19 +150,21 @@ pub fn answer_with_history(
     flags: &Flags,
     options: Options,
 ) -> Run {
-    let ended = |error: RunError, fault| {
-        let answer = Answer::ended(error, Vec::new(), state);
+    let failed_run = |error: RunError, fault| {
+        let answer = Answer::failed(error, Vec::new(), state);
         Run { answer, decided: None, fault }
     };
-    let Some(text) = config else { return ended(RunError::ConfigMissing, None) };
+
+    let Some(text) = config else { return failed_run(RunError::ConfigMissing, None) };
     let rules = match Rules::compile(text, file, read, options) {
         Ok(rules) => rules,
-        Err(fault) => return ended(RunError::ConfigSyntax, Some(fault)),
+        Err(fault) => return failed_run(RunError::ConfigSyntax, Some(fault)),
     };
     if flags.check {
-        let answer = Answer { error: None, exit_code: 0, ..Answer::ended_ok(state) };
+        let answer = Answer::succeeded(state);
         return Run { answer, decided: None, fault: None };
     }
+
     if flags.circuitbreaker.is_some() {
         let error = match &state.circuitbreaker {
             None => Some(RunError::CircuitbreakerUnreachable),
@@ -169,40 +175,48 @@ pub fn answer_with_history(
         };
         if let Some(error) = error {
             let channels = state.channels.iter().map(not_reached).collect();
-            let answer = Answer::ended(error, channels, state);
+            let answer = Answer::failed(error, channels, state);
             return Run { answer, decided: None, fault: None };
         }
     }
+
     rules.follow_splices(&history.ids);
     let adviser = history.learned.as_ref().map(|learned| learned as &dyn Adviser);
     let evaluation = evaluate_advised(&rules, state, adviser);
+
     let refused = evaluation.refused.first().cloned();
     let pairs = evaluation.decisions.iter().zip(&state.channels);
-    let channels: Vec<ChannelAnswer> =
-        pairs.map(|(decision, channel)| carried_out(decision, channel, state, flags)).collect();
-    let told = flags.circuitbreaker.is_some() && !flags.dry_run && refused.is_none();
-    let breaker = if told { evaluation.breaker.clone() } else { BreakerChange::default() };
-    let mut answer = Answer::ended_ok(state);
+    let channels: Vec<ChannelAnswer> = pairs
+        .map(|(decision, channel)| simulate_channel(decision, channel, state, flags))
+        .collect();
+
+    let updates_breaker = flags.circuitbreaker.is_some() && !flags.dry_run && refused.is_none();
+    let breaker =
+        if updates_breaker { evaluation.breaker.clone() } else { BreakerChange::default() };
+
+    let mut answer = Answer::succeeded(state);
     answer.channels = channels;
     answer.circuitbreaker = state.circuitbreaker.as_ref().map(|_| breaker);
     if refused.is_some() {
-        (answer.exit_code, answer.error) = (1, Some(RunError::ConfigInvalid));
+        answer.exit_code = 1;
+        answer.error = Some(RunError::ConfigInvalid);
         answer.channels.iter_mut().for_each(|channel| channel.reported = false);
     }
+
     Run { answer, decided: Some((rules, evaluation)), fault: refused }
 }
 
 impl Answer {
-    fn ended_ok(state: &NodeState) -> Answer {
+    fn succeeded(state: &NodeState) -> Answer {
         let breaker = state.circuitbreaker.as_ref().map(|_| BreakerChange::default());
         Answer { exit_code: 0, error: None, channels: Vec::new(), circuitbreaker: breaker }
     }
 
-    fn ended(error: RunError, channels: Vec<ChannelAnswer>, state: &NodeState) -> Answer {
-        Answer { exit_code: 1, error: Some(error), channels, ..Answer::ended_ok(state) }
+    fn failed(error: RunError, channels: Vec<ChannelAnswer>, state: &NodeState) -> Answer {
+        Answer { exit_code: 1, error: Some(error), channels, ..Answer::succeeded(state) }
     }
 
-    /// How many channels of the run could not be decided, by what failed.
+    /// Counts the skipped channels by the kind of their error.
     pub fn errors(&self) -> BTreeMap<&'static str, usize> {
         let mut errors = BTreeMap::new();
         for channel in &self.channels {
@@ -238,8 +252,8 @@ fn not_reached(channel: &Channel) -> ChannelAnswer {
     }
 }
 
-/// What the node makes of a decision.
-fn carried_out(
+/// Applies a decision to the recorded channel, as the node would.
+fn simulate_channel(
     decision: &Decision,
     channel: &Channel,
     state: &NodeState,
@@ -253,26 +267,28 @@ fn carried_out(
     answer.error = decision.error.as_ref().map(|error| error.kind);
     answer.warnings = decision.warnings.clone();
     answer.target = decision.target.clone();
-    let known = answer.error != Some(ErrorKind::NoChannelInfo) && decision.section.is_some();
-    answer.reported = known && (decision.is_change() || flags.verbose);
+    let is_known = answer.error != Some(ErrorKind::NoChannelInfo) && decision.section.is_some();
+    answer.reported = is_known && (decision.is_change() || flags.verbose);
     if flags.dry_run {
         return answer;
     }
+
     answer.changed = decision.is_change();
     if let Some(update) = &decision.update {
         let refused = would_refuse(update, channel, state);
         answer.rejected = refused.as_ref().map(|refused| refused.how);
         answer.rejected_why = refused.map(|refused| refused.why);
         if answer.rejected.is_none() {
-            keep(update, &mut answer.policy, state);
+            apply_update(update, &mut answer.policy, state);
         }
         answer.update = Some(update.clone());
     }
+
     if let Some(status) = decision.status {
         answer.policy.disabled = status == Status::Disable;
         answer.status_action = Some(match status {
             Status::Disable => "DISABLE",
-            // Asked again, the node decides by itself, and an active channel comes on.
+            // After a rejected ENABLE we send AUTO, with which the node enables an active channel.
             Status::Enable if channel.switches.reject_enable => "AUTO",
             Status::Enable => "ENABLE",
         });
@@ -280,33 +296,35 @@ fn carried_out(
     answer
 }
 
-/// How and why a node refuses an update.
-pub(crate) struct Refused {
+/// A node's rejection of an update.
+pub(crate) struct Rejection {
     pub how: Refusal,
-    /// The value that is to blame, if it is one.
+    /// The property that caused the rejection, if a single one did.
     pub property: Option<Property>,
     pub why: String,
 }
 
-/// How the node refuses an update, if it does.
+/// Returns the node's rejection of an update, or `None` if the node would accept it.
 pub(crate) fn would_refuse(
     update: &PolicyUpdate,
     channel: &Channel,
     state: &NodeState,
-) -> Option<Refused> {
+) -> Option<Rejection> {
     let node = &state.node;
     if let Some(how) = channel.switches.reject_update {
         let why = "the recorded node rejects all updates of this channel".to_owned();
-        return Some(Refused { how, property: None, why });
+        return Some(Rejection { how, property: None, why });
     }
+
     let refused =
-        |property, why| Some(Refused { how: Refusal::Rpc, property: Some(property), why });
-    let (least, most) = node.time_lock_delta_range;
+        |property, why| Some(Rejection { how: Refusal::Rpc, property: Some(property), why });
+    let (min_delta, max_delta) = node.time_lock_delta_range;
     let delta = update.time_lock_delta;
-    if !(i128::from(least)..=i128::from(most)).contains(&delta) {
-        let why = format!("time_lock_delta {delta} is outside {least} to {most}");
+    if !(i128::from(min_delta)..=i128::from(max_delta)).contains(&delta) {
+        let why = format!("time_lock_delta {delta} is outside {min_delta} to {max_delta}");
         return refused(Property::TimeLockDelta, why);
     }
+
     let inbound = [
         (Property::InboundBaseFee, update.inbound_base_fee_msat),
         (Property::InboundFee, update.inbound_fee_ppm),
@@ -318,46 +336,50 @@ pub(crate) fn would_refuse(
         let why = format!("{} {fee} is positive, which the node does not accept", property.name());
         return refused(property, why);
     }
+
     let fees = [(Property::Fee, update.fee_ppm), (Property::BaseFee, update.base_fee_msat)];
     if let Some((property, fee)) = fees.into_iter().find(|(_, fee)| *fee < 0) {
         return refused(property, format!("{} {fee} is negative", property.name()));
     }
+
     let current = &channel.local_policy;
-    let smallest = update.min_htlc_msat.unwrap_or(current.min_htlc_msat.into());
-    let largest = match update.max_htlc_msat {
-        // An announced limit rises with the minimum.
+    let min_htlc_msat = update.min_htlc_msat.unwrap_or(current.min_htlc_msat.into());
+    let max_htlc_msat = match update.max_htlc_msat {
+        // A maximum that we lowered for a depleted channel is raised along with the minimum.
         0 if crate::announced::is_marked(current.max_htlc_msat.unsigned_abs()) => {
             channel.local_constraints.max_pending_amt_msat.into()
         }
         0 => current.max_htlc_msat.into(),
-        largest => largest,
+        max_htlc_msat => max_htlc_msat,
     };
-    let (property, why) = if largest < 0 {
-        (Property::MaxHtlc, format!("max_htlc_msat {largest} is negative"))
+    let (property, why) = if max_htlc_msat < 0 {
+        (Property::MaxHtlc, format!("max_htlc_msat {max_htlc_msat} is negative"))
     } else {
-        let carries = "the channel's maximum HTLC";
-        (Property::MinHtlc, format!("min_htlc_msat {smallest} is above {largest}, {carries}"))
+        let reason = format!(
+            "min_htlc_msat {min_htlc_msat} is above {max_htlc_msat}, the channel's maximum HTLC"
+        );
+        (Property::MinHtlc, reason)
     };
     let how = Refusal::FailedUpdate;
-    (smallest > largest).then_some(Refused { how, property: Some(property), why })
+    (min_htlc_msat > max_htlc_msat).then_some(Rejection { how, property: Some(property), why })
 }
 
-/// The policy after an update that the node took.
-fn keep(update: &PolicyUpdate, policy: &mut Policy, state: &NodeState) {
-    let fit =
+/// Updates `policy` as a node does when it accepts the update.
+fn apply_update(update: &PolicyUpdate, policy: &mut Policy, state: &NodeState) {
+    let saturate =
         |value: i128| i64::try_from(value).unwrap_or(if value < 0 { i64::MIN } else { i64::MAX });
-    policy.base_fee_msat = fit(update.base_fee_msat);
-    policy.fee_ppm = fit(update.fee_ppm);
-    policy.time_lock_delta = fit(update.time_lock_delta);
+    policy.base_fee_msat = saturate(update.base_fee_msat);
+    policy.fee_ppm = saturate(update.fee_ppm);
+    policy.time_lock_delta = saturate(update.time_lock_delta);
     if state.node.supports_inbound_fees {
-        policy.inbound_base_fee_msat = fit(update.inbound_base_fee_msat);
-        policy.inbound_fee_ppm = fit(update.inbound_fee_ppm);
+        policy.inbound_base_fee_msat = saturate(update.inbound_base_fee_msat);
+        policy.inbound_fee_ppm = saturate(update.inbound_fee_ppm);
     }
-    if let Some(smallest) = update.min_htlc_msat {
-        policy.min_htlc_msat = fit(smallest);
+    if let Some(min_htlc_msat) = update.min_htlc_msat {
+        policy.min_htlc_msat = saturate(min_htlc_msat);
     }
     if update.max_htlc_msat != 0 {
-        policy.max_htlc_msat = fit(update.max_htlc_msat);
+        policy.max_htlc_msat = saturate(update.max_htlc_msat);
     }
 }
 

@@ -1,34 +1,38 @@
-//! Criteria: what a section asks of a channel before it applies.
+//! The criteria that a channel must meet for a section to apply: their table, and their parsing.
 //!
-//! The table below is the order in which criteria of one name space are judged; it is the
-//! original's, because a wrong value behind a criterion that fails is never looked at. A criterion
-//! that cannot be judged must never count as met or as failed: it is a fault, and the channel is
-//! left alone.
+//! Within a namespace, criteria are evaluated in the order of the table. That is charge-lnd's
+//! order, and it matters because an invalid value after an unmet criterion is never read. A
+//! criterion that cannot be evaluated is neither met nor unmet: it is an error, and the channel
+//! stays unchanged.
 
 mod judge;
 mod list;
 mod operand;
 
-pub(crate) use judge::{CONFIRMATION_TARGET, Have, LEVEL_SECONDS, Outcome, Subject, Unmet};
+pub(crate) use judge::{
+    Actual, ChannelContext, DEFAULT_ACTIVITY_PERIOD_S, DEFAULT_CONFIRMATION_TARGET, Outcome, Unmet,
+};
 pub use list::ReadFile;
 pub(crate) use list::file_name;
-pub(crate) use list::{Files, entries as list_entries};
-pub(crate) use operand::{Operand, items, no_channel_id, no_key, quoted_items};
+pub(crate) use list::{Files, list_entries};
+pub(crate) use operand::{
+    Operand, explain_invalid_channel_id, explain_invalid_key, items, quoted_items,
+};
 
 use crate::fault::{Fault, Place};
 use crate::ini::Entry;
 use crate::names::{Origin, nearest};
 
-/// A name space of criteria.
+/// The part of a criterion's key before the first dot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Space {
-    /// The channel.
+pub(crate) enum Namespace {
+    /// `chan.*`.
     Chan,
-    /// The peer.
+    /// `node.*`, which describes the peer.
     Node,
-    /// The chain.
+    /// `onchain.*`.
     Onchain,
-    /// One of the superset's.
+    /// Any of the namespaces that DEBAL adds.
     Superset,
 }
 
@@ -41,11 +45,11 @@ pub(crate) enum Bound {
     Max,
     /// Equal to the operand, or one of its entries.
     Is,
-    /// No comparison: it says how others are judged.
+    /// Not a comparison, but a parameter of other criteria, such as a period.
     Parameter,
 }
 
-/// What is compared.
+/// The value of a channel that a criterion compares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[rustfmt::skip]
 pub(crate) enum Quantity {
@@ -60,32 +64,29 @@ pub(crate) enum Quantity {
     Level, LevelPeriod, Flow, Revenue, Failed, Missed, Alternatives, FeeRatio, TimeOfDay, DayOfWeek,
 }
 
-/// A criterion that exists.
+/// A row of the table of criteria.
 #[derive(Debug)]
 pub(crate) struct Definition {
-    /// Its whole key; `*` stands for a window such as `7d`.
+    /// The whole key; `*` stands for a window such as `7d`.
     pub name: &'static str,
-    /// Its name space.
-    pub space: Space,
-    /// What must be known before it is judged; see `judge`.
+    pub namespace: Namespace,
+    /// Selects the preconditions that are checked first, in `ChannelContext::enter_stage`.
     pub stage: u8,
-    /// How it compares.
     pub bound: Bound,
-    /// What it compares.
     pub quantity: Quantity,
-    /// What its value must be.
+    /// The type of the criterion's value.
     pub kind: operand::Kind,
     /// Whether charge-lnd has it too.
     pub origin: Origin,
 }
 
 macro_rules! definitions {
-    ($($name:literal $space:ident $stage:literal $bound:ident $quantity:ident $kind:ident
+    ($($name:literal $namespace:ident $stage:literal $bound:ident $quantity:ident $kind:ident
         $origin:ident),* $(,)?) => {
-        /// All criteria, in the order of judging.
+        /// All criteria, in the order of evaluation.
         pub(crate) const DEFINITIONS: &[Definition] = &[$(Definition {
             name: $name,
-            space: Space::$space,
+            namespace: Namespace::$namespace,
             stage: $stage,
             bound: Bound::$bound,
             quantity: Quantity::$quantity,
@@ -178,13 +179,14 @@ definitions! {
 }
 
 impl Definition {
-    /// The definition of a whole key, and the seconds of its window if it has one.
+    /// Returns a key's index in [`DEFINITIONS`], and its window in seconds if it has one.
     pub fn of(key: &str) -> Option<(usize, Option<i128>)> {
         let found = DEFINITIONS.iter().position(|definition| definition.name == key);
         if let Some(found) = found {
             return Some((found, None));
         }
-        let (space, rest) = key.split_once('.')?;
+
+        let (namespace, rest) = key.split_once('.')?;
         let (window, bound) = rest.split_once('.')?;
         let seconds = match window.as_bytes() {
             [digits @ .., b'd' | b'h'] if digits.iter().all(u8::is_ascii_digit) => {
@@ -192,21 +194,22 @@ impl Definition {
             }
             _ => return None,
         };
+
         let found = DEFINITIONS.iter().position(|definition| {
             let mut parts = definition.name.split('.');
-            (parts.next(), parts.next(), parts.next()) == (Some(space), Some("*"), Some(bound))
+            (parts.next(), parts.next(), parts.next()) == (Some(namespace), Some("*"), Some(bound))
         })?;
         Some((found, Some(seconds)))
     }
 
-    /// Whether charge-lnd's check of names lets a key pass: it looks at two components only.
-    fn passes(key: &str) -> bool {
+    /// Whether charge-lnd accepts a key as known. Its check looks only at the first two components.
+    fn is_accepted_by_charge_lnd(key: &str) -> bool {
         let mut parts = key.split('.');
-        let two = (parts.next(), parts.next());
+        let prefix = (parts.next(), parts.next());
         DEFINITIONS.iter().filter(|definition| definition.origin == Origin::Original).any(
             |definition| {
                 let mut parts = definition.name.split('.');
-                (parts.next(), parts.next()) == two
+                (parts.next(), parts.next()) == prefix
             },
         )
     }
@@ -215,90 +218,89 @@ impl Definition {
 /// One criterion of a section.
 #[derive(Debug)]
 pub(crate) struct Criterion {
-    /// Which it is: a place in [`DEFINITIONS`].
-    pub number: usize,
-    /// The seconds it looks back, if its key says so.
+    /// The index in [`DEFINITIONS`].
+    pub definition_index: usize,
+    /// The window in seconds, for a key such as `flow.7d.min`.
     pub window: Option<i128>,
     /// The key as written.
     pub key: String,
-    /// The value with its references followed.
+    /// The value, with its references expanded.
     pub text: String,
-    /// A comment that was cut off the value.
+    /// The inline comment after the value.
     pub comment: Option<String>,
-    /// Where the value stands.
+    /// The position of the value.
     pub place: Place,
-    /// What it is compared with, or why it cannot be.
+    /// The parsed value.
     pub operand: Result<Operand, Fault>,
 }
 
-/// All criteria of one name space in a section.
+/// All criteria of one namespace in a section.
 #[derive(Debug)]
-pub(crate) struct Test {
-    /// The name space, if there is such a one.
-    pub space: Option<Space>,
-    /// Its name as written.
+pub(crate) struct CriteriaGroup {
+    /// `None` for an unknown namespace.
+    pub namespace: Option<Namespace>,
+    /// The namespace as written.
     pub name: String,
-    /// The first key in it.
+    /// The group's first entry, at which errors of the whole group are reported.
     pub first: Entry,
-    /// The first key that does not exist: the whole test cannot be judged.
+    /// The error for the first unknown key, which makes the whole group fail.
     pub unknown: Option<Fault>,
-    /// Its criteria in the order of judging.
+    /// In the order of evaluation.
     pub criteria: Vec<Criterion>,
 }
 
-/// Who judges what a key means.
+/// The set of keys that a rule file may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
-    /// charge-lnd alone: what it does not know is refused as it refuses it.
+    /// Only charge-lnd's keys. Others are rejected as charge-lnd rejects them.
     ChargeLnd,
-    /// The superset.
+    /// charge-lnd's keys and DEBAL's extensions.
     Debal,
 }
 
-/// What a criterion is.
 pub(crate) fn definition(criterion: &Criterion) -> Option<&'static Definition> {
-    DEFINITIONS.get(criterion.number)
+    DEFINITIONS.get(criterion.definition_index)
 }
 
-/// What a criterion compares.
 pub(crate) fn quantity(criterion: &Criterion) -> Option<Quantity> {
     definition(criterion).map(|definition| definition.quantity)
 }
 
-/// Sorts a section's criteria into tests, in the order in which their name spaces first appear.
-/// `value` gives a key's value with its references followed.
-pub(crate) fn tests<'a>(
+/// Groups a section's criteria by namespace, in the order in which the namespaces first appear.
+/// `value` returns an entry's value with its references expanded.
+pub(crate) fn group_criteria<'a>(
     entries: impl Iterator<Item = &'a Entry>,
     dialect: Dialect,
     value: &dyn Fn(&Entry) -> Result<String, Fault>,
     files: &mut Files<'_>,
-) -> Vec<Test> {
-    let mut tests: Vec<Test> = Vec::new();
+) -> Vec<CriteriaGroup> {
+    let mut groups: Vec<CriteriaGroup> = Vec::new();
     for entry in entries {
         let Some((name, _)) = entry.key.split_once('.') else { continue };
-        let known = tests.iter().position(|test| test.name == name);
-        let index = known.unwrap_or(tests.len());
+        let known = groups.iter().position(|group| group.name == name);
+        let index = known.unwrap_or(groups.len());
         if known.is_none() {
-            tests.push(Test {
-                space: space(name, dialect),
+            groups.push(CriteriaGroup {
+                namespace: namespace(name, dialect),
                 name: name.to_owned(),
                 first: entry.clone(),
                 unknown: None,
                 criteria: Vec::new(),
             });
         }
-        if let Some(test) = tests.get_mut(index) {
-            test.add(entry, dialect, value, files);
+        if let Some(group) = groups.get_mut(index) {
+            group.add(entry, dialect, value, files);
         }
     }
-    for test in &mut tests {
-        // Stable: two windows of one criterion stay in file order.
-        test.criteria.sort_by_key(|criterion| criterion.number);
+
+    for group in &mut groups {
+        // The sort is stable, so two windows of one criterion stay in file order.
+        group.criteria.sort_by_key(|criterion| criterion.definition_index);
     }
-    tests
+    groups
 }
 
-impl Test {
+impl CriteriaGroup {
     fn add(
         &mut self,
         entry: &Entry,
@@ -307,11 +309,12 @@ impl Test {
         files: &mut Files<'_>,
     ) {
         let definition = Definition::of(&entry.key);
-        let theirs = |number: usize| {
-            DEFINITIONS.get(number).is_some_and(|found| found.origin == Origin::Original)
+        let is_charge_lnd_key = |index: usize| {
+            DEFINITIONS.get(index).is_some_and(|found| found.origin == Origin::Original)
         };
+
         match definition {
-            Some((number, window)) if dialect == Dialect::Debal || theirs(number) => {
+            Some((index, window)) if dialect == Dialect::Debal || is_charge_lnd_key(index) => {
                 let text = if files.value_bytes > crate::limits::ALL_VALUES_MAX_BYTES {
                     let message = "the criteria expand to over 32 MiB; put long lists in files";
                     Err(Fault::new(&entry.place, message))
@@ -319,36 +322,47 @@ impl Test {
                     value(entry)
                 };
                 files.value_bytes += text.as_ref().map_or(0, String::len);
-                let kind = DEFINITIONS.get(number).map(|found| found.kind);
+
+                let kind = DEFINITIONS.get(index).map(|found| found.kind);
                 let operand = match (&text, kind) {
                     (Ok(text), Some(kind)) => Operand::read(kind, text, entry, files),
                     (Err(fault), _) => Err(fault.clone()),
                     (_, None) => Err(Fault::new(&entry.place, "unknown criterion")),
                 };
+
                 let text = text.unwrap_or_default();
                 let key = entry.key.clone();
                 let place = entry.value_place.clone();
-                let comment = entry.cuts.first().map(|cut| cut.text.clone());
-                let criterion = Criterion { number, window, key, text, comment, place, operand };
+                let comment = entry.comments.first().map(|cut| cut.text.clone());
+                let criterion = Criterion {
+                    definition_index: index,
+                    window,
+                    key,
+                    text,
+                    comment,
+                    place,
+                    operand,
+                };
                 self.criteria.push(criterion);
             }
-            _ if Definition::passes(&entry.key) => {} // read by nobody, as in the original
+            // charge-lnd accepts such a key, but never reads it.
+            _ if Definition::is_accepted_by_charge_lnd(&entry.key) => {}
             _ if self.unknown.is_none() => self.unknown = Some(unknown_key(entry)),
             _ => {}
         }
     }
 }
 
-/// The name space of a name. In a file that is charge-lnd's alone only its own exist.
-fn space(name: &str, dialect: Dialect) -> Option<Space> {
+/// Looks up a namespace among those that the dialect has.
+fn namespace(name: &str, dialect: Dialect) -> Option<Namespace> {
     let found = DEFINITIONS.iter().find(|definition| {
         definition.name.split('.').next() == Some(name)
-            && (dialect == Dialect::Debal || definition.space != Space::Superset)
+            && (dialect == Dialect::Debal || definition.namespace != Namespace::Superset)
     });
-    found.map(|definition| definition.space)
+    found.map(|definition| definition.namespace)
 }
 
-/// The fault of a key that is no criterion.
+/// The error for a key that is not a criterion in the file's dialect.
 pub(crate) fn unknown_key(entry: &Entry) -> Fault {
     if Definition::of(&entry.key).is_some() {
         let message = format!(
@@ -358,13 +372,14 @@ pub(crate) fn unknown_key(entry: &Entry) -> Fault {
         );
         return Fault::new(&entry.place, message);
     }
-    let near = meant(&entry.key);
-    let old = OLD_NAMES.iter().any(|(old, _)| *old == entry.key);
-    let why = if old { ", although charge-lnd's first README lists it" } else { "" };
+
+    let near = suggest(&entry.key);
+    let is_old_name = OLD_NAMES.iter().any(|(old_name, _)| *old_name == entry.key);
+    let why = if is_old_name { ", although charge-lnd's first README lists it" } else { "" };
     Fault::new(&entry.place, format!("{} is not a criterion{why}", entry.key)).near(near)
 }
 
-/// What criteria were called elsewhere: in charge-lnd's first README, in lnflow.
+/// Names from charge-lnd's first README and from lnflow, with their equivalents here.
 const OLD_NAMES: [(&str, &str); 4] = [
     ("node.min_sats", "node.min_capacity"),
     ("node.max_sats", "node.max_capacity"),
@@ -372,31 +387,39 @@ const OLD_NAMES: [(&str, &str); 4] = [
     ("day_of_week", "time.day_of_week"),
 ];
 
-/// The key that was probably meant by one that does not exist: the same word in its right name
-/// space, or else the one that is most like it.
-pub(crate) fn meant(key: &str) -> Option<String> {
-    if let Some((_, name)) = OLD_NAMES.iter().find(|(old, _)| *old == key) {
+/// Suggests a replacement for an unknown key: the same word in the correct namespace, or else the
+/// most similar key.
+pub(crate) fn suggest(key: &str) -> Option<String> {
+    if let Some((_, name)) = OLD_NAMES.iter().find(|(old_name, _)| *old_name == key) {
         return Some((*name).to_owned());
     }
+
     let word = key.split_once('.').map_or(key, |(_, word)| word);
     let criteria = || DEFINITIONS.iter().map(|definition| definition.name);
-    let behind = |name: &'static str| name.split_once('.').map_or(name, |(_, word)| word);
-    let same: Vec<&str> = criteria().filter(|name| behind(name) == word).take(2).collect();
-    if !same.is_empty() {
-        return Some(same.join(" or "));
+    let without_namespace =
+        |name: &'static str| name.split_once('.').map_or(name, |(_, word)| word);
+    let same_word: Vec<&str> =
+        criteria().filter(|name| without_namespace(name) == word).take(2).collect();
+    if !same_word.is_empty() {
+        return Some(same_word.join(" or "));
     }
+
     if crate::names::is_setting(word) {
         return Some(word.to_owned());
     }
+
     let properties = crate::names::setting_keys();
     let whole = nearest(key, criteria().chain(properties));
-    // Without its name space a word is compared with words; within one, a part of a name will do.
-    let space = key.split_once('.').map(|(space, _)| space);
-    let within = |name: &&str| {
-        space.is_some_and(|space| name.starts_with(space) && name.ends_with(&format!("_{word}")))
+    // If no whole key is similar, try the end of a key in the same namespace, such as `ratio` for
+    // `min_ratio`, and then the words without their namespaces.
+    let namespace = key.split_once('.').map(|(namespace, _)| namespace);
+    let ends_with_word = |name: &&str| {
+        namespace.is_some_and(|namespace| {
+            name.starts_with(namespace) && name.ends_with(&format!("_{word}"))
+        })
     };
-    whole.or_else(|| criteria().find(within).map(str::to_owned)).or_else(|| {
-        let near = nearest(word, criteria().map(behind))?;
-        criteria().find(|name| behind(name) == near).map(str::to_owned)
+    whole.or_else(|| criteria().find(ends_with_word).map(str::to_owned)).or_else(|| {
+        let near = nearest(word, criteria().map(without_namespace))?;
+        criteria().find(|name| without_namespace(name) == near).map(str::to_owned)
     })
 }

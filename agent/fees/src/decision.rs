@@ -1,16 +1,16 @@
-//! Decisions: what is to become of a channel, and why, as data.
+//! The result of evaluating the rules for one channel, with its reasons.
 //!
-//! A decision must never be applied here: it says what should be sent, and somebody else sends it.
+//! A decision is only data. `debal-fees-manager` sends it to the node.
 
 use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::breaker::Wish;
+use crate::breaker::RequestedLimit;
 use crate::fault::Fault;
-use crate::select::Trail;
+use crate::select::Trace;
 
-/// What the rules decide for one channel.
+/// The rules' decision for one channel.
 #[derive(Debug, Clone)]
 pub struct Decision {
     /// The channel.
@@ -19,47 +19,47 @@ pub struct Decision {
     pub section: Option<Arc<str>>,
     /// The section of the included rule file that applies.
     pub inner_section: Option<Arc<str>>,
-    /// The strategy in force.
+    /// The strategy that applies.
     pub strategy: Option<Arc<str>>,
-    /// Why the channel is left alone, if something is wrong.
+    /// The error for which the channel stays unchanged.
     pub error: Option<ChannelError>,
-    /// What was odd on the way.
+    /// Problems in the rules that the evaluation came across.
     pub warnings: Vec<Warning>,
-    /// What the rules ask for; nothing where no section applies.
+    /// The values that the rules ask for; `None` if no section applies.
     pub target: Option<Target>,
     /// The policy update to send.
     pub update: Option<PolicyUpdate>,
-    /// The switch to send.
+    /// The status change to send.
     pub status: Option<Status>,
-    /// How the strategy came to its result.
+    /// The strategy's reasoning, for the operator.
     pub notes: Vec<String>,
-    /// What the rules ask for and this node does not have; the rest of the decision stands.
+    /// The requested settings that this node does not support. The rest of the decision applies.
     pub unsupported: Vec<String>,
-    /// How the change is to be watched.
+    /// The settings for learning and automatic rollback.
     pub safety: Safety,
-    /// The rate is an adviser's, not the strategy's.
+    /// Whether the rate comes from the adviser instead of the strategy.
     pub learned: bool,
     pub(crate) rollback: RollbackKeys,
-    pub(crate) breaker: Option<Wish>,
-    pub(crate) trail: Trail,
+    pub(crate) breaker: Option<RequestedLimit>,
+    pub(crate) trace: Trace,
 }
 
-/// Why a channel is left alone.
+/// An error that leaves a channel unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChannelError {
-    /// What failed.
+    /// The step that failed.
     pub kind: ErrorKind,
-    /// Where and how.
+    /// The position in the rules, and the message.
     pub fault: Fault,
 }
 
-/// What failed for a channel.
+/// The step that failed for a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorKind {
-    /// A criterion could not be judged.
+    /// A criterion could not be evaluated.
     Criteria,
-    /// The strategy could not be carried out.
+    /// The strategy failed.
     Strategy,
     /// The graph does not know the channel.
     NoChannelInfo,
@@ -67,19 +67,19 @@ pub enum ErrorKind {
     NotReached,
 }
 
-/// What was odd on the way to a decision.
+/// A problem in the rules that the evaluation of a channel came across.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Warning {
-    /// A section asks for something in a name space that does not exist.
+    /// A section has a criterion in an unknown namespace.
     UnknownNamespace,
     /// The strategy does not exist.
     UnknownStrategy,
-    /// A list file has an entry that is none.
+    /// A list file has an invalid entry.
     IgnoredListEntry,
 }
 
-/// What the rules ask for; nothing in a member means "as it is".
+/// The policy that the rules ask for. A field that is `None` keeps its current value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Target {
     /// Fee per forward, msat.
@@ -96,11 +96,11 @@ pub struct Target {
     pub min_htlc_msat: Option<i128>,
     /// Largest HTLC, msat.
     pub max_htlc_msat: Option<i128>,
-    /// Whether the channel is switched off.
+    /// Whether the channel is disabled.
     pub disabled: Option<bool>,
 }
 
-/// A policy update: all its members are sent together.
+/// A policy update. All its fields are sent together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PolicyUpdate {
     /// Fee per forward, msat.
@@ -113,30 +113,30 @@ pub struct PolicyUpdate {
     pub inbound_fee_ppm: i128,
     /// Time lock delta, blocks.
     pub time_lock_delta: i128,
-    /// Smallest HTLC, msat; nothing leaves it unspecified.
+    /// Smallest HTLC, msat; `None` leaves it unchanged.
     pub min_htlc_msat: Option<i128>,
     /// Largest HTLC, msat; 0 leaves it as it is.
     pub max_htlc_msat: i128,
 }
 
-/// A switch to send.
+/// A change of a channel's status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Status {
-    /// On; a node that refuses it is asked for AUTO.
+    /// Enables the channel. If the node rejects that, AUTO is sent instead.
     Enable,
-    /// Off.
+    /// Disables the channel.
     Disable,
 }
 
-/// How a change is to be watched.
+/// A channel's settings for learning and automatic rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Safety {
     /// Whether other fees may be tried to learn from.
     pub learning_enabled: bool,
-    /// Whether a change that costs revenue is taken back by itself.
+    /// Whether a change that loses revenue is reverted automatically.
     pub enable_auto_rollback: bool,
-    /// The share of revenue that may be lost before it is taken back, 0 to 1.
+    /// The share of revenue that may be lost before a change is reverted, from 0 to 1.
     pub rollback_threshold: f64,
 }
 
@@ -169,14 +169,21 @@ impl Decision {
         self.update.is_some() || self.status.is_some()
     }
 
-    /// A decision about a channel that was not looked at.
+    /// The decision for a channel that was not evaluated, because the run ended before it.
     pub(crate) fn not_reached(chan_id: u64, fault: Fault) -> Decision {
         let mut decision = Decision::untouched(chan_id);
         decision.error = Some(ChannelError { kind: ErrorKind::NotReached, fault });
         decision
     }
 
-    /// A decision to leave a channel alone.
+    /// Removes everything that would be sent to the node or the circuit breaker.
+    pub(crate) fn clear_changes(&mut self) {
+        self.update = None;
+        self.status = None;
+        self.breaker = None;
+    }
+
+    /// A decision that leaves a channel unchanged.
     pub(crate) fn untouched(chan_id: u64) -> Decision {
         Decision {
             chan_id,
@@ -194,7 +201,7 @@ impl Decision {
             learned: false,
             rollback: RollbackKeys::default(),
             breaker: None,
-            trail: Trail::default(),
+            trace: Trace::default(),
         }
     }
 }

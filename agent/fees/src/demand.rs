@@ -1,4 +1,4 @@
-//! The demand model's view of a node's state.
+//! Converts a [`NodeState`] into the inputs of the demand model.
 
 use crate::learn::DAY_S;
 use crate::learn::span;
@@ -7,7 +7,8 @@ use crate::state::{Channel, Node, NodeState};
 
 const BLOCK_S: i64 = 600;
 
-/// A channel that was opened in `block`, on a node whose forwards are known from `known_from_s` on.
+/// The model's state of a channel that opened in `block`. The node's forwards are known from
+/// `known_from_s` on, so the channel counts as no older than that.
 #[must_use]
 pub fn channel_state(
     node: &Node,
@@ -17,6 +18,7 @@ pub fn channel_state(
 ) -> ChannelState {
     // An alias has a made-up height, far above the chain's.
     let age_s = (node.block_height.saturating_sub(block).max(0) + 1).saturating_mul(BLOCK_S);
+
     let mut state = ChannelState::new(
         channel.chan_id,
         channel.funds.capacity.max(0).unsigned_abs(),
@@ -49,8 +51,10 @@ pub fn record_forward(history: &mut RecordedHistory, forward: &crate::state::For
     let at_s = forward.timestamp;
     let difference_msat = msat(forward.amt_in_sat.saturating_sub(forward.amt_out_sat));
     let fee_msat = forward.fee_msat.map_or(difference_msat, |fee| fee.max(0).unsigned_abs());
+
     let sale = span::Forward { at_s, amount_msat: msat(forward.amt_out_sat), fee_msat };
     history.channels.entry(forward.chan_id_out).or_default().outgoing.push(sale);
+
     let arrival = Transfer { at_s, amount_msat: msat(forward.amt_in_sat) };
     history.channels.entry(forward.chan_id_in).or_default().incoming.push(arrival);
 }
@@ -64,6 +68,7 @@ pub fn estimate(state: &NodeState, days: u32) -> NodeDemand {
     let mut forwards: Vec<_> = node.forwards.iter().collect();
     forwards.sort_by_key(|forward| forward.timestamp);
     forwards.into_iter().for_each(|forward| record_forward(&mut history, forward));
+
     let channel_state = |channel| channel_state(node, channel, channel.opening_block(), from_s);
     let channels: Vec<ChannelState> = state.channels.iter().map(channel_state).collect();
     let Ok(demand) = DemandModel::new(days).estimate(&channels, &history, node.now);

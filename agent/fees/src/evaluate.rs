@@ -1,31 +1,31 @@
-//! Evaluation: rules and a state in, one decision for each channel out.
+//! Evaluates compiled rules against a node's state, and returns one decision per channel.
 //!
-//! It must never depend on anything but its arguments: the same rules and state give the same
-//! decisions, in the state's order.
+//! Evaluation is a pure function: the same rules and state give the same decisions, in the state's
+//! order.
 
 use std::sync::Arc;
 
 use crate::advice::Adviser;
 use crate::breaker::{self, BreakerChange};
-use crate::change::{Thresholds, changes, drop_lacking};
-use crate::criteria::Subject;
+use crate::change::{Thresholds, changes, drop_unsupported};
+use crate::criteria::ChannelContext;
 use crate::decision::{ChannelError, Decision, ErrorKind, Target, Warning};
 use crate::facts::Facts;
 use crate::fault::Fault;
 use crate::names::{Property, Strategy};
-use crate::rules::{Named, Rules, Section};
-use crate::select::{Collected, Selection, Trail, select, warn};
+use crate::rules::{NamedStrategy, Rules, Section};
+use crate::select::{Selection, Settings, select, warn};
 use crate::state::{Channel, NodeState};
-use crate::strategy::{Proposal, Work};
+use crate::strategy::{Proposal, StrategyContext};
 
-/// What the rules decide for a whole node.
+/// The rules' decisions for a whole node.
 #[derive(Debug, Clone)]
 pub struct Evaluation {
     /// One decision for each channel, in the state's order.
     pub decisions: Vec<Decision>,
-    /// What is to be sent to the companion service.
+    /// The changes to send to the circuit breaker.
     pub breaker: BreakerChange,
-    /// Faults for which nothing may be sent; then no decision has a change.
+    /// The errors that reject the whole file. If there is one, no decision has a change.
     pub refused: Vec<Fault>,
 }
 
@@ -45,8 +45,7 @@ pub fn evaluate(rules: &Rules, state: &NodeState) -> Evaluation {
     evaluate_advised(rules, state, None)
 }
 
-/// Decides for every channel of a state; where a section sets `learning_enabled`, the adviser names
-/// the rate.
+/// Like [`evaluate`], but the adviser supplies the rate where a section sets `learning_enabled`.
 pub fn evaluate_advised(
     rules: &Rules,
     state: &NodeState,
@@ -56,6 +55,7 @@ pub fn evaluate_advised(
     let refused = !rules.refusals().is_empty();
     let mut decisions = Vec::with_capacity(state.channels.len());
     let mut stopped: Option<Fault> = None;
+
     for channel in &state.channels {
         if let Some(fault) = &stopped {
             decisions.push(Decision::not_reached(channel.chan_id, fault.clone()));
@@ -64,24 +64,25 @@ pub fn evaluate_advised(
         let mut decision = decide(rules, &facts, channel, adviser);
         if refused {
             // Nothing is sent; the first channel that would use the wrong value ends the run.
-            (decision.update, decision.status, decision.breaker) = (None, None, None);
+            decision.clear_changes();
             stopped = threshold_fault(rules, &decision);
         }
         decisions.push(decision);
     }
-    let wishes = decisions.iter().zip(&state.channels).filter_map(|(decision, channel)| {
+
+    let requests = decisions.iter().zip(&state.channels).filter_map(|(decision, channel)| {
         Some((channel.remote_pubkey.as_str(), decision.breaker?))
     });
     let breaker = state.circuitbreaker.as_ref();
-    let breaker = breaker.map(|service| breaker::changes(wishes, service)).unwrap_or_default();
+    let breaker = breaker.map(|service| breaker::changes(requests, service)).unwrap_or_default();
     Evaluation { decisions, breaker, refused: rules.refusals().to_vec() }
 }
 
-/// The threshold that is no integer and that a decision would need.
+/// The error of an invalid threshold that applies to this decision's channel.
 fn threshold_fault(rules: &Rules, decision: &Decision) -> Option<Fault> {
-    decision.trail.chosen?;
-    let collected = Collected { rules, origins: decision.trail.origins };
-    let read = |property| collected.integer(property).err();
+    decision.trace.chosen?;
+    let settings = Settings { rules, origins: decision.trace.origins };
+    let read = |property| settings.integer(property).err();
     read(Property::MinFeeDelta).or_else(|| read(Property::MinInboundFeeDelta))
 }
 
@@ -93,24 +94,29 @@ pub(crate) fn decide(
     adviser: Option<&dyn Adviser>,
 ) -> Decision {
     let splices = rules.splices();
-    let subject = Subject::new(facts, channel, &splices);
+    let subject = ChannelContext::new(facts, channel, &splices);
     let mut decision = Decision::untouched(channel.chan_id);
+
     let selection = select(rules, &subject, &mut decision.warnings);
-    let Selection { chosen, collected, trail, failure } = selection;
-    decision.trail = trail;
+    let Selection { chosen, settings, trace, failure } = selection;
+    decision.trace = trace;
     if let Some(fault) = failure {
         decision.error = Some(ChannelError { kind: ErrorKind::Criteria, fault });
         return decision;
     }
+
     let Some((index, Some(named))) = chosen else { return decision };
     let Some(section) = rules.section(index) else { return decision };
     decision.section = Some(Arc::clone(&section.name));
     decision.strategy = Some(Arc::clone(&named.name));
-    let work = Work { collected, subject: &subject, place: &section.place };
-    let proposal = work.carry_out(&named, &mut decision);
-    match proposal.and_then(|proposal| advised(&work, &named, adviser, proposal, &mut decision)) {
+
+    let context = StrategyContext { settings, subject: &subject, place: &section.place };
+    let proposal = context.run(&named, &mut decision);
+    match proposal
+        .and_then(|proposal| apply_advice(&context, &named, adviser, proposal, &mut decision))
+    {
         Ok(proposal) => {
-            if let Err(fault) = settle(&work, proposal, section, &mut decision) {
+            if let Err(fault) = complete_decision(&context, proposal, section, &mut decision) {
                 fail(&mut decision, ErrorKind::Strategy, fault);
             }
         }
@@ -119,45 +125,48 @@ pub(crate) fn decide(
     rules.unless_held(channel, decision)
 }
 
-/// Lets the adviser name the rate, where the section allows it.
-fn advised(
-    work: &Work<'_>,
-    named: &Named,
+/// Replaces the proposal's rate with the adviser's, if the section enables learning.
+fn apply_advice(
+    context: &StrategyContext<'_>,
+    named: &NamedStrategy,
     adviser: Option<&dyn Adviser>,
     mut proposal: Proposal,
     decision: &mut Decision,
 ) -> Result<Proposal, Fault> {
-    let strategy = named.strategy.filter(|_| work.learns());
+    let strategy = named.strategy.filter(|_| context.learns());
     if let (Some(strategy), Some(adviser)) = (strategy, adviser) {
-        decision.learned = work.take_advice(strategy, adviser, &mut proposal)?;
+        decision.learned = context.take_advice(strategy, adviser, &mut proposal)?;
     }
     Ok(proposal)
 }
 
-/// Leaves a channel as it is because of a fault.
+/// Records an error, and leaves the channel unchanged.
 fn fail(decision: &mut Decision, kind: ErrorKind, fault: Fault) {
     decision.target = Some(Target::default());
-    (decision.update, decision.status, decision.breaker) = (None, None, None);
+    decision.clear_changes();
     decision.error = Some(ChannelError { kind, fault });
 }
 
-/// Turns a proposal into what is sent.
-fn settle(
-    work: &Work<'_>,
+/// Completes the decision with the update and the status change that a proposal requires.
+fn complete_decision(
+    context: &StrategyContext<'_>,
     proposal: Proposal,
     section: &Section,
     decision: &mut Decision,
 ) -> Result<(), Fault> {
-    let channel = work.subject.channel;
-    let configured = work.collected.get(Property::MinFeeDelta).and_then(|s| s.integer);
+    let channel = context.subject.channel;
+    let configured =
+        context.settings.get(Property::MinFeeDelta).and_then(|setting| setting.integer);
     let fee_delta = proposal.fee_delta.or(configured).unwrap_or(0);
-    let inbound = work.collected.get(Property::MinInboundFeeDelta).and_then(|s| s.integer);
+    let inbound =
+        context.settings.get(Property::MinInboundFeeDelta).and_then(|setting| setting.integer);
     let thresholds = Thresholds {
         fee_delta: if proposal.is_fee_due { 0 } else { fee_delta },
         inbound_fee_delta: inbound.unwrap_or(fee_delta),
     };
-    decision.rollback = proposal.rollback.or(work.rollback_keys()?);
-    decision.safety = work.safety(decision.rollback);
+
+    decision.rollback = proposal.rollback.or(context.rollback_keys()?);
+    decision.safety = context.safety(decision.rollback);
     decision.breaker = proposal.breaker;
     decision.notes = proposal.notes;
     let mut target = proposal.target;
@@ -168,74 +177,88 @@ fn settle(
         decision.target = Some(target);
         return Ok(());
     }
+
     let level = proposal.inbound_level_ppm;
-    let level = drop_lacking(work.subject.facts, channel, &mut target, level, decision);
+    let level = drop_unsupported(context.subject.facts, channel, &mut target, level, decision);
     (decision.update, decision.status) =
-        changes(work.subject.facts, channel, &mut target, level, thresholds);
+        changes(context.subject.facts, channel, &mut target, level, thresholds);
     decision.target = Some(target);
     Ok(())
 }
 
-impl Work<'_> {
-    /// Carries out the strategy of the section that applies, included files and all.
-    fn carry_out(&self, named: &Named, decision: &mut Decision) -> Result<Proposal, Fault> {
-        let strategy = known(named, self, &mut decision.warnings)?;
+impl StrategyContext<'_> {
+    /// Runs the strategy of the section that applies, and follows `use_config` into included files.
+    fn run(&self, named: &NamedStrategy, decision: &mut Decision) -> Result<Proposal, Fault> {
+        let strategy = resolve_strategy(named, self, &mut decision.warnings)?;
         if strategy != Strategy::UseConfig {
             return self.propose(strategy);
         }
-        let (source, inner) = included(&self.collected, self)?;
-        let Selection { chosen, collected, trail, failure } =
+
+        let (source, inner) = included_rules(&self.settings, self)?;
+        let Selection { chosen, settings, trace, failure } =
             select(inner, self.subject, &mut decision.warnings);
-        let way: &mut Option<(usize, Box<Trail>)> = &mut decision.trail.inner;
-        *way = Some((source, Box::new(trail)));
+        decision.trace.inner = Some((source, Box::new(trace)));
         if let Some(fault) = failure {
             return Err(fault);
         }
         let Some((index, Some(named))) = chosen else {
-            // No match inside: the fees stay, the outer limits hold.
+            // No inner section matches: the fees stay unchanged, and the outer limits apply.
             return self.propose(Strategy::UseConfig);
         };
+
         let Some(section) = inner.section(index) else { return Ok(Proposal::default()) };
-        let nested = Work { collected, subject: self.subject, place: &section.place };
-        let mut below = Decision::untouched(decision.chan_id);
-        let outcome = nested.carry_out(&named, &mut below);
+        let nested = StrategyContext { settings, subject: self.subject, place: &section.place };
+        let mut inner_decision = Decision::untouched(decision.chan_id);
+        let outcome = nested.run(&named, &mut inner_decision);
+
         decision.inner_section = Some(Arc::clone(&section.name));
-        decision.strategy = Some(below.strategy.unwrap_or_else(|| Arc::clone(&named.name)));
-        for warning in below.warnings {
+        decision.strategy =
+            Some(inner_decision.strategy.unwrap_or_else(|| Arc::clone(&named.name)));
+        for warning in inner_decision.warnings {
             warn(&mut decision.warnings, warning);
         }
-        if let Some((_, way)) = &mut decision.trail.inner {
-            way.inner = below.trail.inner;
+        if let Some((_, inner_trace)) = &mut decision.trace.inner {
+            inner_trace.inner = inner_decision.trace.inner;
         }
+
         let mut proposal = outcome?;
         proposal.rollback = proposal.rollback.or(nested.rollback_keys()?);
         if proposal.fee_delta.is_none() {
-            proposal.fee_delta = nested.collected.integer(Property::MinFeeDelta)?;
+            proposal.fee_delta = nested.settings.integer(Property::MinFeeDelta)?;
         }
-        // The inner threshold overrides the outer one, except for the original's "not set".
+        // The inner threshold overrides the outer one, except for -1, charge-lnd's "not set".
         proposal.fee_delta = proposal.fee_delta.filter(|delta| *delta != -1);
         Ok(proposal)
     }
 }
 
-/// The strategy of a name.
-fn known(named: &Named, work: &Work<'_>, warnings: &mut Vec<Warning>) -> Result<Strategy, Fault> {
+/// Resolves a strategy's name. An unknown name is both a warning and an error.
+fn resolve_strategy(
+    named: &NamedStrategy,
+    context: &StrategyContext<'_>,
+    warnings: &mut Vec<Warning>,
+) -> Result<Strategy, Fault> {
     named.strategy.ok_or_else(|| {
         warn(warnings, Warning::UnknownStrategy);
         let names = Strategy::ALL.iter().map(|strategy| strategy.name());
-        let place = work.collected.get(Property::Strategy).map(|setting| &setting.place);
+        let place = context.settings.get(Property::Strategy).map(|setting| &setting.place);
         let message = format!("unknown strategy '{}'", named.name);
-        Fault::new(place.unwrap_or(work.place), message)
+        Fault::new(place.unwrap_or(context.place), message)
             .near(crate::names::nearest(&named.name, names))
     })
 }
 
-/// The rule file that `config_file` names, and the section that names it.
-fn included<'a>(collected: &Collected<'a>, work: &Work<'_>) -> Result<(usize, &'a Rules), Fault> {
-    let source = collected.origins.of(Property::ConfigFile);
-    let section = source.and_then(|index| Some((index, collected.rules.section(index)?)));
-    let Some((index, Some(rules))) = section.map(|(index, s)| (index, s.included.as_ref())) else {
-        return Err(Fault::new(work.place, "strategy use_config needs config_file"));
+/// Returns the index of the section that sets `config_file`, and the rules of that file.
+fn included_rules<'a>(
+    settings: &Settings<'a>,
+    context: &StrategyContext<'_>,
+) -> Result<(usize, &'a Rules), Fault> {
+    let source = settings.origins.of(Property::ConfigFile);
+    let section = source.and_then(|index| Some((index, settings.rules.section(index)?)));
+    let Some((index, Some(rules))) =
+        section.map(|(index, section)| (index, section.included.as_ref()))
+    else {
+        return Err(Fault::new(context.place, "strategy use_config needs config_file"));
     };
     match rules {
         Ok(rules) => match rules.refusals().first() {

@@ -1,45 +1,47 @@
-//! A decision in words: which section, why not the others, where each setting comes from.
+//! Explains a decision: which section applied, why the others did not, and where each setting comes
+//! from.
 //!
-//! It must never judge again: it reads the way that the decision took.
+//! The explanation is built from the decision's trace. Nothing is evaluated again, so the two
+//! cannot disagree.
 
 use serde::Serialize;
 
-use crate::criteria::{DEFINITIONS, Have, Unmet};
+use crate::criteria::{Actual, DEFINITIONS, Unmet};
 use crate::decision::Decision;
 use crate::learning_start::LearningStart;
 use crate::names::Property;
 use crate::rules::{Rules, Section};
-use crate::select::{Trail, Verdict};
+use crate::select::{Trace, Verdict};
 
-/// A decision in words.
+/// The explanation of one decision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Explanation {
-    /// What happened at each section, in the order of looking.
+    /// The result at each section, in the order of evaluation.
     pub steps: Vec<Step>,
     /// Each property that is set: `name = value (file:line:column)`.
     pub origins: Vec<String>,
-    /// How the strategy came to its result.
+    /// The strategy's reasoning, for the operator.
     pub notes: Vec<String>,
-    /// The same for the included rule file.
+    /// The explanation within the included rule file.
     pub included: Option<Box<Explanation>>,
 }
 
-/// What happened at a section.
+/// The result at one section.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Step {
     /// The section.
     pub section: String,
-    /// Where it stands.
+    /// The section's position, as `file:line:column`.
     pub place: String,
-    /// Whether it matched.
+    /// Whether the section matched.
     pub matched: bool,
-    /// What happened, in words.
+    /// The reason, for the operator.
     pub why: String,
 }
 
 /// Explains a decision by the rules that it was made with.
 pub fn explain(rules: &Rules, decision: &Decision) -> Explanation {
-    let mut explanation = along(rules, &decision.trail);
+    let mut explanation = explain_trace(rules, &decision.trace);
     explanation.notes = decision.notes.clone();
     let unsupported = decision.unsupported.iter().map(|what| format!("not applied: {what}"));
     explanation.notes.extend(unsupported);
@@ -49,26 +51,32 @@ pub fn explain(rules: &Rules, decision: &Decision) -> Explanation {
     explanation
 }
 
-fn along(rules: &Rules, trail: &Trail) -> Explanation {
+fn explain_trace(rules: &Rules, trace: &Trace) -> Explanation {
     let mut explanation = Explanation::default();
-    for step in &trail.steps {
+    for step in &trace.steps {
         let Some(section) = rules.section(index_of(step.section)) else { continue };
-        let (matched, why) = words(section, &step.verdict);
-        explanation.steps.push(shown(section, matched, why));
+        let (matched, why) = describe_verdict(section, &step.verdict);
+        explanation.steps.push(step_at(section, matched, why));
     }
-    let looked_at = |index: &usize| trail.steps.iter().any(|step| index_of(step.section) == *index);
-    for index in rules.order.iter().chain(&rules.default).filter(|index| !looked_at(index)) {
+
+    let was_evaluated =
+        |index: &usize| trace.steps.iter().any(|step| index_of(step.section) == *index);
+    for index in rules.order.iter().chain(&rules.default).filter(|index| !was_evaluated(index)) {
         if let Some(section) = rules.section(*index) {
             let why = "not evaluated: an earlier section ended the evaluation";
-            explanation.steps.push(shown(section, false, why.to_owned()));
+            explanation.steps.push(step_at(section, false, why.to_owned()));
         }
     }
+
     for section in rules.sections.iter().filter(|section| !section.enabled) {
-        explanation.steps.push(shown(section, false, "disabled: enabled = false".to_owned()));
+        explanation.steps.push(step_at(section, false, "disabled: enabled = false".to_owned()));
     }
+
     for property in Property::ALL {
-        let origin = trail.origins.of(*property).and_then(|index| rules.section(index));
-        if let Some((section, setting)) = origin.and_then(|s| Some((s, s.setting(*property)?))) {
+        let origin = trace.origins.of(*property).and_then(|index| rules.section(index));
+        if let Some((section, setting)) = origin
+            .and_then(|origin_section| Some((origin_section, origin_section.setting(*property)?)))
+        {
             explanation.origins.push(format!(
                 "{} = {} (from [{}], {})",
                 property.name(),
@@ -78,7 +86,8 @@ fn along(rules: &Rules, trail: &Trail) -> Explanation {
             ));
         }
     }
-    if let Some(section) = trail.origins.learning_start.and_then(|index| rules.section(index))
+
+    if let Some(section) = trace.origins.learning_start.and_then(|index| rules.section(index))
         && let Some(setting) = &section.learning_start
     {
         explanation.origins.push(format!(
@@ -89,26 +98,28 @@ fn along(rules: &Rules, trail: &Trail) -> Explanation {
             setting.place
         ));
     }
-    if let Some((source, way)) = &trail.inner {
+
+    if let Some((source, inner_trace)) = &trace.inner {
         let included = rules.section(*source).and_then(|section| section.included.as_ref());
         if let Some(Ok(inner)) = included {
-            explanation.included = Some(Box::new(along(inner, way)));
+            explanation.included = Some(Box::new(explain_trace(inner, inner_trace)));
         }
     }
     explanation
 }
 
-/// A place in a list.
 fn index_of(number: u32) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-fn shown(section: &Section, matched: bool, why: String) -> Step {
+fn step_at(section: &Section, matched: bool, why: String) -> Step {
     Step { section: section.name.to_string(), place: section.place.to_string(), matched, why }
 }
 
-fn words(section: &Section, verdict: &Verdict) -> (bool, String) {
-    let name = |test: u32| section.tests.get(index_of(test)).map_or("", |test| test.name.as_str());
+/// Returns whether a section matched, and the reason.
+fn describe_verdict(section: &Section, verdict: &Verdict) -> (bool, String) {
+    let name =
+        |group: u32| section.groups.get(index_of(group)).map_or("", |group| group.name.as_str());
     match verdict {
         Verdict::Passed => {
             (true, "matches; evaluation continues because it is not final".to_owned())
@@ -117,33 +128,35 @@ fn words(section: &Section, verdict: &Verdict) -> (bool, String) {
             (true, "applies because no other section matched".to_owned())
         }
         Verdict::Ended => (true, "matches and ends the evaluation".to_owned()),
-        Verdict::Unmet { test, unmet } => (false, unmet_words(section, *test, *unmet)),
-        Verdict::UnknownSpace { test } => {
-            (false, format!("never matches: unknown namespace '{}'", name(*test)))
+        Verdict::Unmet { group, unmet } => (false, describe_unmet(section, *group, *unmet)),
+        Verdict::UnknownNamespace { group } => {
+            (false, format!("never matches: unknown namespace '{}'", name(*group)))
         }
         Verdict::Failed(fault) => (false, format!("cannot be evaluated: {fault}")),
     }
 }
 
-fn unmet_words(section: &Section, test: u32, unmet: Unmet) -> String {
-    let have = match unmet.have {
-        Have::Integer(value) => value.to_string(),
-        Have::Float(value) => value.to_string(),
-        Have::Flag(value) => value.to_string(),
-        Have::Words(words) => words.to_owned(),
+fn describe_unmet(section: &Section, group: u32, unmet: Unmet) -> String {
+    let actual = match unmet.actual {
+        Actual::Integer(value) => value.to_string(),
+        Actual::Float(value) => value.to_string(),
+        Actual::Flag(value) => value.to_string(),
+        Actual::Text(words) => words.to_owned(),
     };
-    let test = section.tests.get(index_of(test));
-    let criterion = test.and_then(|test| test.criteria.get(index_of(unmet.criterion?)));
+
+    let group = section.groups.get(index_of(group));
+    let criterion = group.and_then(|group| group.criteria.get(index_of(unmet.criterion?)));
     match criterion {
-        None => have,
+        None => actual,
         Some(criterion) => {
             let text = &criterion.text;
-            // A long list says nothing that the rule file does not.
-            let shown: String = text.chars().take(60).collect();
-            let dots = if shown.len() < text.len() { "..." } else { "" };
-            let kind = DEFINITIONS.get(criterion.number).map(|definition| definition.name);
+            // Shorten long lists; the rule file has them in full.
+            let excerpt: String = text.chars().take(60).collect();
+            let dots = if excerpt.len() < text.len() { "..." } else { "" };
+            let kind =
+                DEFINITIONS.get(criterion.definition_index).map(|definition| definition.name);
             let key = if criterion.key.is_empty() { kind.unwrap_or("") } else { &criterion.key };
-            format!("{key} = {}{dots}, but it is {have}", shown.replace('\n', " "))
+            format!("{key} = {}{dots}, but it is {actual}", excerpt.replace('\n', " "))
         }
     }
 }

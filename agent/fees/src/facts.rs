@@ -1,7 +1,6 @@
-//! What criteria and strategies ask of a state, indexed once per evaluation.
+//! Indexes a node's state once per evaluation, for the queries of criteria and strategies.
 //!
-//! It must never change the state, and never depend on the order of a hash map: maps are only
-//! looked up.
+//! The hash maps are used only for lookups, so results never depend on their order.
 
 mod traffic;
 
@@ -16,9 +15,8 @@ use crate::worth::Activity;
 
 /// A state with its indices.
 pub(crate) struct Facts<'a> {
-    /// The state.
     pub state: &'a NodeState,
-    /// The node's version, if its text has one.
+    /// `None` if the node's version cannot be parsed.
     pub version: Option<(u64, u64, u64)>,
     peers: HashMap<&'a str, PeerFacts<'a>>,
     positions: Positions,
@@ -27,10 +25,9 @@ pub(crate) struct Facts<'a> {
     openings: OnceCell<HashMap<String, i64>>,
 }
 
-/// What is known of a peer.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct PeerFacts<'a> {
-    /// The graph's word on it.
+    /// The peer's entry in the graph.
     pub graph: Option<&'a Peer>,
     /// Balances of our channels with it.
     pub balance: PeerBalance,
@@ -39,25 +36,22 @@ pub(crate) struct PeerFacts<'a> {
 /// Balances of a peer's channels together, sat.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct PeerBalance {
-    /// Of its active channels.
-    pub active: Side,
-    /// Of its inactive channels.
-    pub inactive: Side,
+    pub active: BalanceTotals,
+    pub inactive: BalanceTotals,
 }
 
-/// Some channels' balances together.
+/// The total balances of a set of channels.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Side {
-    /// How many channels.
+pub(crate) struct BalanceTotals {
+    /// The number of channels.
     pub channels: i128,
-    /// Ours, sat.
+    /// In sat.
     pub local: i128,
-    /// The peer's, sat.
+    /// In sat.
     pub remote: i128,
 }
 
-impl Side {
-    /// Both sides.
+impl BalanceTotals {
     pub fn total(self) -> i128 {
         self.local + self.remote
     }
@@ -78,13 +72,14 @@ impl<'a> Facts<'a> {
                 balance: PeerBalance::default(),
             });
             let balance = &mut peer.balance;
-            let side = if channel.active { &mut balance.active } else { &mut balance.inactive };
-            side.channels += 1;
-            side.local += local;
-            side.remote += remote;
+            let totals = if channel.active { &mut balance.active } else { &mut balance.inactive };
+            totals.channels += 1;
+            totals.local += local;
+            totals.remote += remote;
         }
+
         let transactions = state.node.transactions.iter();
-        let transactions = transactions.map(|it| ((it.tx_hash.as_str(), it.block_height), it));
+        let transactions = transactions.map(|tx| ((tx.tx_hash.as_str(), tx.block_height), tx));
         Facts {
             state,
             version: version(&state.node.version),
@@ -96,46 +91,46 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// The same with `delta_sat` more on our side of a channel and less on the peer's.
+    /// Moves `delta_sat` to our side in the totals of the channel's peer, to evaluate the rules at
+    /// another balance.
     pub fn shift(&mut self, channel: &Channel, delta_sat: i128) {
         if let Some(peer) = self.peers.get_mut(channel.remote_pubkey.as_str()) {
             let balance = &mut peer.balance;
-            let side = if channel.active { &mut balance.active } else { &mut balance.inactive };
-            side.local += delta_sat;
-            side.remote -= delta_sat;
+            let totals = if channel.active { &mut balance.active } else { &mut balance.inactive };
+            totals.local += delta_sat;
+            totals.remote -= delta_sat;
         }
     }
 
-    /// Whether the node is at least of a version; versions are compared as a whole.
+    /// Whether the node's version is at least `major.minor`.
     pub fn at_least(&self, major: u64, minor: u64) -> bool {
         self.version.is_some_and(|version| version >= (major, minor, 0))
     }
 
-    /// Whether the node does not have something, whatever its version.
+    /// Whether the node's implementation lacks a feature in all versions.
     pub fn lacks(&self, lack: Lack) -> bool {
         self.state.node.lacks.contains(&lack)
     }
 
-    /// What is known of a peer.
     pub fn peer(&self, pubkey: &str) -> PeerFacts<'a> {
         self.peers.get(pubkey).copied().unwrap_or_default()
     }
 
-    /// What went through a channel in the last `seconds`.
+    /// The totals of a channel's forwards in the last `seconds`.
     pub fn traffic(&self, chan_id: u64, seconds: i128) -> Traffic {
         let Some(position) = self.position(chan_id) else { return Traffic::default() };
         let (start, end) = self.window(seconds);
         self.flows().traffic(position, start, end)
     }
 
-    /// How many forwards out failed in the last `seconds`, and what they wanted to send, msat.
+    /// The number of failed outgoing forwards in the last `seconds`, and their total in msat.
     pub fn failed(&self, chan_id: u64, seconds: i128) -> (i128, i128) {
         let Some(position) = self.position(chan_id) else { return (0, 0) };
         let (start, end) = self.window(seconds);
         self.flows().failed(position, start, end)
     }
 
-    /// The single forwards through a channel in the last `seconds`.
+    /// The individual forwards through a channel in the last `seconds`.
     pub fn activity(&self, chan_id: u64, seconds: i128) -> Activity {
         let Some(position) = self.position(chan_id) else { return Activity::default() };
         let (start, end) = self.window(seconds);
@@ -160,7 +155,8 @@ impl<'a> Facts<'a> {
         self.flows.get_or_init(|| Flows::of(self.state, &self.positions))
     }
 
-    /// The estimate for a target: that of the largest known target not above it, else the smallest.
+    /// The on-chain fee estimate for the largest known target up to `target`, or else for the
+    /// smallest known one.
     pub fn sat_per_vbyte(&self, target: i128) -> Option<f64> {
         let estimates = &self.state.node.fee_estimates_sat_per_kw;
         let target = u32::try_from(target.max(1)).unwrap_or(u32::MAX);
@@ -170,62 +166,63 @@ impl<'a> Facts<'a> {
 
     /// The wallet's transaction that opened a channel, if it is in the channel's block.
     pub fn opening(&self, channel: &Channel) -> Option<&'a Transaction> {
-        self.transactions.get(&(funding(channel), channel.opening_block())).copied()
+        self.transactions.get(&(funding_txid(channel), channel.opening_block())).copied()
     }
 
-    /// How many of our own channels a channel's funding transaction opened.
+    /// The number of our channels that were opened by the same funding transaction as this one.
     pub(crate) fn opened_together(&self, channel: &Channel) -> i64 {
         let openings = self.openings.get_or_init(|| {
             let mut openings: HashMap<String, i64> = HashMap::new();
             for channel in self.state.channels.iter().filter(|channel| channel.initiator) {
-                *openings.entry(funding(channel).to_owned()).or_default() += 1;
+                *openings.entry(funding_txid(channel).to_owned()).or_default() += 1;
             }
             openings
         });
-        openings.get(funding(channel)).copied().unwrap_or(1).max(1)
+        openings.get(funding_txid(channel)).copied().unwrap_or(1).max(1)
     }
 }
 
-/// The funding transaction of a channel.
-fn funding(channel: &Channel) -> &str {
+fn funding_txid(channel: &Channel) -> &str {
     channel.channel_point.split(':').next().unwrap_or_default()
 }
 
-/// A channel's balances, ours and the peer's, sat: HTLCs under way belong to their sender, the
-/// commitment's fee to the opener.
+/// A channel's local and remote balances, in sat. Pending HTLCs count for their sender, and the
+/// commitment fee for the opener.
 pub(crate) fn balances(channel: &Channel) -> (i128, i128) {
     let funds = &channel.funds;
-    let (mut local, mut remote) = (funds.local_balance.into(), funds.remote_balance.into());
+    let mut local = funds.local_balance.into();
+    let mut remote = funds.remote_balance.into();
     for htlc in &funds.pending_htlcs {
-        let side: &mut i128 = if htlc.incoming { &mut remote } else { &mut local };
-        *side += i128::from(htlc.amount_sat);
+        let totals: &mut i128 = if htlc.incoming { &mut remote } else { &mut local };
+        *totals += i128::from(htlc.amount_sat);
     }
     let opener = if channel.initiator { &mut local } else { &mut remote };
     *opener += i128::from(funds.commit_fee);
     (local, remote)
 }
 
-/// One of our shares of a total as a double; nothing where there is nothing to share.
+/// `part / total`, or `None` if the total is zero.
 pub(crate) fn share(part: i128, total: i128) -> Option<f64> {
-    (total != 0).then(|| double(part) / double(total))
+    (total != 0).then(|| to_f64(part) / to_f64(total))
 }
 
-/// The nearest double. Nearly all amounts fit 64 bits, which the processor converts by itself; the
-/// others stay out of line, or the compiler converts every amount both ways.
-fn double(value: i128) -> f64 {
+/// Converts to the nearest `f64`. Nearly all amounts fit into 64 bits, which the processor converts
+/// in one instruction. The slow 128-bit conversion is kept out of line, because the compiler would
+/// otherwise run both for every amount.
+fn to_f64(value: i128) -> f64 {
     match i64::try_from(value) {
         Ok(value) => value as f64,
-        Err(_) => wide_double(value),
+        Err(_) => wide_to_f64(value),
     }
 }
 
 #[cold]
 #[inline(never)]
-fn wide_double(value: i128) -> f64 {
+fn wide_to_f64(value: i128) -> f64 {
     value as f64
 }
 
-/// The peer's policy; one it never announced reads as zeros.
+/// The peer's policy, or all zeros if it has announced none.
 pub(crate) fn peer_policy(channel: &Channel) -> Policy {
     channel.remote_policy.unwrap_or_default()
 }

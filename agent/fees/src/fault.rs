@@ -1,4 +1,4 @@
-//! What is wrong with a rule file, and where.
+//! Errors in rule files. Each has the file, line and column at which it was found.
 //!
 //! A fault must never lose its place: file, line and column travel with it to whoever reads it.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-/// A place in a rule file or a list file; lines and columns count from 1.
+/// A position in a rule file or a list file; lines and columns count from 1.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Place {
     /// The file, as it was named.
@@ -29,26 +29,26 @@ impl fmt::Display for Place {
     }
 }
 
-/// Something wrong at a place.
+/// An error at a position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
 pub struct Fault {
-    /// Where.
+    /// The position.
     pub place: Place,
-    /// What, in plain words.
+    /// The description, for the operator.
     pub message: String,
-    /// The nearest valid name, if a name is wrong.
+    /// A suggested correction, such as the most similar valid name.
     pub nearest: Option<String>,
 }
 
 impl Fault {
     /// A fault without a name to suggest.
     pub(crate) fn new(place: &Place, message: impl Into<String>) -> Fault {
-        // What comes from a file stays on its line, and what nobody sees is shown.
+        // Messages quote the file, so escape line breaks and invisible characters.
         let message = debal_text::visible(&message.into()).into_owned();
         Fault { place: place.clone(), message, nearest: None }
     }
 
-    /// The same fault with the nearest valid name.
+    /// Adds a suggested correction.
     pub(crate) fn near(mut self, nearest: Option<String>) -> Fault {
         self.nearest = nearest;
         self

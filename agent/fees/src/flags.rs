@@ -1,8 +1,8 @@
-//! charge-lnd's own command line flags, as a case or a crontab line has them.
+//! Parses charge-lnd's command-line flags, as they appear in a test vector or a crontab line.
 //!
 //! It must never act on a flag: what each one means is the caller's.
 
-/// The flags, read. Their `Debug` form leaves out the two that can contain a macaroon.
+/// The parsed flags. Their `Debug` form leaves out the two that can contain a macaroon.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Flags {
     /// `--dry-run`: nothing is sent.
@@ -42,23 +42,23 @@ impl std::fmt::Debug for Flags {
     }
 }
 
-/// Why a word is no flag.
+/// An error in the command line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FlagError {
     /// There is no such flag.
     #[error("unknown charge-lnd flag {0}")]
     Unknown(String),
-    /// A flag that needs a value stands last.
+    /// The last argument is a flag that needs a value.
     #[error("{0} needs a value")]
     NoValue(String),
 }
 
 impl Flags {
-    /// Reads the words of a command line, without the program's name.
+    /// Parses a command line's arguments, without the program's name.
     ///
     /// # Errors
     ///
-    /// A word that is no flag, a flag without its value.
+    /// An unknown flag, or a flag without its value.
     pub fn parse<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Flags, FlagError> {
         let mut flags = Flags::default();
         let mut words = words.into_iter();
@@ -67,6 +67,7 @@ impl Flags {
                 Some((name, value)) if name.starts_with("--") => (name, Some(value)),
                 _ => (word, None),
             };
+
             let switch = match name {
                 "--dry-run" => Some(&mut flags.dry_run),
                 "--check" => Some(&mut flags.check),
@@ -78,6 +79,7 @@ impl Flags {
                 *switch = true;
                 continue;
             }
+
             let slot = match name {
                 "--circuitbreaker" => &mut flags.circuitbreaker,
                 "-c" | "--config" => &mut flags.config,
@@ -90,6 +92,7 @@ impl Flags {
             let value = given.or_else(|| words.next());
             *slot = Some(value.ok_or_else(|| FlagError::NoValue(word.to_owned()))?.to_owned());
         }
+
         flags.verbose |= flags.very_verbose;
         Ok(flags)
     }

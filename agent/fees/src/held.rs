@@ -19,7 +19,7 @@ impl Rules {
         &self.held
     }
 
-    /// The decision without its policy update, if the channel is held.
+    /// Removes the policy update from a decision if its channel is held.
     pub(crate) fn unless_held(&self, channel: &Channel, mut decision: Decision) -> Decision {
         if self.held.contains(&channel.switches.confirmed_id.unwrap_or(channel.chan_id))
             || self.splices().had_any(channel, &self.held)

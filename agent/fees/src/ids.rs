@@ -13,11 +13,11 @@ const ANY_TRANSACTION: u64 = 0xff_ffff << 16;
 /// A channel as the node lists it now.
 #[derive(Clone, Debug, Default)]
 pub struct ListedChannel {
-    /// Its confirmed id, if it has one.
+    /// The confirmed id, if the channel has one.
     pub id: u64,
     /// The id that a splice keeps, on a node that splices.
     pub permanent_id: Option<String>,
-    /// Its alias ids. The peer may have chosen them.
+    /// The alias ids. The peer may have chosen them.
     pub aliases: Vec<u64>,
 }
 
@@ -48,17 +48,18 @@ impl Funding {
     }
 }
 
-/// By permanent id, oldest first.
+/// Each channel's fundings, oldest first, by its permanent id.
 pub type Fundings = BTreeMap<String, Vec<Funding>>;
 
 /// Maps aliases and earlier ids to the id that a channel has now, or had when it closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IdMap {
-    /// Also has partial ids.
+    /// Includes partial ids, whose transaction index is [`ANY_TRANSACTION`].
     by_former_id: BTreeMap<u64, u64>,
     by_permanent_id: BTreeMap<String, u64>,
-    /// The former ids that are known to be no alias of the peer's choice.
+    /// The ids that a splice or a confirmation has replaced. Unlike aliases, a peer cannot choose
+    /// these.
     replaced: BTreeSet<u64>,
     fundings: Fundings,
     /// The ids under which a channel's fundings were read from the node.
@@ -66,7 +67,7 @@ pub struct IdMap {
 }
 
 impl IdMap {
-    /// The map that knows no channel.
+    /// The empty map.
     pub const EMPTY: Self = Self {
         by_former_id: BTreeMap::new(),
         by_permanent_id: BTreeMap::new(),
@@ -112,7 +113,7 @@ impl IdMap {
             && self.current(id) == channel
     }
 
-    /// The channels for which [`Self::was_named`] can hold.
+    /// The current ids of the channels that had another id before a splice or their confirmation.
     #[must_use]
     pub fn renamed(&self) -> BTreeSet<u64> {
         self.replaced.iter().map(|id| self.current(*id)).collect()
@@ -131,10 +132,11 @@ impl IdMap {
         splices
     }
 
-    /// Learns from the node's list of channels.
+    /// Updates the map from the node's list of channels.
     pub fn observe(&mut self, channels: &[ListedChannel]) {
         let listed: BTreeSet<u64> = channels.iter().map(|channel| channel.id).collect();
         self.by_former_id.retain(|former, _| !listed.contains(former));
+
         // Splices come first, so that a peer's alias cannot claim the id that one has replaced.
         for channel in channels {
             if let Some(permanent_id) = channel.permanent_id.clone()
@@ -145,6 +147,7 @@ impl IdMap {
                 self.replaced.insert(before);
             }
         }
+
         for channel in channels {
             for alias in channel.aliases.iter().filter(|alias| !listed.contains(alias)) {
                 self.add_alias(*alias, channel.id);
@@ -152,7 +155,7 @@ impl IdMap {
         }
     }
 
-    /// An id that already belongs to a channel stays with that one.
+    /// Maps an alias to a channel, unless that id already belongs to another channel.
     pub fn add_alias(&mut self, alias: u64, channel: u64) {
         let is_free = self.current(alias) == alias && alias & ANY_TRANSACTION != ANY_TRANSACTION;
         if is_free && alias != 0 && !self.by_permanent_id.values().any(|id| *id == alias) {
@@ -170,7 +173,7 @@ impl IdMap {
         self.by_former_id.insert(former, current);
     }
 
-    /// Adds what only `other` knows. The next [`Self::observe`] settles which id is current.
+    /// Adds the entries of `other`. The next [`Self::observe`] settles which id is current.
     pub fn merge(&mut self, other: &Self) {
         for (permanent_id, id) in &other.by_permanent_id {
             let current = *self.by_permanent_id.entry(permanent_id.clone()).or_insert(*id);
@@ -179,6 +182,7 @@ impl IdMap {
                 self.replaced.insert(*id);
             }
         }
+
         for (former, current) in &other.by_former_id {
             self.add_alias(*former, *current);
         }
@@ -195,7 +199,7 @@ impl IdMap {
         }
     }
 
-    /// Whether [`Self::set_traced`] has named this id.
+    /// Whether the node's records of this channel have been read; see [`Self::set_traced`].
     #[must_use]
     pub fn is_traced(&self, channel: u64) -> bool {
         self.traced.contains(&channel)
@@ -206,7 +210,7 @@ impl IdMap {
         self.traced.extend(channels);
     }
 
-    /// Learns earlier ids from the node's records. It follows [`Self::observe`].
+    /// Adds the earlier ids that the node's funding records reveal. Call [`Self::observe`] first.
     pub fn trace(&mut self, recorded: &Fundings) {
         // `None` stands for a channel whose id is unknown.
         let mut owners = BTreeMap::<u64, BTreeSet<Option<u64>>>::new();
@@ -220,11 +224,13 @@ impl IdMap {
             if current.is_none() {
                 continue;
             }
+
             let known = self.fundings.entry(permanent_id.clone()).or_default();
             known.retain(|known| fundings.iter().all(|funding| funding.point != known.point));
             known.extend_from_slice(fundings);
             known.sort_by_key(|funding| funding.block);
         }
+
         for (partial_id, owners) in owners {
             if let Some(Some(current)) = owners.first().filter(|_| owners.len() == 1) {
                 self.by_former_id.insert(partial_id, *current);

@@ -1,19 +1,23 @@
-//! References in values: `${key}`, `${section:key}`, `$$` for a dollar.
+//! Expands references in values: `${key}`, `${section:key}`, and `$$` for a dollar sign.
 //!
-//! It must never follow more than the bounded number of references, nor grow a value without end.
+//! The depth and number of references are limited, and so is the size of the result.
 
 use std::cell::Cell;
 
 use crate::fault::Fault;
-use crate::ini::{Block, Document, Entry};
+use crate::ini::{Document, Entry, RawSection};
 use crate::limits::{INTERPOLATION_DEPTH_MAX, REFERENCES_MAX, VALUE_MAX_BYTES};
 
-/// The value of an entry as a section sees it.
+/// Expands an entry's value in the context of a section.
 ///
 /// # Errors
 ///
-/// A reference to nothing, a lone `$`, references too deep, a value too long.
-pub(crate) fn resolve(document: &Document, block: &Block, entry: &Entry) -> Result<String, Fault> {
+/// An undefined reference, an unescaped `$`, or an exceeded limit.
+pub(crate) fn resolve(
+    document: &Document,
+    block: &RawSection,
+    entry: &Entry,
+) -> Result<String, Fault> {
     if !entry.value.contains('$') {
         return Ok(entry.value.clone());
     }
@@ -26,11 +30,12 @@ pub(crate) fn resolve(document: &Document, block: &Block, entry: &Entry) -> Resu
 
 struct Scope<'a> {
     document: &'a Document,
-    /// The section whose keys a bare `${key}` means.
-    block: &'a Block,
-    /// Whom a fault is about.
+    /// The section in which a bare `${key}` is looked up.
+    block: &'a RawSection,
+    /// The entry at which errors are reported.
     entry: &'a Entry,
-    /// How many references were followed: empty values grow nothing and still take time.
+    /// The number of references so far. The size limit alone would not stop references to empty
+    /// values, which still take time.
     followed: &'a Cell<usize>,
 }
 
@@ -46,22 +51,24 @@ impl Scope<'_> {
                 self.fault(format!("the references of {key} are circular or nested too deeply"))
             );
         }
+
         let mut rest = text;
         while let Some(at) = rest.find('$') {
             resolved.push_str(&rest[..at]);
             rest = &rest[at + 1..];
-            if let Some(behind) = rest.strip_prefix('$') {
+            if let Some(after) = rest.strip_prefix('$') {
                 resolved.push('$');
-                rest = behind;
+                rest = after;
                 continue;
             }
-            let Some((path, behind)) = rest.strip_prefix('{').and_then(|rest| rest.split_once('}'))
+            let Some((path, after)) = rest.strip_prefix('{').and_then(|rest| rest.split_once('}'))
             else {
                 return Err(self.fault("unescaped $; write $$ for a dollar".to_owned()));
             };
-            rest = behind;
+            rest = after;
             self.reference(path, resolved, depth)?;
         }
+
         resolved.push_str(rest);
         if resolved.len() > VALUE_MAX_BYTES {
             let message =
@@ -76,6 +83,7 @@ impl Scope<'_> {
         if self.followed.get() > REFERENCES_MAX {
             return Err(self.fault(format!("{} has too many references", self.entry.key)));
         }
+
         let unknown = || self.fault(format!("${{{path}}} is not defined"));
         let mut parts = path.split(':');
         let (block, key) = match (parts.next(), parts.next(), parts.next()) {
@@ -86,6 +94,7 @@ impl Scope<'_> {
             }
             _ => return Err(self.fault(format!("${{{path}}} has more than one ':'"))),
         };
+
         let entry = self.document.entry(block, &key.to_lowercase()).ok_or_else(unknown)?;
         if entry.value.contains('$') {
             let scope = Scope { block, ..*self };

@@ -1,4 +1,5 @@
-//! The key `learning_start`. Its value is a choice among words, which no [`crate::Property`] is.
+//! The key `learning_start`, which is separate from [`crate::Property`] because its value is an
+//! enumeration.
 
 use crate::fault::{Fault, Place};
 use serde::Serialize;
@@ -7,19 +8,19 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LearningStart {
-    /// Each channel's own.
+    /// Each channel's current rate.
     #[default]
     MyRates,
     /// An estimate from other nodes' rates, on a steeper curve.
     MarketRates,
-    /// Each channel's own, which an earlier installation has learned.
+    /// Each channel's current rate, which an earlier installation has learned.
     LearnedRates,
 }
 
 impl LearningStart {
     /// The key in a rule file.
     pub const KEY: &str = "learning_start";
-    /// The default comes first.
+    /// All values, with the default first.
     pub const ALL: [Self; 3] = [Self::MyRates, Self::MarketRates, Self::LearnedRates];
 
     /// The value in a rule file.
@@ -32,7 +33,8 @@ impl LearningStart {
         }
     }
 
-    /// Also accepts the spelling of the dashboard and the manual, such as `"Market rates"`.
+    /// Parses a value. Also accepts the spelling of the dashboard and the manual, such as `"Market
+    /// rates"`.
     #[must_use]
     pub fn named(text: &str) -> Option<Self> {
         let name = text.trim_matches(['"', '\'']).replace([' ', '-'], "_");
@@ -40,7 +42,7 @@ impl LearningStart {
     }
 }
 
-/// The key as a section sets it.
+/// A section's `learning_start`, with its position.
 #[derive(Clone, Debug)]
 pub(crate) struct StartSetting {
     pub(crate) start: LearningStart,

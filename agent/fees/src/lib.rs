@@ -4,9 +4,14 @@
 //! decision is data with its reasons, and `debal-fees-manager` sends it. A channel whose rule has
 //! an error is never changed. charge-lnd's files run unchanged; our keys only add to them.
 //!
-//! [`learn`] models each channel's demand, and [`learned`] turns that model into rates.
-//! [`announced`] has the rule for lowering a depleted channel's `max_htlc`. `DESIGN.md` explains
-//! the types, and `docs/guide/fee-rules.md` lists every key.
+//! The private modules form a pipeline. `ini` and `rules` parse and compile a file, `criteria` and
+//! `select` find a channel's section, `strategy` proposes its fees, and `change` turns those into
+//! an update. [`explain()`] and [`lint()`] report on the result.
+//!
+//! [`learn`] models each channel's demand, and [`learned`] turns that model into rates. [`worth`]
+//! values a rebalance at the rules' rates, and [`announced`] has the rule for lowering a depleted
+//! channel's `max_htlc`. `DESIGN.md` explains the design, and `docs/guide/fee-rules.md` lists every
+//! key.
 
 mod advice;
 pub mod announced;
@@ -42,7 +47,7 @@ mod strategy;
 pub mod worth;
 
 pub use advice::SectionTerms;
-pub use advice::{Advice, Adviser, Ask};
+pub use advice::{Advice, AdviceRequest, Adviser};
 pub use answer::{Answer, ChannelAnswer, Run, RunError, answer};
 pub use answer::{NodeHistory, answer_with_history};
 pub use breaker::BreakerChange;

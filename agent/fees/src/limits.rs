@@ -1,6 +1,4 @@
-//! Every bound on what comes from outside, in one place.
-//!
-//! A bound here must never be lifted without a test that reaches it.
+//! The size limits of rule files, list files and state files.
 
 /// The longest rule file, bytes.
 pub const RULE_FILE_MAX_BYTES: usize = 1 << 20;
@@ -8,7 +6,7 @@ pub const RULE_FILE_MAX_BYTES: usize = 1 << 20;
 pub const LIST_FILE_MAX_BYTES: usize = 16 << 20;
 /// The most sections of one rule file.
 pub(crate) const SECTIONS_MAX: usize = 4096;
-/// The most references followed from one value, as in the original.
+/// The maximum depth of nested references, as in charge-lnd.
 pub(crate) const INTERPOLATION_DEPTH_MAX: usize = 10;
 /// The most references followed for one value, nested ones included.
 pub(crate) const REFERENCES_MAX: usize = 10_000;
@@ -16,7 +14,7 @@ pub(crate) const REFERENCES_MAX: usize = 10_000;
 pub(crate) const VALUE_MAX_BYTES: usize = 256 << 10;
 /// How deep `use_config` files may include each other.
 pub(crate) const INCLUDE_DEPTH_MAX: usize = 8;
-/// The most files one rule file may include, directly or not.
+/// The most files that one rule file may include, directly or indirectly.
 pub(crate) const INCLUDES_MAX: usize = 64;
 /// The longest state file, bytes.
 pub const STATE_MAX_BYTES: usize = 512 << 20;
@@ -26,5 +24,5 @@ pub(crate) const CHANNELS_MAX: usize = 200_000;
 pub(crate) const FORWARDS_MAX: usize = 5_000_000;
 /// The most peers, and the most transactions, of one state.
 pub(crate) const PEERS_MAX: usize = 500_000;
-/// The values of all criteria together, with their references expanded.
+/// The total size of all criteria's values, with their references expanded, in bytes.
 pub(crate) const ALL_VALUES_MAX_BYTES: usize = 32 << 20;

@@ -1,7 +1,7 @@
-//! Lint: what is wrong with a rule file before any channel meets it.
+//! Finds errors and likely mistakes in a rule file before it is applied.
 //!
-//! charge-lnd's `--check` only reads the file; this looks at every name, value, list and section.
-//! It must never accept what an evaluation would stumble over for every channel.
+//! charge-lnd's `--check` only parses the file. The linter also checks every name, value, list and
+//! section, and reports each error that would make the evaluation fail for every channel.
 
 mod discounts;
 mod keys;
@@ -18,22 +18,22 @@ use crate::names::{Property, Strategy, nearest};
 use crate::rules::{Options, Rules, Section};
 use crate::state::{Node, NodeState};
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// A rule that cannot do what it says.
+    /// The rule cannot work as written.
     Error,
-    /// A rule that probably does something else than was meant.
+    /// The rule probably does not do what was intended.
     Warning,
 }
 
-/// Something found in a rule file.
+/// An error or a warning in a rule file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// How bad it is.
+    /// The severity.
     pub severity: Severity,
-    /// Where and what.
+    /// The position and the message.
     #[serde(flatten)]
     pub fault: Fault,
 }
@@ -53,7 +53,8 @@ impl std::fmt::Display for Finding {
     }
 }
 
-/// Lints a rule file and all that it names. With a node, what that node would refuse is found too.
+/// Lints a rule file and the files that it refers to. With a `node`, also finds the values that
+/// this node would reject.
 ///
 /// ```
 /// use debal_fees::{Options, lint};
@@ -70,19 +71,19 @@ pub fn lint(
     options: Options,
     node: Option<&Node>,
 ) -> Vec<Finding> {
-    let mut found = Findings(Vec::new());
+    let mut findings = Findings(Vec::new());
     match Rules::compile(text, file, read, options) {
-        Err(fault) => found.error(fault),
+        Err(fault) => findings.error(fault),
         Ok(rules) => {
-            lint_rules(&rules, read, node, &mut found);
-            found.warn_once(rules.impossible_discounts());
+            lint_rules(&rules, read, node, &mut findings);
+            findings.warn_once(rules.impossible_discounts());
         }
     }
-    found.in_order()
+    findings.into_sorted()
 }
 
-/// As [`lint`], with a whole recorded node: also what it would refuse of what the rules decide for
-/// its channels.
+/// Like [`lint`], but also evaluates the rules against a recorded node, and finds the updates that
+/// it would reject.
 pub fn lint_state(
     text: &str,
     file: &str,
@@ -90,22 +91,22 @@ pub fn lint_state(
     options: Options,
     state: &NodeState,
 ) -> Vec<Finding> {
-    let mut found = Findings(Vec::new());
+    let mut findings = Findings(Vec::new());
     match Rules::compile(text, file, read, options) {
-        Err(fault) => found.error(fault),
+        Err(fault) => findings.error(fault),
         Ok(rules) => {
-            lint_rules(&rules, read, Some(&state.node), &mut found);
+            lint_rules(&rules, read, Some(&state.node), &mut findings);
             let decisions = evaluate(&rules, state).decisions;
-            refused::lint(&rules, state, &decisions, &mut found);
-            found.warn_once(rules.unused_discounts(state, &decisions));
+            refused::lint(&rules, state, &decisions, &mut findings);
+            findings.warn_once(rules.unused_discounts(state, &decisions));
         }
     }
-    found.in_order()
+    findings.into_sorted()
 }
 
 impl Rules {
-    /// What a run passes over without a word in its decisions: entries of lists that are none, keys
-    /// that nobody reads, lines that became part of a value.
+    /// The parts of the rules that a run ignores without mentioning them in a decision: invalid
+    /// list entries, unused keys, and lines that became part of a value through their indentation.
     #[must_use]
     pub fn passed_over(&self) -> Vec<Fault> {
         let mut faults = self.passed_over.clone();
@@ -116,14 +117,14 @@ impl Rules {
     /// The part of [`Rules::passed_over`] that is in rule files, and not in their lists.
     #[must_use]
     pub fn ignored_keys(&self) -> Vec<Fault> {
-        let mut found = Findings(Vec::new());
-        keys::lint_unread(self, &mut found);
-        reach::lint_ignored_default(self, &mut found);
-        found.in_order().into_iter().map(|finding| finding.fault).collect()
+        let mut findings = Findings(Vec::new());
+        keys::lint_ignored(self, &mut findings);
+        reach::lint_ignored_default(self, &mut findings);
+        findings.into_sorted().into_iter().map(|finding| finding.fault).collect()
     }
 }
 
-/// What is found, in any order.
+/// Collects findings in any order.
 pub(crate) struct Findings(Vec<Finding>);
 
 impl Findings {
@@ -131,64 +132,71 @@ impl Findings {
         self.0.push(Finding { severity: Severity::Error, fault });
     }
 
-    fn warn_near(&mut self, fault: Fault) {
+    fn warn_fault(&mut self, fault: Fault) {
         self.0.push(Finding { severity: Severity::Warning, fault });
     }
 
-    /// Leaves out the places that have a finding already.
+    /// Adds warnings, except at positions that have a finding already.
     fn warn_once(&mut self, faults: Vec<Fault>) {
         for fault in faults {
             if self.0.iter().all(|finding| finding.fault.place != fault.place) {
-                self.warn_near(fault);
+                self.warn_fault(fault);
             }
         }
     }
 
-    fn in_order(self) -> Vec<Finding> {
-        let mut found = self.0;
-        found.sort_by(|one, other| one.fault.place.cmp(&other.fault.place));
-        found.dedup();
-        found
+    fn into_sorted(self) -> Vec<Finding> {
+        let mut findings = self.0;
+        findings.sort_by(|one, other| one.fault.place.cmp(&other.fault.place));
+        findings.dedup();
+        findings
     }
 
     fn warn(&mut self, place: &Place, message: impl Into<String>) {
-        self.warn_near(Fault::new(place, message));
+        self.warn_fault(Fault::new(place, message));
     }
 }
 
-fn lint_rules(rules: &Rules, read: &mut ReadFile<'_>, node: Option<&Node>, found: &mut Findings) {
-    keys::lint(rules, found);
+fn lint_rules(
+    rules: &Rules,
+    read: &mut ReadFile<'_>,
+    node: Option<&Node>,
+    findings: &mut Findings,
+) {
+    keys::lint(rules, findings);
     for section in &rules.sections {
         if let Some(fault) = &section.broken {
-            found.error(fault.clone());
+            findings.error(fault.clone());
         }
-        for criterion in section.tests.iter().flat_map(|test| &test.criteria) {
+        for criterion in section.groups.iter().flat_map(|group| &group.criteria) {
             if let Err(fault) = &criterion.operand {
-                found.error(fault.clone());
+                findings.error(fault.clone());
             }
         }
-        strategy(section, rules, found);
-        values::lint(section, node, found);
-        values::lists(section, read, found);
+        check_strategy(section, rules, findings);
+        values::lint(section, node, findings);
+        values::check_lists(section, read, findings);
         match &section.included {
-            Some(Err(fault)) => found.error(fault.clone()),
-            Some(Ok(inner)) => lint_rules(inner, read, node, found),
+            Some(Err(fault)) => findings.error(fault.clone()),
+            Some(Ok(inner)) => lint_rules(inner, read, node, findings),
             None => {}
         }
     }
-    reach::lint(rules, found);
+    reach::lint(rules, findings);
 }
 
-/// A strategy that does not exist, or that lacks what it needs.
-fn strategy(section: &Section, rules: &Rules, found: &mut Findings) {
+/// Reports an unknown strategy, or one whose required properties are missing.
+fn check_strategy(section: &Section, rules: &Rules, findings: &mut Findings) {
     let Some(named) = &section.strategy else { return };
-    let place = section.setting(Property::Strategy).map_or(&section.place, |it| &it.place);
+    let place =
+        section.setting(Property::Strategy).map_or(&section.place, |setting| &setting.place);
     let Some(strategy) = named.strategy else {
         let names = Strategy::ALL.iter().map(|strategy| strategy.name());
         let fault = Fault::new(place, format!("unknown strategy '{}'", named.name));
-        found.error(fault.near(nearest(&named.name, names)));
+        findings.error(fault.near(nearest(&named.name, names)));
         return;
     };
+
     let lacks = |property: Property| section.setting(property).is_none();
     let needed: &[Property] = match strategy {
         Strategy::Proportional => &[Property::MinFee, Property::MaxFee],
@@ -196,12 +204,12 @@ fn strategy(section: &Section, rules: &Rules, found: &mut Findings) {
         _ => &[],
     };
     for property in needed.iter().filter(|property| lacks(**property)) {
-        let mut passed = rules.sections.iter().filter(|it| !it.is_final && it.enabled);
+        let mut non_final = rules.sections.iter().filter(|other| !other.is_final && other.enabled);
         let message = format!("strategy {} needs {}", strategy.name(), property.name());
-        if passed.any(|it| it.setting(*property).is_some()) {
-            found.warn(place, message + ": not every path to this section sets it");
+        if non_final.any(|other| other.setting(*property).is_some()) {
+            findings.warn(place, message + ": not every path to this section sets it");
         } else {
-            found.error(Fault::new(place, message));
+            findings.error(Fault::new(place, message));
         }
     }
 }

@@ -1,28 +1,28 @@
-//! Every name a rule file may use: properties and strategies. Criteria are in `criteria`.
+//! The tables of properties and strategies that a rule file may use. Criteria are in `criteria`.
 //!
-//! A name must never be written in a second place: evaluation, lint and the documentation's test
-//! read these tables.
+//! Evaluation, the linter and the test of the manual all read these tables, so each name is defined
+//! once.
 
 use crate::learning_start::LearningStart;
 
 macro_rules! properties {
     ($($variant:ident $name:literal $kind:ident $origin:ident),* $(,)?) => {
-        /// A plain key that sets something.
+        /// A key that sets a value, as opposed to a criterion.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Property {
             $(#[doc = concat!("`", $name, "`")] $variant,)*
         }
 
         impl Property {
-            /// All of them, in the order of their numbers.
+            /// All properties, in the order of [`Self::number`].
             pub const ALL: &'static [Property] = &[$(Property::$variant,)*];
 
-            /// Its name in a rule file.
+            /// The key in a rule file.
             pub const fn name(self) -> &'static str {
                 match self { $(Property::$variant => $name,)* }
             }
 
-            /// What its value must be.
+            /// The type of the value.
             pub const fn kind(self) -> Kind {
                 match self { $(Property::$variant => Kind::$kind,)* }
             }
@@ -35,7 +35,7 @@ macro_rules! properties {
     };
 }
 
-/// What a property's value must be.
+/// The type of a property's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// An integer.
@@ -44,18 +44,18 @@ pub enum Kind {
     Float,
     /// true, yes, on, 1, false, no, off or 0.
     Flag,
-    /// A span of time: seconds, or with s, m, h or d behind it.
+    /// A duration: seconds, or a number followed by s, m, h or d.
     Span,
     /// Any text.
     Text,
 }
 
-/// Where a name comes from.
+/// The program that introduced a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     /// charge-lnd has it.
     Original,
-    /// Only here.
+    /// DEBAL adds it.
     Superset,
 }
 
@@ -99,21 +99,21 @@ properties! {
 }
 
 impl Property {
-    /// How many there are.
+    /// The number of properties.
     pub const COUNT: usize = Property::ALL.len();
 
-    /// The property of a name.
+    /// Looks up a property by its key.
     pub fn of(name: &str) -> Option<Property> {
         Property::ALL.iter().copied().find(|property| property.name() == name)
     }
 
-    /// Its number.
+    /// The index in [`Self::ALL`].
     pub const fn number(self) -> usize {
         self as usize
     }
 }
 
-/// The keys that set something.
+/// All keys that are not criteria.
 pub(crate) fn setting_keys<'a>() -> impl Iterator<Item = &'a str> {
     Property::ALL.iter().map(|property| property.name()).chain([LearningStart::KEY])
 }
@@ -124,17 +124,17 @@ pub(crate) fn is_setting(key: &str) -> bool {
 
 macro_rules! strategies {
     ($($variant:ident $name:literal $origin:ident),* $(,)?) => {
-        /// How a section's fees are found.
+        /// The method by which a section computes its fees.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Strategy {
             $(#[doc = concat!("`", $name, "`")] $variant,)*
         }
 
         impl Strategy {
-            /// All of them.
+            /// All strategies.
             pub const ALL: &'static [Strategy] = &[$(Strategy::$variant,)*];
 
-            /// Its name in a rule file; case matters.
+            /// The name in a rule file, which is case-sensitive.
             pub const fn name(self) -> &'static str {
                 match self { $(Strategy::$variant => $name,)* }
             }
@@ -165,33 +165,36 @@ strategies! {
 }
 
 impl Strategy {
-    /// The strategy of a name.
+    /// Looks up a strategy by its name.
     pub fn of(name: &str) -> Option<Strategy> {
         Strategy::ALL.iter().copied().find(|strategy| strategy.name() == name)
     }
 }
 
-/// The valid name most like `name`, if one is like it at all. Letter case, full-width letters and
-/// signs around a name make no difference.
+/// The valid name that is most similar to `name`, if any is similar enough. Case, full-width
+/// letters and surrounding punctuation are ignored.
 pub(crate) fn nearest<'a>(name: &str, valid: impl IntoIterator<Item = &'a str>) -> Option<String> {
-    // So long a name is no typing error, and comparing it would take seconds.
+    // Such a long name is not a typing error, and comparing it would take seconds.
     if name.len() > 200 {
         return None;
     }
 
-    let narrow = |letter: char| match u32::from(letter) {
+    let to_half_width = |letter: char| match u32::from(letter) {
         wide @ 0xff01..=0xff5e => char::from_u32(wide - 0xfee0).unwrap_or(letter),
         _ => letter,
     };
-    let plain: String = name.chars().map(narrow).flat_map(char::to_lowercase).collect();
-    let plain = plain.trim_matches(|c: char| !c.is_alphanumeric());
-    // One measure likes equal starts, the other counts letters; a whole first word is enough.
+    let normalized: String = name.chars().map(to_half_width).flat_map(char::to_lowercase).collect();
+    let normalized = normalized.trim_matches(|c: char| !c.is_alphanumeric());
+
+    // Jaro-Winkler rewards a common prefix, and Damerau-Levenshtein counts edits. A name that
+    // equals the candidate's first word is always similar enough.
     let score = |candidate: &str| {
-        let letters = strsim::normalized_damerau_levenshtein(plain, candidate);
-        let both = (strsim::jaro_winkler(plain, candidate) + letters) / 2.0;
-        let behind = candidate.strip_prefix(plain).filter(|_| plain.len() > 2);
-        if behind.is_some_and(|behind| behind.starts_with('_')) { both.max(0.8) } else { both }
+        let edit_score = strsim::normalized_damerau_levenshtein(normalized, candidate);
+        let mean = (strsim::jaro_winkler(normalized, candidate) + edit_score) / 2.0;
+        let rest = candidate.strip_prefix(normalized).filter(|_| normalized.len() > 2);
+        if rest.is_some_and(|rest| rest.starts_with('_')) { mean.max(0.8) } else { mean }
     };
+
     let best = valid
         .into_iter()
         .map(|candidate| (score(candidate), candidate))

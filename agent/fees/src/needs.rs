@@ -1,41 +1,44 @@
-//! What a rule file asks of a node, so that a node is asked for nothing else.
+//! Works out which data the rules need, so that nothing else is fetched from the node.
 //!
-//! It must never leave out what an evaluation may look at: rules over a state that holds no more
-//! than this decide as over everything.
+//! The result must cover everything that an evaluation may read: a state with only this data gives
+//! the same decisions as a complete one.
 
 use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::criteria::{CONFIRMATION_TARGET, LEVEL_SECONDS, Operand, Quantity, Space, Test};
+use crate::criteria::{
+    CriteriaGroup, DEFAULT_ACTIVITY_PERIOD_S, DEFAULT_CONFIRMATION_TARGET, Namespace, Operand,
+    Quantity,
+};
 use crate::criteria::{Criterion, quantity};
 use crate::names::{Property, Strategy};
 use crate::rules::{Rules, Section};
-use crate::strategy::FLOW_SECONDS;
+use crate::strategy::DEFAULT_FLOW_PERIOD_S;
 
-/// What is to be asked of a node besides its channels and their policies.
+/// The data to fetch from a node, besides its channels and their policies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Needs {
     /// Targets of on-chain fee estimates, blocks.
     pub fee_targets: BTreeSet<u32>,
-    /// What the graph says of peers: name, channels, capacity.
+    /// The peers' graph entries: alias, number of channels and capacity.
     pub peers: bool,
     /// Other nodes' channels into peers.
     pub alternatives: bool,
-    /// Whether peers have switched their side off.
+    /// Whether each peer has disabled its side of the channel.
     pub peer_switches: bool,
-    /// Whether the node follows the chain.
+    /// Whether the node is synced to the chain.
     pub synced: bool,
-    /// What opening channels cost.
+    /// The wallet's transactions, for the channels' opening fees.
     pub transactions: bool,
-    /// How far back settled forwards count, seconds; 0 is not at all.
+    /// The period of settled forwards to fetch, in seconds; 0 for none.
     pub forwards_s: i64,
-    /// How far back failed forwards count, seconds; 0 is not at all.
+    /// The period of failed forwards to fetch, in seconds; 0 for none.
     pub failed_s: i64,
 }
 
 impl Needs {
-    /// What any rules may look at, over the usual targets and 90 days.
+    /// All kinds of data, with the usual confirmation targets and 90 days of forwards.
     #[must_use]
     pub fn everything() -> Needs {
         Needs {
@@ -51,54 +54,63 @@ impl Needs {
     }
 
     fn add(&mut self, section: &Section, is_default: bool) {
-        // Nobody judges the criteria of the last resort.
-        for test in section.tests.iter().filter(|_| !is_default) {
-            self.judged(test);
+        // The criteria of `[default]` are not evaluated.
+        for group in section.groups.iter().filter(|_| !is_default) {
+            self.add_criteria(group);
         }
+
         let strategy = section.strategy.as_ref().and_then(|named| named.strategy);
         if section.setting(Property::LearningEnabled).is_some()
             || strategy == Some(Strategy::RevenueMax)
         {
-            // What is learned comes from the history: what is new must be in it first.
-            longest(&mut self.forwards_s, 1);
+            // Learning reads the history, so new forwards must be fetched and stored first.
+            extend_period(&mut self.forwards_s, 1);
         }
         match strategy {
             Some(Strategy::Cost | Strategy::CostRecovery) => self.transactions = true,
             Some(Strategy::OnchainFee) if section.setting(Property::OnchainFeeBlocks).is_none() => {
-                self.estimate(CONFIRMATION_TARGET);
+                self.add_fee_target(DEFAULT_CONFIRMATION_TARGET);
             }
             Some(Strategy::FlowBased) if section.setting(Property::FlowPeriod).is_none() => {
-                longest(&mut self.forwards_s, FLOW_SECONDS);
+                extend_period(&mut self.forwards_s, DEFAULT_FLOW_PERIOD_S);
             }
             _ => {}
         }
     }
 
-    fn judged(&mut self, test: &Test) {
+    fn add_criteria(&mut self, group: &CriteriaGroup) {
         let seconds = |criterion: &Criterion| match criterion.operand {
             Ok(Operand::Integer(seconds)) => seconds,
             _ => 0,
         };
-        match test.space {
-            Some(Space::Node) => self.peers = true,
-            Some(Space::Onchain) => {
-                let named = test
+
+        match group.namespace {
+            Some(Namespace::Node) => self.peers = true,
+            Some(Namespace::Onchain) => {
+                let named = group
                     .criteria
                     .iter()
                     .find(|criterion| quantity(criterion) == Some(Quantity::ConfTarget));
-                self.estimate(named.map_or(CONFIRMATION_TARGET, seconds));
+                self.add_fee_target(named.map_or(DEFAULT_CONFIRMATION_TARGET, seconds));
             }
             _ => {}
         }
-        for criterion in &test.criteria {
+
+        for criterion in &group.criteria {
             let window = criterion.window.unwrap_or_default();
             match quantity(criterion) {
                 Some(Quantity::ActivityPeriod | Quantity::LevelPeriod) => {
-                    longest(&mut self.forwards_s, seconds(criterion));
+                    extend_period(&mut self.forwards_s, seconds(criterion));
                 }
-                Some(Quantity::Level) => longest(&mut self.forwards_s, LEVEL_SECONDS),
-                Some(Quantity::Flow | Quantity::Revenue) => longest(&mut self.forwards_s, window),
-                Some(Quantity::Failed | Quantity::Missed) => longest(&mut self.failed_s, window),
+                Some(Quantity::Level) => {
+                    extend_period(&mut self.forwards_s, DEFAULT_ACTIVITY_PERIOD_S)
+                }
+                Some(Quantity::Flow | Quantity::Revenue) => {
+                    extend_period(&mut self.forwards_s, window)
+                }
+                Some(Quantity::Failed | Quantity::Missed) => {
+                    extend_period(&mut self.failed_s, window)
+                }
                 Some(Quantity::Alternatives) => self.alternatives = true,
                 Some(Quantity::PeerDisabled) => self.peer_switches = true,
                 Some(Quantity::Synced) => self.synced = true,
@@ -107,18 +119,18 @@ impl Needs {
         }
     }
 
-    fn estimate(&mut self, target: i128) {
-        // Who knows an estimate for the next block tells it beside the one for two.
+    fn add_fee_target(&mut self, target: i128) {
+        // A node that has an estimate for the next block returns it along with that for two.
         self.fee_targets.insert(u32::try_from(target.max(2)).unwrap_or(u32::MAX));
     }
 }
 
-fn longest(span_s: &mut i64, seconds: i128) {
+fn extend_period(span_s: &mut i64, seconds: i128) {
     *span_s = (*span_s).max(i64::try_from(seconds).unwrap_or(i64::MAX));
 }
 
 impl Rules {
-    /// What is to be asked of a node before these rules are evaluated.
+    /// The data to fetch from a node before these rules are evaluated.
     ///
     /// ```
     /// use debal_fees::{Needs, Options, Rules};
@@ -146,28 +158,36 @@ impl Rules {
     }
 
     fn add_needs(&self, needs: &mut Needs) {
-        let sections = || self.order.iter().chain(&self.default).filter_map(|i| self.section(*i));
-        for (index, section) in
-            self.order.iter().chain(&self.default).filter_map(|i| Some((*i, self.section(*i)?)))
+        let sections =
+            || self.order.iter().chain(&self.default).filter_map(|index| self.section(*index));
+        for (index, section) in self
+            .order
+            .iter()
+            .chain(&self.default)
+            .filter_map(|index| Some((*index, self.section(*index)?)))
         {
             needs.add(section, self.default == Some(index));
         }
+
         let uses = |wanted: &[Strategy]| {
             sections().any(|section| {
                 let named = section.strategy.as_ref().and_then(|named| named.strategy);
                 named.is_some_and(|strategy| wanted.contains(&strategy))
             })
         };
+
         // A property may be set in one section and used by the strategy of another.
         let integers = |property: Property| {
             sections().filter_map(move |section| section.setting(property)?.integer)
         };
         if uses(&[Strategy::OnchainFee]) {
-            integers(Property::OnchainFeeBlocks).for_each(|target| needs.estimate(target));
+            integers(Property::OnchainFeeBlocks).for_each(|target| needs.add_fee_target(target));
         }
         if uses(&[Strategy::FlowBased]) {
-            integers(Property::FlowPeriod).for_each(|span| longest(&mut needs.forwards_s, span));
+            integers(Property::FlowPeriod)
+                .for_each(|span| extend_period(&mut needs.forwards_s, span));
         }
+
         let competitive = sections().any(|section| {
             section.setting(Property::InboundMode).is_some_and(|mode| mode.text == "competitive")
         });

@@ -1,33 +1,33 @@
-//! Numbers as rule files spell them: the spellings that Python's `int` and `float` accept.
+//! Parses the numbers in rule files, in the spellings that Python's `int` and `float` accept.
 //!
-//! It must never round: an integer too long for 38 digits is held at the end of its range, which
-//! no amount reaches.
+//! An integer with more than 38 digits saturates. No real amount comes near that limit.
 
 use std::borrow::Cow;
 
-/// The digits of all scripts count, as in the original.
-fn plain(text: &str) -> Cow<'_, str> {
+/// Trims the text and converts the digits of all scripts to ASCII, as Python does.
+fn normalize(text: &str) -> Cow<'_, str> {
     debal_text::ascii_digits(strip(text))
 }
 
-/// White space as the original's parser sees it.
+/// White space as Python defines it.
 pub(crate) fn is_space(character: char) -> bool {
     character.is_whitespace() || ('\u{1c}'..='\u{1f}').contains(&character)
 }
 
-/// A text without white space around it.
+/// Python's `str.strip`.
 pub(crate) fn strip(text: &str) -> &str {
     text.trim_matches(is_space)
 }
 
-/// An integer: sign, digits, single underscores between digits, leading zeros.
+/// Parses an integer. A sign, leading zeros and single underscores between digits are allowed.
 pub(crate) fn integer(text: &str) -> Option<i128> {
-    let text = &*plain(text);
+    let text = &*normalize(text);
     let (negative, digits) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
         b'+' => (false, &text[1..]),
         _ => (false, text),
     };
+
     let mut value: i128 = 0;
     let mut after_digit = false;
     for byte in digits.bytes() {
@@ -40,13 +40,13 @@ pub(crate) fn integer(text: &str) -> Option<i128> {
             _ => return None,
         }
     }
-    // Neither empty nor ending in an underscore.
+    // The text must end in a digit.
     after_digit.then_some(if negative { -value } else { value })
 }
 
-/// A fraction: also `1e-3`, `.5`, `nan`, `inf`; single underscores between digits.
+/// Parses a float, including `1e-3`, `.5`, `nan`, `inf`, and single underscores between digits.
 pub(crate) fn float(text: &str) -> Option<f64> {
-    let text = &*plain(text);
+    let text = &*normalize(text);
     let bytes = text.as_bytes();
     for (index, byte) in bytes.iter().enumerate() {
         let digit =
@@ -67,7 +67,7 @@ pub(crate) fn flag(text: &str) -> Option<bool> {
     }
 }
 
-/// A span of time in seconds: a number of seconds, or a number with s, m, h or d behind it.
+/// Parses a duration into seconds: a plain number, or one followed by s, m, h or d.
 pub(crate) fn seconds(text: &str) -> Option<i128> {
     if let Some(value) = integer(text) {
         return Some(value);
@@ -83,8 +83,8 @@ pub(crate) fn seconds(text: &str) -> Option<i128> {
     Some(integer(text.get(..text.len() - 1)?)?.saturating_mul(factor))
 }
 
-/// An amount in msat: an integer, or one with k, m or g (thousand, million, thousand million)
-/// behind it, and `sat` behind that for satoshis.
+/// Parses an amount into msat: an integer, optionally followed by k, m or g (10^3, 10^6, 10^9), and
+/// then by `msat` or `sat`.
 pub(crate) fn msat(text: &str) -> Option<i128> {
     let text = strip(text).to_lowercase();
     let (text, unit) = match text.strip_suffix("msat") {
@@ -101,17 +101,17 @@ pub(crate) fn msat(text: &str) -> Option<i128> {
     Some(integer(text)?.saturating_mul(factor).saturating_mul(unit))
 }
 
-/// A double cut towards zero; nothing if it is no number or infinite.
+/// Rounds towards zero; `None` for NaN and the infinities.
 pub(crate) fn truncate(value: f64) -> Option<i128> {
     // The cast saturates, so that a huge double stays huge.
     value.is_finite().then_some(value as i128)
 }
 
-/// The number that was probably meant by a text that is none: without quotes and units around it,
-/// without separators, a share of one or a percentage as ppm.
-pub(crate) fn meant(text: &str, ppm: bool) -> Option<String> {
+/// Suggests a number for an invalid value, by removing quotes, units and separators. If the key is
+/// in `ppm`, a fraction or a percentage is converted.
+pub(crate) fn suggest(text: &str, ppm: bool) -> Option<String> {
     // Word processors set a minus sign or a dash where a hyphen was typed.
-    let text = plain(text).to_lowercase().replace(['\u{2212}', '\u{2013}'], "-");
+    let text = normalize(text).to_lowercase().replace(['\u{2212}', '\u{2013}'], "-");
     let text = text.trim_matches(|c: char| matches!(c, '"' | '\'') || is_space(c));
     let (text, percent) = match text.strip_suffix('%') {
         Some(number) => (strip(number), true),
@@ -119,6 +119,7 @@ pub(crate) fn meant(text: &str, ppm: bool) -> Option<String> {
     };
     let units = ["ppm", "msat", "sats", "sat", "blocks"];
     let bare = units.iter().find_map(|unit| text.strip_suffix(unit)).map_or(text, strip);
+
     if let Some(share) = float(bare).filter(|share| ppm && (percent || (0.0..1.0).contains(share)))
     {
         let rate = share * if percent { 1e4 } else { 1e6 };
@@ -127,11 +128,13 @@ pub(crate) fn meant(text: &str, ppm: bool) -> Option<String> {
     if percent {
         return float(bare).map(|share| (share / 100.0).to_string());
     }
+
     for (ending, factor) in [("k", 1e3), ("m", 1e6)] {
         if let Some(number) = bare.strip_suffix(ending).map(strip).and_then(float) {
             return truncate((number * factor).round()).map(|whole| whole.to_string());
         }
     }
+
     let point = bare.replacen(',', ".", 1);
     if !ppm && bare.contains(',') && float(&point).is_some_and(|value| value.fract() != 0.0) {
         return Some(point);
@@ -139,6 +142,7 @@ pub(crate) fn meant(text: &str, ppm: bool) -> Option<String> {
     if integer(bare).is_some() || (!ppm && float(bare).is_some()) {
         return Some(bare.to_owned());
     }
+
     // A whole number is wanted, so one comma can only stand between thousands.
     let whole = match bare.split_once([',', '.']) {
         Some((first, last)) if last.len() == 3 => debal_text::whole(&format!("{first}{last}")),
@@ -152,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn integers_are_spelled_as_in_the_original() {
+    fn integers_are_parsed_as_in_python() {
         for (text, value) in
             [("7", 7), ("+7", 7), ("-1_0", -10), (" 007 ", 7), ("1_500", 1500), ("-0", 0)]
         {
@@ -166,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn fractions_are_spelled_as_in_the_original() {
+    fn floats_are_parsed_as_in_python() {
         for (text, value) in [("5e-1", 0.5), (".5", 0.5), ("1_0.5", 10.5), ("5.", 5.0)] {
             assert_eq!(float(text), Some(value), "{text}");
         }
@@ -178,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_meant_is_a_number_that_can_be_written() {
+    fn suggestions_are_valid_numbers() {
         for (text, ppm, wanted) in [
             ("\"900\"", true, Some("900")),
             ("0.0005", true, Some("500")),
@@ -190,7 +194,7 @@ mod tests {
             ("0,5", false, Some("0.5")),
             ("many", false, None),
         ] {
-            assert_eq!(meant(text, ppm).as_deref(), wanted, "{text}");
+            assert_eq!(suggest(text, ppm).as_deref(), wanted, "{text}");
         }
     }
 

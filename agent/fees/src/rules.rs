@@ -1,7 +1,7 @@
-//! A rule file, compiled: what needs no channel to be known is decided here, once.
+//! A compiled rule file. Everything that does not depend on a channel is done once, at compilation.
 //!
-//! Compiling must never fail for a fault that only concerns some channels: such a fault is kept
-//! where it stands, and meets the channels that reach it.
+//! An error that affects only some channels does not fail the compilation. It is stored in its
+//! section, and reported for the channels that reach it.
 
 mod compile;
 
@@ -9,7 +9,7 @@ use crate::splices::Splices;
 use std::collections::BTreeSet;
 use std::sync::{Arc, RwLock};
 
-use crate::criteria::{Dialect, ReadFile, Test};
+use crate::criteria::{CriteriaGroup, Dialect, ReadFile};
 use crate::fault::{Fault, Place};
 use crate::ini::Document;
 use crate::learning_start::{LearningStart, StartSetting};
@@ -22,14 +22,15 @@ pub struct Rules {
     pub(crate) file: Arc<str>,
     pub(crate) dialect: Dialect,
     pub(crate) sections: Vec<Section>,
-    /// The sections to try, in order; without `[default]` and what is switched off.
+    /// The indices of the sections in the order of evaluation, without `[default]` and disabled
+    /// sections.
     pub(crate) order: Vec<usize>,
-    /// The last resort.
+    /// The index of `[default]`.
     pub(crate) default: Option<usize>,
-    /// Faults that refuse the file as a whole.
+    /// The errors that reject the whole file.
     pub(crate) refusals: Vec<Fault>,
     pub(crate) document: Document,
-    /// Entries of list files that are none, also of included rule files' lists.
+    /// The invalid entries of list files, including those of included rule files.
     pub(crate) passed_over: Vec<Fault>,
     /// The channels whose fees are set by hand.
     pub(crate) held: BTreeSet<u64>,
@@ -42,60 +43,59 @@ pub struct Rules {
 pub(crate) struct Section {
     pub name: Arc<str>,
     pub place: Place,
-    /// What a channel must meet, by name space.
-    pub tests: Vec<Test>,
-    /// What it sets, by the number of the property.
+    /// The criteria, by namespace.
+    pub groups: Vec<CriteriaGroup>,
+    /// The properties that the section sets, indexed by [`Property::number`].
     pub settings: Vec<Option<Setting>>,
     pub learning_start: Option<StartSetting>,
-    /// Its strategy, if it names one.
-    pub strategy: Option<Named>,
-    /// Whether evaluation goes on behind it: what `final` says, or else whether it has a strategy.
+    pub strategy: Option<NamedStrategy>,
+    /// Whether a match ends the evaluation. Without the key `final`, that is so if the section has
+    /// a strategy.
     pub is_final: bool,
-    /// Whether it is looked at.
     pub enabled: bool,
-    /// Where it comes among the sections; equal ones keep the file's order.
+    /// Sections are evaluated in ascending priority, and then in file order.
     pub priority: i128,
-    /// A value that cannot be had: whoever matches the section is left alone.
+    /// An invalid value, which is an error for every channel that matches the section.
     pub broken: Option<Fault>,
-    /// The rule file its `config_file` names.
+    /// The rule file that `config_file` names.
     pub included: Option<Result<Arc<Rules>, Fault>>,
 }
 
-/// A strategy as it is named.
+/// The value of the key `strategy`.
 #[derive(Debug, Clone)]
-pub(crate) struct Named {
-    /// The name.
+pub(crate) struct NamedStrategy {
     pub name: Arc<str>,
-    /// The strategy, if there is such a one.
+    /// `None` if the name is unknown.
     pub strategy: Option<Strategy>,
 }
 
-/// What a section sets a property to.
+/// The value of a property in one section.
 #[derive(Debug, Clone)]
 pub(crate) struct Setting {
-    /// The value with its references followed.
+    /// The value, with its references expanded.
     pub text: String,
-    /// Read as an integer.
+    /// The parsed value of an integer or a duration, if it is valid.
     pub integer: Option<i128>,
-    /// Read as a fraction.
+    /// The parsed value of a float, if it is valid.
     pub float: Option<f64>,
-    /// Where the value stands.
+    /// The position of the value.
     pub place: Place,
 }
 
-/// How rules are compiled.
+/// The options for compiling rules.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options {
-    /// Who judges what a key means; nothing lets the file itself decide.
+    /// The dialect to use; `None` detects it from the file.
     pub dialect: Option<Dialect>,
 }
 
 impl Rules {
-    /// Compiles a rule file. `file` names it in messages, `read` gives the files that it names.
+    /// Compiles a rule file. `file` is its name in messages, and `read` loads the files that it
+    /// refers to.
     ///
     /// # Errors
     ///
-    /// The syntax fault that refuses the file.
+    /// The file's first syntax error.
     ///
     /// ```
     /// use debal_fees::{Options, Rules};
@@ -113,17 +113,17 @@ impl Rules {
         compile::compile(text, file, read, options)
     }
 
-    /// Who judges what a key means in this file.
+    /// The dialect in which the file is read.
     pub fn dialect(&self) -> Dialect {
         self.dialect
     }
 
-    /// Its name in messages.
+    /// The file's name in messages.
     pub fn file(&self) -> &str {
         &self.file
     }
 
-    /// Whether any section, also of an included file, names a strategy.
+    /// Whether any section uses a strategy, also in an included file.
     pub fn names(&self, strategy: Strategy) -> bool {
         self.sections.iter().any(|section| {
             let inner = section.included.as_ref().and_then(|included| included.as_ref().ok());
@@ -132,7 +132,7 @@ impl Rules {
         })
     }
 
-    /// Whether any section, also of an included file, goes by what was learned from the history.
+    /// Whether any section needs the fee history, also in an included file.
     pub fn learns(&self) -> bool {
         self.names(Strategy::RevenueMax)
             || self.sections.iter().any(|section| {
@@ -164,8 +164,8 @@ impl Rules {
         })
     }
 
-    /// Faults for which no channel may be touched: a threshold that is no number would otherwise
-    /// stop a run halfway.
+    /// The errors for which no channel may be changed. These are thresholds that are not integers,
+    /// on which charge-lnd would crash partway through a run.
     pub fn refusals(&self) -> &[Fault] {
         &self.refusals
     }
@@ -176,7 +176,7 @@ impl Rules {
 }
 
 impl Section {
-    /// What the section sets a property to.
+    /// The section's own value of a property.
     pub fn setting(&self, property: Property) -> Option<&Setting> {
         self.settings.get(property.number()).and_then(Option::as_ref)
     }

@@ -1,27 +1,28 @@
-//! Channel ids: a 64-bit number, or its three parts with `x` or `:` between them.
-//!
-//! It must never accept a fourth spelling that the original refuses.
+//! Parses and prints short channel ids, in charge-lnd's three spellings: a 64-bit number, `BxTxO`
+//! and `B:T:O`.
 
 use crate::number::integer;
 
-/// A channel id in one of the spellings. What does not fit 64 bits is still a number: it matches
-/// no channel.
+/// Parses a channel id as charge-lnd does. A value that does not fit into 64 bits is not an error,
+/// but matches no channel.
 pub(crate) fn parse(text: &str) -> Option<i128> {
     let separator = match text {
         text if text.contains(':') => ':',
         text if text.contains('x') => 'x',
         text => return integer(text),
     };
+
     let mut parts = [0_i128; 3];
     let mut found = 0;
     for (index, part) in text.split(separator).enumerate() {
-        // The original reads further parts too, and then ignores them.
+        // charge-lnd parses further parts too, and then ignores them.
         let value = integer(part)?;
         if let Some(slot) = parts.get_mut(index) {
             *slot = value;
             found += 1;
         }
     }
+
     let [block, transaction, output] = parts;
     let fits = |value: i128| (0..=i128::from(u64::MAX)).contains(&value);
     if found < 3 {

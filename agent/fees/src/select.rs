@@ -1,34 +1,33 @@
-//! Which section applies to a channel, and what the sections on the way set.
+//! Finds the section that applies to a channel, and collects the properties of the matching
+//! sections before it.
 //!
-//! It must never apply a section whose criteria could not be judged, nor any section behind it.
+//! If a section's criteria cannot be evaluated, neither it nor any later section applies.
 
-use crate::criteria::{Outcome, Subject, Unmet};
+use crate::criteria::{ChannelContext, Outcome, Unmet};
 use crate::decision::Warning;
 use crate::fault::Fault;
 use crate::learning_start::LearningStart;
 use crate::names::Property;
 use crate::number;
-use crate::rules::{Named, Rules, Section, Setting};
+use crate::rules::{NamedStrategy, Rules, Section, Setting};
 
-/// The way a channel took through a rule file.
+/// The record of one channel's evaluation, from which it is explained.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Trail {
-    /// What happened at each section that was looked at.
+pub(crate) struct Trace {
+    /// The result at each section that was evaluated.
     pub steps: Vec<Step>,
-    /// Which section set each property, by the property's number.
     pub origins: Origins,
     /// The section that applies.
     pub chosen: Option<usize>,
-    /// The section that included another rule file, and the way through that.
-    pub inner: Option<(usize, Box<Trail>)>,
+    /// The section that included another rule file, and the trace through that file.
+    pub inner: Option<(usize, Box<Trace>)>,
 }
 
-/// What happened at a section.
+/// The result at one section.
 #[derive(Debug, Clone)]
 pub(crate) struct Step {
-    /// The section.
+    /// The section's index.
     pub section: u32,
-    /// What happened.
     pub verdict: Verdict,
 }
 
@@ -39,30 +38,28 @@ impl Step {
     }
 }
 
-/// What can happen at a section.
 #[derive(Debug, Clone)]
 pub(crate) enum Verdict {
-    /// It matched, set what it sets, and evaluation went on.
+    /// The section matched and set its properties, and the evaluation continued.
     Passed,
-    /// It matched and ended the evaluation.
+    /// The section matched and ended the evaluation.
     Ended,
-    /// A criterion of one of its tests was not met.
+    /// A criterion was not met.
     Unmet {
-        /// The test's place in the section.
-        test: u32,
-        /// What was not met.
+        /// The index of the criterion's group in the section.
+        group: u32,
         unmet: Unmet,
     },
-    /// A test's name space does not exist.
-    UnknownSpace {
-        /// The test's place in the section.
-        test: u32,
+    /// The section uses an unknown namespace.
+    UnknownNamespace {
+        /// The index of the group in the section.
+        group: u32,
     },
-    /// It could not be judged.
+    /// The section could not be evaluated.
     Failed(Box<Fault>),
 }
 
-/// Which section set each property.
+/// The section from which each property comes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Origins {
     properties: [u32; Property::COUNT],
@@ -78,7 +75,7 @@ impl Default for Origins {
 impl Origins {
     /// The section that set a property.
     pub fn of(&self, property: Property) -> Option<usize> {
-        // Zero is nobody, so sections count from one.
+        // Indices are stored plus one, so that zero means "not set".
         let origin = self.properties.get(property.number()).copied().unwrap_or_default();
         usize::try_from(origin).ok()?.checked_sub(1)
     }
@@ -96,17 +93,14 @@ impl Origins {
     }
 }
 
-/// What the sections on the way set together.
+/// The properties that apply to a channel. Each comes from the last matching section that sets it.
 #[derive(Clone, Copy)]
-pub(crate) struct Collected<'a> {
-    /// The rules.
+pub(crate) struct Settings<'a> {
     pub rules: &'a Rules,
-    /// Who set what.
     pub origins: Origins,
 }
 
-impl<'a> Collected<'a> {
-    /// What a property is set to.
+impl<'a> Settings<'a> {
     pub fn get(&self, property: Property) -> Option<&'a Setting> {
         let section = self.rules.section(self.origins.of(property)?)?;
         section.setting(property)
@@ -137,66 +131,70 @@ impl<'a> Collected<'a> {
         match value(setting) {
             Some(value) => Ok(Some(value)),
             None => {
-                let (text, name) = (&setting.text, property.name());
+                let text = &setting.text;
+                let name = property.name();
                 let message = format!("'{text}' is not a valid value for {name}: {wanted}");
                 Err(Fault::new(&setting.place, message))
             }
         }
     }
 
-    /// A property as a flag. An empty value is false; of the original's flags, which take any text
-    /// for true, only what says no is false.
+    /// A property as a flag. An empty value and the usual spellings of false are false. Any other
+    /// text is true, as in charge-lnd.
     pub fn flag(&self, property: Property) -> Option<bool> {
         let setting = self.get(property)?;
         Some(!setting.text.is_empty() && number::flag(&setting.text) != Some(false))
     }
 }
 
-/// What was found for a channel.
+/// The result of [`select`].
 pub(crate) struct Selection<'a> {
     /// The section that applies, with its strategy.
-    pub chosen: Option<(usize, Option<Named>)>,
-    /// What was set on the way.
-    pub collected: Collected<'a>,
-    /// The way.
-    pub trail: Trail,
-    /// Why nothing applies, if something could not be judged.
+    pub chosen: Option<(usize, Option<NamedStrategy>)>,
+    pub settings: Settings<'a>,
+    pub trace: Trace,
+    /// The error that stopped the evaluation.
     pub failure: Option<Fault>,
 }
 
-/// Walks a channel through the sections.
+/// Evaluates the sections in order, until a final one matches or one fails.
 pub(crate) fn select<'a>(
     rules: &'a Rules,
-    subject: &Subject<'_>,
+    subject: &ChannelContext<'_>,
     warnings: &mut Vec<Warning>,
 ) -> Selection<'a> {
-    let mut walk =
-        Walk { rules, trail: Trail::default(), fallback: None, chosen: None, failure: None };
+    let mut selector =
+        Selector { rules, trace: Trace::default(), fallback: None, chosen: None, failure: None };
     for &index in &rules.order {
         let Some(section) = rules.section(index) else { continue };
-        let verdict = judge(section, subject, warnings);
-        if !walk.step(index, section, verdict) {
+        let verdict = find_mismatch(section, subject, warnings);
+        if !selector.step(index, section, verdict) {
             break;
         }
     }
-    walk.finish()
+    selector.finish()
 }
 
-/// Judges a section's tests in order; the first that is not met ends the section.
-fn judge(section: &Section, subject: &Subject<'_>, warnings: &mut Vec<Warning>) -> Option<Verdict> {
-    for (test, criteria) in (0u32..).zip(&section.tests) {
-        if criteria.space.is_none() {
+/// Evaluates a section's groups in order. Returns the first mismatch or error, or `None` if the
+/// section matches.
+fn find_mismatch(
+    section: &Section,
+    subject: &ChannelContext<'_>,
+    warnings: &mut Vec<Warning>,
+) -> Option<Verdict> {
+    for (group, criteria) in (0u32..).zip(&section.groups) {
+        if criteria.namespace.is_none() {
             warn(warnings, Warning::UnknownNamespace);
-            return Some(Verdict::UnknownSpace { test });
+            return Some(Verdict::UnknownNamespace { group });
         }
-        let mut ignored = false;
-        let outcome = subject.judge(criteria, &mut ignored);
-        if ignored {
+        let mut has_ignored_entries = false;
+        let outcome = subject.judge(criteria, &mut has_ignored_entries);
+        if has_ignored_entries {
             warn(warnings, Warning::IgnoredListEntry);
         }
         match outcome {
             Outcome::Met => {}
-            Outcome::Unmet(unmet) => return Some(Verdict::Unmet { test, unmet }),
+            Outcome::Unmet(unmet) => return Some(Verdict::Unmet { group, unmet }),
             Outcome::Failed(fault) => return Some(Verdict::Failed(Box::new(fault))),
         }
     }
@@ -204,80 +202,85 @@ fn judge(section: &Section, subject: &Subject<'_>, warnings: &mut Vec<Warning>) 
     broken.map(|fault| Verdict::Failed(Box::new(fault)))
 }
 
-/// Notes a warning once.
+/// Adds a warning, unless it is there already.
 pub(crate) fn warn(warnings: &mut Vec<Warning>, warning: Warning) {
     if !warnings.contains(&warning) {
         warnings.push(warning);
     }
 }
 
-struct Walk<'a> {
+struct Selector<'a> {
     rules: &'a Rules,
-    trail: Trail,
+    trace: Trace,
     /// The last section that named a strategy and was not final.
     fallback: Option<usize>,
     chosen: Option<usize>,
     failure: Option<Fault>,
 }
 
-impl<'a> Walk<'a> {
-    /// Takes one section; whether evaluation goes on. No verdict means that everything is met.
+impl<'a> Selector<'a> {
+    /// Records a section's result, where `None` is a match. Returns whether the evaluation
+    /// continues.
     fn step(&mut self, index: usize, section: &Section, verdict: Option<Verdict>) -> bool {
         let verdict = match verdict {
             Some(verdict) => verdict,
             None => {
-                self.trail.origins.overlay(index, section);
+                self.trace.origins.overlay(index, section);
                 if section.strategy.is_some() {
                     self.fallback = Some(index);
                 }
                 if section.is_final { Verdict::Ended } else { Verdict::Passed }
             }
         };
-        let goes_on = !matches!(verdict, Verdict::Ended | Verdict::Failed(_));
+
+        let continues = !matches!(verdict, Verdict::Ended | Verdict::Failed(_));
         match &verdict {
             Verdict::Ended => self.chosen = self.fallback,
             Verdict::Failed(fault) => self.failure = Some((**fault).clone()),
             _ => {}
         }
-        self.trail.steps.push(Step::at(index, verdict));
-        goes_on
+        self.trace.steps.push(Step::at(index, verdict));
+        continues
     }
 
     fn finish(mut self) -> Selection<'a> {
         let ended =
-            self.trail.steps.last().is_some_and(|step| matches!(step.verdict, Verdict::Ended));
+            self.trace.steps.last().is_some_and(|step| matches!(step.verdict, Verdict::Ended));
         if !ended && self.failure.is_none() {
-            self.last_resort();
+            self.apply_default();
         }
+
         let chosen = if self.failure.is_some() { None } else { self.chosen };
-        self.trail.chosen = chosen;
+        self.trace.chosen = chosen;
         let strategy = |index: usize| self.rules.section(index)?.strategy.clone();
         Selection {
             chosen: chosen.map(|index| (index, strategy(index))),
-            collected: Collected { rules: self.rules, origins: self.trail.origins },
-            trail: self.trail,
+            settings: Settings { rules: self.rules, origins: self.trace.origins },
+            trace: self.trace,
             failure: self.failure,
         }
     }
 
-    /// `[default]`, whose criteria are not judged; else the last strategy that was not final.
-    fn last_resort(&mut self) {
+    /// Applies `[default]`, whose criteria are not evaluated. Without a strategy there, the last
+    /// matching section that has one applies.
+    fn apply_default(&mut self) {
         self.chosen = self.fallback;
         let Some(index) = self.rules.default else { return };
         let Some(section) = self.rules.section(index) else { return };
+
         if let Some(fault) = &section.broken {
             self.failure = Some(fault.clone());
             let verdict = Verdict::Failed(Box::new(fault.clone()));
-            self.trail.steps.push(Step::at(index, verdict));
+            self.trace.steps.push(Step::at(index, verdict));
             return;
         }
         if section.strategy.is_some() {
-            self.trail.origins.overlay(index, section);
+            self.trace.origins.overlay(index, section);
             self.chosen = Some(index);
-            self.trail.steps.push(Step::at(index, Verdict::Ended));
+            self.trace.steps.push(Step::at(index, Verdict::Ended));
         } else if self.fallback.is_some() {
-            self.trail.origins.overlay(index, section);
-            self.trail.steps.push(Step::at(index, Verdict::Passed));
+            self.trace.origins.overlay(index, section);
+            self.trace.steps.push(Step::at(index, Verdict::Passed));
         }
     }
 }

@@ -1,7 +1,7 @@
-//! The node as it was recorded: what rules are evaluated against.
+//! A snapshot of a node, against which the rules are evaluated.
 //!
-//! The format is that of the vectors (`tests/vectors/README.md`), with optional members for what
-//! the superset needs. It must never be read unbounded, and never be changed by an evaluation.
+//! The format is that of the test vectors (`tests/vectors/README.md`), with optional fields for
+//! DEBAL's extensions. [`NodeState::from_json`] enforces the size limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,43 +9,43 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{CHANNELS_MAX, FORWARDS_MAX, PEERS_MAX, STATE_MAX_BYTES};
 
-/// A node, its channels and its circuit breaker. Members it does not know are ignored, so that a
-/// whole case of the vectors is a state.
+/// A node, its channels and its circuit breaker. Unknown fields are ignored, so that a whole test
+/// vector can be read as a state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NodeState {
     /// The node.
     pub node: Node,
-    /// Its channels, in the order of processing.
+    /// The channels, in the order of processing.
     pub channels: Vec<Channel>,
-    /// The companion service that limits HTLCs, if there is one.
+    /// The circuit breaker, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circuitbreaker: Option<CircuitBreaker>,
 }
 
-/// What one node knows of itself, the chain, the graph and its past.
+/// A node's own data, and its view of the chain, the graph and past forwards.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Node {
-    /// Its key, hex.
+    /// The public key, in hex.
     pub pubkey: String,
-    /// Its name.
+    /// The alias.
     #[serde(default)]
     pub alias: String,
-    /// Its version text, as LND gives it.
+    /// The version, in LND's format.
     pub version: String,
-    /// Whether it keeps inbound fees.
+    /// Whether the node supports inbound fees.
     #[serde(default)]
     pub supports_inbound_fees: bool,
-    /// Whether it accepts inbound fees above zero.
+    /// Whether the node accepts inbound fees above zero.
     #[serde(default)]
     pub accept_positive_inbound_fees: bool,
-    /// The least and the greatest time lock delta it accepts, blocks.
+    /// The minimum and maximum time lock delta that the node accepts, in blocks.
     #[serde(default = "default_time_lock_range")]
     pub time_lock_delta_range: (i64, i64),
     /// Height of the chain's tip.
     pub block_height: i64,
-    /// The clock, unix seconds.
+    /// The time of the snapshot, in Unix seconds.
     pub now: i64,
-    /// Whether it follows the chain.
+    /// Whether the node is synced to the chain.
     #[serde(default)]
     pub synced_to_chain: bool,
     /// Fee estimates by target in blocks, sat per 1000 weight.
@@ -54,7 +54,7 @@ pub struct Node {
     /// The wallet's transactions.
     #[serde(default)]
     pub transactions: Vec<Transaction>,
-    /// What the graph says about peers, by key.
+    /// The peers' graph entries, by public key.
     #[serde(default)]
     pub peers: BTreeMap<String, Peer>,
     /// Settled forwards.
@@ -63,20 +63,20 @@ pub struct Node {
     /// Forwards that failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_forwards: Vec<FailedForward>,
-    /// What a node of its kind does not have, whatever its version.
+    /// The features that the node's implementation lacks in all versions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lacks: BTreeSet<Lack>,
 }
 
-/// Something that a kind of node does not have for a single channel.
+/// A per-channel feature that a node implementation may lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Lack {
     /// Inbound fees.
     InboundFees,
-    /// A time lock delta; the whole node has one.
+    /// A time lock delta for each channel, instead of one for the whole node.
     TimeLockDelta,
-    /// Switching a channel off and on.
+    /// Disabling and enabling a channel.
     Switch,
 }
 
@@ -87,37 +87,37 @@ fn default_time_lock_range() -> (i64, i64) {
 /// A transaction of the wallet.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Transaction {
-    /// Its id, hex.
+    /// The transaction id, in hex.
     pub tx_hash: String,
-    /// The block it is in.
+    /// The block that confirmed the transaction.
     pub block_height: i64,
-    /// What it paid, sat.
+    /// The transaction's fee.
     pub total_fees_sat: i64,
 }
 
-/// What the graph says about a peer.
+/// A peer's entry in the graph.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Peer {
-    /// Its name.
+    /// The alias.
     #[serde(default)]
     pub alias: String,
-    /// How many channels it has.
+    /// The number of the peer's channels.
     pub num_channels: i64,
-    /// Their capacity together, sat.
+    /// The total capacity of the peer's channels, in sat.
     pub total_capacity: i64,
-    /// Other nodes' channels into it, if the graph was asked.
+    /// Other nodes' channels to the peer; `None` if they were not fetched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alternatives: Option<Vec<Alternative>>,
 }
 
-/// Another node's channel into a peer: a way around ours.
+/// Another node's channel to one of our peers, which competes with ours.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Alternative {
-    /// Its capacity, sat.
+    /// The capacity, in sat.
     pub capacity: i64,
-    /// What it charges towards the peer, ppm.
+    /// The fee rate towards the peer.
     pub fee_ppm: i64,
-    /// Whether it is switched off.
+    /// Whether the channel is disabled.
     #[serde(default)]
     pub disabled: bool,
 }
@@ -125,19 +125,19 @@ pub struct Alternative {
 /// A settled forward.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Forward {
-    /// When, unix seconds.
+    /// The time, in Unix seconds.
     pub timestamp: i64,
-    /// Where it came in.
+    /// The incoming channel.
     #[serde(with = "id_text")]
     pub chan_id_in: u64,
-    /// Where it went out.
+    /// The outgoing channel.
     #[serde(with = "id_text")]
     pub chan_id_out: u64,
-    /// What came in, sat.
+    /// The incoming amount.
     pub amt_in_sat: i64,
-    /// What went out, sat.
+    /// The outgoing amount.
     pub amt_out_sat: i64,
-    /// What it earned, msat; without it, the difference of the amounts.
+    /// The fee earned. If it is `None`, the difference of the amounts is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fee_msat: Option<i64>,
 }
@@ -145,19 +145,19 @@ pub struct Forward {
 /// A forward that failed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FailedForward {
-    /// When, unix seconds.
+    /// The time, in Unix seconds.
     pub timestamp: i64,
-    /// Where it wanted to go out.
+    /// The requested outgoing channel.
     #[serde(with = "id_text")]
     pub chan_id_out: u64,
-    /// What it wanted to send, msat.
+    /// The requested amount.
     pub amt_msat: i64,
 }
 
 /// One channel.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Channel {
-    /// Its id.
+    /// The short channel id, which may be an alias.
     #[serde(with = "id_text")]
     pub chan_id: u64,
     /// Funding transaction and output, `txid:index`.
@@ -167,40 +167,40 @@ pub struct Channel {
     pub remote_pubkey: String,
     /// Whether the peer is connected and the channel usable.
     pub active: bool,
-    /// Whether it is unannounced.
+    /// Whether the channel is unannounced.
     #[serde(default)]
     pub private: bool,
-    /// Whether we opened it.
+    /// Whether we opened the channel.
     #[serde(default)]
     pub initiator: bool,
-    /// Amounts and what is under way.
+    /// The balances and pending HTLCs.
     #[serde(flatten)]
     pub funds: Funds,
     /// Our limits.
     pub local_constraints: Constraints,
     /// The peer's limits.
     pub remote_constraints: Constraints,
-    /// What we announce.
+    /// Our policy.
     pub local_policy: Policy,
-    /// What the peer announces, if anything.
+    /// The peer's policy, if it has announced one.
     #[serde(default)]
     pub remote_policy: Option<Policy>,
-    /// How the recorded node treats calls about this channel.
+    /// The channel's status in the graph, and simulated rejections.
     #[serde(flatten)]
     pub switches: Switches,
-    /// What fees were tried here and what they earned, for `revenue_max`.
+    /// The channel's past fee rates and their revenue, for `revenue_max`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fee_trials: Vec<FeeTrial>,
 }
 
 impl Channel {
-    /// Whether this id names it: its own, or the confirmed one where its own is an alias.
+    /// Whether `id` is the channel's id, or its confirmed id if `chan_id` is an alias.
     #[must_use]
     pub fn is_named(&self, id: u64) -> bool {
         self.chan_id == id || self.switches.confirmed_id == Some(id)
     }
 
-    /// The block of its opening; that of an alias is made up, and none until a block is known.
+    /// The block in which the channel opened. For an unconfirmed alias, the height is made up.
     #[must_use]
     pub fn opening_block(&self) -> i64 {
         crate::scid::block(self.switches.confirmed_id.unwrap_or(self.chan_id))
@@ -212,37 +212,37 @@ impl Channel {
 pub struct Funds {
     /// Capacity.
     pub capacity: i64,
-    /// Ours.
+    /// Our balance.
     pub local_balance: i64,
-    /// The peer's.
+    /// The peer's balance.
     pub remote_balance: i64,
-    /// What the commitment transaction pays; its opener's.
+    /// The commitment transaction's fee, which the opener pays.
     #[serde(default)]
     pub commit_fee: i64,
-    /// HTLCs under way; they still belong to their sender.
+    /// The pending HTLCs. Their amounts are in neither balance.
     #[serde(default)]
     pub pending_htlcs: Vec<PendingHtlc>,
 }
 
-/// An HTLC under way.
+/// A pending HTLC.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct PendingHtlc {
-    /// Whether it comes towards us.
+    /// Whether the peer offered the HTLC.
     pub incoming: bool,
     /// Amount, sat.
     pub amount_sat: i64,
-    /// The block at which it ends.
+    /// The block at which the HTLC expires.
     pub expiration_height: i64,
 }
 
 /// Limits of one side.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Constraints {
-    /// What that side must keep, sat.
+    /// The reserve that this side must keep.
     pub chan_reserve_sat: i64,
     /// The smallest HTLC, msat.
     pub min_htlc_msat: i64,
-    /// The most under way together, msat.
+    /// The maximum total of pending HTLCs.
     pub max_pending_amt_msat: i64,
 }
 
@@ -265,21 +265,21 @@ pub struct Policy {
     pub min_htlc_msat: i64,
     /// The largest HTLC forwarded, msat.
     pub max_htlc_msat: i64,
-    /// Whether that side is switched off.
+    /// Whether this side is disabled.
     #[serde(default)]
     pub disabled: bool,
 }
 
-/// How the recorded node treats calls about a channel.
+/// A channel's status in the graph, and the calls that a test vector makes the node reject.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Switches {
-    /// Its id since it was confirmed, where `chan_id` is an alias from before.
+    /// The confirmed id, if `chan_id` is an alias.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_id: Option<u64>,
     /// The node knows no such edge.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub absent_from_graph: bool,
-    /// How the node refuses an update, if it does.
+    /// The way in which the node rejects every update, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reject_update: Option<Refusal>,
     /// The node refuses ENABLE.
@@ -287,7 +287,7 @@ pub struct Switches {
     pub reject_enable: bool,
 }
 
-/// How a node refuses an update.
+/// The way in which a node rejects an update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
@@ -297,7 +297,7 @@ pub enum Refusal {
     FailedUpdate,
 }
 
-/// A fee that was in force for a while, and what it earned.
+/// A period with one fee rate, and its revenue.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FeeTrial {
     /// Outbound rate, ppm.
@@ -305,18 +305,18 @@ pub struct FeeTrial {
     /// Inbound rate, ppm.
     #[serde(default)]
     pub inbound_fee_ppm: i64,
-    /// How long it was in force, hours.
+    /// The length of the period.
     pub hours: f64,
-    /// Forwards out through the channel in that time.
+    /// The number of outgoing forwards in the period.
     pub forwards: i64,
-    /// What they earned, msat.
+    /// The fees of those forwards.
     pub revenue_msat: i64,
 }
 
-/// The companion service's state.
+/// The state of the circuit breaker, a separate service that limits each peer's HTLCs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct CircuitBreaker {
-    /// The node it guards.
+    /// The key of the node that the service protects.
     pub node_key: String,
     /// The limit of peers without their own.
     pub default_limit: Limit,
@@ -325,31 +325,31 @@ pub struct CircuitBreaker {
     pub limits: BTreeMap<String, Limit>,
 }
 
-/// A limit of the companion service.
+/// A limit of the circuit breaker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limit {
     /// HTLCs per hour; 0 is no limit.
     pub max_hourly_rate: i128,
-    /// HTLCs under way; 0 is no limit.
+    /// Pending HTLCs; 0 is no limit.
     pub max_pending: i128,
     /// 0 fail, 1 queue, 2 queue those the peer started, 3 block.
     pub mode: i128,
 }
 
-/// Why a state is no state.
+/// An error in a state.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    /// It is no JSON of this shape.
+    /// The text is not JSON in the expected format.
     #[error("invalid state file: {0}")]
     Json(#[from] serde_json::Error),
-    /// More of something than the bound.
+    /// A size limit is exceeded.
     #[error("the state has too many or too large {what}: {found}, at most {bound}")]
     TooMany {
-        /// Of what.
+        /// The kind of item.
         what: &'static str,
-        /// How many.
+        /// The actual number.
         found: usize,
-        /// The bound.
+        /// The limit.
         bound: usize,
     },
     /// A channel that occurs twice.
@@ -362,25 +362,26 @@ impl NodeState {
     ///
     /// # Errors
     ///
-    /// No such JSON, more than the bounds in [`limits`](crate::limits), or a channel twice.
+    /// Invalid JSON, an exceeded [limit](crate::limits), or a duplicate channel.
     pub fn from_json(text: &str) -> Result<NodeState, StateError> {
-        within("bytes", text.len(), STATE_MAX_BYTES)?;
+        check_limit("bytes", text.len(), STATE_MAX_BYTES)?;
         let state: NodeState = serde_json::from_str(text)?;
         state.check()?;
         Ok(state)
     }
 
-    /// Checks the bounds of a state that was not read from text.
+    /// Validates a state that was not read from text.
     ///
     /// # Errors
     ///
-    /// As [`from_json`](NodeState::from_json), without the JSON.
+    /// An exceeded [limit](crate::limits), or a duplicate channel.
     pub fn check(&self) -> Result<(), StateError> {
-        within("channels", self.channels.len(), CHANNELS_MAX)?;
-        within("forwards", self.node.forwards.len(), FORWARDS_MAX)?;
-        within("failed forwards", self.node.failed_forwards.len(), FORWARDS_MAX)?;
-        within("peers", self.node.peers.len(), PEERS_MAX)?;
-        within("transactions", self.node.transactions.len(), PEERS_MAX)?;
+        check_limit("channels", self.channels.len(), CHANNELS_MAX)?;
+        check_limit("forwards", self.node.forwards.len(), FORWARDS_MAX)?;
+        check_limit("failed forwards", self.node.failed_forwards.len(), FORWARDS_MAX)?;
+        check_limit("peers", self.node.peers.len(), PEERS_MAX)?;
+        check_limit("transactions", self.node.transactions.len(), PEERS_MAX)?;
+
         let mut ids: Vec<u64> = self.channels.iter().map(|channel| channel.chan_id).collect();
         ids.sort_unstable();
         match ids.windows(2).find(|pair| pair.first() == pair.last()) {
@@ -390,11 +391,11 @@ impl NodeState {
     }
 }
 
-fn within(what: &'static str, found: usize, bound: usize) -> Result<(), StateError> {
+fn check_limit(what: &'static str, found: usize, bound: usize) -> Result<(), StateError> {
     if found > bound { Err(StateError::TooMany { what, found, bound }) } else { Ok(()) }
 }
 
-/// A channel id as text, because a double cannot hold it.
+/// Serialises a channel id as a string, because JSON readers may round large numbers.
 mod id_text {
     use serde::{Deserialize, Deserializer, Serializer};
 

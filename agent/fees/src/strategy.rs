@@ -1,6 +1,6 @@
-//! Strategies: what a section that applies asks for.
+//! Runs the strategy of the section that applies, which gives a [`Proposal`].
 //!
-//! A strategy that fails must never have an effect: its error leaves the channel as it is.
+//! A strategy that fails has no effect, so the channel stays unchanged.
 
 mod advised;
 mod inbound;
@@ -8,77 +8,76 @@ mod original;
 mod superset;
 
 pub(crate) use inbound::{MODES, table_has_discount};
-pub(crate) use superset::FLOW_SECONDS;
+pub(crate) use superset::DEFAULT_FLOW_PERIOD_S;
 
-use crate::breaker::Wish;
-use crate::criteria::Subject;
+use crate::breaker::RequestedLimit;
+use crate::criteria::ChannelContext;
 use crate::decision::{RollbackKeys, Safety, Target};
 use crate::fault::{Fault, Place};
 use crate::names::{Property, Strategy};
-use crate::select::Collected;
+use crate::select::Settings;
 use crate::state::Lack;
 
-/// What a strategy asks for.
+/// A strategy's result, before the thresholds and the channel's limits are applied.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Proposal {
-    /// What is to be set.
     pub target: Target,
-    /// Inbound and outbound rate together, ppm: the inbound rate follows the outbound one.
+    /// The intended sum of the inbound and outbound rates, from which the inbound rate is derived.
     pub inbound_level_ppm: Option<i128>,
-    /// The limit at the companion service; nothing leaves it alone.
-    pub breaker: Option<Wish>,
-    /// The least change of the rate worth an update, ppm; nothing takes what is configured.
+    /// The circuit breaker's limit; `None` leaves it unchanged.
+    pub breaker: Option<RequestedLimit>,
+    /// The smallest change of the rate that justifies an update, in ppm; `None` uses the configured
+    /// one.
     pub fee_delta: Option<i128>,
-    /// How the result came about.
+    /// The strategy's reasoning, for the explanation.
     pub notes: Vec<String>,
     /// The rate before `max_fee_ppm_step`, where that key applies.
     pub final_fee_ppm: Option<i128>,
     /// Whether the rate is sent even if it changes by less than `fee_delta`.
     pub is_fee_due: bool,
-    /// Those of an included file.
+    /// The rollback settings of an included file.
     pub rollback: RollbackKeys,
 }
 
 impl Proposal {
-    /// The rate that the strategy heads for, in however many steps.
+    /// The rate that the strategy aims at, before `max_fee_ppm_step`.
     fn unlimited_fee_ppm(&self) -> Option<i128> {
         self.final_fee_ppm.or(self.target.fee_ppm)
     }
 }
 
-/// A strategy at work on a channel.
-pub(crate) struct Work<'a> {
-    /// What the sections set.
-    pub collected: Collected<'a>,
-    /// The channel.
-    pub subject: &'a Subject<'a>,
-    /// Where the section stands, for faults.
+/// The inputs of a strategy for one channel.
+pub(crate) struct StrategyContext<'a> {
+    pub settings: Settings<'a>,
+    pub subject: &'a ChannelContext<'a>,
+    /// The section's position, for errors.
     pub place: &'a Place,
 }
 
-impl Work<'_> {
-    /// A fault of the strategy as a whole.
+impl StrategyContext<'_> {
+    /// An error that is reported at the section's header.
     fn fault(&self, message: impl Into<String>) -> Fault {
         Fault::new(self.place, message)
     }
 
     fn integer(&self, property: Property) -> Result<Option<i128>, Fault> {
-        self.collected.integer(property)
+        self.settings.integer(property)
     }
 
     fn float_or(&self, property: Property, otherwise: f64) -> Result<f64, Fault> {
-        Ok(self.collected.float(property)?.unwrap_or(otherwise))
+        Ok(self.settings.float(property)?.unwrap_or(otherwise))
     }
 
-    /// Carries out a strategy other than `use_config`.
+    /// Runs a strategy. `use_config` gets here only if no section of the included file matches.
     pub fn propose(&self, strategy: Strategy) -> Result<Proposal, Fault> {
         let mut proposal = match strategy {
             Strategy::Ignore => return Ok(Proposal::default()),
             Strategy::IgnoreFees | Strategy::UseConfig => Proposal::default(),
             Strategy::Disable => return self.disable(),
-            Strategy::Static => {
-                self.like_static(self.integer(Property::Fee)?, self.integer(Property::InboundFee)?)?
-            }
+            Strategy::Static => self.static_proposal(
+                self.integer(Property::Fee)?,
+                self.integer(Property::InboundFee)?,
+            )?,
             Strategy::Proportional => self.proportional()?,
             Strategy::MatchPeer => self.match_peer()?,
             Strategy::Cost => self.cost()?,
@@ -89,12 +88,12 @@ impl Work<'_> {
             Strategy::RevenueMax => self.revenue_max()?,
             Strategy::CostRecovery => self.cost_recovery()?,
         };
-        self.limits(&mut proposal)?;
+        self.add_limits(&mut proposal)?;
         Ok(proposal)
     }
 
-    /// Fees as `static` sets them, with the rates given.
-    fn like_static(&self, fee: Option<i128>, inbound: Option<i128>) -> Result<Proposal, Fault> {
+    /// The proposal of `static`, with the given outbound and inbound rates.
+    fn static_proposal(&self, fee: Option<i128>, inbound: Option<i128>) -> Result<Proposal, Fault> {
         Ok(Proposal {
             target: Target {
                 base_fee_msat: self.integer(Property::BaseFee)?,
@@ -108,8 +107,8 @@ impl Work<'_> {
         })
     }
 
-    /// What every strategy but `ignore` and `disable` sets besides fees.
-    pub fn limits(&self, proposal: &mut Proposal) -> Result<(), Fault> {
+    /// Adds the settings other than fees, which all strategies but `ignore` and `disable` apply.
+    fn add_limits(&self, proposal: &mut Proposal) -> Result<(), Fault> {
         let target = &mut proposal.target;
         target.min_htlc_msat = self.integer(Property::MinHtlc)?;
         target.max_htlc_msat = self.max_htlc(&mut proposal.notes)?;
@@ -121,36 +120,38 @@ impl Work<'_> {
 
     fn max_htlc(&self, notes: &mut Vec<String>) -> Result<Option<i128>, Fault> {
         let fixed = self.integer(Property::MaxHtlc)?;
-        let ratio = self.collected.float(Property::MaxHtlcRatio)?.unwrap_or(0.0);
+        let ratio = self.settings.float(Property::MaxHtlcRatio)?.unwrap_or(0.0);
         if ratio == 0.0 {
             return Ok(fixed);
         }
-        // As in the original, what is no number counts as everything.
+
+        // As in charge-lnd, NaN counts as 1.
         let ratio = if ratio.is_nan() { 1.0 } else { ratio.clamp(0.0, 1.0) };
         let channel = self.subject.channel;
-        // What we can never send is what we have to keep, not what the peer has to.
+        // The amount that we can never send is our own reserve, not the peer's.
         let usable = i128::from(channel.funds.capacity)
             - i128::from(channel.local_constraints.chan_reserve_sat);
         let share = crate::number::truncate(ratio * usable as f64 * 1000.0).unwrap_or_default();
         if share == 0 && ratio > 0.0 {
-            // To a node 0 means "as it is": sent, it would change nothing on every run.
+            // The node reads 0 as "unchanged", so every run would send the update again.
             notes.push(
                 "max_htlc_msat_ratio rounds to 0, which cannot be set; left unchanged".to_owned(),
             );
             return Ok(None);
         }
+
         Ok(Some(match fixed {
             None | Some(0) => share,
             Some(fixed) => share.min(fixed),
         }))
     }
 
-    fn breaker(&self) -> Result<Wish, Fault> {
-        Ok(Wish {
+    fn breaker(&self) -> Result<RequestedLimit, Fault> {
+        Ok(RequestedLimit {
             max_hourly_rate: self.integer(Property::BreakerHourlyRate)?,
             max_pending: self.integer(Property::BreakerPending)?,
             mode: self.integer(Property::BreakerMode)?,
-            clear: self.collected.flag(Property::BreakerClear),
+            clear: self.settings.flag(Property::BreakerClear),
         })
     }
 
@@ -167,14 +168,14 @@ impl Work<'_> {
 
     /// The keys of automatic rollback, as far as they are set.
     pub(crate) fn rollback_keys(&self) -> Result<RollbackKeys, Fault> {
-        let threshold = self.collected.float(Property::RollbackThreshold)?;
+        let threshold = self.settings.float(Property::RollbackThreshold)?;
         if threshold.is_some_and(|threshold| !(0.0..=1.0).contains(&threshold)) {
             return Err(self.fault("rollback_threshold is not between 0 and 1"));
         }
-        Ok(RollbackKeys { enabled: self.collected.flag(Property::EnableAutoRollback), threshold })
+        Ok(RollbackKeys { enabled: self.settings.flag(Property::EnableAutoRollback), threshold })
     }
 
-    /// How a change is to be watched.
+    /// The settings for learning and rollback, with their defaults.
     pub fn safety(&self, keys: RollbackKeys) -> Safety {
         Safety {
             learning_enabled: self.learns(),

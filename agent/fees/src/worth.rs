@@ -1,11 +1,11 @@
-//! What it is worth to move liquidity into or out of a channel end, at the fees that will apply.
+//! Estimates the fees gained by moving liquidity into or out of our side of a channel.
 //!
-//! Fees and rebalancing are one model here: a refill lowers the fee that the rules ask, a drained
-//! channel raises it, and what is sent in the time to come earns the fee of that time. It must
-//! never judge a move at the fee of the moment: that is how nodes pay for refills which their own
-//! rules then sell below cost.
+//! The rules' fee rate depends on the balance: a refill lowers it, and draining raises it. The
+//! estimate therefore simulates the channel over a horizon, and prices each step at the rate for
+//! its balance. Using the current rate instead would pay for refills that the node's own rules then
+//! sell below cost.
 
-use crate::advice::{Advice, Adviser, Ask};
+use crate::advice::{Advice, AdviceRequest, Adviser};
 use crate::decision::{Decision, PolicyUpdate};
 use crate::evaluate::decide;
 use crate::facts::Facts;
@@ -14,91 +14,94 @@ use crate::rules::Rules;
 use crate::state::{Channel, NodeState};
 use std::cell::RefCell;
 
-/// Steps the time ahead is cut into; the rules are asked once in each.
+/// The number of steps in the horizon. The rules are evaluated once per step.
 const STEPS: i128 = 8;
 const HOUR_S: i64 = 3_600;
 const DAY_H: i128 = 24;
 const MILLION: i128 = 1_000_000;
-/// Amounts beyond this are no Lightning channel's; the arithmetic below stays far inside 128 bits.
+/// No real channel is larger, and this limit keeps the arithmetic well within 128 bits.
 const AMOUNT_MAX_MSAT: i64 = 1 << 61;
 
-/// What is expected to be sent through a channel, whether it can be served or not.
+/// The expected demand on a channel, including what it cannot serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Demand {
-    /// Out of our end, msat a day.
+    /// The outgoing demand.
     pub out_msat_per_day: u64,
-    /// Into our end, msat a day.
+    /// The incoming demand.
     pub in_msat_per_day: u64,
 }
 
-/// A move to be judged.
+/// A change of a channel's balance that is to be valued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Move {
     /// The channel.
     pub chan_id: u64,
-    /// What comes into our end, msat; below zero what leaves it.
+    /// The amount added to our side; negative if it leaves.
     pub amount_msat: i64,
-    /// What is expected there.
+    /// The channel's expected demand.
     pub demand: Demand,
-    /// How far ahead is looked, hours, 1 to 8,760.
+    /// The horizon of the simulation, from 1 to 8,760 hours.
     pub horizon_h: u32,
 }
 
-/// What a move is worth.
+/// The value of a [`Move`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Worth {
-    /// The fee rate that the rules ask now, ppm.
+    /// The rules' fee rate before the move.
     pub fee_before_ppm: i64,
-    /// The fee rate that they ask right after the move, ppm.
+    /// The rules' fee rate directly after the move.
     pub fee_after_ppm: i64,
-    /// Sent within the horizon without the move, msat.
+    /// The amount forwarded within the horizon without the move.
     pub served_before_msat: i64,
-    /// Sent within the horizon with it, msat.
+    /// The amount forwarded within the horizon with the move.
     pub served_after_msat: i64,
-    /// Earned within the horizon with the move less without it, msat. Base fees are not in it.
+    /// The additional fees earned within the horizon, without base fees.
     pub gain_msat: i64,
-    /// The same for each msat moved, ppm.
+    /// The gain relative to the amount moved.
     pub gain_ppm: i64,
-    /// When the channel would be empty after the move, hours; nothing where it does not drain.
+    /// The hours until the channel is empty after the move; `None` if it lasts for the whole
+    /// horizon.
     pub empty_after_h: Option<u32>,
 }
 
-/// Why a move cannot be judged.
+/// The reason why a move cannot be valued.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WorthError {
     /// The state has no such channel.
     #[error("the state has no channel {0}")]
     NoChannel(u64),
-    /// Nothing is moved, or more than the channel holds.
+    /// The amount is zero, or does not fit into the channel.
     #[error("cannot move {amount_msat} msat: the channel has {local_msat} of {capacity_msat} msat")]
     Amount {
-        /// What was to move.
+        /// The requested amount.
         amount_msat: i64,
-        /// Our side.
+        /// Our balance.
         local_msat: i64,
-        /// All of it.
+        /// The channel's capacity.
         capacity_msat: i64,
     },
-    /// The rules are in error for the channel.
+    /// The rules give an error for the channel.
     #[error("the rules set no fee for channel {chan_id}: {why}")]
     Rules {
         /// The channel.
         chan_id: u64,
-        /// The fault.
+        /// The error's message.
         why: String,
     },
-    /// The look ahead is out of range.
+    /// The horizon is out of range.
     #[error("the horizon must be 1 to 8760 hours, not {0}")]
     Horizon(u32),
 }
 
-/// What was asked of a channel in the last days: what was sent, and what failed for want of
-/// balance. A channel that is empty forwards nothing and is asked all the same.
+/// A channel's mean demand in the last `days`. Forwards that failed for lack of balance count too,
+/// because an empty channel would otherwise seem to have no demand.
 #[must_use]
 pub fn observed_demand(state: &NodeState, chan_id: u64, days: u32) -> Demand {
     let from_s = state.node.now.saturating_sub(i64::from(days) * 24 * HOUR_S);
     let recent = |at_s: i64| at_s >= from_s && at_s <= state.node.now;
-    let (mut out, mut into) = (0i128, 0i128);
+    let mut out = 0i128;
+    let mut into = 0i128;
+
     for forward in state.node.forwards.iter().filter(|forward| recent(forward.timestamp)) {
         if forward.chan_id_out == chan_id {
             out += i128::from(forward.amt_out_sat) * 1_000;
@@ -123,15 +126,15 @@ fn demand(out: i128, into: i128, days: u32) -> Demand {
     Demand { out_msat_per_day: daily(out), in_msat_per_day: daily(into) }
 }
 
-/// Judges one move. For many, use one [`Valuation`].
+/// Values one move. For many, use one [`Valuation`].
 ///
 /// # Errors
-/// [`WorthError`]: no such channel, an amount it cannot move, rules in error for it.
-pub fn worth(rules: &Rules, state: &NodeState, asked: &Move) -> Result<Worth, WorthError> {
-    Valuation::new(rules, state).worth(asked)
+/// [`WorthError`]: an unknown channel, an invalid amount or horizon, or an error in the rules.
+pub fn worth(rules: &Rules, state: &NodeState, request: &Move) -> Result<Worth, WorthError> {
+    Valuation::new(rules, state).worth(request)
 }
 
-/// The forwards through one channel in some days, oldest first.
+/// The individual forwards through one channel in a period, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Activity {
     /// Forwards out of our end.
@@ -197,31 +200,34 @@ impl<'a> Valuation<'a> {
         let mut facts = self.facts.borrow_mut();
         let channel = facts.channel(chan_id).ok_or(WorthError::NoChannel(chan_id))?;
         let local_sat = i128::from(local_sat).min(channel.funds.capacity.max(0).into());
-        Ok(narrow(self.pricing.fee_ppm(&mut facts, channel, local_sat)?).unsigned_abs())
+        Ok(saturate(self.pricing.fee_ppm(&mut facts, channel, local_sat)?).unsigned_abs())
     }
 
-    /// Judges a move.
+    /// Values a move, by simulating the channel with and without it.
     ///
     /// # Errors
     /// As [`worth`].
-    pub fn worth(&self, asked: &Move) -> Result<Worth, WorthError> {
+    pub fn worth(&self, request: &Move) -> Result<Worth, WorthError> {
         let mut facts = self.facts.borrow_mut();
-        let channel = facts.channel(asked.chan_id).ok_or(WorthError::NoChannel(asked.chan_id))?;
-        if !(1..=8_760).contains(&asked.horizon_h) {
-            return Err(WorthError::Horizon(asked.horizon_h));
+        let channel =
+            facts.channel(request.chan_id).ok_or(WorthError::NoChannel(request.chan_id))?;
+        if !(1..=8_760).contains(&request.horizon_h) {
+            return Err(WorthError::Horizon(request.horizon_h));
         }
-        let ahead = Ahead::new(self.pricing, channel, asked)?;
-        let before = ahead.look(&mut facts, 0)?;
-        let after = ahead.look(&mut facts, i128::from(asked.amount_msat))?;
+
+        let simulation = Simulation::new(self.pricing, channel, request)?;
+        let before = simulation.run(&mut facts, 0)?;
+        let after = simulation.run(&mut facts, i128::from(request.amount_msat))?;
+
         let gain = after.earned - before.earned;
-        let moved = i128::from(asked.amount_msat).abs().max(1);
+        let moved = i128::from(request.amount_msat).abs().max(1);
         Ok(Worth {
             fee_before_ppm: before.first_fee_ppm,
             fee_after_ppm: after.first_fee_ppm,
-            served_before_msat: narrow(before.served),
-            served_after_msat: narrow(after.served),
-            gain_msat: narrow(gain),
-            gain_ppm: narrow(gain * MILLION / moved),
+            served_before_msat: saturate(before.served),
+            served_after_msat: saturate(after.served),
+            gain_msat: saturate(gain),
+            gain_ppm: saturate(gain * MILLION / moved),
             empty_after_h: after.empty_h,
         })
     }
@@ -231,8 +237,8 @@ fn seconds(days: u32) -> i128 {
     i128::from(days) * DAY_H * i128::from(HOUR_S)
 }
 
-/// A channel and the time ahead of it.
-struct Ahead<'a> {
+/// The simulation of one channel over the horizon.
+struct Simulation<'a> {
     pricing: Pricing<'a>,
     channel: &'a Channel,
     demand: Demand,
@@ -241,72 +247,78 @@ struct Ahead<'a> {
     capacity_msat: i128,
 }
 
-/// One course of the time ahead.
-struct Course {
+/// The result of one simulation. Amounts are in msat.
+struct Projection {
     first_fee_ppm: i64,
     served: i128,
     earned: i128,
     empty_h: Option<u32>,
 }
 
-impl<'a> Ahead<'a> {
-    fn new(pricing: Pricing<'a>, channel: &'a Channel, asked: &Move) -> Result<Self, WorthError> {
+impl<'a> Simulation<'a> {
+    fn new(pricing: Pricing<'a>, channel: &'a Channel, request: &Move) -> Result<Self, WorthError> {
         let local_msat = channel.funds.local_balance.max(0).saturating_mul(1_000);
         let capacity_msat = channel.funds.capacity.max(0).saturating_mul(1_000);
-        let left = i128::from(local_msat) + i128::from(asked.amount_msat);
-        let fits = (0..=i128::from(capacity_msat)).contains(&left);
-        if asked.amount_msat == 0 || !fits || capacity_msat > AMOUNT_MAX_MSAT {
-            let amount_msat = asked.amount_msat;
+        let balance_after = i128::from(local_msat) + i128::from(request.amount_msat);
+        let fits = (0..=i128::from(capacity_msat)).contains(&balance_after);
+        if request.amount_msat == 0 || !fits || capacity_msat > AMOUNT_MAX_MSAT {
+            let amount_msat = request.amount_msat;
             return Err(WorthError::Amount { amount_msat, local_msat, capacity_msat });
         }
-        let most = u64::try_from(AMOUNT_MAX_MSAT).unwrap_or(u64::MAX);
+
+        let max_msat = u64::try_from(AMOUNT_MAX_MSAT).unwrap_or(u64::MAX);
         let demand = Demand {
-            out_msat_per_day: asked.demand.out_msat_per_day.min(most),
-            in_msat_per_day: asked.demand.in_msat_per_day.min(most),
+            out_msat_per_day: request.demand.out_msat_per_day.min(max_msat),
+            in_msat_per_day: request.demand.in_msat_per_day.min(max_msat),
         };
         Ok(Self {
             pricing,
             channel,
             demand,
-            horizon_h: i128::from(asked.horizon_h),
+            horizon_h: i128::from(request.horizon_h),
             local_msat: i128::from(local_msat),
             capacity_msat: i128::from(capacity_msat),
         })
     }
 
-    /// Walks through the time ahead after `moved` came in: in each step what is asked goes out at
-    /// the fee of the balance then, as far as balance and what comes in allow.
-    fn look(&self, facts: &mut Facts<'_>, moved: i128) -> Result<Course, WorthError> {
+    /// Simulates the horizon after `moved` msat were added. Each step forwards as much of the
+    /// demand as the balance and the inflow allow, at the rate for the balance at its start.
+    fn run(&self, facts: &mut Facts<'_>, moved: i128) -> Result<Projection, WorthError> {
         let mut local = self.local_msat + moved;
-        let daily = |per_day: u64| i128::from(per_day) * self.horizon_h / (DAY_H * STEPS);
-        let (out, into) = (daily(self.demand.out_msat_per_day), daily(self.demand.in_msat_per_day));
-        let mut course = Course { first_fee_ppm: 0, served: 0, earned: 0, empty_h: None };
+        let per_step = |per_day: u64| i128::from(per_day) * self.horizon_h / (DAY_H * STEPS);
+        let out = per_step(self.demand.out_msat_per_day);
+        let into = per_step(self.demand.in_msat_per_day);
+        let mut projection = Projection { first_fee_ppm: 0, served: 0, earned: 0, empty_h: None };
+
         for step in 0..STEPS {
             let fee_ppm = self.pricing.fee_ppm(facts, self.channel, local / 1_000)?;
             if step == 0 {
-                course.first_fee_ppm = narrow(fee_ppm);
+                projection.first_fee_ppm = saturate(fee_ppm);
             }
+
             let room = self.capacity_msat - local;
-            let comes = into.min(room + out);
-            let goes = out.min(local + comes);
-            if goes < out && course.empty_h.is_none() {
-                course.empty_h = Some(self.empties_in(step, local, out - comes));
+            let inflow = into.min(room + out);
+            let outflow = out.min(local + inflow);
+            if outflow < out && projection.empty_h.is_none() {
+                projection.empty_h = Some(self.empties_in(step, local, out - inflow));
             }
-            course.served += goes;
-            course.earned += goes * fee_ppm / MILLION;
-            local = (local + comes - goes).clamp(0, self.capacity_msat);
+
+            projection.served += outflow;
+            projection.earned += outflow * fee_ppm / MILLION;
+            local = (local + inflow - outflow).clamp(0, self.capacity_msat);
         }
-        Ok(course)
+        Ok(projection)
     }
 
-    /// Hours until a balance is gone that drains by `net` in a step which begins at `step`.
+    /// The hours from now until a balance of `local` is used up, if it falls by `net` per step from
+    /// the beginning of `step`.
     fn empties_in(&self, step: i128, local: i128, net: i128) -> u32 {
         let within = (local * self.horizon_h).checked_div(net.max(1) * STEPS).unwrap_or(0);
         u32::try_from(step * self.horizon_h / STEPS + within).unwrap_or(u32::MAX)
     }
 }
 
-/// What sets a channel's rate.
+/// The rules and learned curves that set a channel's rate.
 #[derive(Clone, Copy)]
 struct Pricing<'a> {
     rules: &'a Rules,
@@ -317,21 +329,24 @@ struct Pricing<'a> {
 struct LearnedRate(u32);
 
 impl Adviser for LearnedRate {
-    fn advise(&self, _: &Ask) -> Advice {
+    fn advise(&self, _: &AdviceRequest) -> Advice {
         Advice::Fee { fee_ppm: self.0, why: String::new() }
     }
 }
 
 impl Pricing<'_> {
+    /// Evaluates the rules as if the channel's local balance were `local_sat`.
     fn decide_at(self, facts: &mut Facts<'_>, current: &Channel, local_sat: i128) -> Decision {
         let funds = &current.funds;
         let delta_sat = local_sat - i128::from(funds.local_balance);
         let mut channel = current.clone();
-        channel.funds.local_balance = narrow(i128::from(funds.local_balance) + delta_sat);
-        channel.funds.remote_balance = narrow(i128::from(funds.remote_balance) - delta_sat);
+        channel.funds.local_balance = saturate(i128::from(funds.local_balance) + delta_sat);
+        channel.funds.remote_balance = saturate(i128::from(funds.remote_balance) - delta_sat);
+
         let curve = self.curves.and_then(|curves| curves.get(&current.chan_id));
         let learned = curve.map(|curve| LearnedRate(curve.ppm_at(local_sat as f64)));
         let adviser = learned.as_ref().map(|rate| rate as &dyn Adviser);
+
         facts.shift(current, delta_sat);
         let decision = decide(self.rules, facts, &channel, adviser);
         facts.shift(current, -delta_sat);
@@ -355,6 +370,6 @@ impl Pricing<'_> {
     }
 }
 
-fn narrow(value: i128) -> i64 {
+fn saturate(value: i128) -> i64 {
     i64::try_from(value).unwrap_or(if value < 0 { i64::MIN } else { i64::MAX })
 }

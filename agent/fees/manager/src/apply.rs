@@ -1,8 +1,8 @@
-//! The steps of a pass for one channel, and their results.
+//! Plans and sends the change of each channel in a run, and reports the results.
 //!
-//! It must never send a change that is not on disk as decided.
+//! A change is stored in the history before it is sent.
 
-use crate::approval::WAITS;
+use crate::approval::AWAITING_APPROVAL;
 use crate::error::{ManagerError, NodeError};
 use crate::history::{Bounds, ChangeId, ChangeState, Decided, Intent, Origin, Policy, RunId};
 use crate::limits::LimitRun;
@@ -15,72 +15,72 @@ use debal_fees::state::{Channel, Node, NodeState};
 use debal_fees::{Decision, ErrorKind, Evaluation, PolicyUpdate, Rules, Safety, Status, explain};
 use serde::Serialize;
 
-/// What became of a channel in a run.
+/// The result of a run for one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "outcome", content = "why", rename_all = "snake_case")]
 pub enum Outcome {
     /// Nothing to do.
     Unchanged,
-    /// It would be changed; this was a dry run.
+    /// A change is due, but has not been sent: this is a plan or a dry run.
     WouldChange,
-    /// It was changed.
+    /// The change was applied.
     Changed,
-    /// The node refused; nothing of the channel changed.
+    /// The node rejected the change, or a part of it.
     Refused(String),
-    /// The answer was lost and the channel is not at the new policy.
+    /// The response was lost, and the channel does not have the new policy.
     NotInForce(String),
-    /// The rules are in error for it: it was left alone.
+    /// The rules give an error for the channel, so it was skipped.
     Error(String),
-    /// It would be changed, but not now.
+    /// A change is due, but is deferred by a rate limit or awaits approval.
     HeldBack(String),
-    /// The run ended before it.
+    /// The run ended before it reached the channel.
     NotReached,
 }
 
-/// Why a change was not taken whole.
+/// The failure of a change, which consists of a policy update and a status change.
 #[derive(Debug)]
-pub(crate) struct Shortfall {
+pub(crate) struct SendFailure {
     error: NodeError,
-    /// The policy is in force, and only the switch is missing.
-    fees_taken: bool,
+    /// Whether the policy was applied, so that only the status change failed.
+    policy_applied: bool,
 }
 
-/// A channel in a run.
+/// One channel's decision and result in a run.
 #[derive(Debug, Clone, Serialize)]
 pub struct ChannelRun {
     /// The channel.
     pub chan_id: u64,
-    /// Its funding output.
+    /// The funding output.
     pub point: String,
     /// The peer's key.
     pub peer: String,
-    /// The peer's name, where the node told it.
+    /// The peer's alias, if the node reported it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alias: Option<String>,
     /// The section that applied.
     pub section: Option<String>,
-    /// Its strategy.
+    /// The section's strategy.
     pub strategy: Option<String>,
     /// The policy before.
     pub old: Policy,
-    /// The policy wanted.
+    /// The intended policy.
     pub new: Policy,
-    /// What became of it.
+    /// The result.
     #[serde(flatten)]
     pub outcome: Outcome,
-    /// How the strategy came to its result.
+    /// The strategy's reasoning, for the operator.
     pub notes: Vec<String>,
-    /// What the rules ask for and this kind of node does not have: it was left out.
+    /// The requested settings that were left out, because the node does not support them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unsupported: Vec<String>,
-    /// How a change is to be watched.
+    /// The settings for learning and automatic rollback.
     pub safety: Safety,
-    /// The rate is learned from the history.
+    /// Whether the rate was learned from the history.
     pub learned: bool,
 }
 
 impl ChannelRun {
-    /// Why it changes, for people: the section, and how a learned rate was found.
+    /// The reason to store with the change: the section, and how a learned rate was derived.
     fn reason(&self) -> Option<String> {
         let section = self.section.clone()?;
         let learned = self.notes.iter().find(|note| self.learned && note.starts_with("learned"));
@@ -88,33 +88,33 @@ impl ChannelRun {
     }
 }
 
-/// A run.
+/// The results of a run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Applied {
-    /// Its number in the history.
+    /// The run's id in the history.
     pub run: RunId,
-    /// Nothing was sent, on purpose.
+    /// Whether this was a dry run, which sends nothing.
     pub dry_run: bool,
-    /// Changes that an earlier run had left open, and are resolved now.
+    /// The number of pending changes from an earlier run that are now resolved.
     pub resolved: usize,
-    /// Channels that somebody else changed since the last run.
+    /// The channels that were changed outside DEBAL since the last run.
     pub foreign: Vec<u64>,
-    /// Faults for which nothing was sent at all.
+    /// Errors of the rule file or the learner that are not tied to one channel's result.
     pub faults: Vec<String>,
-    /// Why the run ended early, if it did.
+    /// The reason if the run ended early.
     pub stopped: Option<String>,
-    /// What was passed over on the way, for people.
+    /// Notes for the operator on data that could not be read.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
     /// Every channel, in the node's order.
     pub channels: Vec<ChannelRun>,
-    /// Peers whose limit at the circuit breaker is not what the rules want.
+    /// The peers whose circuit breaker limit differs from the rules'.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<LimitRun>,
 }
 
 impl Applied {
-    /// Whether everything that was to be done was done.
+    /// Whether the run had no failure. Deferred changes are not failures.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         let failed = |outcome: &Outcome| match outcome {
@@ -136,8 +136,8 @@ impl Applied {
 }
 
 impl FeeManager<'_> {
-    /// Changes channel by channel, until the node goes away or somebody asks to end.
-    pub(crate) async fn go_through(
+    /// Sends the changes one by one, until the node is unavailable or a stop is requested.
+    pub(crate) async fn send_changes(
         &self,
         applied: &mut Applied,
         evaluation: &Evaluation,
@@ -145,31 +145,33 @@ impl FeeManager<'_> {
         digest: &str,
         now_s: i64,
     ) -> Result<(), ManagerError> {
-        let (run, dry_run) = (applied.run, applied.dry_run);
+        let run = applied.run;
+        let dry_run = applied.dry_run;
         let pairs = evaluation.decisions.iter().zip(&state.channels);
-        for (place, (decision, channel)) in pairs.enumerate() {
-            let Some(channel_run) = applied.channels.get(place) else { break };
-            let outcome = if applied.stopped.is_some() || self.is_to_stop() {
+        for (index, (decision, channel)) in pairs.enumerate() {
+            let Some(channel_run) = applied.channels.get(index) else { break };
+            let outcome = if applied.stopped.is_some() || self.is_stop_requested() {
                 applied.stopped.get_or_insert_with(|| "the run was interrupted".to_owned());
                 Outcome::NotReached
             } else if channel_run.outcome != Outcome::WouldChange || dry_run {
                 continue;
             } else {
-                let changed = self.change(run, digest, decision, channel, channel_run, now_s).await;
+                let changed =
+                    self.change_channel(run, digest, decision, channel, channel_run, now_s).await;
                 changed.unwrap_or_else(|error| {
                     applied.stopped = Some(error.to_string());
                     Outcome::NotReached
                 })
             };
-            if let Some(channel_run) = applied.channels.get_mut(place) {
+            if let Some(channel_run) = applied.channels.get_mut(index) {
                 channel_run.outcome = outcome;
             }
         }
         Ok(())
     }
 
-    /// Changes a peer's limit, unless the run has ended early or changes nothing.
-    pub(crate) async fn go_on_with_limit(&self, applied: &mut Applied, index: usize, now_s: i64) {
+    /// Changes a peer's circuit breaker limit, unless the run has ended early or is a dry run.
+    pub(crate) async fn send_limit(&self, applied: &mut Applied, index: usize, now_s: i64) {
         let stopped = applied.stopped.is_some();
         let Some(limit) = applied.limits.get_mut(index).filter(|_| !applied.dry_run) else {
             return;
@@ -179,7 +181,7 @@ impl FeeManager<'_> {
             return;
         }
         if self.approved.is_some() {
-            limit.outcome = Outcome::HeldBack(WAITS.to_owned());
+            limit.outcome = Outcome::HeldBack(AWAITING_APPROVAL.to_owned());
             return;
         }
         match self.change_limit(applied.run, limit, now_s).await {
@@ -191,7 +193,7 @@ impl FeeManager<'_> {
         }
     }
 
-    /// What is to become of a channel, unless the run ends before it.
+    /// Adapts a decision to the node, and applies the rate limits.
     pub(crate) fn plan_channel(
         &self,
         node: &Node,
@@ -202,46 +204,54 @@ impl FeeManager<'_> {
         let Reading { past_changes, digest, now_s, .. } = reading;
         let no_changes = PastChanges::default();
         let past = past_changes.get(&channel.chan_id).unwrap_or(&no_changes);
-        self.mend(node, decision, channel, past);
-        let begun = |decision: &Decision| {
-            let peer = node.peers.get(&channel.remote_pubkey).map(|peer| peer.alias.clone());
-            let peer = peer.filter(|alias| !alias.is_empty());
-            let alias = peer.or_else(|| self.node.name_of(&channel.remote_pubkey));
-            ChannelRun { alias, ..begun(decision, channel) }
+        self.adjust_to_node(node, decision, channel, past);
+
+        let peer_alias = node.peers.get(&channel.remote_pubkey).map(|peer| peer.alias.clone());
+        let alias = peer_alias
+            .filter(|alias| !alias.is_empty())
+            .or_else(|| self.node.name_of(&channel.remote_pubkey));
+        let new_run = |decision: &Decision| ChannelRun {
+            alias: alias.clone(),
+            ..initial_run(decision, channel)
         };
-        let mut channel_run = begun(decision);
+
+        let mut channel_run = new_run(decision);
         if let Some(why) = self.unpriced(decision, channel) {
             return ChannelRun { outcome: Outcome::Error(why), ..channel_run };
         }
         if channel_run.outcome != Outcome::WouldChange {
             return channel_run;
         }
+
         if reading.dry_run && charges_inbound_fee(node, &channel_run) {
             let why = "lnd refuses a positive inbound fee, unless it runs with \
                        accept-positive-inbound-fees; if it does, pass --accept-positive-inbound";
             return ChannelRun { outcome: Outcome::Refused(why.to_owned()), ..channel_run };
         }
-        let Some(why) = self.held_back(&channel_run, past, digest, *now_s) else {
+
+        let Some(why) = self.deferral_reason(&channel_run, past, digest, *now_s) else {
             return channel_run;
         };
-        // What the terms wait for does not hold up the switch.
+
+        // The rate limit of the fees does not delay a status change.
         if decision.status.is_some()
             && let Some(update) = decision.update.take()
         {
-            let mut switched = begun(decision);
-            if self.held_back(&switched, past, digest, *now_s).is_none() {
+            let mut switched = new_run(decision);
+            if self.deferral_reason(&switched, past, digest, *now_s).is_none() {
                 switched.notes.push(format!("fees deferred: {why}"));
                 return switched;
             }
             decision.update = Some(update);
         }
+
         channel_run.outcome = Outcome::HeldBack(why);
         channel_run
     }
 
-    /// Changes one channel: decided, sent, ended. An error means that the run cannot go on; the
-    /// change then stays open and the next run resolves it.
-    async fn change(
+    /// Stores one channel's change, sends it, and stores the result. An error ends the run; a
+    /// change that is still pending is then resolved by the next run.
+    async fn change_channel(
         &self,
         run: RunId,
         digest: &str,
@@ -263,71 +273,79 @@ impl FeeManager<'_> {
             old: channel_run.old,
             new: channel_run.new,
         };
+
         let change = self.history.decide(&intent)?;
         self.history.sent(change)?;
+
         let target = Target { chan_id: channel.chan_id, point: &channel.channel_point };
-        let answer =
-            self.hand_over(target, &intent, decision.update.as_ref(), decision.status).await;
-        if answer.is_ok() && channel.switches.absent_from_graph {
-            // The node filled in what the rules left open.
-            let found = self.in_force(channel.chan_id, &intent.new).await?;
+        let response =
+            self.send_change(target, &intent, decision.update.as_ref(), decision.status).await;
+        if response.is_ok() && channel.switches.absent_from_graph {
+            // The node has chosen the fields that the rules did not set.
+            let found = self.actual_policy(channel.chan_id, &intent.new).await?;
             self.history.ended_as(change, &found, now_s, None)?;
             return Ok(Outcome::Changed);
         }
-        self.conclude(change, channel.chan_id, (&intent.old, &intent.new), answer, now_s).await
+        self.complete_change(change, channel.chan_id, (&intent.old, &intent.new), response, now_s)
+            .await
     }
 
-    /// Hands a change to the node: the policy, then the switch.
-    pub(crate) async fn hand_over(
+    /// Sends the policy update, and then the status change.
+    pub(crate) async fn send_change(
         &self,
         target: Target<'_>,
         intent: &Intent<'_>,
         update: Option<&PolicyUpdate>,
         status: Option<Status>,
-    ) -> Result<(), Shortfall> {
+    ) -> Result<(), SendFailure> {
         if let Some(update) = update {
-            let short = |error| Shortfall { error, fees_taken: false };
-            self.update_under_limit(target, intent, update).await.map_err(short)?;
+            let failure = |error| SendFailure { error, policy_applied: false };
+            self.update_under_limit(target, intent, update).await.map_err(failure)?;
         }
         let Some(status) = status else { return Ok(()) };
-        let short = |error| Shortfall { error, fees_taken: update.is_some() };
-        self.node.switch(target, status).await.map_err(short)
+        let failure = |error| SendFailure { error, policy_applied: update.is_some() };
+        self.node.switch(target, status).await.map_err(failure)
     }
 
-    /// Ends a change by the node's answer.
-    pub(crate) async fn conclude(
+    /// Stores the result of a change. If the node's response leaves that open, the policy is read
+    /// back.
+    pub(crate) async fn complete_change(
         &self,
         change: ChangeId,
         chan_id: u64,
         (old, new): (&Policy, &Policy),
-        answer: Result<(), Shortfall>,
+        response: Result<(), SendFailure>,
         now_s: i64,
     ) -> Result<Outcome, ManagerError> {
         let end = |state, why: Option<&str>| self.history.ended(change, state, now_s, why);
-        let Err(Shortfall { error, fees_taken }) = answer else {
+        let Err(SendFailure { error, policy_applied }) = response else {
             end(ChangeState::Confirmed, None)?;
             return Ok(Outcome::Changed);
         };
+
         let why = error.to_string();
         if error.ends_run() {
-            if !fees_taken {
-                // Nothing was sent: that is known, and written down.
+            if !policy_applied {
+                // The request did not reach the node.
                 end(ChangeState::Abandoned, Some("the node did not apply it"))?;
             }
             return Err(error.into());
         }
+
         if matches!(error, NodeError::Adjusted(_)) {
-            return self.adjusted(change, chan_id, new, why, now_s).await;
+            return self.complete_adjusted(change, chan_id, new, why, now_s).await;
         }
-        let lost = matches!(error, NodeError::Unknown(_));
-        if !lost && !fees_taken {
+
+        let is_response_lost = matches!(error, NodeError::Unknown(_));
+        if !is_response_lost && !policy_applied {
             end(ChangeState::Refused, Some(&why))?;
             return Ok(Outcome::Refused(why));
         }
+
         match resolve(self, chan_id, old, new).await? {
             Found::InForce => {
                 end(ChangeState::Confirmed, Some(&why))?;
-                Ok(if lost { Outcome::Changed } else { Outcome::Refused(why) })
+                Ok(if is_response_lost { Outcome::Changed } else { Outcome::Refused(why) })
             }
             Found::NotInForce(found) => {
                 end(ChangeState::Abandoned, Some(found))?;
@@ -336,8 +354,8 @@ impl FeeManager<'_> {
         }
     }
 
-    /// A channel's policy as the node has it; `wanted` where it does not tell.
-    async fn in_force(&self, chan_id: u64, wanted: &Policy) -> Result<Policy, ManagerError> {
+    /// Reads a channel's policy from the node, and falls back to `wanted` if that gives none.
+    async fn actual_policy(&self, chan_id: u64, wanted: &Policy) -> Result<Policy, ManagerError> {
         match self.policy_at_ceiling(chan_id).await {
             Ok(found) => Ok(found.unwrap_or(*wanted)),
             Err(error) if error.ends_run() => Err(error.into()),
@@ -345,10 +363,10 @@ impl FeeManager<'_> {
         }
     }
 
-    /// Ends a change that the node took with other limits. What is in force is written down: the
-    /// next run is not surprised, and no rollback is built on a policy that was never there. The
-    /// node's own limits are remembered, so that the same is not asked again.
-    async fn adjusted(
+    /// Completes a change that the node applied with other HTLC limits. The actual policy is
+    /// stored, so that neither the next run nor a rollback relies on one that never applied. The
+    /// node's limits are stored too, so that the same values are not requested again.
+    async fn complete_adjusted(
         &self,
         change: ChangeId,
         chan_id: u64,
@@ -356,8 +374,9 @@ impl FeeManager<'_> {
         why: String,
         now_s: i64,
     ) -> Result<Outcome, ManagerError> {
-        let found = self.in_force(chan_id, new).await?;
+        let found = self.actual_policy(chan_id, new).await?;
         self.history.ended_as(change, &found, now_s, Some(&why))?;
+
         let raised = found.min_htlc_msat > new.min_htlc_msat;
         let lowered = found.max_htlc_msat < new.max_htlc_msat;
         if raised || lowered {
@@ -365,30 +384,33 @@ impl FeeManager<'_> {
                 floor_msat: raised.then_some(found.min_htlc_msat),
                 cap_msat: lowered.then_some(found.max_htlc_msat),
             };
-            self.history.keep_bounds(chan_id, bounds)?;
+            self.history.store_bounds(chan_id, bounds)?;
         }
         Ok(Outcome::Refused(why))
     }
 
-    /// Keeps what leads to a change, and what is new or a day old: the rest was decided before.
-    pub(crate) fn keep_decisions<'d>(
+    /// Stores the decisions that lead to a change or have a new section or strategy. Others are
+    /// stored once a day.
+    pub(crate) fn store_decisions<'d>(
         &mut self,
         run: RunId,
         rules: &Rules,
-        all: impl Iterator<Item = ((&'d Decision, &'d Channel), &'d ChannelRun)>,
+        decided_channels: impl Iterator<Item = ((&'d Decision, &'d Channel), &'d ChannelRun)>,
         now_s: i64,
     ) -> Result<(), ManagerError> {
-        let mut kept = Vec::new();
-        for ((decision, channel), channel_run) in all {
-            let (section, strategy) = (channel_run.section.clone(), channel_run.strategy.clone());
+        let mut decisions = Vec::new();
+        for ((decision, channel), channel_run) in decided_channels {
+            let section = channel_run.section.clone();
+            let strategy = channel_run.strategy.clone();
             if channel_run.outcome != Outcome::WouldChange
-                && let Some(last) = self.history.decided_last(channel.chan_id)?
-                && (&last.0, &last.1) == (&section, &strategy)
-                && now_s.saturating_sub(last.2) < DAY_S
+                && let Some(last) = self.history.last_decision(channel.chan_id)?
+                && last.section == section
+                && last.strategy == strategy
+                && now_s.saturating_sub(last.decided_s) < DAY_S
             {
                 continue;
             }
-            kept.push(Decided {
+            decisions.push(Decided {
                 channel: channel.chan_id,
                 section,
                 strategy,
@@ -396,7 +418,7 @@ impl FeeManager<'_> {
                 reason_json: serde_json::to_string(&explain(rules, decision)).unwrap_or_default(),
             });
         }
-        Ok(self.history.keep_decisions(run, &kept)?)
+        Ok(self.history.store_decisions(run, &decisions)?)
     }
 }
 
@@ -407,7 +429,8 @@ fn charges_inbound_fee(node: &Node, run: &ChannelRun) -> bool {
     !node.accept_positive_inbound_fees && is_positive(&run.new) && !is_positive(&run.old)
 }
 
-fn begun(decision: &Decision, channel: &Channel) -> ChannelRun {
+/// A channel's entry in a run, before anything is sent.
+fn initial_run(decision: &Decision, channel: &Channel) -> ChannelRun {
     let text = |name: &Option<std::sync::Arc<str>>| name.as_ref().map(|name| name.to_string());
     let outcome = match &decision.error {
         Some(error) if error.kind == ErrorKind::NoChannelInfo => Outcome::Error(
@@ -417,12 +440,14 @@ fn begun(decision: &Decision, channel: &Channel) -> ChannelRun {
         None if decision.is_change() => Outcome::WouldChange,
         None => Outcome::Unchanged,
     };
+
     let mut new = wanted(decision, &channel.local_policy);
     let cap = channel.local_constraints.max_pending_amt_msat;
     if decision.update.as_ref().is_some_and(|update| update.max_htlc_msat == 0) && cap > 0 {
-        // An old limit above what the channel can carry is put right by the node.
+        // The node lowers an old limit that is above what the channel can carry.
         new.max_htlc_msat = new.max_htlc_msat.min(cap);
     }
+
     let unknown = channel.switches.absent_from_graph;
     ChannelRun {
         chan_id: channel.chan_id,
@@ -431,7 +456,7 @@ fn begun(decision: &Decision, channel: &Channel) -> ChannelRun {
         alias: None,
         section: text(&decision.section),
         strategy: text(&decision.strategy),
-        // What was never known cannot be brought back.
+        // An unknown old policy cannot be restored.
         old: if unknown { new } else { channel.local_policy },
         new,
         outcome,

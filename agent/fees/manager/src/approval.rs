@@ -1,7 +1,7 @@
-//! Runs in which a person has the last word on each change.
+//! Holds each change back until the operator has approved it.
 //!
-//! Rates that follow a balance move with every forward. What is sent must never be other than the
-//! figures that the person saw.
+//! A rate that follows the balance moves with every forward. An approved change is therefore sent
+//! with the values that the operator saw, and not with those of the current run.
 
 use crate::policy::{changed, restoring};
 use crate::{ChannelRun, FeeManager, Outcome};
@@ -10,17 +10,17 @@ use debal_fees::{Decision, PolicyUpdate};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
-/// Why a change is held back that nobody has approved.
-pub(crate) const WAITS: &str = "awaiting approval";
+/// The reason that is given for a change without approval.
+pub(crate) const AWAITING_APPROVAL: &str = "awaiting approval";
 
-/// A change as it is put to a person.
+/// A change as it is shown to the operator for approval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// The channel.
     pub chan_id: u64,
-    /// The policy in force.
+    /// The current policy.
     pub old: Policy,
-    /// The policy wanted.
+    /// The proposed policy.
     pub new: Policy,
 }
 
@@ -31,10 +31,11 @@ impl From<&ChannelRun> for Proposal {
 }
 
 impl Proposal {
-    /// Each figure by its name in rules, before and after.
+    /// Each field's name in a rule file, with its old and new value.
     #[must_use]
     pub const fn figures(&self) -> [(&'static str, i64, i64); 7] {
-        let (old, new) = (&self.old, &self.new);
+        let old = &self.old;
+        let new = &self.new;
         [
             ("base_fee_msat", old.base_fee_msat, new.base_fee_msat),
             ("fee_ppm", old.fee_ppm, new.fee_ppm),
@@ -51,8 +52,8 @@ impl Proposal {
         (self.figures().map(|(_, old, new)| new.cmp(&old)), switch)
     }
 
-    /// Whether it still stands: nobody has changed the channel, and the rules want each figure to
-    /// move the same way.
+    /// Whether the proposal is still valid: the channel has not changed, and the rules still move
+    /// each field in the same direction.
     #[must_use]
     pub fn fits(&self, run: &ChannelRun) -> bool {
         self.chan_id == run.chan_id
@@ -62,26 +63,30 @@ impl Proposal {
 }
 
 impl ChannelRun {
-    /// Whether nothing but a person's word is missing for this change.
+    /// Whether only the operator's approval is missing for this change.
     #[must_use]
     pub fn waits_for_approval(&self) -> bool {
-        matches!(&self.outcome, Outcome::HeldBack(why) if why == WAITS)
+        matches!(&self.outcome, Outcome::HeldBack(why) if why == AWAITING_APPROVAL)
     }
 }
 
 impl FeeManager<'_> {
-    /// Lets runs send these changes, as far as they still stand, and hold back all others.
+    /// Restricts runs to these changes, as far as they are still valid. All others are held back.
     pub fn only_approved(&mut self, approved: Vec<Proposal>) {
         self.approved = Some(approved);
     }
 
-    /// Holds a change back, or makes it the one that was approved.
-    pub(crate) fn as_approved(&self, decision: &mut Decision, mut run: ChannelRun) -> ChannelRun {
+    /// Holds a change back, or replaces its values with the approved ones.
+    pub(crate) fn apply_approval(
+        &self,
+        decision: &mut Decision,
+        mut run: ChannelRun,
+    ) -> ChannelRun {
         let (Some(approved), Outcome::WouldChange) = (&self.approved, &run.outcome) else {
             return run;
         };
         match approved.iter().find(|proposal| proposal.fits(&run)) {
-            None => run.outcome = Outcome::HeldBack(WAITS.to_owned()),
+            None => run.outcome = Outcome::HeldBack(AWAITING_APPROVAL.to_owned()),
             Some(Proposal { old, new, .. }) if changed(new, &run.new) => {
                 let whole = restoring(new, old);
                 let moves = new.min_htlc_msat != old.min_htlc_msat;

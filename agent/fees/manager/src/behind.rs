@@ -1,50 +1,49 @@
-//! Whether a node follows the chain, as rules mean it.
+//! Debounces lnd's `synced_to_chain` flag for the rules.
 //!
-//! LND says "no" after every block until all its parts have reached the tip: a few seconds, in a
-//! burst of blocks longer. Rules that close a node's channels by price while it is cut off must
-//! never act on such a moment.
+//! lnd reports that it is not synced after every block, until all its subsystems have reached the
+//! tip. That takes a few seconds, or longer after a burst of blocks. Rules that raise the fees of a
+//! node that is cut off from the chain must not react to such a moment.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Only what has lasted so long counts.
-pub(crate) const LONG: Duration = Duration::from_secs(300);
+/// The time for which a node must be unsynced before the rules see that.
+pub(crate) const SYNC_GRACE_PERIOD: Duration = Duration::from_secs(300);
 
-/// Since when a node says that it is behind.
+/// Tracks how long a node has reported that it is not synced.
 #[derive(Debug)]
-pub(crate) struct Behind {
+pub(crate) struct SyncTracker {
     since: Mutex<Option<Instant>>,
-    /// What has lasted so long counts.
-    pub(crate) long: Duration,
-    /// Asks again and again until it is clear; else only what was seen between passes counts.
-    pub(crate) waits: bool,
+    pub(crate) grace_period: Duration,
+    /// Whether a reading polls the node until it is synced or the grace period is over. Otherwise
+    /// only the polls between passes count.
+    pub(crate) polls: bool,
 }
 
-impl Default for Behind {
+impl Default for SyncTracker {
     fn default() -> Self {
-        Self { since: Mutex::new(None), long: LONG, waits: false }
+        Self { since: Mutex::new(None), grace_period: SYNC_GRACE_PERIOD, polls: false }
     }
 }
 
-impl Behind {
-    /// Takes in what the node says; whether it is behind, for good as far as is known.
+impl SyncTracker {
+    /// Records the node's flag. Returns whether it has been unsynced for the whole grace period.
     pub(crate) fn is_cut_off(&self, synced: bool) -> bool {
         let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
         if synced {
             *since = None;
             return false;
         }
-        since.get_or_insert_with(Instant::now).elapsed() >= self.long
+        since.get_or_insert_with(Instant::now).elapsed() >= self.grace_period
     }
 
-    /// Whether the node said that it is behind when it was last asked.
-    pub(crate) fn is_open(&self) -> bool {
+    /// Whether the node was unsynced when it was last polled.
+    pub(crate) fn is_unsynced(&self) -> bool {
         self.since.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
-    /// Between two questions.
-    pub(crate) fn pause(&self) -> Duration {
-        self.long / 300
+    pub(crate) fn poll_interval(&self) -> Duration {
+        self.grace_period / 300
     }
 }

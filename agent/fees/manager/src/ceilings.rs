@@ -54,6 +54,7 @@ fn unreadable(error: HistoryError) -> NodeError {
 }
 
 impl FeeManager<'_> {
+    /// Reads the node's state, with each lowered limit replaced by its ceiling.
     pub(crate) async fn state_at_ceilings(
         &mut self,
         now_s: i64,
@@ -87,10 +88,11 @@ impl FeeManager<'_> {
         Ok(state)
     }
 
-    /// Notes a limit that an agent has set, and shows the last ceiling that this history knows.
+    /// Detects a limit that an agent has set, and replaces it with the last ceiling in this
+    /// history.
     fn hide_unrecorded(&mut self, channel: &mut Channel, now_s: i64) -> Result<(), HistoryError> {
         let msat = channel.local_policy.max_htlc_msat.unsigned_abs();
-        // Each limit of an agent's has a mark, which makes it no whole number of sat.
+        // Every limit that an agent sets has a mark, so it is not a whole number of sat.
         if msat.is_multiple_of(1_000) {
             return Ok(());
         }
@@ -118,13 +120,13 @@ impl FeeManager<'_> {
             let is_hidden = msat == limit.msat || is_marked(msat);
             policy.max_htlc_msat = if is_hidden { limit.shown_msat } else { msat }.cast_signed();
         } else if let Some(record) = records.values().find(|record| record.channel == chan_id) {
-            // This reading follows a write at once, so no earlier limit can have been resent.
+            // This reading directly follows a write, so no earlier limit can have been resent.
             show_ceiling(&mut policy, record, i64::MAX);
         }
         Ok(Some(policy))
     }
 
-    /// Sends a change. If it has another largest HTLC, that becomes the ceiling.
+    /// Sends a policy update. If it sets a new maximum HTLC, that becomes the ceiling.
     pub(crate) async fn update_under_limit(
         &self,
         target: Target<'_>,

@@ -15,13 +15,14 @@ use debal_fees::{NodeState, Rules};
 use std::collections::BTreeSet;
 
 const SECOND_NS: i64 = 1_000_000_000;
-/// The history's mark of a payment by an earlier agent. The node lists it only for some time.
+/// The history's key for the time of a payment by an earlier agent. It is stored because the node
+/// lists that payment only for some time.
 const EARLIER_AGENT: &str = "earlier_agent_paid_s";
 
 struct StoredHistory<'a> {
     history: &'a FeeHistory,
     lineage: &'a Lineage,
-    /// They come with the state, because some nodes keep them themselves.
+    /// The failures come with the state, because some nodes store them themselves.
     failures: RecordedHistory,
 }
 
@@ -35,11 +36,12 @@ impl StoredHistory<'_> {
         // Nothing shows that the node was running long before its first forward.
         let first_forward_s = self.history.oldest_forward_ns()?.map(|ns| ns / SECOND_NS);
         let running_s = first_forward_s.map_or(node.now, |at_s| at_s.saturating_sub(DAY_S));
+
         let mut channels = Vec::with_capacity(state.channels.len());
         for channel in &state.channels {
             let mut known_from_s = running_s;
             for id in self.lineage.ids(channel.chan_id) {
-                let seen_s = self.history.seen_first(id)?.map(|(at_s, _)| at_s);
+                let seen_s = self.history.first_policy(id)?.map(|(at_s, _)| at_s);
                 known_from_s = known_from_s.min(seen_s.unwrap_or(node.now));
             }
             let block = self.lineage.opening_block(channel);
@@ -56,19 +58,21 @@ impl History for StoredHistory<'_> {
         let Ok(mut records) = self.failures.records(channel, period);
         for id in self.lineage.ids(channel) {
             records.outgoing.extend(self.history.out_of(id, period)?);
-            let incoming = self.history.came_into(id, period)?.into_iter();
+            let incoming = self.history.incoming_forwards(id, period)?.into_iter();
             records
                 .incoming
                 .extend(incoming.map(|(at_s, amount_msat)| Transfer { at_s, amount_msat }));
             records.samples.extend(self.history.samples(id, period)?);
             records.lowered.extend(self.history.lowered_periods(id, period.from_s)?);
-            // The first rate caps what older forwards can prove, even if it was replaced at once.
-            if let Some((at_s, policy)) = self.history.seen_first(id)? {
+            // The first rate caps the rate that is inferred for older forwards, even if it was
+            // replaced at once.
+            if let Some((at_s, policy)) = self.history.first_policy(id)? {
                 let fee_ppm = u32::try_from(policy.fee_ppm).unwrap_or(0);
                 records.rates.push(Reign { span: Span { from_s: at_s, to_s: at_s }, fee_ppm });
             }
-            records.rates.extend(self.history.reigns(id, period.to_s)?);
+            records.rates.extend(self.history.periods(id, period.to_s)?);
         }
+
         records.outgoing.sort_by_key(|forward| forward.at_s);
         records.incoming.sort_by_key(|forward| forward.at_s);
         records.samples.sort_by_key(|sample| sample.at_s);
@@ -98,6 +102,7 @@ impl FeeManager<'_> {
             let watched = self.history.watched_since(failures_from_s)?;
             failures_from_s = watched.first().map_or(node.now, |span| span.from_s);
         }
+
         let history = StoredHistory {
             history: &self.history,
             lineage: &self.lineage,
@@ -133,7 +138,7 @@ impl FeeManager<'_> {
     }
 }
 
-/// What the learner remembers of the channels of a state.
+/// Loads the learner's stored state for the channels of `state`.
 pub(crate) fn learner_memory(
     history: &FeeHistory,
     lineage: &Lineage,
@@ -181,7 +186,7 @@ pub fn learn_from_history(
     rules.follow_splices(&ids);
     let mut lineage = Lineage::new(ids);
     lineage.index(history, state)?;
-    // Failed forwards move no rate.
+    // Failed forwards do not affect rates.
     let failures = RecordedHistory { failures_from_s: i64::MAX, ..RecordedHistory::default() };
     let stored = StoredHistory { history, lineage: &lineage, failures };
     let demand = stored.estimate(&mut DemandModel::default(), state)?;

@@ -9,19 +9,19 @@ use std::collections::BTreeMap;
 /// The most changes that are read at once.
 pub(crate) const CHANGES_MAX: u32 = 100_000;
 
-/// When a change came into force.
+/// The time at which a change took effect.
 pub(crate) fn changed_s(change: &Change) -> i64 {
     change.ended_s.unwrap_or(change.decided_s)
 }
 
 /// The earliest time that the baseline of a change can have.
 pub(crate) fn baseline_from_s(change: &Change, watch: &Watch) -> i64 {
-    // Windows are whole weeks, one more than the watch fills.
+    // Windows are spaced by whole weeks: one more than fit into the monitoring period.
     let weeks = watch.watch_s.div_euclid(WEEK_S) + 1;
     changed_s(change).saturating_sub(watch.windows.saturating_mul(weeks * WEEK_S))
 }
 
-/// The samples include the reserve, which a channel cannot send.
+/// Raises the usable minimum by the reserve, which the samples include but a channel cannot send.
 pub(crate) fn above_reserve(watch: &Watch, reserve_msat: u64) -> Watch {
     Watch { least_msat: watch.least_msat.saturating_add(reserve_msat), ..*watch }
 }
@@ -35,7 +35,7 @@ pub(crate) fn node_past(
     let installed_s = history.installed_s()?;
     let mut channels = BTreeMap::new();
     for (channel, forwards) in history.out_by_channel(span)? {
-        let seen_s = history.seen_first(channel)?.map(|(at_s, _)| at_s);
+        let seen_s = history.first_policy(channel)?.map(|(at_s, _)| at_s);
         let opened_s = seen_s.filter(|_| seen_s != installed_s);
         let closed_s = forwards.last().map(|last| last.at_s).filter(|_| !is_open(channel));
         let changes_s = opened_s.into_iter().chain(closed_s).collect();

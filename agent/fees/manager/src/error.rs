@@ -1,56 +1,56 @@
-//! Why a node did not do it, and why a run ended early.
+//! The errors of a node's calls, and of a run.
 //!
-//! Every variant says what is known about the channel: nothing sent, refused, or unknown.
+//! Each [`NodeError`] states what is known about the channel: unchanged, or to be read back.
 
 use crate::history::HistoryError;
 
-/// A node's answer to one call.
+/// The failure of one call to a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
-    /// The node does not answer, is locked or starting; nothing was sent. Try again later.
+    /// The node is unreachable, locked or starting. Nothing was sent, and a retry may succeed.
     #[error("the node is not responding: {0}")]
     Unavailable(String),
-    /// The credentials do not allow it; nothing was sent.
+    /// The credentials do not allow the call. Nothing was changed.
     #[error("permission denied by the node: {0}")]
     Denied(String),
     /// The node knows no such channel.
     #[error("the node has no such channel: {0}")]
     Missing(String),
-    /// The node said no; nothing of the channel changed.
+    /// The node rejected the call. The channel is unchanged.
     #[error("the node refused: {0}")]
     Refused(String),
-    /// The node took it, but for limits that it moved: the channel must be read back.
+    /// The node applied the update with other limits. The channel must be read back.
     #[error("{0}")]
     Adjusted(String),
-    /// The answer was lost: the channel must be read back.
+    /// The response was lost. The channel must be read back.
     #[error("no response: {0}")]
     Unknown(String),
-    /// The answer cannot be used.
+    /// The response is invalid.
     #[error("invalid response from the node: {0}")]
     Broken(String),
 }
 
 impl NodeError {
-    /// Whether going on with other channels is pointless now.
+    /// Whether the calls for all other channels would fail too.
     #[must_use]
     pub(crate) const fn ends_run(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::Denied(_))
     }
 }
 
-/// Why a run ended early.
+/// An error that ends a run early.
 #[derive(Debug, thiserror::Error)]
 pub enum ManagerError {
-    /// The node.
+    /// A call to the node failed.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// The circuit breaker is another node's; nothing was sent.
+    /// The circuit breaker belongs to another node. Nothing was sent.
     #[error("the circuit breaker is attached to {guarded}, not to this node")]
     OtherNode {
-        /// The key of the node it guards.
+        /// The key of that node.
         guarded: String,
     },
-    /// The history: nothing is sent that cannot be written down.
+    /// The history failed. A change that cannot be stored is not sent.
     #[error(transparent)]
     History(#[from] HistoryError),
 }

@@ -1,8 +1,7 @@
-//! Listening to forwards that fail on our own links, for as long as the daemon runs.
+//! Subscribes to the forwards that fail on our own channels, and stores them in the history.
 //!
-//! A node tells them once and keeps none, so the stream is kept open, opened again when it is lost,
-//! and every span in which nobody listened is said. It must never fail a pass: without the stream
-//! everything else goes on.
+//! lnd reports each failure once and does not store it. The stream is therefore reopened whenever
+//! it is lost, and each gap is logged. A lost stream does not fail a pass.
 
 use crate::error::{ManagerError, NodeError};
 use crate::history::{FailedForward, FeeHistory};
@@ -13,15 +12,15 @@ use futures::StreamExt;
 use std::time::Duration;
 use tokio::sync::mpsc::{Receiver, Sender};
 
-/// The usual pause before a lost stream is opened again; doubled each time, up to the longest.
+/// The first delay before a lost stream is reopened. It doubles with each attempt.
 pub const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// A stream that lasted this long was a sound one: the next pause is short again.
-const SOUND: Duration = Duration::from_secs(60);
-/// Failures are kept this long, seconds: as far as rules may look back.
-const KEPT_S: i64 = 90 * DAY_S;
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
+/// After a stream has lasted this long, the backoff starts again from its first delay.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// The retention of failures, which is as far as rules may look back.
+const RETENTION_S: i64 = 90 * DAY_S;
 
-/// What the listener tells.
+/// An event of the subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heard {
     /// The stream is open.
@@ -30,31 +29,33 @@ pub enum Heard {
     Failed(FailedForward),
     /// The stream is closed.
     Lost {
-        /// Why.
+        /// The reason.
         why: String,
-        /// It is tried again after this; without it, never: the node has no such stream.
+        /// The delay until the next attempt; `None` if the node has no such stream.
         again: Option<Duration>,
     },
 }
 
-/// Listens and tells, until nobody hears it any more. Where `heard` is full the stream waits: what
-/// was told is never dropped. A lost stream is opened again after `first`, then ever later.
-pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first: Duration) {
+/// Sends the subscription's events to `heard`, until its receiver is dropped. A full channel pauses
+/// the stream, so no event is lost. A lost stream is reopened after `first_delay`, with exponential
+/// backoff.
+pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first_delay: Duration) {
     if node.keeps_failures() {
         return heard.closed().await;
     }
-    let mut pause = first;
+
+    let mut delay = first_delay;
     loop {
         let opened = tokio::time::Instant::now();
         let error = match node.failures().await {
             Err(error) => error,
             Ok(mut failures) => {
-                let mut told = heard.send(Heard::Open).await;
+                let mut sent = heard.send(Heard::Open).await;
                 loop {
-                    if told.is_err() {
+                    if sent.is_err() {
                         return;
                     }
-                    told = match failures.next().await {
+                    sent = match failures.next().await {
                         Some(Ok(failed)) => heard.send(Heard::Failed(failed)).await,
                         Some(Err(error)) => break error,
                         None => break NodeError::Unavailable("the stream ended".to_owned()),
@@ -62,30 +63,31 @@ pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first: Duration) {
                 }
             }
         };
-        if opened.elapsed() >= SOUND {
-            pause = first;
+
+        if opened.elapsed() >= STABLE_AFTER {
+            delay = first_delay;
         }
-        let again = (!matches!(error, NodeError::Refused(_))).then_some(pause);
+        let again = (!matches!(error, NodeError::Refused(_))).then_some(delay);
         if heard.send(Heard::Lost { why: error.to_string(), again }).await.is_err() {
             return;
         }
-        let Some(pause_now) = again else { return std::future::pending().await };
-        tokio::time::sleep(pause_now).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        let Some(retry_in) = again else { return std::future::pending().await };
+        tokio::time::sleep(retry_in).await;
+        delay = (delay * 2).min(MAX_RETRY_DELAY);
     }
 }
 
-/// What was heard, on its way into the history.
+/// Stores the subscription's events in the history.
 #[derive(Debug)]
 pub struct Listener {
     heard: Receiver<Heard>,
-    /// Since when the stream is open, unix seconds.
+    /// The time at which the stream opened, in Unix seconds; `None` while it is closed.
     since_s: Option<i64>,
     taken: u64,
 }
 
 impl Listener {
-    /// Takes the other end of a [`listen`].
+    /// Takes the receiver for the events of [`listen`].
     #[must_use]
     pub const fn new(heard: Receiver<Heard>) -> Self {
         Self { heard, since_s: None, taken: 0 }
@@ -97,14 +99,14 @@ impl Listener {
         self.since_s.is_some()
     }
 
-    /// Failed forwards taken in so far.
+    /// The number of failed forwards stored so far.
     #[must_use]
     pub const fn taken(&self) -> u64 {
         self.taken
     }
 
-    /// Writes down what was heard since the last time; returns what is to be said. `whole` also
-    /// writes down how long was listened.
+    /// Stores the queued events, and returns the lines to log. With `is_end_of_pass`, the monitored
+    /// time is updated even without a new failure, and expired records are deleted.
     ///
     /// # Errors
     /// [`ManagerError::History`].
@@ -112,44 +114,48 @@ impl Listener {
         &mut self,
         manager: &mut FeeManager<'_>,
         now_s: i64,
-        whole: bool,
+        is_end_of_pass: bool,
     ) -> Result<Vec<String>, ManagerError> {
-        let (mut failed, mut said) = (Vec::new(), Vec::new());
+        let mut failed = Vec::new();
+        let mut log_lines = Vec::new();
         while let Ok(heard) = self.heard.try_recv() {
             match heard {
-                Heard::Failed(one) => failed.push(one),
+                Heard::Failed(forward) => failed.push(forward),
                 Heard::Open => {
-                    said.push(opened(manager.history(), now_s)?);
+                    log_lines.push(opened_message(manager.history(), now_s)?);
                     self.since_s = Some(now_s);
                 }
                 Heard::Lost { why, again } => {
-                    self.until(manager.history(), now_s)?;
+                    self.record_coverage(manager.history(), now_s)?;
                     self.since_s = None;
-                    said.push(lost(&why, again));
+                    log_lines.push(lost_message(&why, again));
                 }
             }
         }
+
         if !failed.is_empty() {
             let new = manager.history_mut().add_failed(&failed)?;
             self.taken += new as u64;
         }
-        if whole || !failed.is_empty() {
-            self.until(manager.history(), now_s)?;
+        if is_end_of_pass || !failed.is_empty() {
+            self.record_coverage(manager.history(), now_s)?;
         }
-        if whole {
-            manager.history().forget_failed(now_s.saturating_sub(KEPT_S))?;
+        if is_end_of_pass {
+            manager.history().forget_failed(now_s.saturating_sub(RETENTION_S))?;
         }
-        Ok(said)
+        Ok(log_lines)
     }
 
-    fn until(&self, history: &FeeHistory, now_s: i64) -> Result<(), ManagerError> {
+    /// Extends the monitored period in the history up to now.
+    fn record_coverage(&self, history: &FeeHistory, now_s: i64) -> Result<(), ManagerError> {
         let Some(from_s) = self.since_s else { return Ok(()) };
         Ok(history.watched(Span { from_s, to_s: now_s })?)
     }
 }
 
-fn opened(history: &FeeHistory, now_s: i64) -> Result<String, ManagerError> {
-    let last = history.watched_since(now_s.saturating_sub(KEPT_S))?.last().map(|span| span.to_s);
+fn opened_message(history: &FeeHistory, now_s: i64) -> Result<String, ManagerError> {
+    let last =
+        history.watched_since(now_s.saturating_sub(RETENTION_S))?.last().map(|span| span.to_s);
     Ok(match last.map(|to_s| now_s.saturating_sub(to_s)) {
         None => "subscribed to failed forwards; the node does not report earlier ones",
         Some(0) => "resubscribed to failed forwards; nothing was missed",
@@ -164,11 +170,11 @@ fn opened(history: &FeeHistory, now_s: i64) -> Result<String, ManagerError> {
     .to_owned())
 }
 
-fn lost(why: &str, again: Option<Duration>) -> String {
+fn lost_message(why: &str, again: Option<Duration>) -> String {
     match again {
-        Some(pause) => format!(
+        Some(delay) => format!(
             "the subscription to failed forwards ended ({why}); retrying in {} s",
-            pause.as_secs()
+            delay.as_secs()
         ),
         None => format!("cannot subscribe to failed forwards ({why}); rules use the recorded ones"),
     }

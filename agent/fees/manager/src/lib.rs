@@ -68,25 +68,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A node, and the memory of what was done to it.
+/// Runs fee rules on one node, and records the changes in its history.
 pub struct FeeManager<'a> {
     node: &'a dyn FeeNode,
     history: FeeHistory,
     pace: Pace,
     breaker: Option<debal_lightning::breaker::Breaker>,
     stop: Option<Arc<AtomicBool>>,
-    /// The only changes that may be sent, where a person decides.
+    /// The only changes that may be sent; `None` if no approval is required.
     approved: Option<Vec<Proposal>>,
-    /// What was passed over since the last run, for people.
+    /// The notes for the operator that the next run reports.
     remarks: Vec<String>,
-    /// Openings whose cost the node does not tell now, by transaction, and why.
+    /// The error for each funding transaction whose fee could not be read.
     unpriced: BTreeMap<String, String>,
-    /// The least time lock that the node takes, blocks, and the largest HTLC that each channel can
-    /// carry, msat, by the last look.
-    limits: (i64, BTreeMap<u64, i64>),
-    /// Each channel's reserve in msat, by the last snapshot.
+    /// The smallest time lock delta that the node accepts, as of the last snapshot.
+    min_time_lock_delta: i64,
+    /// The largest HTLC that each channel can carry, as of the last snapshot.
+    htlc_caps_msat: BTreeMap<u64, i64>,
+    /// Each channel's reserve, as of the last snapshot.
     reserves_msat: BTreeMap<u64, u64>,
-    /// The limits that an agent with another history has lowered, by the last snapshot.
+    /// The limits that an agent with another history has lowered, as of the last snapshot.
     unrecorded_limits: BTreeMap<u64, ceilings::UnrecordedLimit>,
     recent: RecentForwards,
     lineage: lineage::Lineage,
@@ -99,7 +100,7 @@ impl std::fmt::Debug for FeeManager<'_> {
 }
 
 impl<'a> FeeManager<'a> {
-    /// Takes a node and its history together; channels change at most at this pace.
+    /// Creates a manager that changes each channel no more often than `pace` allows.
     #[must_use]
     pub const fn new(node: &'a dyn FeeNode, history: FeeHistory, pace: Pace) -> Self {
         Self {
@@ -111,7 +112,8 @@ impl<'a> FeeManager<'a> {
             approved: None,
             remarks: Vec::new(),
             unpriced: BTreeMap::new(),
-            limits: (0, BTreeMap::new()),
+            min_time_lock_delta: 0,
+            htlc_caps_msat: BTreeMap::new(),
             reserves_msat: BTreeMap::new(),
             unrecorded_limits: BTreeMap::new(),
             recent: RecentForwards::EMPTY,
@@ -119,18 +121,18 @@ impl<'a> FeeManager<'a> {
         }
     }
 
-    /// Lets a run end between two channels once the flag is set: what is under way is finished.
+    /// Makes a run end after the current channel once the flag is set.
     pub fn stop_on(&mut self, flag: Arc<AtomicBool>) {
         self.stop = Some(flag);
     }
 
-    /// Whether the flag is set.
+    /// Whether a stop has been requested.
     #[must_use]
-    pub fn is_to_stop(&self) -> bool {
+    pub fn is_stop_requested(&self) -> bool {
         self.stop.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
-    /// Changes that may still be made today, over the channels of a run.
+    /// The number of changes that the daily limit still allows, summed over the channels of a run.
     ///
     /// # Errors
     /// [`ManagerError::History`].
@@ -138,7 +140,7 @@ impl<'a> FeeManager<'a> {
         let since_s = now_s.saturating_sub(debal_fees::learn::DAY_S);
         let mut left = 0;
         for channel in &applied.channels {
-            let sent = self.history.moved_since(channel.chan_id, Part::Terms, since_s)?;
+            let sent = self.history.changes_since(channel.chan_id, Part::Fees, since_s)?;
             left += u64::from(self.pace.per_day.saturating_sub(sent));
         }
         Ok(left)
@@ -149,7 +151,7 @@ impl<'a> FeeManager<'a> {
         &mut self.recent
     }
 
-    /// The history, for what happened outside of a run.
+    /// The history, for events outside of a run.
     pub(crate) const fn history_mut(&mut self) -> &mut FeeHistory {
         &mut self.history
     }

@@ -1,7 +1,8 @@
-//! Limits of peers at the circuit breaker, changed as fees are: decided, sent, ended, and resolved
-//! by asking where an answer was lost.
+//! Changes peers' limits at the circuit breaker. Like a fee change, each is stored before it is
+//! sent, and is read back if the response is lost.
 //!
-//! It must never touch the service of another node, nor a peer whose limit is what the rules want.
+//! A circuit breaker that belongs to another node is never changed, and a limit that already
+//! matches the rules is not sent again.
 
 use crate::apply::Outcome;
 use crate::error::ManagerError;
@@ -12,21 +13,21 @@ use debal_fees::state::{CircuitBreaker, Limit};
 use debal_lightning::breaker::{Breaker, Error, Limits};
 use serde::Serialize;
 
-/// A peer's limit in a run.
+/// The change of one peer's limit in a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LimitRun {
     /// The peer's key.
     pub peer: String,
-    /// Its own limit before; none means that the default held.
+    /// The peer's own limit before; `None` if the default applied.
     pub old: Option<PeerLimit>,
-    /// Its own limit wanted.
+    /// The intended limit; `None` returns to the default.
     pub new: Option<PeerLimit>,
-    /// What became of it.
+    /// The result.
     #[serde(flatten)]
     pub outcome: Outcome,
 }
 
-const fn kept(limit: &debal_lightning::breaker::Limit) -> PeerLimit {
+const fn from_service(limit: &debal_lightning::breaker::Limit) -> PeerLimit {
     PeerLimit {
         max_hourly_rate: limit.max_hourly_rate,
         max_pending: limit.max_pending,
@@ -34,7 +35,7 @@ const fn kept(limit: &debal_lightning::breaker::Limit) -> PeerLimit {
     }
 }
 
-fn seen_by_rules(limit: &debal_lightning::breaker::Limit) -> Limit {
+fn to_rules_limit(limit: &debal_lightning::breaker::Limit) -> Limit {
     Limit {
         max_hourly_rate: limit.max_hourly_rate.into(),
         max_pending: limit.max_pending.into(),
@@ -42,13 +43,14 @@ fn seen_by_rules(limit: &debal_lightning::breaker::Limit) -> Limit {
     }
 }
 
-/// Limits past 64 bits stay at the end of their range, where the service refuses them or not.
-fn wanted(limit: &Limit) -> PeerLimit {
-    let fit = |value: i128| i64::try_from(value).unwrap_or(if value < 0 { -1 } else { i64::MAX });
+/// Converts a limit of the rules. Values beyond 64 bits saturate, and the service may reject them.
+fn from_rules(limit: &Limit) -> PeerLimit {
+    let saturate =
+        |value: i128| i64::try_from(value).unwrap_or(if value < 0 { -1 } else { i64::MAX });
     PeerLimit {
-        max_hourly_rate: fit(limit.max_hourly_rate),
-        max_pending: fit(limit.max_pending),
-        mode: fit(limit.mode),
+        max_hourly_rate: saturate(limit.max_hourly_rate),
+        max_pending: saturate(limit.max_pending),
+        mode: saturate(limit.mode),
     }
 }
 
@@ -65,14 +67,18 @@ impl From<Error> for NodeError {
 }
 
 impl<'a> FeeManager<'a> {
-    /// Changes limits at a circuit breaker too.
+    /// Makes runs change the limits of a circuit breaker too.
     #[must_use]
     pub fn with_breaker(self, breaker: Option<Breaker>) -> Self {
         Self { breaker, ..self }
     }
 
-    /// The service's state, if there is a service; it must guard this node.
-    pub(crate) async fn service(&self, own: &str) -> Result<Option<CircuitBreaker>, ManagerError> {
+    /// Reads the circuit breaker's state, if there is one. Fails unless it belongs to the node
+    /// `own`.
+    pub(crate) async fn breaker_state(
+        &self,
+        own: &str,
+    ) -> Result<Option<CircuitBreaker>, ManagerError> {
         let Some(breaker) = &self.breaker else { return Ok(None) };
         let guarded = breaker.guarded_node().await.map_err(NodeError::from)?;
         if guarded != own {
@@ -82,12 +88,12 @@ impl<'a> FeeManager<'a> {
         let own = listed.own.iter();
         Ok(Some(CircuitBreaker {
             node_key: guarded,
-            default_limit: seen_by_rules(&listed.default),
-            limits: own.map(|(peer, limit)| (peer.clone(), seen_by_rules(limit))).collect(),
+            default_limit: to_rules_limit(&listed.default),
+            limits: own.map(|(peer, limit)| (peer.clone(), to_rules_limit(limit))).collect(),
         }))
     }
 
-    /// Resolves changes of limits that an earlier run left open; how many.
+    /// Resolves the changes of limits that an earlier run left pending, and returns their number.
     pub(crate) async fn recover_limits(&self, now_s: i64) -> Result<usize, ManagerError> {
         let Some(breaker) = &self.breaker else { return Ok(0) };
         let open = self.history.open_limit_changes()?;
@@ -96,30 +102,30 @@ impl<'a> FeeManager<'a> {
         }
         let listed = breaker.list_limits().await.map_err(NodeError::from)?;
         for change in &open {
-            let (state, why) = found(&listed, &change.peer, change.new);
+            let (state, why) = resolve_change(&listed, &change.peer, change.new);
             self.history.limit_ended(change.id, state, now_s, why)?;
         }
         Ok(open.len())
     }
 
-    /// What is to change and is not what it should be already.
+    /// The requested limits that differ from the current ones.
     pub(crate) fn limits_to_change(
         change: &BreakerChange,
         service: Option<&CircuitBreaker>,
     ) -> Vec<LimitRun> {
         let Some(service) = service else { return Vec::new() };
         let cleared = change.cleared.iter().map(|peer| (peer, None));
-        let updated = change.updated.iter().map(|(peer, limit)| (peer, Some(wanted(limit))));
-        let of = |(peer, new): (&String, Option<PeerLimit>)| LimitRun {
+        let updated = change.updated.iter().map(|(peer, limit)| (peer, Some(from_rules(limit))));
+        let to_run = |(peer, new): (&String, Option<PeerLimit>)| LimitRun {
             peer: peer.clone(),
-            old: service.limits.get(peer).map(wanted),
+            old: service.limits.get(peer).map(from_rules),
             new,
             outcome: Outcome::WouldChange,
         };
-        cleared.chain(updated).map(of).filter(|limit| limit.old != limit.new).collect()
+        cleared.chain(updated).map(to_run).filter(|limit| limit.old != limit.new).collect()
     }
 
-    /// Changes one peer's limit. An error means that the run cannot go on.
+    /// Stores, sends and completes the change of one peer's limit. An error ends the run.
     pub(crate) async fn change_limit(
         &self,
         run: RunId,
@@ -130,19 +136,23 @@ impl<'a> FeeManager<'a> {
         let LimitRun { peer, old, new, .. } = limit;
         let change = self.history.decide_limit(run, peer, (*old, *new), now_s)?;
         let end = |state, why: Option<&str>| self.history.limit_ended(change, state, now_s, why);
+
         let sent = match new {
             None => breaker.clear_limit(peer).await,
             Some(limit) => {
                 let mode = i32::try_from(limit.mode).unwrap_or(-1);
-                let (max_hourly_rate, max_pending) = (limit.max_hourly_rate, limit.max_pending);
+                let max_hourly_rate = limit.max_hourly_rate;
+                let max_pending = limit.max_pending;
                 let limit = debal_lightning::breaker::Limit { max_hourly_rate, max_pending, mode };
                 breaker.update_limit(peer, limit).await
             }
         };
+
         let Err(error) = sent.map_err(NodeError::from) else {
             end(ChangeState::Confirmed, None)?;
             return Ok(Outcome::Changed);
         };
+
         let why = error.to_string();
         if error.ends_run() {
             end(ChangeState::Abandoned, Some("the circuit breaker did not apply the limit"))?;
@@ -152,20 +162,21 @@ impl<'a> FeeManager<'a> {
             end(ChangeState::Refused, Some(&why))?;
             return Ok(Outcome::Refused(why));
         }
+
         let listed = breaker.list_limits().await.map_err(NodeError::from)?;
-        let (state, not) = found(&listed, peer, *new);
-        end(state, not.or(Some(&why)))?;
-        Ok(not.map_or(Outcome::Changed, |not| Outcome::NotInForce(not.to_owned())))
+        let (state, failure) = resolve_change(&listed, peer, *new);
+        end(state, failure.or(Some(&why)))?;
+        Ok(failure.map_or(Outcome::Changed, |failure| Outcome::NotInForce(failure.to_owned())))
     }
 }
 
-/// What became of a change, by what the service lists now.
-fn found(
+/// Determines the result of a change from the limits that the service lists now.
+fn resolve_change(
     listed: &Limits,
     peer: &str,
     new: Option<PeerLimit>,
 ) -> (ChangeState, Option<&'static str>) {
-    if listed.own.get(peer).map(kept) == new {
+    if listed.own.get(peer).map(from_service) == new {
         (ChangeState::Confirmed, None)
     } else {
         (ChangeState::Abandoned, Some("the circuit breaker does not list that limit"))

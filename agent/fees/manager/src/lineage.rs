@@ -22,14 +22,15 @@ impl Lineage {
     pub(crate) const EMPTY: Self =
         Self { map: IdMap::EMPTY, former_ids: BTreeMap::new(), openings: BTreeMap::new() };
 
-    /// [`Self::index`] completes it.
+    /// Creates a lineage without former ids; [`Self::index`] adds them.
     pub(crate) fn new(map: IdMap) -> Self {
         let splices = map.splices().into_iter();
         let openings = splices.filter_map(|(id, fundings)| Some((id, fundings.first()?.clone())));
         Self { openings: openings.collect(), former_ids: BTreeMap::new(), map }
     }
 
-    /// Lists each channel's earlier ids. Only its forwards show those of an unseen splice in full.
+    /// Lists each channel's earlier ids. For a splice that happened between readings, only the
+    /// stored forwards have the full id.
     pub(crate) fn index(
         &mut self,
         history: &FeeHistory,
@@ -43,6 +44,7 @@ impl Lineage {
         for block in map.partial_blocks() {
             ids.extend(history.forwarding_ids_in(block)?);
         }
+
         // An alias comes before any funding, whatever its number.
         ids.sort_unstable_by_key(|id| ((id >> 40).cast_signed() <= state.node.block_height, *id));
         ids.dedup();
@@ -70,7 +72,7 @@ impl Lineage {
         first.map_or(channel.opening_block(), |first| first.block.into())
     }
 
-    /// Counts a state's forwards for the channels as they are named now.
+    /// Attributes a state's forwards to the current ids of their channels.
     pub(crate) fn rename_forwards(&self, state: &mut NodeState) {
         let mut current = BTreeMap::new();
         for (channel, former_ids) in &self.former_ids {
@@ -79,6 +81,7 @@ impl Lineage {
         if current.is_empty() {
             return;
         }
+
         let rename = |id: &mut u64| *id = current.get(id).copied().unwrap_or(*id);
         for forward in &mut state.node.forwards {
             rename(&mut forward.chan_id_in);
@@ -107,6 +110,7 @@ impl FeeManager<'_> {
             permanent_id: permanent_ids.get(&channel.chan_id).cloned(),
             aliases: vec![channel.chan_id],
         });
+
         let mut map = self.history.update_channel_ids(|ids| {
             ids.observe(&listed.collect::<Vec<_>>());
             for Channel { chan_id, channel_point, .. } in &state.channels {
@@ -118,6 +122,7 @@ impl FeeManager<'_> {
                 }
             }
         })?;
+
         if permanent_ids.keys().any(|id| !map.is_traced(*id))
             && let Some(fundings) = self.node.fundings().await?
         {

@@ -1,7 +1,7 @@
-//! Between the rules and the node: what the node would refuse, undo or do by itself.
+//! Adjusts a decision for what the node would reject, undo, or do by itself.
 //!
-//! An update carries the whole policy, also what no rule asks for. That part must never be the
-//! reason why a fee is refused.
+//! An update carries the whole policy, including the fields that no rule sets. These must never
+//! cause a fee change to be rejected.
 
 use crate::FeeManager;
 use crate::past_changes::PastChanges;
@@ -9,36 +9,39 @@ use crate::policy::{opening, restoring};
 use debal_fees::state::{Channel, Node, Policy};
 use debal_fees::{Decision, ErrorKind, PolicyUpdate, Status};
 
-/// A base fee above this was set below zero: its 32 bits are what others see.
+/// A base fee above this was set to a negative value, which peers read as an unsigned 32-bit
+/// number.
 const BASE_FEE_MAX_MSAT: i64 = i32::MAX as i64;
-/// What LND takes for a channel whose time lock nobody named.
-const USUAL_TIME_LOCK: i128 = 80;
+/// lnd's default time lock delta.
+const DEFAULT_TIME_LOCK_DELTA: i128 = 80;
 
-/// Whether a node has all that LND has, and its ways.
+/// Whether a node is lnd, which is the only implementation that supports every feature.
 pub(crate) fn is_lnd(node: &Node) -> bool {
     node.lacks.is_empty()
 }
 
 impl FeeManager<'_> {
-    /// Puts a decision right for its node.
-    pub(crate) fn mend(
+    /// Adjusts a decision to the node.
+    pub(crate) fn adjust_to_node(
         &self,
         node: &Node,
         decision: &mut Decision,
         channel: &Channel,
         past: &PastChanges,
     ) {
-        if decision.update.as_ref().is_some_and(|it| says_nothing(it, &channel.local_policy)) {
+        if decision.update.as_ref().is_some_and(|update| is_no_op(update, &channel.local_policy)) {
             decision.update = None;
         }
         if !is_lnd(node) {
             return;
         }
+
         if decision.status == Some(Status::Enable) && !past.is_disabled_by_us {
-            // LND waits until a peer that came back has stayed for a while, and then does it.
+            // lnd enables the channel by itself, once the peer has been back for a while.
             decision.status = None;
             decision.notes.push("disabled, but not by DEBAL; status left unchanged".to_owned());
         }
+
         if decision.error.as_ref().is_some_and(|error| error.kind == ErrorKind::NoChannelInfo) {
             if channel.active && self.node.renews(channel.chan_id) {
                 // A history that cannot be read fails the change when that is recorded.
@@ -49,33 +52,34 @@ impl FeeManager<'_> {
             }
             return;
         }
-        keep(node, decision, channel);
+        fix_unset_fields(node, decision, channel);
     }
 
-    /// Why the cost of an opening cannot be known now, for a rule that goes by it.
+    /// The error for a channel whose strategy needs an opening fee that could not be read.
     pub(crate) fn unpriced(&self, decision: &Decision, channel: &Channel) -> Option<String> {
         let strategy = decision.strategy.as_deref()?;
-        let by_cost = ["cost", "cost_recovery"].contains(&strategy) && decision.error.is_none();
-        let why = self.unpriced.get(opening(channel)).filter(|_| by_cost)?;
+        let needs_cost = ["cost", "cost_recovery"].contains(&strategy) && decision.error.is_none();
+        let why = self.unpriced.get(opening(channel)).filter(|_| needs_cost)?;
         Some(format!("its opening cost is not available: {why}"))
     }
 }
 
-/// Whether an update leaves a policy as it is; a largest HTLC of 0 does.
-fn says_nothing(update: &PolicyUpdate, now: &Policy) -> bool {
+/// Whether an update leaves a policy unchanged. A maximum HTLC of 0 means "keep".
+fn is_no_op(update: &PolicyUpdate, current: &Policy) -> bool {
     let pairs = [
-        (update.base_fee_msat, now.base_fee_msat),
-        (update.fee_ppm, now.fee_ppm),
-        (update.inbound_base_fee_msat, now.inbound_base_fee_msat),
-        (update.inbound_fee_ppm, now.inbound_fee_ppm),
-        (update.time_lock_delta, now.time_lock_delta),
-        (update.min_htlc_msat.unwrap_or(now.min_htlc_msat.into()), now.min_htlc_msat),
+        (update.base_fee_msat, current.base_fee_msat),
+        (update.fee_ppm, current.fee_ppm),
+        (update.inbound_base_fee_msat, current.inbound_base_fee_msat),
+        (update.inbound_fee_ppm, current.inbound_fee_ppm),
+        (update.time_lock_delta, current.time_lock_delta),
+        (update.min_htlc_msat.unwrap_or(current.min_htlc_msat.into()), current.min_htlc_msat),
     ];
-    update.max_htlc_msat == 0 && pairs.iter().all(|(wanted, now)| *wanted == i128::from(*now))
+    update.max_htlc_msat == 0
+        && pairs.iter().all(|(wanted, current)| *wanted == i128::from(*current))
 }
 
-/// Sets a channel anew that the graph has lost, where the rules say all that matters of it.
-/// lnd needs a largest HTLC, because it has none to keep.
+/// Builds the update that re-creates a channel which the graph has lost, if the rules set both of
+/// its fees. lnd needs a maximum HTLC, because it has no old one to keep.
 fn renew(decision: &mut Decision, max_htlc_msat: u64) {
     let Some(target) = &decision.target else { return };
     let (Some(base_fee_msat), Some(fee_ppm)) = (target.base_fee_msat, target.fee_ppm) else {
@@ -86,7 +90,7 @@ fn renew(decision: &mut Decision, max_htlc_msat: u64) {
         fee_ppm,
         inbound_base_fee_msat: target.inbound_base_fee_msat.unwrap_or(0),
         inbound_fee_ppm: target.inbound_fee_ppm.unwrap_or(0),
-        time_lock_delta: target.time_lock_delta.unwrap_or(USUAL_TIME_LOCK),
+        time_lock_delta: target.time_lock_delta.unwrap_or(DEFAULT_TIME_LOCK_DELTA),
         min_htlc_msat: target.min_htlc_msat,
         max_htlc_msat: target
             .max_htlc_msat
@@ -99,30 +103,38 @@ fn renew(decision: &mut Decision, max_htlc_msat: u64) {
         .push("the channel was missing from the node's graph and is added again; senders see it only if you reopen it".to_owned());
 }
 
-/// Leaves alone, or puts right, what no rule asks for.
-fn keep(node: &Node, decision: &mut Decision, channel: &Channel) {
-    let now = &channel.local_policy;
-    let asked = decision.target.clone().unwrap_or_default();
-    let broken = now.base_fee_msat > BASE_FEE_MAX_MSAT && asked.base_fee_msat.is_none();
-    if broken && asked.fee_ppm.is_some() && decision.update.is_none() && decision.error.is_none() {
-        decision.update = Some(PolicyUpdate { min_htlc_msat: None, ..restoring(now, now) });
+/// Keeps or corrects the fields that no rule sets, so that lnd accepts the update.
+fn fix_unset_fields(node: &Node, decision: &mut Decision, channel: &Channel) {
+    let current = &channel.local_policy;
+    let target = decision.target.clone().unwrap_or_default();
+    let has_negative_base_fee =
+        current.base_fee_msat > BASE_FEE_MAX_MSAT && target.base_fee_msat.is_none();
+    if has_negative_base_fee
+        && target.fee_ppm.is_some()
+        && decision.update.is_none()
+        && decision.error.is_none()
+    {
+        decision.update = Some(PolicyUpdate { min_htlc_msat: None, ..restoring(current, current) });
     }
+
     let Some(update) = &mut decision.update else { return };
-    if asked.max_htlc_msat.is_none() {
-        // LND keeps an old limit that it would refuse to set again.
+    if target.max_htlc_msat.is_none() {
+        // lnd can keep an old limit that it would refuse to set again.
         update.max_htlc_msat = 0;
     }
-    if broken {
+    if has_negative_base_fee {
         update.base_fee_msat = 0;
-        let was = now.base_fee_msat;
-        let note = format!("its base fee was negative, which peers read as {was} msat; set to 0");
+        let old_value = current.base_fee_msat;
+        let note =
+            format!("its base fee was negative, which peers read as {old_value} msat; set to 0");
         decision.notes.push(note);
     }
-    let least = i128::from(node.time_lock_delta_range.0);
-    if asked.time_lock_delta.is_none() && update.time_lock_delta < least {
-        let was = std::mem::replace(&mut update.time_lock_delta, least);
+
+    let min_delta = i128::from(node.time_lock_delta_range.0);
+    if target.time_lock_delta.is_none() && update.time_lock_delta < min_delta {
+        let old_value = std::mem::replace(&mut update.time_lock_delta, min_delta);
         decision.notes.push(format!(
-            "time_lock_delta {was} is no longer accepted by this node; set to {least}"
+            "time_lock_delta {old_value} is no longer accepted by this node; set to {min_delta}"
         ));
     }
 }

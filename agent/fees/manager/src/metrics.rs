@@ -1,6 +1,6 @@
-//! What passes of the fee rules did, as metrics: the same in the agent and in the fee daemon.
+//! The Prometheus metrics of fee passes, which the agent and the fee daemon share.
 //!
-//! It must never show an amount, a channel, a name or a credential.
+//! They contain no amount, channel, name or credential.
 
 use crate::{Applied, Listener, Outcome};
 use prometheus_client::collector::Collector;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 type Labelled = Family<[(&'static str, &'static str); 1], Counter>;
 
-/// Counts since the start, and how things stand. Clones share them.
+/// The counters and gauges of fee passes. Clones share their values.
 #[derive(Debug, Default, Clone)]
 pub struct FeeMetrics {
     passes: Labelled,
@@ -33,7 +33,8 @@ pub struct FeeMetrics {
     last_pass: LastPass,
 }
 
-/// When the last pass ended. Its age is taken at each scrape, and absent before the first pass.
+/// The time at which the last pass ended. Its age is computed at each scrape, and is absent before
+/// the first pass.
 #[derive(Debug, Default, Clone)]
 struct LastPass(Arc<Mutex<Option<Instant>>>);
 
@@ -42,7 +43,8 @@ impl Collector for LastPass {
         let Some(ended) = *self.0.lock().unwrap_or_else(PoisonError::into_inner) else {
             return Ok(());
         };
-        let (name, help) = ("last_pass_age_seconds", "Time since the last completed pass.");
+        let name = "last_pass_age_seconds";
+        let help = "Time since the last completed pass.";
         let age = ConstGauge::new(signed(ended.elapsed().as_secs()));
         age.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
     }
@@ -53,8 +55,8 @@ fn signed(value: u64) -> i64 {
 }
 
 impl FeeMetrics {
-    /// Adds them to a registry under `fees_`, for passes that are `every` apart.
-    pub fn register(&self, registry: &mut Registry, every: Duration) {
+    /// Registers the metrics with the prefix `fees_`. `interval` is the interval between passes.
+    pub fn register(&self, registry: &mut Registry, interval: Duration) {
         let registry = registry.sub_registry_with_prefix("fees");
         for (name, help, family, label, values) in [
             ("passes", "Fee evaluation passes", &self.passes, "end", ["done", "failed"]),
@@ -66,6 +68,7 @@ impl FeeMetrics {
             }
             registry.register(name, help, family.clone());
         }
+
         for (name, help, counter) in [
             ("decisions", "Channels evaluated", &self.decisions),
             ("refusals", "Changes the node rejected", &self.refusals),
@@ -76,6 +79,7 @@ impl FeeMetrics {
         ] {
             registry.register(name, help, counter.clone());
         }
+
         for (name, help, gauge) in [
             ("rule_errors", "Channels whose rules have errors", &self.rule_errors),
             ("budget_left", "Fee changes left in today's limit", &self.budget_left),
@@ -84,12 +88,13 @@ impl FeeMetrics {
         ] {
             registry.register(name, help, gauge.clone());
         }
-        let every = ConstGauge::new(signed(every.as_secs()));
-        registry.register("interval_seconds", "Interval between passes", every);
+
+        let interval = ConstGauge::new(signed(interval.as_secs()));
+        registry.register("interval_seconds", "Interval between passes", interval);
         registry.register_collector(Box::new(self.last_pass.clone()));
     }
 
-    /// Counts what the rules did, and how many changes are left for today.
+    /// Counts the results of a run, and sets the number of changes that are left for today.
     pub fn applied(&self, applied: &Applied, budget_left: u64) {
         let mut errors = 0;
         for channel in &applied.channels {
@@ -110,13 +115,13 @@ impl FeeMetrics {
         self.node_reachable.set(applied.stopped.is_none().into());
     }
 
-    /// Counts a pass that came to its end.
+    /// Counts a completed pass.
     pub fn pass_done(&self) {
         self.passes.get_or_create(&[("end", "done")]).inc();
         *self.last_pass.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// Counts a pass that failed, by the node's fault or another.
+    /// Counts a failed pass. If the node was the cause, it is marked as unreachable.
     pub fn pass_failed(&self, by_node: bool) {
         self.passes.get_or_create(&[("end", "failed")]).inc();
         if by_node {
@@ -124,7 +129,7 @@ impl FeeMetrics {
         }
     }
 
-    /// Counts changes that were taken back.
+    /// Counts reverted changes.
     pub fn rolled_back(&self, changes: usize) {
         self.rollbacks.inc_by(changes as u64);
     }
@@ -134,13 +139,13 @@ impl FeeMetrics {
         self.bad_rules.inc();
     }
 
-    /// Takes over what a listener has heard so far.
+    /// Updates the metrics of failed forwards from a listener's totals.
     pub fn heard(&self, listener: &Listener) {
         let new = listener.taken().saturating_sub(self.failed_forwards.get());
         self.failed_forwards(new, listener.is_open());
     }
 
-    /// Counts further failed forwards, and whether more would be heard.
+    /// Counts new failed forwards, and sets whether the subscription is active.
     pub fn failed_forwards(&self, new: u64, listening: bool) {
         self.failed_forwards.inc_by(new);
         self.listening.set(listening.into());
@@ -153,7 +158,8 @@ mod tests {
 
     #[test]
     fn every_figure_has_its_help_and_type_once_and_an_age_only_after_a_pass() {
-        let (metrics, mut registry) = (FeeMetrics::default(), Registry::with_prefix("debal"));
+        let metrics = FeeMetrics::default();
+        let mut registry = Registry::with_prefix("debal");
         metrics.register(&mut registry, Duration::from_secs(600));
         let text = || {
             let mut text = String::new();

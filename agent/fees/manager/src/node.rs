@@ -1,6 +1,7 @@
-//! What the fee manager asks of a node.
+//! The trait through which the fee manager reads and changes a node.
 //!
-//! It must stay small: whatever a node lacks is an error by name, never a silent nothing.
+//! Optional capabilities have default methods. A write that a node does not support is an error,
+//! and is never ignored silently.
 
 use crate::error::NodeError;
 use crate::history::{FailedForward, ForwardRow};
@@ -11,36 +12,36 @@ use debal_fees::{Needs, PolicyUpdate, Status};
 use futures::stream::BoxStream;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A channel as writes name it.
+/// The channel that a write applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Target<'a> {
-    /// Its number.
+    /// The short channel id.
     pub chan_id: u64,
-    /// Its funding output, `txid:index`.
+    /// The funding output, `txid:index`.
     pub point: &'a str,
 }
 
-/// From where settled forwards are read on.
+/// A position in the node's list of settled forwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
-    /// From this unix second on, where nothing better is known.
+    /// The Unix second from which to read, if `after` is `None`.
     pub from_s: i64,
-    /// After the forward with this number, in the node's own counting.
+    /// The node's index of the last forward that was read.
     pub after: Option<u64>,
 }
 
-/// Some settled forwards, and where the next ones are.
+/// A page of settled forwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
     /// The forwards.
     pub forwards: Vec<ForwardRow>,
-    /// Where to read on, now or the next time.
+    /// The position from which to continue, now or in the next pass.
     pub next: Place,
-    /// Whether there may be more now.
+    /// Whether more forwards may be available now.
     pub more: bool,
 }
 
-/// Forwards that fail on the node's own links, as they fail. It ends with its first error.
+/// The stream of forwards that fail on the node's own channels. It ends with its first error.
 pub type Failures = BoxStream<'static, Result<FailedForward, NodeError>>;
 
 /// The channel of each incoming HTLC that settles. The stream ends with its first error.
@@ -49,20 +50,20 @@ pub type Settlements = BoxStream<'static, Result<u64, NodeError>>;
 /// A node whose fees are managed.
 #[async_trait]
 pub trait FeeNode: Send + Sync {
-    /// The node and its channels as they are now, without settled forwards; besides these only
-    /// what is needed.
+    /// Reads the node, its channels, and the further data that `needs` lists, except for settled
+    /// forwards.
     ///
     /// # Errors
-    /// [`NodeError`]: nothing is known then.
+    /// [`NodeError`] if the node cannot be read.
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError>;
 
     /// Forwards settled in a span, both seconds included, oldest first.
     ///
     /// # Errors
-    /// [`NodeError`]: none of them may be believed complete.
+    /// [`NodeError`] if the list cannot be read in full.
     async fn forwards(&self, from_s: i64, to_s: i64) -> Result<Vec<ForwardRow>, NodeError>;
 
-    /// The next forwards settled up to a second, oldest first: as many as the node tells at once.
+    /// The next page of the forwards settled up to `to_s`, oldest first.
     ///
     /// # Errors
     /// [`NodeError`]; the same page can be asked for again.
@@ -71,25 +72,25 @@ pub trait FeeNode: Send + Sync {
         Ok(Page { forwards, next: from, more: false })
     }
 
-    /// What our wallet paid for the transaction that opened a channel, sat; nothing where it does
-    /// not know it.
+    /// The fee in sat that our wallet paid for a channel's funding transaction; `None` if the
+    /// wallet does not know it.
     ///
     /// # Errors
-    /// [`NodeError`]: what it paid is not known now.
+    /// [`NodeError`] if the fee cannot be read now.
     async fn opening_fee(&self, _channel: &Channel) -> Result<Option<i64>, NodeError> {
         Ok(None)
     }
 
-    /// Looks again at what a node says of itself for moments only. To be called every few seconds
+    /// Polls transient conditions, such as not being synced to the chain. Call it every few seconds
     /// between passes.
     async fn look_again(&self) {}
 
-    /// The node's key, where it is known without asking.
+    /// The node's key, if it is known without a call.
     fn key(&self) -> Option<String> {
         None
     }
 
-    /// The name of a peer, if the node told it with the channels.
+    /// A peer's alias, if the node reported it with the channels.
     fn name_of(&self, _peer: &str) -> Option<String> {
         None
     }
@@ -116,7 +117,7 @@ pub trait FeeNode: Send + Sync {
         Ok(None)
     }
 
-    /// Whether [`update`](FeeNode::update) puts a channel back that the node's graph has lost.
+    /// Whether [`update`](FeeNode::update) can re-create a channel that the node's graph has lost.
     fn renews(&self, _chan_id: u64) -> bool {
         false
     }
@@ -140,38 +141,38 @@ pub trait FeeNode: Send + Sync {
         Err(NodeError::Refused("this node cannot set the largest HTLC".to_owned()))
     }
 
-    /// How many times faster than real time its network runs. Only a test network's does.
+    /// The factor by which the node's network runs faster than real time. It is 1 except in tests.
     async fn clock_scale(&self) -> Result<u32, NodeError> {
         Ok(1)
     }
 
-    /// Gives a node that keeps its failures the operator's limit of each channel whose announced
-    /// one may be lower. An HTLC between the two has failed for lack of balance.
+    /// Passes the operator's limits of the channels whose announced limit may be lower, to a node
+    /// that stores its failures. An HTLC between the two limits has failed for lack of balance.
     async fn set_ceilings(&self, _ceilings_msat: BTreeMap<u64, u64>) {}
 
-    /// Switches a channel on or off. On means: on, or left to the node where it refuses that.
+    /// Enables or disables a channel. If the node rejects enabling, the status is left to the node.
     ///
     /// # Errors
     /// [`NodeError::Unknown`] if it may or may not be in force.
     async fn switch(&self, target: Target<'_>, status: Status) -> Result<(), NodeError>;
 
-    /// Our policy of a channel as the node announces it; nothing if it has none.
+    /// Our announced policy of a channel; `None` if the graph has none.
     ///
     /// # Errors
     /// [`NodeError::Missing`] for a channel that is gone.
     async fn policy(&self, chan_id: u64) -> Result<Option<Policy>, NodeError>;
 
-    /// What happened on the way to the node since the last time this was asked, for people.
+    /// Takes the notes for the operator since the last call, such as skipped queries.
     fn remarks(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Whether its failed forwards show that it is set to forward nothing.
+    /// Whether the node's failed forwards show that it is configured to forward nothing.
     fn rejects_forwards(&self) -> bool {
         false
     }
 
-    /// Whether the node keeps failed forwards itself, so that nobody has to listen for them.
+    /// Whether the node stores failed forwards itself, so that no subscription is needed.
     fn keeps_failures(&self) -> bool {
         false
     }

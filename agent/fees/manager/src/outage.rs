@@ -1,4 +1,5 @@
-//! Time in which the node was not seen running. It says nothing about demand.
+//! Detects periods in which the node was not running, so that they do not count as a lack of
+//! demand.
 
 use crate::FeeManager;
 use crate::history::{HistoryError, SampleRow};
@@ -8,10 +9,11 @@ use std::ops::ControlFlow;
 
 const HOUR_S: i64 = 3_600;
 const SECOND_NS: i64 = 1_000_000_000;
-/// The history's name for the time between the last two recorded states.
+/// The history's key for the time between the last two recorded states.
 const PASS_GAP: &str = "pass_gap_s";
-/// A silence is an outage if it is this many times as long as the last gap between passes, within
-/// limits. So a daily cron job has none, and a daemon notices a few hours.
+/// A time without forwards is an outage if it is this many times as long as the last gap between
+/// passes, within the limits below. So a daily cron job sees none, and a daemon notices a few
+/// hours.
 const OUTAGE_GAPS: i64 = 3;
 const SHORTEST_OUTAGE_S: i64 = 7 * HOUR_S;
 const LONGEST_GAP_S: i64 = 36 * HOUR_S;
@@ -29,10 +31,12 @@ impl FeeManager<'_> {
         if gap_s < HOUR_S {
             return Ok(());
         }
+
         let usual_s = self.history.mark(PASS_GAP)?.unwrap_or(LONGEST_GAP_S);
         self.history.set_mark(PASS_GAP, gap_s)?;
         let outage_s = usual_s.saturating_mul(OUTAGE_GAPS).clamp(SHORTEST_OUTAGE_S, LONGEST_GAP_S);
         let Some(began_s) = self.first_silence_s(seen_s, now_s, outage_s)? else { return Ok(()) };
+
         let open: BTreeSet<u64> = state.channels.iter().map(|channel| channel.chan_id).collect();
         let mut samples = self.history.newest_samples()?;
         samples.retain(|sample| sample.active && open.contains(&sample.channel));
@@ -54,6 +58,7 @@ impl FeeManager<'_> {
         if to_s.saturating_sub(from_s) <= outage_s {
             return Ok(None);
         }
+
         let mut later_s = to_s;
         let mut began_s = None;
         let mut seen_running = |at_s: i64| {
@@ -62,6 +67,7 @@ impl FeeManager<'_> {
             }
             later_s = at_s;
         };
+
         let time_ns = from_s.saturating_mul(SECOND_NS)..to_s.saturating_mul(SECOND_NS);
         self.history.visit_forwards(time_ns, &mut |forward| {
             seen_running(forward.timestamp_ns / SECOND_NS);

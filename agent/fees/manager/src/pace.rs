@@ -1,7 +1,7 @@
-//! How often a channel may change, and why one that would change waits.
+//! Limits how often a channel's policy changes.
 //!
-//! Peers limit how much gossip they pass on. Fees and the switch are counted apart: a channel that
-//! a node switches by itself must never use up what its fees may change.
+//! Peers limit how much gossip they relay. Fee changes and status changes are counted separately,
+//! so that a channel which is often disabled does not use up its fee changes.
 
 use crate::FeeManager;
 use crate::apply::ChannelRun;
@@ -10,24 +10,23 @@ use crate::past_changes::{LastChange, PastChanges};
 use crate::policy::changed;
 use debal_fees::learn::DAY_S;
 
-/// How often a channel may change. Peers limit how much gossip they pass on: CLN takes about two
-/// updates a day.
+/// The rate limits of a channel's changes. Core Lightning relays about two updates a day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// Between two changes of a channel, seconds.
+    /// The minimum time between two changes.
     pub cool_down_s: i64,
-    /// Changes of a channel in a day.
+    /// The maximum number of changes in 24 hours.
     pub per_day: u32,
-    /// A change that was taken back is not made again for this long, seconds, by the same rules.
+    /// The time for which the same rules do not repeat a change that was reverted.
     pub hold_off_s: i64,
 }
 
 impl Pace {
-    /// The start of the rules' digest of a fee that is set by hand.
+    /// The prefix of the rules' digest for a fee that is set by hand.
     pub const BY_HAND: &str = "manual-";
-    /// As a person who types `apply` wants it: now. Only what was taken back stays so.
+    /// The pace of `apply`: changes are immediate, unless they were reverted.
     pub const MANUAL: Self = Self { cool_down_s: 0, per_day: u32::MAX, hold_off_s: 14 * DAY_S };
-    /// As a daemon runs.
+    /// The pace of the daemon and the agent.
     pub const DAEMON: Self = Self { cool_down_s: 4 * 3_600, per_day: 2, hold_off_s: 14 * DAY_S };
 
     fn or_slower(self, other: Self) -> Self {
@@ -39,40 +38,42 @@ impl Pace {
     }
 }
 
-/// Whether a change would make again what this one took back.
+/// Whether the intended change would repeat the one that the rollback `last` has reverted.
 fn repeats(last: &Change, wanted: &ChannelRun, part: Part) -> bool {
     match part {
-        // A learned rate would come back a little beside the one that was taken back.
-        Part::Terms => wanted.learned || !changed(&last.old, &wanted.new),
-        Part::Switch => last.old.disabled == wanted.new.disabled,
+        // A learned rate would return to almost the same value as the reverted one.
+        Part::Fees => wanted.learned || !changed(&last.old, &wanted.new),
+        Part::Status => last.old.disabled == wanted.new.disabled,
     }
 }
 
 impl FeeManager<'_> {
-    /// Why a channel that would change does not change now.
-    pub(crate) fn held_back(
+    /// The reason why a change must be deferred; `None` if it may be sent now.
+    pub(crate) fn deferral_reason(
         &self,
         wanted: &ChannelRun,
         past: &PastChanges,
         digest: &str,
         now_s: i64,
     ) -> Option<String> {
-        let part = if changed(&wanted.old, &wanted.new) { Part::Terms } else { Part::Switch };
+        let part = if changed(&wanted.old, &wanted.new) { Part::Fees } else { Part::Status };
         let LastChange { change: last, daily_count } = past.last(part)?;
-        // The operator has released a fee that was set by hand, or the rules would not want this.
+        // The rules change this channel, so the operator has released a fee that was set by hand.
         if last.origin == Origin::Rules && last.rules_digest.starts_with(Pace::BY_HAND) {
             return None;
         }
+
         let since_s = now_s.saturating_sub(last.ended_s.unwrap_or(last.decided_s));
         let undone = last.origin == Origin::Rollback && last.rules_digest == digest;
         if undone && repeats(last, wanted, part) && since_s < self.pace.hold_off_s {
             let days = (self.pace.hold_off_s - since_s).div_euclid(DAY_S) + 1;
             return Some(format!("it was reverted; the same rules may try again in {days} d"));
         }
-        if part == Part::Switch && wanted.new.disabled && last.new.disabled {
-            // LND forgets at a restart what was switched off: this is the same change again.
+        if part == Part::Status && wanted.new.disabled && last.new.disabled {
+            // lnd enables its channels when it restarts, so this only repeats the last change.
             return None;
         }
+
         // A learned rate follows the balance, and `apply` may run every few minutes.
         let is_learning = wanted.learned && last.origin == Origin::Learning;
         let is_same_file = last.rules_digest == digest;

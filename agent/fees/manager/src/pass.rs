@@ -30,7 +30,7 @@ pub struct Reading {
     pub(crate) digest: String,
     pub(crate) dry_run: bool,
     pub(crate) now_s: i64,
-    /// The number of changes of an earlier pass whose outcome is now known.
+    /// The number of pending changes from an earlier pass that are now resolved.
     resolved: usize,
     /// Channels that were changed outside DEBAL since the last pass.
     foreign: Vec<u64>,
@@ -106,12 +106,12 @@ impl Pass {
 pub struct Run {
     /// The changes.
     pub applied: Applied,
-    /// Settings that the operator may want to change, for people.
+    /// Suggestions on settings that the operator may want to change.
     pub advice: Vec<String>,
 }
 
 impl FeeManager<'_> {
-    /// Runs rules over the node. `digest` names the rule file's content.
+    /// Runs the rules once on the node. `digest` identifies the rule file's content.
     ///
     /// # Errors
     /// [`ManagerError`] if the node or the history fails before anything is decided; later
@@ -193,6 +193,7 @@ impl FeeManager<'_> {
             // Reports, learning and rollback need the forwards, even if no rule does.
             needs.forwards_s = needs.forwards_s.max(1);
         }
+
         let mut state = self.snapshot(now_s, &needs).await?;
         rules.follow_splices(self.channel_ids());
         if !dry_run {
@@ -202,8 +203,11 @@ impl FeeManager<'_> {
         if rules.names(Strategy::RevenueMax) {
             self.add_trials(&mut state, now_s)?;
         }
+
         self.remember(&state, now_s)?;
-        let foreign = if dry_run { Vec::new() } else { self.note_foreign(&state, digest, now_s)? };
+        let foreign =
+            if dry_run { Vec::new() } else { self.record_foreign_changes(&state, digest, now_s)? };
+
         let mut demand = None;
         let mut memory = Memory::default();
         if rules.learns() {
@@ -213,6 +217,7 @@ impl FeeManager<'_> {
                 memory.lacks_competitors = !self.add_competitors(&mut state, now_s).await;
             }
         }
+
         let mut past_changes = BTreeMap::new();
         for id in state.channels.iter().map(|channel| channel.chan_id) {
             past_changes.insert(id, PastChanges::read(&self.history, id, now_s)?);
@@ -231,7 +236,8 @@ impl FeeManager<'_> {
         })
     }
 
-    /// Reading them is slow, and only a new start needs them. Returns whether it has succeeded.
+    /// Adds other nodes' rates to the state. That is slow, and only a new learning start needs it.
+    /// Returns whether it succeeded.
     async fn add_competitors(&mut self, state: &mut NodeState, now_s: i64) -> bool {
         let needs = Needs { alternatives: true, ..Needs::default() };
         let read = self.node.state(now_s, &needs).await;
@@ -258,8 +264,9 @@ impl FeeManager<'_> {
         let mut channels = Vec::with_capacity(state.channels.len());
         for (decision, channel) in evaluation.decisions.iter_mut().zip(&state.channels) {
             let wanted = self.plan_channel(&state.node, decision, channel, reading);
-            channels.push(self.as_approved(decision, wanted));
+            channels.push(self.apply_approval(decision, wanted));
         }
+
         let limits = Self::limits_to_change(&evaluation.breaker, state.circuitbreaker.as_ref());
         let rollbacks = self.due_rollbacks(&channels, &reading.losses);
         Plan { channels, evaluation, learned, limits, rollbacks }
@@ -280,10 +287,12 @@ impl FeeManager<'_> {
         if !reading.dry_run {
             self.history.keep_learning_starts(&learned.new_starts)?;
         }
+
         let now_s = reading.now_s;
         let run = self.history.begin_run(now_s, &reading.digest, reading.dry_run)?;
         let decided = evaluation.decisions.iter().zip(&reading.state.channels).zip(&channels);
-        self.keep_decisions(run, rules, decided, now_s)?;
+        self.store_decisions(run, rules, decided, now_s)?;
+
         let mut applied = Applied {
             run,
             dry_run: reading.dry_run,
@@ -300,16 +309,20 @@ impl FeeManager<'_> {
             channels,
             limits,
         };
-        self.go_through(&mut applied, &evaluation, &reading.state, &reading.digest, now_s).await?;
+
+        self.send_changes(&mut applied, &evaluation, &reading.state, &reading.digest, now_s)
+            .await?;
         for index in 0..applied.limits.len() {
-            self.go_on_with_limit(&mut applied, index, now_s).await;
+            self.send_limit(&mut applied, index, now_s).await;
         }
+
         let end = match (&applied.stopped, applied.is_complete()) {
             (Some(_), _) => RunEnd::Stopped,
             (None, true) => RunEnd::Finished,
             (None, false) => RunEnd::Partly,
         };
         self.history.end_run(run, now_s, end)?;
+
         let mut pass = Pass { applied, rollbacks: Vec::new(), rollback_error: None };
         self.roll_back(&mut pass, rollbacks, now_s).await;
         update_policies(&mut reading.state, &pass);
@@ -317,7 +330,7 @@ impl FeeManager<'_> {
     }
 }
 
-/// Saves the caller a second reading of the node.
+/// Applies the successful changes to `state`, which saves the caller a second reading of the node.
 fn update_policies(state: &mut NodeState, pass: &Pass) {
     let runs = pass.applied.channels.iter().chain(&pass.rollbacks);
     for run in runs.filter(|run| run.outcome == Outcome::Changed) {

@@ -26,23 +26,23 @@ impl PastChanges {
         now_s: i64,
     ) -> Result<Self, HistoryError> {
         let last_change = |part| -> Result<Option<LastChange>, HistoryError> {
-            let Some(change) = history.moved_last(channel, part)? else { return Ok(None) };
-            let daily_count = history.moved_since(channel, part, now_s.saturating_sub(DAY_S))?;
+            let Some(change) = history.last_change_of(channel, part)? else { return Ok(None) };
+            let daily_count = history.changes_since(channel, part, now_s.saturating_sub(DAY_S))?;
             Ok(Some(LastChange { change, daily_count }))
         };
-        let status = last_change(Part::Switch)?;
+        let status = last_change(Part::Status)?;
         let is_ours = status
             .as_ref()
             .is_some_and(|last| last.change.new.disabled && last.change.origin != Origin::Foreign);
         let is_disabled_by_us =
             is_ours && history.confirmed(channel, 1)?.iter().any(|newest| newest.new.disabled);
-        Ok(Self { fees: last_change(Part::Terms)?, status, is_disabled_by_us })
+        Ok(Self { fees: last_change(Part::Fees)?, status, is_disabled_by_us })
     }
 
     pub(crate) const fn last(&self, part: Part) -> Option<&LastChange> {
         match part {
-            Part::Terms => self.fees.as_ref(),
-            Part::Switch => self.status.as_ref(),
+            Part::Fees => self.fees.as_ref(),
+            Part::Status => self.status.as_ref(),
         }
     }
 }

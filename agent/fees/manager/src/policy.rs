@@ -1,11 +1,9 @@
-//! From a decision to the policy it leads to, and from a policy to the update that sets it.
-//!
-//! It must never lose a member on the way: a rollback needs them all.
+//! Converts between decisions, policies and policy updates.
 
 use debal_fees::state::{Channel, Policy};
 use debal_fees::{Decision, PolicyUpdate, Status};
 
-/// A policy as the history keeps it, which is as the rules speak it.
+/// A policy in the history's form, which is the same as the rules'.
 #[must_use]
 pub const fn recorded(policy: &Policy) -> Policy {
     *policy
@@ -16,17 +14,17 @@ pub const fn recorded(policy: &Policy) -> Policy {
 pub fn wanted(decision: &Decision, now: &Policy) -> Policy {
     let mut policy = *now;
     if let Some(update) = &decision.update {
-        let fit = |value: i128| {
+        let saturate = |value: i128| {
             i64::try_from(value).unwrap_or(if value < 0 { i64::MIN } else { i64::MAX })
         };
-        policy.base_fee_msat = fit(update.base_fee_msat);
-        policy.fee_ppm = fit(update.fee_ppm);
-        policy.inbound_base_fee_msat = fit(update.inbound_base_fee_msat);
-        policy.inbound_fee_ppm = fit(update.inbound_fee_ppm);
-        policy.time_lock_delta = fit(update.time_lock_delta);
-        policy.min_htlc_msat = update.min_htlc_msat.map_or(policy.min_htlc_msat, fit);
+        policy.base_fee_msat = saturate(update.base_fee_msat);
+        policy.fee_ppm = saturate(update.fee_ppm);
+        policy.inbound_base_fee_msat = saturate(update.inbound_base_fee_msat);
+        policy.inbound_fee_ppm = saturate(update.inbound_fee_ppm);
+        policy.time_lock_delta = saturate(update.time_lock_delta);
+        policy.min_htlc_msat = update.min_htlc_msat.map_or(policy.min_htlc_msat, saturate);
         if update.max_htlc_msat != 0 {
-            policy.max_htlc_msat = fit(update.max_htlc_msat);
+            policy.max_htlc_msat = saturate(update.max_htlc_msat);
         }
     }
     match decision.status {
@@ -42,7 +40,7 @@ pub(crate) fn opening(channel: &Channel) -> &str {
     channel.channel_point.split(':').next().unwrap_or_default()
 }
 
-/// The update that brings a whole policy back; `now` is in force.
+/// The update that replaces the current policy `now` with all fields of `policy`.
 #[must_use]
 pub fn restoring(policy: &Policy, now: &Policy) -> PolicyUpdate {
     // A node keeps an old limit that it would refuse to set again.
@@ -58,7 +56,8 @@ pub fn restoring(policy: &Policy, now: &Policy) -> PolicyUpdate {
     }
 }
 
-/// Whether two policies differ in anything but the switch, which a node may turn by itself.
+/// Whether two policies differ in anything but the disabled flag, which a node may change by
+/// itself.
 #[must_use]
 pub fn changed(one: &Policy, other: &Policy) -> bool {
     let fees = |policy: &Policy| Policy { disabled: false, ..*policy };

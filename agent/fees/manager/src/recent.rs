@@ -50,13 +50,15 @@ impl RecentForwards {
             self.forwards.clear();
         }
         self.forwards.drain(..self.position(from_s));
+
         // The last second may be incomplete.
         let next_s = self.forwards.last().map_or(from_s, |last| last.timestamp);
         self.invalidate_from(next_s);
         let new = history.forwards_since(next_s)?;
-        // The usual doubling would reserve room for a second week.
+        // Doubling the capacity as usual would reserve room for a second week.
         self.forwards.reserve_exact(new.len());
-        self.forwards.extend(new.iter().map(seen_by_rules));
+        self.forwards.extend(new.iter().map(to_rules_forward));
+
         let first = self.position(now_s.saturating_sub(span_s));
         Ok(self.forwards.get(first..).unwrap_or_default().to_vec())
     }
@@ -66,7 +68,7 @@ impl RecentForwards {
     }
 }
 
-fn seen_by_rules(forward: &ForwardRow) -> Forward {
+fn to_rules_forward(forward: &ForwardRow) -> Forward {
     Forward {
         timestamp: forward.timestamp_ns.div_euclid(1_000_000_000),
         chan_id_in: forward.channel_in,
@@ -105,9 +107,9 @@ mod tests {
             history.add_forwards(&[forward(at_s, number * 1_000)]).unwrap();
             recent.invalidate_from(at_s);
             let stored = history.forwards_since(now_s - span_s).unwrap();
-            let stored: Vec<i64> = stored.iter().map(|it| it.in_msat / 1_000).collect();
+            let stored: Vec<i64> = stored.iter().map(|forward| forward.in_msat / 1_000).collect();
             let cached = recent.last(&history, span_s, now_s).unwrap();
-            assert_eq!(cached.iter().map(|it| it.amt_in_sat).collect::<Vec<_>>(), stored);
+            assert_eq!(cached.iter().map(|forward| forward.amt_in_sat).collect::<Vec<_>>(), stored);
         }
         assert_eq!(recent.forwards.len(), 1);
     }

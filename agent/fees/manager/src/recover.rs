@@ -1,7 +1,7 @@
-//! Changes whose end is not known: the node is asked, nothing is sent.
+//! Resolves pending changes by reading the channel back from the node. Nothing is sent.
 //!
-//! A node may show a change a moment late, so it is asked more than once before a change is given
-//! up. It must never send anything.
+//! A node may show a change a moment late, so it is read several times before a change is
+//! abandoned.
 
 use crate::FeeManager;
 use crate::error::{ManagerError, NodeError};
@@ -9,34 +9,34 @@ use crate::history::{Change, ChangeState, Policy};
 use crate::policy::changed;
 use std::time::Duration;
 
-/// How often a channel is read back before a change counts as not in force.
-const READS: u32 = 4;
-/// Between two reads.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The number of times that a channel is read before a change counts as not applied.
+const READ_ATTEMPTS: u32 = 4;
+const READ_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What became of a change whose answer was lost.
+/// The result of a change whose response was lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found {
-    /// It is in force.
+    /// The change was applied.
     InForce,
-    /// It is not; why, for people.
+    /// The change was not applied, for this reason.
     NotInForce(&'static str),
 }
 
 impl FeeManager<'_> {
-    /// Resolves every open change, oldest first; returns what was found.
+    /// Resolves every pending change, oldest first, and returns the results.
     ///
     /// # Errors
-    /// [`ManagerError`] if the node does not answer: the rest stays open.
+    /// [`ManagerError`] if the node does not respond. The remaining changes stay pending.
     pub async fn recover(&self, now_s: i64) -> Result<Vec<(Change, Found)>, ManagerError> {
         let mut resolved = Vec::new();
         if let (Some(owner), Some(key)) = (self.history.owner()?, self.node.key())
             && owner.pubkey != key
         {
-            // To another node each of these channels is gone. The look that follows refuses the
-            // history with both names.
+            // Another node would report each of these channels as missing. The following snapshot
+            // rejects the history, and names both nodes.
             return Ok(resolved);
         }
+
         for change in self.history.open_changes()? {
             let found = resolve(self, change.channel, &change.old, &change.new).await?;
             let (state, reason) = match &found {
@@ -52,31 +52,32 @@ impl FeeManager<'_> {
     }
 }
 
-/// Reads a channel back until it shows the new policy, or long enough. Only a node that is away is
-/// an error.
+/// Reads a channel back until it shows the new policy, or the attempts are used up. It is an error
+/// only if the node is unavailable or denies access.
 pub(crate) async fn resolve(
     manager: &FeeManager<'_>,
     chan_id: u64,
     old: &Policy,
     new: &Policy,
 ) -> Result<Found, NodeError> {
-    let mut seen = Found::NotInForce("we have no policy on the channel");
-    for read in 0..READS {
+    let mut result = Found::NotInForce("we have no policy on the channel");
+    for read in 0..READ_ATTEMPTS {
         if read > 0 {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(READ_INTERVAL).await;
         }
-        seen = match manager.policy_at_ceiling(chan_id).await {
+        result = match manager.policy_at_ceiling(chan_id).await {
             Err(NodeError::Missing(_)) => {
                 return Ok(Found::NotInForce("the channel no longer exists"));
             }
             Err(error) if error.ends_run() => return Err(error),
-            // What is wrong with one channel holds up no other; the next look at it shows the rest.
+            // One channel's error must not block the others. The next reading shows its policy.
             Err(_) => Found::NotInForce("the node does not show the channel's policy"),
-            Ok(None) => seen,
+            Ok(None) => result,
             Ok(Some(policy)) => {
-                // The fees tell, where they were to change: a node turns the switch by itself too.
-                let switched = policy.disabled == new.disabled || changed(old, new);
-                if !changed(&policy, new) && switched {
+                // If the fees were to change, they alone decide, because a node also changes the
+                // status by itself.
+                let status_matches = policy.disabled == new.disabled || changed(old, new);
+                if !changed(&policy, new) && status_matches {
                     return Ok(Found::InForce);
                 }
                 match changed(&policy, old) {
@@ -89,5 +90,5 @@ pub(crate) async fn resolve(
             }
         };
     }
-    Ok(seen)
+    Ok(result)
 }

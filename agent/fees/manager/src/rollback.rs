@@ -2,7 +2,7 @@
 //!
 //! A change that the rules call for comes first, because it supersedes the one under review.
 
-use crate::approval::WAITS;
+use crate::approval::AWAITING_APPROVAL;
 use crate::error::ManagerError;
 use crate::history::Change;
 use crate::policy::changed;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(crate) struct Loss {
     change: Change,
-    /// Of the expected revenue.
+    /// The loss, as a share of the expected revenue.
     lost_share: f64,
 }
 
@@ -22,7 +22,7 @@ pub(crate) struct Loss {
 #[derive(Debug)]
 pub(crate) struct Rollback {
     change: Change,
-    /// The way back, in the form in which any change is approved and reported.
+    /// The reverting change, in the form in which changes are approved and reported.
     run: ChannelRun,
 }
 
@@ -46,25 +46,28 @@ impl FeeManager<'_> {
             .filter(|run| run.safety.enable_auto_rollback && !run.waits_for_approval())
             .map(|run| (run.chan_id, run))
             .collect();
+
         let due = losses.iter().filter_map(|Loss { change, lost_share }| {
             let mut run = ChannelRun::clone(watched.get(&change.channel)?);
             if *lost_share < run.safety.rollback_threshold {
                 return None;
             }
+
             run.old = change.new;
             run.new = self.restored(change);
             run.notes = vec![format!("revenue fell by {:.0} %", 100.0 * lost_share)];
             run.outcome = if self.may_roll_back(&run) {
                 Outcome::WouldChange
             } else {
-                Outcome::HeldBack(WAITS.to_owned())
+                Outcome::HeldBack(AWAITING_APPROVAL.to_owned())
             };
             Some(Rollback { change: change.clone(), run })
         });
         due.collect()
     }
 
-    /// An approval of other figures in the same direction does not cover a rollback.
+    /// Whether a rollback needs no approval or has one. An approval of other values in the same
+    /// direction is not enough.
     fn may_roll_back(&self, run: &ChannelRun) -> bool {
         let covers = |proposal: &Proposal| proposal.fits(run) && !changed(&proposal.new, &run.new);
         self.approved.as_ref().is_none_or(|approved| approved.iter().any(covers))
@@ -80,8 +83,9 @@ impl FeeManager<'_> {
                 Ok(false) => continue,
                 Err(error) => pass.rollback_error = Some(error.into()),
             }
+
             let has_ended = pass.applied.stopped.is_some() || pass.rollback_error.is_some();
-            if has_ended || self.is_to_stop() {
+            if has_ended || self.is_stop_requested() {
                 run.outcome = Outcome::NotReached;
             } else if run.outcome == Outcome::WouldChange {
                 let undone = self.undo(&change, &run.point, &run.notes.concat(), now_s).await;

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A section's changes in a period.
 #[derive(Debug, Clone, Serialize)]
 pub struct SectionReport {
-    /// Its name.
+    /// The section's name.
     pub section: String,
-    /// The number of channels that it has changed.
+    /// The number of channels that the section has changed.
     pub channels: usize,
     /// The number of its changes.
     pub changes: usize,
@@ -22,7 +22,7 @@ pub struct SectionReport {
     pub reverted: usize,
     /// The channels' mean rate before its first change.
     pub old_ppm: i64,
-    /// The same after its last.
+    /// The channels' mean rate after the section's last change.
     pub new_ppm: i64,
     /// `None` without enough earlier forwards, or usable time since.
     pub effect: Option<SectionEffect>,
@@ -33,11 +33,11 @@ pub struct SectionReport {
 pub struct SectionEffect {
     /// The number of channels that could be compared with their past.
     pub channels: usize,
-    /// Their fees.
+    /// The fees of those channels.
     pub earned_msat: u64,
     /// The estimate of their fees without the changes.
     pub expected_msat: u64,
-    /// The half-width of its 95 % interval.
+    /// The half-width of the 95 % interval of the difference.
     pub margin_msat: u64,
 }
 
@@ -136,9 +136,9 @@ impl<'a> Records<'a> {
         }
 
         let total: Effect = effects.into_iter().sum();
-        let is_telling =
+        let has_enough_data =
             total.earlier_forwards >= Watch::default().least_forwards && total.expected_msat >= 1.0;
-        Ok(is_telling.then(|| SectionEffect {
+        Ok(has_enough_data.then(|| SectionEffect {
             channels: compared.len(),
             earned_msat: total.earned_msat.round() as u64,
             expected_msat: total.expected_msat.round() as u64,

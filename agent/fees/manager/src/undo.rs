@@ -1,7 +1,7 @@
-//! Taking changes back: which ones cost revenue, and the whole old policy in force again.
+//! Finds the changes that have lost revenue, and restores the whole policy before a change.
 //!
-//! A change is taken back at most once, and only while it is the newest of its channel: what
-//! somebody did after it is not ours to undo.
+//! A change is reverted at most once, and only while it is the latest of its channel, so that no
+//! later change is lost.
 
 use crate::apply::Outcome;
 use crate::effects::{CHANGES_MAX, above_reserve, baseline_from_s, changed_s, node_past};
@@ -17,26 +17,26 @@ use debal_fees::learn::span::Span;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// Older changes are nobody's to judge any more, seconds.
-const WATCHED_S: i64 = 28 * DAY_S;
+/// Older changes are no longer evaluated.
+const MAX_AGE_S: i64 = 28 * DAY_S;
 
 /// A change with the guard's verdict.
 #[derive(Debug, Clone, Serialize)]
 pub struct Candidate {
     /// The change.
     pub change: Change,
-    /// What the guard says.
+    /// The guard's verdict.
     pub verdict: Verdict,
 }
 
-/// A change that was taken back, or not.
+/// The result of reverting a change.
 #[derive(Debug, Clone, Serialize)]
 pub struct Undone {
     /// The change.
     pub change: ChangeId,
-    /// Its channel.
+    /// The change's channel.
     pub chan_id: u64,
-    /// What became of it.
+    /// The result.
     #[serde(flatten)]
     pub outcome: Outcome,
 }
@@ -50,9 +50,9 @@ pub fn hides_old_limit(change: &Change) -> bool {
 }
 
 impl FeeManager<'_> {
-    /// Judges every change of ours that is the newest of its channel and still watched, each by
-    /// what `watch_of` says of its channel; nothing leaves it unwatched. The node's forwards are
-    /// read once for all of them.
+    /// Evaluates each of our recent changes that is the latest of its channel. `watch_of` gives a
+    /// channel's parameters, or `None` to skip it. The node's forwards are read once for all
+    /// changes.
     ///
     /// # Errors
     /// [`ManagerError::History`].
@@ -61,7 +61,7 @@ impl FeeManager<'_> {
         watch_of: impl Fn(u64) -> Option<Watch>,
         now_s: i64,
     ) -> Result<Vec<Candidate>, ManagerError> {
-        let since_s = now_s.saturating_sub(WATCHED_S);
+        let since_s = now_s.saturating_sub(MAX_AGE_S);
         let mut seen = BTreeSet::new();
         let mut due = Vec::new();
         for change in self.history.confirmed_since(since_s, CHANGES_MAX)? {
@@ -75,6 +75,7 @@ impl FeeManager<'_> {
                 due.push((change, watch));
             }
         }
+
         let baselines_s = due.iter().map(|(change, watch)| baseline_from_s(change, watch));
         let Some(from_s) = baselines_s.min() else { return Ok(Vec::new()) };
         let span = Span { from_s, to_s: now_s };
@@ -112,25 +113,29 @@ impl FeeManager<'_> {
 
     /// The policy before a change, within the limits that the node has now.
     pub(crate) fn restored(&self, change: &Change) -> Policy {
-        let (least, caps) = &self.limits;
-        let cap = caps.get(&change.channel).filter(|cap| **cap > 0).copied().unwrap_or(i64::MAX);
+        let cap = self
+            .htlc_caps_msat
+            .get(&change.channel)
+            .filter(|cap| **cap > 0)
+            .copied()
+            .unwrap_or(i64::MAX);
         // The operator's limit behind a marked one is unknown.
         let max_htlc_msat = match change.old.max_htlc_msat {
             _ if hides_old_limit(change) && cap < i64::MAX => cap,
             msat => msat.min(cap),
         };
         Policy {
-            time_lock_delta: change.old.time_lock_delta.max(*least),
+            time_lock_delta: change.old.time_lock_delta.max(self.min_time_lock_delta),
             max_htlc_msat,
             ..change.old
         }
     }
 
-    /// Brings the whole policy before a change back into force.
+    /// Reverts a change, by restoring the whole policy before it.
     ///
     /// # Errors
-    /// [`ManagerError`] if the node or the history fails; the rollback then stays open and the
-    /// next run resolves it.
+    /// [`ManagerError`] if the node or the history fails. A rollback that is still pending is
+    /// resolved by the next run.
     pub async fn undo(
         &self,
         change: &Change,
@@ -150,15 +155,17 @@ impl FeeManager<'_> {
             old: change.new,
             new: old,
         };
+
         let id = self.history.decide(&intent)?;
         self.history.sent(id)?;
+
         let target = Target { chan_id: change.channel, point };
         let status = if change.old.disabled { Status::Disable } else { Status::Enable };
         let status = (change.old.disabled != change.new.disabled).then_some(status);
-        let answer =
-            self.hand_over(target, &intent, Some(&restoring(&old, &change.new)), status).await;
+        let response =
+            self.send_change(target, &intent, Some(&restoring(&old, &change.new)), status).await;
         let policies = (&intent.old, &intent.new);
-        let outcome = self.conclude(id, change.channel, policies, answer, now_s).await?;
+        let outcome = self.complete_change(id, change.channel, policies, response, now_s).await?;
         Ok(Undone { change: change.id, chan_id: change.channel, outcome })
     }
 }

@@ -1,8 +1,10 @@
-//! Announced limits: the `htlc_maximum_msat` by which a depleted channel tells senders what it can
-//! carry.
+//! Lowers the `htlc_maximum_msat` of a depleted channel, so that senders do not try payments that
+//! it cannot carry.
 //!
-//! [`next_limit`] is the whole rule. A lowered limit is a step near the balance plus a mark of a
-//! few msat. The mark shows that an agent has set it, and makes each update unlike the last ones.
+//! [`next_limit`] is the whole rule. A lowered limit is a *step* near the balance plus a *mark* of
+//! a few msat. The mark shows that an agent has set the limit, and keeps relays from dropping the
+//! update as a duplicate. The *ceiling* is the operator's own limit, which is restored after a
+//! refill.
 
 mod record;
 mod steps;
@@ -16,8 +18,8 @@ pub use updates::Updates;
 
 use steps::whole_sat;
 
-/// The least time between two falls, unless a forward has failed. An update has reached the relays
-/// after this time.
+/// The minimum time between two reductions, unless a forward has failed. An update reaches the
+/// relays within this time.
 pub const FALL_INTERVAL_S: u64 = 600;
 /// A limit that is rounded down rises once the balance is this far above a higher step.
 const RISE_MARGIN_PERCENT: u64 = 15;
@@ -48,7 +50,7 @@ pub struct Liquidity {
     pub fall_interval_s: u64,
 }
 
-/// Why a channel has its limit. The rule gives the first five.
+/// The reason for a channel's limit. [`next_limit`] returns only the first five.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The balance is above the threshold.
@@ -61,7 +63,7 @@ pub enum Reason {
     FallNotDue,
     /// The day's channel updates are used up.
     UpdatesSpent,
-    /// No pass has judged the channel yet.
+    /// No pass has evaluated the channel yet.
     AwaitsPass,
     /// A lower limit would hide the demand that a rebalance needs.
     AwaitsDemand,
@@ -108,7 +110,7 @@ pub struct Limit {
     pub reason: Reason,
 }
 
-/// A balance must be clear of a threshold by a quarter, or one that hovers there would flap.
+/// Adds 25 % of hysteresis, so that a balance near a threshold does not make the limit flap.
 const fn with_margin(msat: u64) -> u64 {
     msat.saturating_add(msat / 4)
 }
@@ -118,14 +120,14 @@ impl Liquidity {
         is_lowered(self.announced_msat, self.ceiling_msat)
     }
 
-    /// The step that a balance calls for; `None` if the ceiling serves as well.
+    /// The step for a balance; `None` if it would not be below the ceiling.
     fn step_msat(&self, balance_msat: u64) -> Option<u64> {
         let step_msat = self.rounding.step_msat(balance_msat, self.min_htlc_msat);
         let is_lower = is_lowered(step_msat.saturating_add(1_000), self.ceiling_msat);
         (is_lower && balance_msat < self.ceiling_msat).then_some(step_msat)
     }
 
-    /// The balance by which a lowered limit rises.
+    /// The balance that decides whether a lowered limit rises, with hysteresis.
     const fn rising_msat(&self) -> u64 {
         match self.rounding {
             Rounding::Up => self.spendable_msat,
@@ -133,7 +135,7 @@ impl Liquidity {
         }
     }
 
-    /// The balance by which a lowered limit falls.
+    /// The balance that decides whether a lowered limit falls, with hysteresis.
     const fn falling_msat(&self) -> u64 {
         match self.rounding {
             Rounding::Up => with_margin(self.spendable_msat),
@@ -143,9 +145,10 @@ impl Liquidity {
 
     /// The limit that restores the ceiling.
     ///
-    /// A sender can learn of a fall from a failed HTLC, before any relay does. A relay that still
-    /// has the ceiling drops it as a duplicate, and that sender would keep the lowered limit for a
-    /// day. So the ceiling less a mark stands in, until the relays have that.
+    /// A sender can learn of a reduction from a failed HTLC, before any relay does. A relay that
+    /// still has the ceiling would drop the restoring update as a duplicate, and that sender would
+    /// keep the lowered limit for a day. So an interim limit just below the ceiling is announced
+    /// first, until the relays have received it.
     #[must_use]
     pub fn restored_msat(&self, updates: &Updates, now_s: i64) -> u64 {
         let is_interim = !self.is_lowered() && self.announced_msat < self.ceiling_msat;

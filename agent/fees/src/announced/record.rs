@@ -1,10 +1,11 @@
-//! The stored state of one channel's limit, which tells the operator's limit from our own.
+//! The stored state of one channel's limit, which distinguishes the operator's limit from one that
+//! we have lowered.
 
 use super::steps::{is_lowered, is_mark, is_marked, whole_sat};
 use super::updates::{Updates, count_within_a_day};
 use serde::{Deserialize, Serialize};
 
-/// So many changes by others within a day show that a tool manages the limit.
+/// This many changes by others within a day show that another tool manages the limit.
 const MAX_REWRITES: usize = 3;
 /// An update without a response may still take effect for this long.
 const UNCONFIRMED_S: u64 = 60;
@@ -21,7 +22,7 @@ pub struct LimitRecord {
     pub announced_msat: u64,
     /// Whether an agent may lower the limit.
     pub is_active: bool,
-    /// Since when the node has not listed the channel.
+    /// The time since which the node has not listed the channel.
     pub missing_since_s: Option<i64>,
     /// The channel's recent updates, which are rationed.
     pub updates: Updates,
@@ -49,7 +50,7 @@ impl LimitRecord {
         is_lowered(self.announced_msat, self.ceiling_msat) || is_marked(self.ceiling_msat)
     }
 
-    /// Whether the node has yet to be seen at the ceiling.
+    /// Whether the node has not yet confirmed that the limit is back at the ceiling.
     #[must_use]
     pub fn needs_restoring(&self) -> bool {
         self.is_lowered() || self.announced_msat != self.ceiling_msat || self.unconfirmed.is_some()
@@ -63,8 +64,9 @@ impl LimitRecord {
 
     /// Whether a limit that the node reports is ours, and hides the ceiling.
     ///
-    /// Ours has a mark, unless release 0.1.8 has set it, or a tool has resent it in whole sat. Such
-    /// a tool has read it lately, so only the limit in force and those of the last hour count.
+    /// Our limits have a mark, unless release 0.1.8 set them, or another tool has resent them in
+    /// whole sat. Such a tool must have read the limit recently, so only the current limit and
+    /// those of the last hour are compared.
     #[must_use]
     pub fn is_own(&self, msat: u64, now_s: i64) -> bool {
         if msat == self.ceiling_msat {
@@ -93,7 +95,7 @@ impl LimitRecord {
         count_within_a_day(&self.rewrites_s, now_s) >= MAX_REWRITES
     }
 
-    /// Takes in the node's limit. Unless it is ours, it is the new ceiling.
+    /// Records the limit that the node reports. Unless it is ours, it becomes the new ceiling.
     pub fn observe(&mut self, msat: u64, now_s: i64) {
         let is_own = self.is_own(msat, now_s);
         let is_confirmed = self.unconfirmed.is_some_and(|update| update.msat == msat);
@@ -104,7 +106,7 @@ impl LimitRecord {
                 self.rewrites_s.insert(0, now_s);
                 self.rewrites_s.truncate(MAX_REWRITES);
             }
-            // A lower ceiling is no fall that a later lift would have to undo.
+            // Lowering the ceiling does not count as a fall, so it causes no interim limit.
             let new_msat = if is_own { msat } else { u64::MAX };
             self.updates.note_change(self.announced_msat, new_msat, now_s);
         }
@@ -117,7 +119,7 @@ impl LimitRecord {
             .take_if(|update| is_confirmed || now_s.abs_diff(update.at_s) >= UNCONFIRMED_S);
     }
 
-    /// Notes an update that is about to be sent.
+    /// Records an update that is about to be sent.
     pub fn begin_update(&mut self, msat: u64, now_s: i64) {
         self.updates.add(self.announced_msat, msat, now_s);
         self.unconfirmed = Some(SentUpdate { msat, at_s: now_s });

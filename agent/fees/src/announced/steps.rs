@@ -1,4 +1,5 @@
-//! The amounts that a lowered limit can have, and the marks that tell them from an operator's.
+//! The amounts that a lowered limit can have, and the marks that distinguish them from an
+//! operator's limit.
 
 /// The smallest step. Those of [`Rounding::Up`] are this amount times a power of two.
 const FIRST_STEP_MSAT: u64 = 1_250_000;
@@ -10,13 +11,14 @@ const MARKS_MSAT: std::ops::RangeInclusive<u64> = 3..=49;
 /// A limit this close to the ceiling is an interim one, also after a tool has cut it to whole sat.
 const INTERIM_WITHIN_MSAT: u64 = 2_000;
 
-/// The side of the balance on which a lowered limit lies.
+/// The direction in which a balance is rounded to a step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Rounding {
-    /// The limit refuses no payment that fits, which a node's own payments need.
+    /// The limit allows every payment that fits the balance. The node's own payments need this.
     #[default]
     Up,
-    /// An HTLC that fills the limit still fits. Routers that split a payment send such HTLCs.
+    /// An HTLC as large as the limit still fits the balance. Routers send such HTLCs when they
+    /// split a payment.
     Down,
 }
 
@@ -28,21 +30,23 @@ impl Rounding {
         }
     }
 
-    /// The step of a balance. It is never below the first step, or below `min_htlc_msat`.
+    /// The step for a balance, which is never below the first step or `min_htlc_msat`.
     #[must_use]
     pub fn step_msat(self, balance_msat: u64, min_htlc_msat: u64) -> u64 {
         match self {
-            Self::Up => self.step_from(balance_msat.max(min_htlc_msat)),
-            Self::Down => self.step_until(balance_msat).max(self.step_from(min_htlc_msat)),
+            Self::Up => self.step_at_or_above(balance_msat.max(min_htlc_msat)),
+            Self::Down => {
+                self.step_at_or_below(balance_msat).max(self.step_at_or_above(min_htlc_msat))
+            }
         }
     }
 
-    fn step_from(self, msat: u64) -> u64 {
+    fn step_at_or_above(self, msat: u64) -> u64 {
         let above = |first: &u64| msat.div_ceil(*first).next_power_of_two().saturating_mul(*first);
         self.first_steps_msat().iter().map(above).min().unwrap_or(u64::MAX)
     }
 
-    fn step_until(self, msat: u64) -> u64 {
+    fn step_at_or_below(self, msat: u64) -> u64 {
         let below = |first: &u64| Some(first << (msat / first).checked_ilog2()?);
         self.first_steps_msat().iter().filter_map(below).max().unwrap_or(0)
     }
@@ -65,13 +69,13 @@ pub(super) const fn whole_sat(msat: u64) -> u64 {
 #[must_use]
 pub fn is_marked(msat: u64) -> bool {
     let step_msat = whole_sat(msat);
-    is_mark(msat - step_msat) && Rounding::Down.step_from(step_msat) == step_msat
+    is_mark(msat - step_msat) && Rounding::Down.step_at_or_above(step_msat) == step_msat
 }
 
 /// Whether release 0.1.8, which had no marks, could have announced this limit.
 #[must_use]
 pub fn is_unmarked_step(msat: u64) -> bool {
-    Rounding::Up.step_from(msat) == msat
+    Rounding::Up.step_at_or_above(msat) == msat
 }
 
 /// Whether another node's limit has the form of a lowered one, in any release.
@@ -89,5 +93,5 @@ pub const fn is_lowered(msat: u64, ceiling_msat: u64) -> bool {
 /// The smallest marked limit that allows HTLCs of `min_htlc_msat`.
 #[must_use]
 pub fn marked_from(min_htlc_msat: u64) -> u64 {
-    Rounding::Down.step_from(min_htlc_msat).saturating_add(*MARKS_MSAT.start())
+    Rounding::Down.step_at_or_above(min_htlc_msat).saturating_add(*MARKS_MSAT.start())
 }

@@ -52,13 +52,13 @@ impl Updates {
         self.replaced.iter().filter(is_recent).map(|limit| limit.msat)
     }
 
-    /// The first marked limit that no relay can still hold, and so drop as a duplicate.
+    /// The first marked limit that was not used recently, so that no relay drops it as a duplicate.
     pub(super) fn unused_msat(&self, with_mark: impl Fn(u64) -> u64, now_s: i64) -> u64 {
         let is_used = |msat: &u64| self.replaced_msat(now_s).any(|used_msat| used_msat == *msat);
         marks_msat().map(with_mark).min_by_key(is_used).unwrap_or_default()
     }
 
-    /// Whether an update would still leave those for restoring the ceiling.
+    /// Whether today's budget allows an update, besides those reserved for restoring the ceiling.
     pub(super) fn has_spare(&self, now_s: i64) -> bool {
         count_within_a_day(&self.sent_s, now_s) + UPDATES_RESERVED < UPDATES_PER_DAY
     }
@@ -72,7 +72,7 @@ impl Updates {
     }
 }
 
-/// The clock may have been set back, so the time can also lie ahead.
+/// The clock may have been set back, so `at_s` can also be in the future.
 const fn is_within_a_day(at_s: i64, now_s: i64) -> bool {
     now_s.abs_diff(at_s) < DAY_S.unsigned_abs()
 }

@@ -1,7 +1,8 @@
-//! Files that a rule file names: lists of channels and peers, and included rule files.
+//! Loads the files that a rule file refers to: lists of channels and peers, and included rule
+//! files.
 //!
-//! Each is read once per compilation, through the caller's closure; it must never be read past its
-//! bound.
+//! Each file is read once per compilation, through the caller's closure, and is rejected if it
+//! exceeds its size limit.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -12,16 +13,16 @@ use crate::fault::{Fault, Place};
 use crate::number::is_space;
 
 /// The most invalid entries that are reported, because a wrong file may have millions.
-const PASSED_OVER_MAX: usize = 100;
+const MAX_REPORTED_ENTRIES: usize = 100;
 
-/// Reads a file by the name a rule file gives it; relative to whatever the caller decides.
+/// Reads a file that a rule file refers to. The caller decides how relative paths are resolved.
 pub type ReadFile<'a> = dyn FnMut(&str) -> Result<String, String> + 'a;
 
-/// The files read so far.
+/// A cache of the files that one compilation has read.
 pub(crate) struct Files<'a> {
     read: &'a mut ReadFile<'a>,
-    known: BTreeMap<String, Result<Arc<str>, String>>,
-    /// Entries that are none, by file and line.
+    cache: BTreeMap<String, Result<Arc<str>, String>>,
+    /// The invalid entries of lists, by file and line.
     passed_over: BTreeMap<(Arc<str>, u32), Fault>,
     /// The lists of channels and nodes that have been read, by their text.
     pub(super) lists: BTreeMap<(Kind, String), Operand>,
@@ -30,20 +31,19 @@ pub(crate) struct Files<'a> {
 }
 
 impl<'a> Files<'a> {
-    /// Reads through a closure.
     pub fn new(read: &'a mut ReadFile<'a>) -> Files<'a> {
         Files {
             read,
-            known: BTreeMap::new(),
+            cache: BTreeMap::new(),
             passed_over: BTreeMap::new(),
             lists: BTreeMap::new(),
             value_bytes: 0,
         }
     }
 
-    /// Notes that an entry of a list file is passed over, and why.
-    pub(crate) fn pass_over(&mut self, file: &str, line: u32, why: &str) {
-        let why = match self.passed_over.len().cmp(&PASSED_OVER_MAX) {
+    /// Records that an entry of a list file is ignored, and why.
+    pub(crate) fn ignore_entry(&mut self, file: &str, line: u32, why: &str) {
+        let why = match self.passed_over.len().cmp(&MAX_REPORTED_ENTRIES) {
             Ordering::Less => why,
             Ordering::Equal => "this entry is invalid too, and further ones are not listed",
             Ordering::Greater => return,
@@ -53,15 +53,15 @@ impl<'a> Files<'a> {
         self.passed_over.entry((Arc::from(file), line)).or_insert(fault);
     }
 
-    /// All that was passed over so far.
+    /// Takes the errors of the entries that have been ignored so far.
     pub fn passed_over(&mut self) -> Vec<Fault> {
         std::mem::take(&mut self.passed_over).into_values().collect()
     }
 
-    /// A file's text.
+    /// Returns a file's text, and reads the file on the first call.
     pub fn get(&mut self, name: &str, max_bytes: usize) -> Result<Arc<str>, String> {
-        if let Some(known) = self.known.get(name) {
-            return known.clone();
+        if let Some(cache) = self.cache.get(name) {
+            return cache.clone();
         }
         let text = match (self.read)(name) {
             Ok(text) if text.len() > max_bytes => {
@@ -70,28 +70,28 @@ impl<'a> Files<'a> {
             Ok(text) => Ok(Arc::from(text)),
             Err(reason) => Err(reason),
         };
-        self.known.insert(name.to_owned(), text.clone());
+        self.cache.insert(name.to_owned(), text.clone());
         text
     }
 }
 
-/// The entries of a list file: one a line or separated by commas, `#` starts a comment. Each comes
-/// with its line.
-pub(crate) fn entries(text: &str) -> impl Iterator<Item = (u32, &str)> {
-    let end = |character: char| {
+/// The entries of a list file, with their line numbers. Line breaks and commas separate entries,
+/// and `#` starts a comment.
+pub(crate) fn list_entries(text: &str) -> impl Iterator<Item = (u32, &str)> {
+    let is_line_break = |character: char| {
         matches!(character, '\n' | '\u{b}' | '\u{c}' | '\u{1c}'..='\u{1e}' | '\u{85}')
             || matches!(character, '\u{2028}' | '\u{2029}' | '\r')
     };
     let lines = (1u32..).zip(text.split('\n'));
     lines
-        .flat_map(move |(number, line)| line.split(end).map(move |part| (number, part)))
+        .flat_map(move |(number, line)| line.split(is_line_break).map(move |part| (number, part)))
         .flat_map(|(number, line)| line.split(',').map(move |entry| (number, entry)))
         .map(|(number, entry)| (number, entry.split('#').next().unwrap_or_default()))
         .map(|(number, entry)| (number, entry.trim_matches(is_space)))
         .filter(|(_, entry)| !entry.is_empty())
 }
 
-/// The names of a list file, one a line as it stands; `#` starts a comment only in front.
+/// The names in a list file, one per line. `#` starts a comment only at the beginning of a line.
 pub(crate) fn names(text: &str) -> impl Iterator<Item = &str> {
     let lines = text.lines().map(|line| line.trim_matches(is_space));
     lines.filter(|line| !line.is_empty() && !line.starts_with('#'))
@@ -109,12 +109,12 @@ mod tests {
     #[test]
     fn entries_are_split_at_lines_and_commas_and_lose_comments() {
         let text = "# mine\none # note\n\n  two ,three\r\nfour#x,five\n";
-        let found: Vec<_> = entries(text).collect();
+        let found: Vec<_> = list_entries(text).collect();
         assert_eq!(found, [(2, "one"), (4, "two"), (4, "three"), (5, "four"), (5, "five")]);
     }
 
     #[test]
-    fn a_file_is_read_once_and_not_past_its_bound() {
+    fn a_file_is_read_once_and_its_size_is_limited() {
         let mut reads = 0;
         let mut read = |name: &str| {
             reads += 1;

@@ -1,12 +1,13 @@
-//! What a criterion is compared with.
+//! Parses the values of criteria: numbers, flags, times, and lists of channels and peers.
 //!
-//! A value that cannot be read must never be guessed at: it is a fault at its place.
+//! An invalid value is an error with its position. A likely correction is suggested, but never
+//! used.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 use unicode_normalization::UnicodeNormalization;
 
-use super::list::{Files, entries, file_name, names};
+use super::list::{Files, file_name, list_entries, names};
 use crate::fault::{Fault, Place};
 use crate::ini::Entry;
 use crate::limits::LIST_FILE_MAX_BYTES;
@@ -14,7 +15,7 @@ use crate::names::nearest;
 use crate::number::{self, strip};
 use crate::scid;
 
-/// What a criterion's value must be.
+/// The type of a criterion's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     /// An integer.
@@ -23,7 +24,7 @@ pub(crate) enum Kind {
     Float,
     /// true, yes, on, 1, false, no, off or 0.
     Flag,
-    /// A span of time.
+    /// A duration.
     Seconds,
     /// An amount.
     Msat,
@@ -31,7 +32,7 @@ pub(crate) enum Kind {
     ChannelIds,
     /// Keys, or files of them.
     NodeIds,
-    /// Texts.
+    /// Node aliases, or files of them.
     Texts,
     /// inactive, low, medium, high.
     Levels,
@@ -42,7 +43,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    fn wanted(self) -> &'static str {
+    fn expected(self) -> &'static str {
         match self {
             Kind::Integer => "an integer",
             Kind::Float => "a number",
@@ -59,21 +60,21 @@ impl Kind {
     }
 }
 
-/// How busy a channel is.
+/// A channel's forwarded volume relative to its capacity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Level {
-    /// Nothing went through.
+    /// No forwards.
     Inactive,
     /// Up to a hundredth of the capacity.
     Low,
     /// Up to a tenth.
     Medium,
-    /// More.
+    /// More than a tenth.
     High,
 }
 
 impl Level {
-    /// Its name in a rule file.
+    /// The level's name in a rule file.
     pub fn name(self) -> &'static str {
         match self {
             Level::Inactive => "inactive",
@@ -90,7 +91,7 @@ impl Level {
     }
 }
 
-/// A criterion's value, read.
+/// A criterion's parsed value.
 #[derive(Debug, Clone)]
 pub(crate) enum Operand {
     /// An integer, also seconds and amounts.
@@ -99,20 +100,20 @@ pub(crate) enum Operand {
     Float(f64),
     /// A flag.
     Flag(bool),
-    /// Channel ids; and whether a list file had entries that are none.
+    /// Channel ids, and whether a list file had invalid entries.
     ChannelIds(Arc<HashSet<u64>>, bool),
-    /// Texts; and whether a list file had entries that are none.
+    /// Node keys or aliases, and whether a list file had invalid entries.
     Texts(Arc<HashSet<String>>, bool),
     /// Levels.
     Levels(Vec<Level>),
-    /// Minutes of the day, from and to; the end is not included and may lie before the start.
+    /// The start and the exclusive end, in minutes of the day. The range may wrap around midnight.
     Clock(u32, u32),
     /// Days of the week, Monday is 0.
     Days(Vec<i64>),
 }
 
 impl Operand {
-    /// Reads a value of a kind.
+    /// Parses a value of the given type, and loads the list files that it names.
     pub fn read(
         kind: Kind,
         text: &str,
@@ -127,19 +128,20 @@ impl Operand {
             Kind::Seconds => number::seconds(text).map(Operand::Integer),
             Kind::Msat => number::msat(text).map(Operand::Integer),
             Kind::ChannelIds | Kind::NodeIds => return shared_list(kind, text, place, files),
-            Kind::Texts => return texts(text, entry, files),
-            Kind::Levels => all(items(text).map(Level::of)).map(Operand::Levels),
-            Kind::Clock => clock(text),
-            Kind::Days => all(items(text).map(day)).map(Operand::Days),
+            Kind::Texts => return aliases(text, entry, files),
+            Kind::Levels => items(text).map(Level::of).collect::<Option<_>>().map(Operand::Levels),
+            Kind::Clock => time_range(text),
+            Kind::Days => items(text).map(day).collect::<Option<_>>().map(Operand::Days),
         };
+
         read.ok_or_else(|| {
             let near = match kind {
-                Kind::Integer | Kind::Float => number::meant(text, entry.key.ends_with("_ppm")),
+                Kind::Integer | Kind::Float => number::suggest(text, entry.key.ends_with("_ppm")),
                 Kind::Levels => nearest(text, ["inactive", "low", "medium", "high"]),
                 _ => None,
             };
             let message =
-                format!("'{text}' is not a valid value for {}: {}", entry.key, kind.wanted());
+                format!("'{text}' is not a valid value for {}: {}", entry.key, kind.expected());
             Fault::new(place, message).near(near)
         })
     }
@@ -148,10 +150,6 @@ impl Operand {
 /// The entries of an inline list.
 pub(crate) fn items(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(number::strip)
-}
-
-fn all<T>(read: impl Iterator<Item = Option<T>>) -> Option<Vec<T>> {
-    read.collect()
 }
 
 fn list_file(name: &str, place: &Place, files: &mut Files<'_>) -> Result<String, Fault> {
@@ -186,14 +184,15 @@ fn channel_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Opera
             ids.insert(id);
         }
     };
+
     for item in items(text) {
         if let Some(name) = file_name(item) {
-            for (line, entry) in entries(&list_file(&name, place, files)?) {
+            for (line, entry) in list_entries(&list_file(&name, place, files)?) {
                 match scid::parse(entry) {
                     Some(id) => add(id),
                     None => {
                         ignored = true;
-                        files.pass_over(&name, line, &no_channel_id(entry));
+                        files.ignore_entry(&name, line, &explain_invalid_channel_id(entry));
                     }
                 }
             }
@@ -203,8 +202,11 @@ fn channel_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Opera
             let message = "empty entry; check for an extra comma";
             return Err(Fault::new(place, message));
         } else {
-            let wanted = Kind::ChannelIds.wanted();
-            return Err(Fault::new(place, format!("{}: {wanted}", no_channel_id(item))));
+            let expected = Kind::ChannelIds.expected();
+            return Err(Fault::new(
+                place,
+                format!("{}: {expected}", explain_invalid_channel_id(item)),
+            ));
         }
     }
     Ok(Operand::ChannelIds(ids.into(), ignored))
@@ -220,12 +222,12 @@ fn node_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Operand,
     let mut ignored = false;
     for item in items(text) {
         if let Some(name) = file_name(item) {
-            for (line, entry) in entries(&list_file(&name, place, files)?) {
+            for (line, entry) in list_entries(&list_file(&name, place, files)?) {
                 if is_key(entry) {
                     keys.insert(entry.to_owned());
                 } else {
                     ignored = true;
-                    files.pass_over(&name, line, &no_key(entry));
+                    files.ignore_entry(&name, line, &explain_invalid_key(entry));
                 }
             }
         } else {
@@ -235,72 +237,73 @@ fn node_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Operand,
     Ok(Operand::Texts(keys.into(), ignored))
 }
 
-/// Names: entries of the list, in quotes where a name holds a comma or a comment's sign, or files
-/// with a name a line. A name that stands alone is also taken as it is written.
-fn texts(text: &str, entry: &Entry, files: &mut Files<'_>) -> Result<Operand, Fault> {
-    let mut found: HashSet<String> = HashSet::new();
-    found.extend([strip(text).to_owned(), strip(&entry.uncut()).to_owned()]);
+/// Parses a list of aliases, each quoted if it contains a comma or a comment character, or files
+/// with one alias per line. The whole value also counts as one alias, with and without its comment.
+fn aliases(text: &str, entry: &Entry, files: &mut Files<'_>) -> Result<Operand, Fault> {
+    let mut accepted: HashSet<String> = HashSet::new();
+    accepted.extend([strip(text).to_owned(), strip(&entry.value_with_comments()).to_owned()]);
     for item in quoted_items(text) {
         match file_name(&item) {
             Some(name) => {
                 let text = list_file(&name, &entry.value_place, files)?;
-                found.extend(names(&text).map(str::to_owned));
+                accepted.extend(names(&text).map(str::to_owned));
             }
             None => {
-                found.insert(item);
+                accepted.insert(item);
             }
         }
     }
 
     // An editor may save an accent as one character or as two, and so may a node.
-    let forms = found.iter().flat_map(|name| [name.nfc().collect(), name.nfd().collect()]);
+    let forms = accepted.iter().flat_map(|name| [name.nfc().collect(), name.nfd().collect()]);
     let forms: Vec<String> = forms.collect();
-    found.extend(forms);
-    Ok(Operand::Texts(found.into(), false))
+    accepted.extend(forms);
+    Ok(Operand::Texts(accepted.into(), false))
 }
 
-/// The entries of an inline list, commas in quotes left alone and quotes around an entry taken off.
+/// The entries of an inline list that may be quoted. Quotes protect commas, and are removed.
 pub(crate) fn quoted_items(text: &str) -> Vec<String> {
     let mut items = Vec::new();
     let mut rest = text;
     loop {
         rest = rest.trim_start_matches(number::is_space);
         let quoted = rest.strip_prefix('"').and_then(|inner| {
-            let (name, behind) = inner.split_once('"')?;
-            let behind = behind.trim_start_matches(number::is_space);
-            (behind.is_empty() || behind.starts_with(',')).then_some((name, behind))
+            let (name, after) = inner.split_once('"')?;
+            let after = after.trim_start_matches(number::is_space);
+            (after.is_empty() || after.starts_with(',')).then_some((name, after))
         });
-        let (item, behind) = match quoted {
-            Some((name, behind)) => (name, behind),
+        let (item, after) = match quoted {
+            Some((name, after)) => (name, after),
             None => rest.split_at(rest.find(',').unwrap_or(rest.len())),
         };
-        // White space in quotes is the name's own.
+        // White space within quotes is part of the name.
         items.push(if quoted.is_some() { item } else { strip(item) }.to_owned());
-        match behind.strip_prefix(',') {
+        match after.strip_prefix(',') {
             Some(next) => rest = next,
             None => return items,
         }
     }
 }
 
-/// Why an entry is no key of a node.
-pub(crate) fn no_key(entry: &str) -> String {
+/// Explains why an entry is not a node key.
+pub(crate) fn explain_invalid_key(entry: &str) -> String {
     let bare = entry.trim_start_matches(['"', '\'', '<', '(']);
     let end = bare.find(|c: char| !c.is_ascii_alphanumeric()).unwrap_or(bare.len());
-    let (key, behind) = bare.split_at(end);
+    let (key, after) = bare.split_at(end);
     if is_key(&key.to_lowercase()) {
         let key: String = key.chars().take(8).collect();
-        let behind: String = strip(behind).chars().take(40).collect();
+        let after: String = strip(after).chars().take(40).collect();
         return if bare.len() < entry.len() {
             format!("the key {key}... is in quotes or brackets; remove them")
-        } else if behind.starts_with('@') {
-            format!("the key {key}... is followed by an address; remove '{behind}'")
-        } else if behind.is_empty() {
+        } else if after.starts_with('@') {
+            format!("the key {key}... is followed by an address; remove '{after}'")
+        } else if after.is_empty() {
             format!("the key {key}... has capital letters; use lower case")
         } else {
-            format!("the key {key}... is followed by '{behind}'; start a comment with #")
+            format!("the key {key}... is followed by '{after}'; start a comment with #")
         };
     }
+
     let shown: String = entry.chars().take(70).collect();
     let length = entry.chars().count();
     if length > 30 && entry.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
@@ -309,8 +312,8 @@ pub(crate) fn no_key(entry: &str) -> String {
     format!("'{shown}' is not a public key; for aliases use node.alias")
 }
 
-/// Why an entry is no channel id.
-pub(crate) fn no_channel_id(entry: &str) -> String {
+/// Explains why an entry is not a channel id.
+pub(crate) fn explain_invalid_channel_id(entry: &str) -> String {
     let shown: String = entry.chars().take(70).collect();
     let first = entry.split(number::is_space).next().unwrap_or_default();
     if first.len() < entry.len() && scid::parse(first).is_some() {
@@ -322,7 +325,7 @@ pub(crate) fn no_channel_id(entry: &str) -> String {
     format!("'{shown}' is not a channel id")
 }
 
-fn clock(text: &str) -> Option<Operand> {
+fn time_range(text: &str) -> Option<Operand> {
     let (from, to) = text.split_once('-')?;
     let minutes = |text: &str| {
         let (hours, minutes) = number::strip(text).split_once(':')?;
@@ -335,11 +338,11 @@ fn clock(text: &str) -> Option<Operand> {
 fn day(text: &str) -> Option<i64> {
     let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     let text = text.to_lowercase();
-    let found = days.iter().position(|day| text == *day)?;
-    i64::try_from(found).ok()
+    let index = days.iter().position(|day| text == *day)?;
+    i64::try_from(index).ok()
 }
 
-/// The name of a day.
+/// The name of a weekday, where Monday is 0.
 pub(crate) fn day_name(day: i64) -> &'static str {
     match day {
         0 => "mon",

@@ -1,7 +1,7 @@
-//! What went through channels, by channel and time.
+//! An index of the settled and failed forwards, by channel and time.
 //!
-//! Built once, when the first rule asks. It must never keep what went through channels that are
-//! not ours any more.
+//! The index is built when the first rule needs it, and covers only the channels that are still
+//! open.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -9,18 +9,16 @@ use std::hash::{BuildHasherDefault, Hasher};
 use crate::state::{FailedForward, Forward, NodeState};
 use crate::worth::Activity;
 
-/// What went through a channel in a window.
+/// The totals of a channel's forwards in a time window.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Traffic {
-    /// Forwards in.
     pub htlcs_in: i128,
-    /// Forwards out.
     pub htlcs_out: i128,
     /// Amount in, sat, fees included.
     pub sats_in: i128,
     /// Amount out, sat.
     pub sats_out: i128,
-    /// What the forwards out earned, msat.
+    /// The fees of the outgoing forwards.
     pub revenue_msat: i128,
 }
 
@@ -31,7 +29,8 @@ impl Traffic {
     }
 }
 
-/// Channel ids are spread by one multiplication; they come from our own node, not from peers.
+/// A multiplicative hasher for channel ids. It need not resist collisions that an attacker chooses,
+/// because the ids come from our own node.
 #[derive(Default)]
 pub(super) struct IdHasher(u64);
 
@@ -52,10 +51,10 @@ impl Hasher for IdHasher {
     }
 }
 
-/// Where each of our channels is in the state.
+/// Each channel's index in the state, by its id.
 pub(super) type Positions = HashMap<u64, u32, BuildHasherDefault<IdHasher>>;
 
-/// Events of all channels, those of one channel together, by time.
+/// The events of all channels in one array, sorted by channel and then by time.
 #[derive(Debug, Default)]
 pub(super) struct Events {
     /// Channel `i` has the events from `starts[i]` to `starts[i + 1]`.
@@ -63,7 +62,7 @@ pub(super) struct Events {
     events: Vec<Event>,
 }
 
-/// An amount at a time, and what it earned.
+/// A forward. The amount is in sat if it settled, and in msat if it failed.
 #[derive(Debug, Clone, Copy, Default)]
 struct Event {
     timestamp: i64,
@@ -72,14 +71,16 @@ struct Event {
 }
 
 impl Events {
-    /// Sorts events into channels. Each comes with its channel's position, if it is ours.
+    /// Groups events by channel with a counting sort. Each event comes with its channel's index,
+    /// and is dropped if that is `None`.
     fn of(channels: usize, events: impl Iterator<Item = (Option<u32>, Event)>) -> Events {
-        let place =
+        let to_index =
             |position: Option<u32>| position.and_then(|position| usize::try_from(position).ok());
         let events: Vec<(Option<u32>, Event)> = events.collect();
+
         let mut starts = vec![0; channels + 1];
         for (position, _) in &events {
-            if let Some(count) = place(*position).and_then(|at| starts.get_mut(at + 1)) {
+            if let Some(count) = to_index(*position).and_then(|at| starts.get_mut(at + 1)) {
                 *count += 1;
             }
         }
@@ -88,25 +89,27 @@ impl Events {
             total += *start;
             *start = total;
         }
+
         let mut next = starts.clone();
         let mut sorted = vec![Event::default(); total];
         for (position, event) in events {
-            let Some(slot) = place(position).and_then(|at| next.get_mut(at)) else { continue };
+            let Some(slot) = to_index(position).and_then(|at| next.get_mut(at)) else { continue };
             if let Some(target) = sorted.get_mut(*slot) {
                 *target = event;
             }
             *slot += 1;
         }
-        let mut found = Events { starts, events: sorted };
+
+        let mut grouped = Events { starts, events: sorted };
         for channel in 0..channels {
-            let range = found.range(channel);
-            if let Some(events) = found.events.get_mut(range)
+            let range = grouped.range(channel);
+            if let Some(events) = grouped.events.get_mut(range)
                 && !events.is_sorted_by_key(|event| event.timestamp)
             {
                 events.sort_by_key(|event| event.timestamp);
             }
         }
-        found
+        grouped
     }
 
     fn range(&self, channel: usize) -> std::ops::Range<usize> {
@@ -122,8 +125,8 @@ impl Events {
         events.get(first..after).unwrap_or_default()
     }
 
-    /// Count, amount and earnings of those events.
-    fn within(&self, channel: usize, start: i128, end: i64) -> (i128, i128, i128) {
+    /// The count, total amount and total fees of a channel's events from `start` to `end`.
+    fn totals(&self, channel: usize, start: i128, end: i64) -> (i128, i128, i128) {
         let events = self.between(channel, start, end).iter();
         events.fold((0, 0, 0), |(count, amount, earned), event| {
             (count + 1, amount + i128::from(event.amount), earned + i128::from(event.fee_msat))
@@ -131,7 +134,7 @@ impl Events {
     }
 }
 
-/// What went through all our channels.
+/// The forwards of all our channels.
 #[derive(Debug)]
 pub(super) struct Flows {
     incoming: Events,
@@ -140,9 +143,10 @@ pub(super) struct Flows {
 }
 
 impl Flows {
-    /// Sorts a state's forwards.
+    /// Indexes a state's forwards.
     pub fn of(state: &NodeState, positions: &Positions) -> Flows {
-        let (node, channels) = (&state.node, state.channels.len());
+        let node = &state.node;
+        let channels = state.channels.len();
         let at = |id: u64| positions.get(&id).copied();
         let incoming = |forward: &Forward| Event {
             timestamp: forward.timestamp,
@@ -162,7 +166,9 @@ impl Flows {
             amount: failed.amt_msat,
             fee_msat: 0,
         };
-        let (settled, lost) = (node.forwards.iter(), node.failed_forwards.iter());
+
+        let settled = node.forwards.iter();
+        let failures = node.failed_forwards.iter();
         Flows {
             incoming: Events::of(
                 channels,
@@ -172,18 +178,21 @@ impl Flows {
                 channels,
                 settled.map(|forward| (at(forward.chan_id_out), outgoing(forward))),
             ),
-            failed: Events::of(channels, lost.map(|lost| (at(lost.chan_id_out), failed(lost)))),
+            failed: Events::of(
+                channels,
+                failures.map(|failures| (at(failures.chan_id_out), failed(failures))),
+            ),
         }
     }
 
-    /// What went through a channel from `start` to `end`.
+    /// The totals of a channel's forwards from `start` to `end`.
     pub fn traffic(&self, channel: usize, start: i128, end: i64) -> Traffic {
-        let (htlcs_in, sats_in, _) = self.incoming.within(channel, start, end);
-        let (htlcs_out, sats_out, revenue_msat) = self.outgoing.within(channel, start, end);
+        let (htlcs_in, sats_in, _) = self.incoming.totals(channel, start, end);
+        let (htlcs_out, sats_out, revenue_msat) = self.outgoing.totals(channel, start, end);
         Traffic { htlcs_in, htlcs_out, sats_in, sats_out, revenue_msat }
     }
 
-    /// The single amounts behind [`Self::traffic`] and [`Self::failed`].
+    /// The individual amounts behind [`Self::traffic`] and [`Self::failed`].
     pub fn activity(&self, channel: usize, start: i128, end: i64) -> Activity {
         let amount = |event: &Event| u64::try_from(event.amount).unwrap_or(0);
         let msat = |events: &Events| {
@@ -198,9 +207,9 @@ impl Flows {
         }
     }
 
-    /// How many forwards out failed from `start` to `end`, and what they wanted to send, msat.
+    /// The number of failed outgoing forwards from `start` to `end`, and their total in msat.
     pub fn failed(&self, channel: usize, start: i128, end: i64) -> (i128, i128) {
-        let (count, amount, _) = self.failed.within(channel, start, end);
+        let (count, amount, _) = self.failed.totals(channel, start, end);
         (count, amount)
     }
 }
@@ -222,11 +231,11 @@ mod tests {
             event(Some(1), 6, 2),
         ];
         let events = Events::of(2, events.into_iter());
-        assert_eq!(events.within(1, 3, 6), (2, 3, 30));
-        assert_eq!(events.within(1, 4, 9), (2, 7, 70));
-        assert_eq!(events.within(1, 10, 9), (0, 0, 0));
-        assert_eq!(events.within(1, i128::MIN, 2), (0, 0, 0));
-        assert_eq!(events.within(0, 0, 9), (1, 100, 1000));
-        assert_eq!(events.within(7, 0, 9), (0, 0, 0));
+        assert_eq!(events.totals(1, 3, 6), (2, 3, 30));
+        assert_eq!(events.totals(1, 4, 9), (2, 7, 70));
+        assert_eq!(events.totals(1, 10, 9), (0, 0, 0));
+        assert_eq!(events.totals(1, i128::MIN, 2), (0, 0, 0));
+        assert_eq!(events.totals(0, 0, 9), (1, 100, 1000));
+        assert_eq!(events.totals(7, 0, 9), (0, 0, 0));
     }
 }

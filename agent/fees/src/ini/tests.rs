@@ -1,6 +1,4 @@
-//! What the file format accepts and refuses, with places.
-//!
-//! It must never compare whole messages: places and the decisive words.
+//! The files that the parser accepts and rejects, and the positions that it reports.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use super::*;
@@ -20,14 +18,14 @@ fn refused(text: &str) -> (u32, u32, String) {
 }
 
 #[test]
-fn values_go_on_over_deeper_lines_blank_lines_and_comments() {
+fn values_continue_over_indented_lines_blank_lines_and_comments() {
     let document = read("[a]\nlist = one,\n  two,\n\n  # not this\n  three\nnext: 4\n");
     assert_eq!(value(&document, "a", "list"), "one,\ntwo,\n\nthree");
     assert_eq!(value(&document, "a", "next"), "4");
 }
 
 #[test]
-fn comments_behind_white_space_are_cut_off() {
+fn inline_comments_need_white_space_before_them() {
     let document = read("[a]  # head [x]\nb = 10 # cheap\nc = 1#2\nd = ; nothing\ne = #\n");
     assert_eq!(value(&document, "a", "b"), "10");
     assert_eq!(value(&document, "a", "c"), "1#2");
@@ -44,7 +42,7 @@ fn keys_lose_their_case_and_sections_keep_it() {
 }
 
 #[test]
-fn defaults_show_in_every_section_behind_its_own_keys() {
+fn every_section_inherits_the_defaults_after_its_own_keys() {
     let document = read("[DEFAULT]\nx = 1\ny = 2\n[a]\ny = 3\n[DEFAULT]\nz = 4\n");
     let block = document.section("a").unwrap();
     let keys: Vec<&str> = document.entries(block).map(|entry| entry.key.as_str()).collect();
@@ -53,19 +51,14 @@ fn defaults_show_in_every_section_behind_its_own_keys() {
 }
 
 #[test]
-fn what_refuses_the_file_is_named_with_its_place() {
-    assert_eq!((2, 1), {
-        let r = refused("\nx = 1\n");
-        (r.0, r.1)
-    });
-    assert_eq!((3, 1), {
-        let r = refused("[a]\nb=1\n[a]\n");
-        (r.0, r.1)
-    });
-    assert_eq!((3, 1), {
-        let r = refused("[a]\nb=1\nB : 2\n");
-        (r.0, r.1)
-    });
+fn syntax_errors_are_reported_with_their_position() {
+    for (text, position) in
+        [("\nx = 1\n", (2, 1)), ("[a]\nb=1\n[a]\n", (3, 1)), ("[a]\nb=1\nB : 2\n", (3, 1))]
+    {
+        let (line, column, _) = refused(text);
+        assert_eq!((line, column), position, "{text:?}");
+    }
+
     assert!(refused("[a\n").2.contains("no closing ]"));
     assert!(refused("[a]\nstrategy\n").2.contains("no value"));
     assert!(refused("[a]\n= 3\n").2.contains("key before the value is missing"));
@@ -75,7 +68,7 @@ fn what_refuses_the_file_is_named_with_its_place() {
 }
 
 #[test]
-fn a_value_knows_its_own_place() {
+fn keys_and_values_have_their_own_positions() {
     let document = read("[a]\n  key =   v\n");
     let entry = document.section("a").unwrap().get("key").unwrap();
     assert_eq!((entry.place.line, entry.place.column), (2, 3));
@@ -84,6 +77,6 @@ fn a_value_knows_its_own_place() {
 
 #[test]
 fn the_dialect_can_be_asked_for_in_a_comment() {
-    assert!(read("# Dialect: debal\n[a]\n").asks_for_superset);
-    assert!(!read("# dialect: charge-lnd\n[a]\n").asks_for_superset);
+    assert!(read("# Dialect: debal\n[a]\n").has_dialect_comment);
+    assert!(!read("# dialect: charge-lnd\n[a]\n").has_dialect_comment);
 }

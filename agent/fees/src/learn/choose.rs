@@ -1,8 +1,8 @@
-//! The limits and the result of a choice of a fee.
+//! The limits within which the single-channel learner chooses a fee rate, and its result.
 
 use serde::{Deserialize, Serialize};
 
-/// How far a choice may go.
+/// The limits of one choice.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Bounds {
     /// The lowest fee, ppm.
@@ -11,9 +11,9 @@ pub struct Bounds {
     pub max_ppm: u32,
     /// The largest factor between the present and the next fee.
     pub step: f64,
-    /// The share of the best believed revenue that a trial may cost, 0 to 1.
+    /// The share of the best expected revenue that a trial may cost, from 0 to 1.
     pub regret: f64,
-    /// A change that is believed to gain less than this share is not worth a gossip message.
+    /// The smallest expected gain, as a share of revenue, that justifies a gossip message.
     pub least_gain: f64,
 }
 
@@ -23,15 +23,15 @@ impl Default for Bounds {
     }
 }
 
-/// Why a fee was chosen.
+/// The reason for a choice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Motive {
-    /// To learn: a plausible curve says that it is best.
+    /// The rate is tried because a plausible demand curve makes it the best.
     Explore,
-    /// It is believed to earn most.
+    /// The rate is expected to earn the most.
     Exploit,
-    /// The present fee is as good as any within reach.
+    /// The current rate is as good as any within the limits.
     Hold,
 }
 
@@ -40,13 +40,13 @@ pub enum Motive {
 pub struct Choice {
     /// The fee, ppm.
     pub fee_ppm: u32,
-    /// Why.
+    /// The reason for the choice.
     pub motive: Motive,
-    /// Revenue believed at the fee, msat a day.
+    /// The expected revenue at the chosen rate.
     pub revenue_msat_per_day: f64,
-    /// Revenue believed at the present fee, msat a day.
+    /// The expected revenue at the current rate.
     pub present_msat_per_day: f64,
-    /// Demand lost per share of the fee, believed at the present fee: above one, a lower fee earns
-    /// more as long as there is something to send.
+    /// The price elasticity of demand at the current rate. Above 1, a lower rate earns more as long
+    /// as the channel has the balance.
     pub elasticity: f64,
 }

@@ -1,7 +1,7 @@
-//! Fixed, proportional and learned fees on the same simulated payers.
+//! Compares fixed, proportional and learned fees on the same simulated payers.
 //!
-//! The rivals are tuned on other markets than those they are measured on; the learner's knobs are
-//! its defaults. It must never show the learner anything a node would not know.
+//! The two baselines are tuned on separate markets from those on which they are measured, and the
+//! learner uses its defaults. The learner sees only what a real node would know.
 
 use crate::learn::demand::Reign;
 use crate::learn::learner::{Learner, Past};
@@ -10,21 +10,21 @@ use crate::learn::span::Span;
 use crate::learn::supply::Inbound;
 use serde::Serialize;
 
-/// The fee every method begins with, ppm.
+/// The learner's initial rate.
 pub(crate) const FIRST_PPM: u32 = 200;
-/// Fees the rivals are tuned over.
+/// The rates over which the baselines are tuned.
 const GRID_PPM: [u32; 14] = [10, 20, 40, 60, 90, 130, 190, 280, 400, 600, 900, 1_300, 1_900, 2_800];
-/// Seeds of the markets that rivals are tuned on begin here, far from any measured one.
+/// The first seed of the tuning markets, far from those of the measured ones.
 const TUNING_SEED: u64 = 1 << 40;
 
-/// How large a contest is.
+/// The size of a contest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Size {
     /// Measured markets of each kind.
     pub markets: u64,
-    /// Markets of each kind that rivals are tuned on.
+    /// The number of markets of each kind on which the baselines are tuned.
     pub tuning: u64,
-    /// Length, days.
+    /// The length of each market.
     pub days: i64,
     /// The first seed of the measured markets.
     pub seed: u64,
@@ -39,26 +39,26 @@ pub struct Mean {
     pub ci95: f64,
 }
 
-/// One kind of demand: what each method earned.
+/// Each method's revenue for one kind of demand.
 #[derive(Debug, Clone, Serialize)]
 pub struct Row {
-    /// The kind.
+    /// The kind of demand.
     pub kind: Kind,
     /// The fixed fee that was best on the tuning markets of all kinds, sat a day.
     pub fixed: Mean,
-    /// Proportional between its two best ends, sat a day.
+    /// The proportional fee between its two tuned ends, sat a day.
     pub proportional: Mean,
     /// The learner, sat a day.
     pub learned: Mean,
-    /// The best fixed fee of each market, known afterwards, sat a day.
+    /// The best fixed fee of each market in hindsight, sat a day.
     pub hindsight: Mean,
-    /// Learned over the better rival, as a ratio of sums; the interval by markets in pairs.
+    /// The learner's total revenue divided by that of the better baseline, with a paired interval.
     pub gain: Mean,
-    /// Changes of the learner a week.
+    /// The learner's mean number of rate changes per week.
     pub changes_per_week: f64,
 }
 
-/// What the rivals were tuned to, and what came out.
+/// The baselines' tuned parameters, and the results.
 #[derive(Debug, Clone, Serialize)]
 pub struct Contest {
     /// The tuned fixed fee, ppm.
@@ -79,32 +79,36 @@ pub fn run(size: Size) -> Contest {
     run_with(size, &|market| learned(&Learner::default(), market, 1))
 }
 
-/// Runs a contest in which `learn` plays the learned fees.
+/// Runs a contest in which `learn` sets the learned fees.
 #[must_use]
 pub(crate) fn run_with(size: Size, learn: &dyn Fn(&Market) -> Earned) -> Contest {
-    let drawn = |seed: u64, count: u64| {
+    let draw_markets = |seed: u64, count: u64| {
         Kind::ALL.map(|kind| {
             let seeds = (0..count).map(|market| seed + market);
             seeds.map(|seed| Market::draw(kind, size.days, seed)).collect::<Vec<_>>()
         })
     };
-    let tuning = drawn(TUNING_SEED, size.tuning).concat();
-    let fixed_ppm = best(&GRID_PPM, |fee| total(&tuning, |m| fixed(m, *fee)));
+
+    let tuning = draw_markets(TUNING_SEED, size.tuning).concat();
+    let fixed_ppm = best(&GRID_PPM, |fee| total(&tuning, |market| fixed(market, *fee)));
     let pairs: Vec<(u32, u32)> =
         GRID_PPM.iter().flat_map(|full| GRID_PPM.map(|empty| (*full, empty))).collect();
-    let pair = best(&pairs, |ends| total(&tuning, |m| proportional(m, *ends)));
-    let measured = Kind::ALL.into_iter().zip(drawn(size.seed, size.markets));
-    let plays: Vec<Plays> = measured
-        .map(|(kind, markets)| Plays::of(kind, &markets, size.days, fixed_ppm, pair, learn))
+    let pair = best(&pairs, |ends| total(&tuning, |market| proportional(market, *ends)));
+
+    let measured = Kind::ALL.into_iter().zip(draw_markets(size.seed, size.markets));
+    let revenues: Vec<Revenues> = measured
+        .map(|(kind, markets)| Revenues::of(kind, &markets, size.days, fixed_ppm, pair, learn))
         .collect();
-    let all = |of: fn(&Plays) -> &Vec<f64>| plays.iter().flat_map(of).copied().collect::<Vec<_>>();
-    let learned = all(|plays| &plays.learned);
+
+    let all =
+        |of: fn(&Revenues) -> &Vec<f64>| revenues.iter().flat_map(of).copied().collect::<Vec<_>>();
+    let learned = all(|revenues| &revenues.learned);
     Contest {
         fixed_ppm,
         proportional_ppm: pair,
-        over_fixed: ratio(&learned, &all(|plays| &plays.fixed)),
-        over_proportional: ratio(&learned, &all(|plays| &plays.proportional)),
-        rows: plays.iter().map(Plays::row).collect(),
+        over_fixed: ratio(&learned, &all(|revenues| &revenues.fixed)),
+        over_proportional: ratio(&learned, &all(|revenues| &revenues.proportional)),
+        rows: revenues.iter().map(Revenues::row).collect(),
     }
 }
 
@@ -123,40 +127,43 @@ fn fixed(market: &Market, fee_ppm: u32) -> Earned {
     market.play(fee_ppm, |_| fee_ppm)
 }
 
-/// charge-lnd's proportional rule: the emptier the channel, the nearer to the second end.
+/// charge-lnd's proportional rule, which interpolates between the rates of a full and an empty
+/// channel.
 fn proportional(market: &Market, (full, empty): (u32, u32)) -> Earned {
     let fee = |ratio: f64| {
-        let (full, empty) = (f64::from(full), f64::from(empty));
-        // Between two fees of the grid.
+        let full = f64::from(full);
+        let empty = f64::from(empty);
+        // The result lies between two rates of the grid, so the cast is safe.
         (full + (1.0 - ratio) * (empty - full)).max(0.0) as u32
     };
     market.play(fee(0.5), |view| fee(view.ratio))
 }
 
-/// The learner, asked once a day as the daemon asks it.
+/// Runs the learner on a market, with one decision a day.
 #[must_use]
 pub fn learned(learner: &Learner, market: &Market, channel: u64) -> Earned {
-    let mut reigns = vec![Reign { span: Span { from_s: 0, to_s: 0 }, fee_ppm: FIRST_PPM }];
+    let mut periods = vec![Reign { span: Span { from_s: 0, to_s: 0 }, fee_ppm: FIRST_PPM }];
     market.play(FIRST_PPM, |view| {
-        if let Some(last) = reigns.last_mut() {
+        if let Some(last) = periods.last_mut() {
             last.span.to_s = view.now_s;
         }
         let past = Past {
-            reigns: &reigns,
+            periods: &periods,
             forwards: view.forwards,
             inbound: Inbound { capacity_msat: view.capacity_msat, incoming: view.incoming },
             samples: view.samples,
             now_s: view.now_s,
         };
+
         let Some(choice) = learner.decide(&past, channel) else { return view.fee_ppm };
         let span = Span { from_s: view.now_s, to_s: view.now_s };
-        reigns.push(Reign { span, fee_ppm: choice.fee_ppm });
+        periods.push(Reign { span, fee_ppm: choice.fee_ppm });
         choice.fee_ppm
     })
 }
 
-/// What each method earned on each market of a kind, sat a day.
-struct Plays {
+/// Each method's revenue on each market of one kind, in sat a day.
+struct Revenues {
     kind: Kind,
     fixed: Vec<f64>,
     proportional: Vec<f64>,
@@ -165,7 +172,7 @@ struct Plays {
     changes_per_week: f64,
 }
 
-impl Plays {
+impl Revenues {
     fn of(
         kind: Kind,
         markets: &[Market],
@@ -194,14 +201,14 @@ impl Plays {
     fn row(&self) -> Row {
         let sum = |of: &[f64]| of.iter().sum::<f64>();
         let fixed_wins = sum(&self.fixed) >= sum(&self.proportional);
-        let rival = if fixed_wins { &self.fixed } else { &self.proportional };
+        let baseline = if fixed_wins { &self.fixed } else { &self.proportional };
         Row {
             kind: self.kind,
             fixed: mean(&self.fixed),
             proportional: mean(&self.proportional),
             learned: mean(&self.learned),
             hindsight: mean(&self.hindsight),
-            gain: ratio(&self.learned, rival),
+            gain: ratio(&self.learned, baseline),
             changes_per_week: self.changes_per_week,
         }
     }
@@ -214,12 +221,15 @@ fn mean(values: &[f64]) -> Mean {
     Mean { mean, ci95: 1.96 * (squares / (count - 1.0).max(1.0) / count).sqrt() }
 }
 
-/// The ratio of two sums over the same markets, with the interval of a ratio estimate.
-fn ratio(above: &[f64], below: &[f64]) -> Mean {
-    let (sum, base) = (above.iter().sum::<f64>(), below.iter().sum::<f64>().max(f64::MIN_POSITIVE));
-    let count = above.len().max(1) as f64;
+/// The ratio of two sums over the same markets, with the confidence interval of a ratio estimator.
+fn ratio(numerators: &[f64], denominators: &[f64]) -> Mean {
+    let sum = numerators.iter().sum::<f64>();
+    let base = denominators.iter().sum::<f64>().max(f64::MIN_POSITIVE);
+    let count = numerators.len().max(1) as f64;
     let ratio = sum / base;
-    let residuals = above.iter().zip(below).map(|(a, b)| (a - ratio * b).powi(2)).sum::<f64>();
+
+    let residuals =
+        numerators.iter().zip(denominators).map(|(a, b)| (a - ratio * b).powi(2)).sum::<f64>();
     let deviation = (residuals / (count - 1.0).max(1.0) / count).sqrt() / (base / count);
     Mean { mean: ratio, ci95: 1.96 * deviation }
 }

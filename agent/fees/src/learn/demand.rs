@@ -1,10 +1,12 @@
-//! What a channel's payers would send at which fee: a posterior over demand curves.
+//! A Bayesian estimate of a channel's demand as a function of its fee rate.
 //!
-//! A curve is `D(p) = A / (1 + (p / h)^s)`: `A` is what would be sent for nothing, `h` the fee that
-//! halves it, `s` how sharply. Forwards are counted per usable day; for every pair `(h, s)` of a
-//! grid the scale `A` has a gamma posterior in closed form, so the whole posterior is exact and a
-//! few hundred numbers. Old trials fade, because demand moves. It must never take time in which the
-//! channel could not forward for a lack of demand.
+//! A demand curve is `D(p) = A / (1 + (p / h)^s)`, where `A` is the demand at a rate of zero, `h`
+//! the rate that halves it, and `s` the steepness. For each pair `(h, s)` of a grid, the scale `A`
+//! has a gamma posterior in closed form, so the whole posterior is exact and takes a few hundred
+//! numbers.
+//!
+//! Old observations lose weight exponentially, because demand changes. Only the time in which the
+//! channel could forward is counted, so an empty channel is not mistaken for one without demand.
 
 use crate::learn::DAY_S;
 use crate::learn::span::{Forward, Sample, Span, usable_s, within};
@@ -12,77 +14,78 @@ use serde::{Deserialize, Serialize};
 
 mod posterior;
 
-pub(crate) use posterior::{Posterior, half_index};
+pub(crate) use posterior::{Beliefs, Posterior, half_index};
 
-/// Half-demand fees of the grid: this many, spaced evenly in their logarithm over the range.
+/// The number of values of `h` in the grid. They are evenly spaced on a logarithmic scale.
 pub(crate) const HALVES: usize = 32;
-/// The cheapest and the dearest fee that may halve demand, ppm.
+/// The range of `h`.
 const HALF_RANGE_PPM: (f64, f64) = (5.0, 20_000.0);
-/// How sharply demand may fall.
+/// The values of `s` in the grid.
 const STEEPNESS: [f64; 6] = [0.7, 1.0, 1.5, 2.5, 4.0, 8.0];
 pub(crate) const CURVES: usize = HALVES * STEEPNESS.len();
-/// The prior's weight, in forwards and in usable days: almost nothing is assumed.
+/// The weight of the weak prior, in forwards and in usable days.
 const PRIOR_FORWARDS: f64 = 0.5;
 const PRIOR_DAYS: f64 = 0.05;
 
-/// A time in which one fee was in force.
+/// A period in which a channel had one fee rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reign {
-    /// When.
+    /// The period.
     pub span: Span,
     /// The fee rate, ppm.
     pub fee_ppm: u32,
 }
 
-/// What a fee brought, faded by its age.
+/// The observations of one period, discounted by their age.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Trial {
     /// The fee rate, ppm.
     pub fee_ppm: u32,
     /// Usable days.
     pub days: f64,
-    /// What was sent, msat.
+    /// The amount forwarded.
     pub sent_msat: f64,
 }
 
-/// How a channel's past is read.
+/// The parameters with which a channel's history is turned into trials.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub struct Reading {
-    /// After this long a trial counts half, seconds.
+pub struct TrialOptions {
+    /// The age at which a trial has half its weight.
     pub half_life_s: i64,
     /// Amount a channel must be able to send to count as usable.
     pub least_msat: u64,
 }
 
-impl Default for Reading {
+impl Default for TrialOptions {
     fn default() -> Self {
         Self { half_life_s: 21 * DAY_S, least_msat: 10_000_000 }
     }
 }
 
-/// Reads reigns and forwards into trials. Everything ascends by time.
+/// Builds one trial for each rate period with usable time. All inputs must be sorted by time.
 #[must_use]
 pub fn trials(
-    reading: &Reading,
-    reigns: &[Reign],
+    reading: &TrialOptions,
+    periods: &[Reign],
     forwards: &[Forward],
     samples: &[Sample],
     now_s: i64,
 ) -> Vec<Trial> {
     let half_life = reading.half_life_s.max(1) as f64;
-    let trial = |reign: &Reign| {
-        let middle_s = reign.span.from_s + reign.span.length_s() / 2;
-        let fading = (-((now_s - middle_s).max(0) as f64) / half_life).exp2();
-        let sent: f64 = within(forwards, reign.span).iter().map(|f| f.amount_msat as f64).sum();
-        let usable = usable_s(samples, reign.span, reading.least_msat);
+    let trial = |period: &Reign| {
+        let middle_s = period.span.from_s + period.span.length_s() / 2;
+        let weight = (-((now_s - middle_s).max(0) as f64) / half_life).exp2();
+        let sent: f64 =
+            within(forwards, period.span).iter().map(|forward| forward.amount_msat as f64).sum();
+        let usable = usable_s(samples, period.span, reading.least_msat);
         let days = usable as f64 / DAY_S as f64;
-        Trial { fee_ppm: reign.fee_ppm, days: days * fading, sent_msat: sent * fading }
+        Trial { fee_ppm: period.fee_ppm, days: days * weight, sent_msat: sent * weight }
     };
-    reigns.iter().map(trial).filter(|trial| trial.days > 0.0).collect()
+    periods.iter().map(trial).filter(|trial| trial.days > 0.0).collect()
 }
 
-/// The amount that one independent decision to pay moves: the size-weighted mean. Large payments
-/// make the same volume less certain.
+/// The size-weighted mean amount of a forward, which is the unit in which forwards are counted. The
+/// same volume is weaker evidence if it comes in larger payments.
 #[must_use]
 pub fn grain_msat(forwards: &[Forward]) -> f64 {
     let amounts = || forwards.iter().map(|forward| forward.amount_msat as f64);
@@ -91,16 +94,16 @@ pub fn grain_msat(forwards: &[Forward]) -> f64 {
     if sum > 0.0 { squares / sum } else { 1.0 }
 }
 
-/// One curve of the grid with its share of the belief.
+/// One demand curve of the grid, with its posterior probability.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Curve {
     /// The fee that halves demand, ppm.
     pub half_ppm: f64,
-    /// How sharply demand falls around it.
+    /// The steepness with which demand falls around that rate.
     pub steepness: f64,
-    /// Demand for nothing, msat per usable day: the mean of its gamma posterior.
+    /// The demand at a rate of zero, per usable day. It is the mean of a gamma posterior.
     pub free_msat_per_day: f64,
-    /// Its share of the belief; all shares together are one.
+    /// The posterior probability. Those of all curves add up to one.
     pub belief: f64,
 }
 
@@ -108,41 +111,48 @@ impl Curve {
     /// Demand at a fee, msat per usable day.
     #[must_use]
     pub(crate) fn demand_msat_per_day(&self, fee_ppm: f64) -> f64 {
-        self.free_msat_per_day * share(fee_ppm, self.half_ppm, self.steepness)
+        self.free_msat_per_day * remaining_share(fee_ppm, self.half_ppm, self.steepness)
     }
 }
 
-/// The half-demand fee at a place of the grid.
+/// The value of `h` at an index of the grid.
 fn half_ppm(index: usize) -> f64 {
     let (low, high) = HALF_RANGE_PPM;
     low * (high / low).powf(1.0 / (HALVES - 1) as f64).powf(index as f64)
 }
 
-/// What is left of demand at a fee.
-fn share(fee_ppm: f64, half_ppm: f64, steepness: f64) -> f64 {
+/// The share of the demand that remains at a rate.
+fn remaining_share(fee_ppm: f64, half_ppm: f64, steepness: f64) -> f64 {
     1.0 / (1.0 + (fee_ppm / half_ppm).powf(steepness))
 }
 
-/// A belief about a channel's demand.
+/// The posterior distribution over a channel's demand curves.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Demand {
     curves: Vec<Curve>,
 }
 
 impl Demand {
-    /// The posterior after some trials; `grain_msat` as [`grain_msat`] tells.
+    /// Computes the posterior from trials. `grain_msat` is the result of [`grain_msat`].
     #[must_use]
     pub fn after(trials: &[Trial], grain_msat: f64) -> Self {
         let grain = grain_msat.max(1.0);
         let halves = (0..HALVES).map(half_ppm);
         let grid = halves.flat_map(|half| STEEPNESS.map(|steepness| (half, steepness)));
-        let weighed: Vec<(Curve, f64)> =
-            grid.map(|(half, steepness)| weigh(trials, grain, half, steepness)).collect();
-        let best = weighed.iter().map(|(_, log)| *log).fold(f64::NEG_INFINITY, f64::max);
-        let total: f64 = weighed.iter().map(|(_, log)| (log - best).exp()).sum();
-        let believe =
-            |(curve, log): (Curve, f64)| Curve { belief: (log - best).exp() / total, ..curve };
-        Self { curves: weighed.into_iter().map(believe).collect() }
+        let fitted: Vec<(Curve, f64)> =
+            grid.map(|(half, steepness)| fit_curve(trials, grain, half, steepness)).collect();
+
+        let best = fitted
+            .iter()
+            .map(|(_, log_likelihood)| *log_likelihood)
+            .fold(f64::NEG_INFINITY, f64::max);
+        let total: f64 =
+            fitted.iter().map(|(_, log_likelihood)| (log_likelihood - best).exp()).sum();
+        let normalize = |(curve, log_likelihood): (Curve, f64)| Curve {
+            belief: (log_likelihood - best).exp() / total,
+            ..curve
+        };
+        Self { curves: fitted.into_iter().map(normalize).collect() }
     }
 
     /// All curves, by half-demand fee and then steepness.
@@ -157,12 +167,12 @@ impl Demand {
         self.curves.iter().map(|curve| curve.belief * curve.demand_msat_per_day(fee_ppm)).sum()
     }
 
-    /// How sharply demand falls at a fee: the share of it lost per share of the fee, the mean over
-    /// all curves.
+    /// The posterior mean of the price elasticity at a rate: the relative loss of demand per
+    /// relative rise of the rate.
     #[must_use]
     pub fn elasticity(&self, fee_ppm: f64) -> f64 {
         let of = |curve: &Curve| {
-            let lost = 1.0 - share(fee_ppm, curve.half_ppm, curve.steepness);
+            let lost = 1.0 - remaining_share(fee_ppm, curve.half_ppm, curve.steepness);
             curve.belief * curve.steepness * lost
         };
         self.curves.iter().map(of).sum()
@@ -185,19 +195,22 @@ pub fn revenue_msat_per_day(curve: &Curve, fee_ppm: f64, supply_msat_per_day: f6
     fee_ppm / 1e6 * curve.demand_msat_per_day(fee_ppm).min(supply_msat_per_day)
 }
 
-/// The gamma posterior of a curve's scale, and the logarithm of how likely the trials are under it.
-fn weigh(trials: &[Trial], grain: f64, half_ppm: f64, steepness: f64) -> (Curve, f64) {
-    let (mut forwards, mut days, mut log) = (PRIOR_FORWARDS, PRIOR_DAYS, 0.0);
+/// Fits the scale of one curve. Returns the curve, and the log-likelihood of the trials under it.
+fn fit_curve(trials: &[Trial], grain: f64, half_ppm: f64, steepness: f64) -> (Curve, f64) {
+    let mut forwards = PRIOR_FORWARDS;
+    let mut days = PRIOR_DAYS;
+    let mut log_likelihood = 0.0;
     for trial in trials {
-        let left = share(f64::from(trial.fee_ppm), half_ppm, steepness);
+        let remaining = remaining_share(f64::from(trial.fee_ppm), half_ppm, steepness);
         let count = trial.sent_msat / grain;
         forwards += count;
-        days += left * trial.days;
-        log += count * left.max(f64::MIN_POSITIVE).ln();
+        days += remaining * trial.days;
+        log_likelihood += count * remaining.max(f64::MIN_POSITIVE).ln();
     }
-    log -= forwards * days.ln();
+
+    log_likelihood -= forwards * days.ln();
     let free_msat_per_day = grain * forwards / days;
-    (Curve { half_ppm, steepness, free_msat_per_day, belief: 0.0 }, log)
+    (Curve { half_ppm, steepness, free_msat_per_day, belief: 0.0 }, log_likelihood)
 }
 
 #[cfg(test)]
@@ -209,14 +222,14 @@ mod tests {
     }
 
     #[test]
-    fn demand_that_halves_between_two_fees_is_found_there() {
+    fn the_half_demand_rate_is_located_between_two_tried_rates() {
         // Ten a day at 100 ppm, one a day at 400.
         let demand = Demand::after(&[trial(100, 30.0, 10.0), trial(400, 30.0, 1.0)], 1e9);
-        let believed = |from: f64, to: f64| {
+        let probability = |from: f64, to: f64| {
             let inside = |c: &&Curve| (from..to).contains(&c.half_ppm);
             demand.curves().iter().filter(inside).map(|c| c.belief).sum::<f64>()
         };
-        assert!(believed(50.0, 400.0) > 0.95, "{}", believed(50.0, 400.0));
+        assert!(probability(50.0, 400.0) > 0.95, "{}", probability(50.0, 400.0));
         let at = |fee| demand.mean_msat_per_day(fee) / 1e9;
         assert!((at(100.0) - 10.0).abs() < 1.0 && (at(400.0) - 1.0).abs() < 0.5, "{}", at(400.0));
         assert!(
@@ -235,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn demand_never_grows_with_the_fee_and_beliefs_are_one() {
+    fn demand_never_grows_with_the_fee_and_probabilities_sum_to_one() {
         let demand = Demand::after(&[trial(50, 3.0, 2.0), trial(800, 2.0, 3.0)], 1e9);
         let total: f64 = demand.curves().iter().map(|curve| curve.belief).sum();
         assert!((total - 1.0).abs() < 1e-9);
@@ -248,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_supplied_earns_nothing() {
+    fn revenue_is_limited_by_supply() {
         let demand = Demand::after(&[trial(100, 30.0, 10.0)], 1e9);
         let scarce = demand.revenue_msat_per_day(100.0, 1e9);
         assert!((scarce - 1e5).abs() < 1e3, "one a day at 100 ppm: {scarce}");
@@ -256,22 +269,22 @@ mod tests {
     }
 
     #[test]
-    fn time_without_liquidity_is_no_lack_of_demand() {
+    fn time_without_liquidity_is_not_counted() {
         let span = Span { from_s: 0, to_s: 10 * DAY_S };
-        let reigns = [Reign { span, fee_ppm: 100 }];
+        let periods = [Reign { span, fee_ppm: 100 }];
         let forwards = [Forward { at_s: 1, amount_msat: 7, fee_msat: 1 }];
         let samples = [
             Sample { at_s: 0, outbound_msat: 20_000_000, active: true },
             Sample { at_s: 2 * DAY_S, outbound_msat: 0, active: true },
         ];
-        let reading = Reading { half_life_s: 5 * DAY_S, ..Reading::default() };
-        let read = trials(&reading, &reigns, &forwards, &samples, 10 * DAY_S);
-        // The reign's middle is one half-life ago.
+        let reading = TrialOptions { half_life_s: 5 * DAY_S, ..TrialOptions::default() };
+        let read = trials(&reading, &periods, &forwards, &samples, 10 * DAY_S);
+        // The period's middle is one half-life ago.
         assert_eq!(read, [Trial { fee_ppm: 100, days: 1.0, sent_msat: 3.5 }]);
     }
 
     #[test]
-    fn without_any_trial_nothing_is_believed_about_the_fee() {
+    fn without_trials_all_curves_are_equally_likely() {
         let demand = Demand::after(&[], 1e9);
         let first = demand.curves()[0].belief;
         assert!(demand.curves().iter().all(|curve| (curve.belief - first).abs() < 1e-12));

@@ -1,8 +1,8 @@
-//! Whether a change of fees cost a channel revenue, against its own past and the node's trend.
+//! Tests whether a fee change has reduced a channel's revenue, for automatic rollback.
 //!
-//! The time after the change is compared with the same weekdays before it, per day in which the
-//! channel could forward at all, corrected by what the node's unchanged channels did meanwhile. It
-//! must never call a drop that the channel's balance, the market or chance explains a loss.
+//! The period after the change is compared with the same weekdays before it. Revenue is counted per
+//! day in which the channel could forward, and is corrected by the trend of the node's unchanged
+//! channels. A drop that the channel's balance, that trend or chance explains is not a loss.
 
 mod node;
 
@@ -14,25 +14,26 @@ use crate::learn::{DAY_S, WEEK_S};
 use serde::{Deserialize, Serialize};
 use std::iter::Sum;
 
-/// A silence in which fewer bursts were expected is no evidence: quiet channels have such weeks.
+/// A period with fewer expected bursts is no evidence, because quiet channels have empty weeks.
 const LEAST_EXPECTED_BURSTS: f64 = 10.0;
 
-/// How a change is watched.
+/// The parameters with which a change is monitored.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Watch {
     /// The share of revenue that may be lost, 0 to 1.
     pub threshold: f64,
-    /// Forwards before the change below which nothing can be said.
+    /// The minimum number of forwards in the baseline.
     pub least_forwards: usize,
-    /// Usable time after the change before anything is said, seconds.
+    /// The minimum usable time after the change.
     pub least_usable_s: i64,
-    /// Baseline windows looked at, each a whole number of weeks earlier.
+    /// The number of baseline windows, each a whole number of weeks earlier.
     pub windows: i64,
-    /// Standard deviations that chance may explain at the end of the watch; more before it.
+    /// The significance threshold in standard deviations, at the end of the monitoring. It is
+    /// higher before that.
     pub deviations: f64,
     /// Amount a channel must be able to send to count as usable.
     pub least_msat: u64,
-    /// After this long a change that was not taken back stays, seconds.
+    /// The time after which a change is kept for good.
     pub watch_s: i64,
 }
 
@@ -51,34 +52,34 @@ impl Default for Watch {
     }
 }
 
-/// What is known of the channel and the node.
+/// The history of a channel and its node.
 #[derive(Debug, Clone, Copy)]
-pub struct Known<'a> {
+pub struct GuardInput<'a> {
     /// Forwards out through the channel, ascending by time.
     pub own: &'a [Forward],
-    /// Forwards out through all channels of the node, the own ones too, ascending by time. The
-    /// others make the trend, so leave out channels whose policies have changed too.
+    /// The outgoing forwards of all channels including this one, ascending by time. The others give
+    /// the trend, so leave out channels whose policies have changed too.
     pub all: &'a [Forward],
-    /// What the channel could send, ascending by time.
+    /// The channel's balances, ascending by time.
     pub samples: &'a [Sample],
-    /// Since when the policy before the change was in force and recorded, unix seconds.
+    /// The start of the recorded history under the old policy, in Unix seconds.
     pub old_since_s: i64,
 }
 
-/// What was found.
+/// The measurements behind a verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Figures {
     /// Revenue per usable day before the change.
     pub before_msat_per_day: f64,
-    /// What it should be now if only the node's trend had changed.
+    /// The revenue expected after the change, if only the node's trend applied.
     pub expected_msat_per_day: f64,
-    /// What it is.
+    /// The actual revenue per usable day after the change.
     pub after_msat_per_day: f64,
-    /// What is missing of the expected, 0 to 1; below zero is a gain.
+    /// The share of the expected revenue that is missing; negative for a gain.
     pub drop: f64,
-    /// How many standard deviations below the expected it is.
+    /// The shortfall in standard deviations.
     pub deviations: f64,
-    /// Revenue of the unchanged channels now, of what it was before; 1 if they sell too little.
+    /// The unchanged channels' revenue relative to their baseline; 1 if they sell too little.
     pub trend: f64,
     /// Usable days in the baseline and after the change.
     pub usable_days: (f64, f64),
@@ -86,41 +87,40 @@ pub struct Figures {
     pub forwards: (usize, usize),
 }
 
-/// What is to become of the change.
+/// The verdict on a change.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "snake_case")]
 pub enum Verdict {
-    /// Too little happened yet.
+    /// The channel has not been usable for long enough.
     Wait {
         /// Usable seconds so far.
         usable_s: i64,
-        /// Wanted before a judgement.
+        /// The usable seconds that a verdict needs.
         wanted_s: i64,
     },
-    /// The old policy was in force too short a time, or too little was forwarded under it: nobody
-    /// can say what the change did.
+    /// The old policy applied too briefly, or had too few forwards, for a comparison.
     NoBaseline {
         /// Forwards found in the baseline.
         forwards: usize,
     },
     /// No loss beyond the threshold so far.
     Watching(Figures),
-    /// The watch is over without a loss.
+    /// The monitoring has ended without a loss.
     Keep(Figures),
     /// Revenue fell by more than the threshold, and chance does not explain it.
     RollBack(Figures),
 }
 
-/// Judges a change made at `changed_s`, now.
+/// Evaluates a change that was made at `changed_s`.
 #[must_use]
-pub fn judge(watch: &Watch, known: &Known<'_>, changed_s: i64, now_s: i64) -> Verdict {
-    let mut own = known.own.iter().peekable();
-    let others = known.all.iter().filter(|forward| own.next_if_eq(forward).is_none());
-    let channels = [known.own.to_vec(), others.copied().collect()]
+pub fn judge(watch: &Watch, input: &GuardInput<'_>, changed_s: i64, now_s: i64) -> Verdict {
+    let mut own = input.own.iter().peekable();
+    let others = input.all.iter().filter(|forward| own.next_if_eq(forward).is_none());
+    let channels = [input.own.to_vec(), others.copied().collect()]
         .map(|forwards| ChannelPast { forwards, changes_s: Vec::new() });
     let node = NodePast::new((0..).zip(channels).collect());
 
-    let Known { old_since_s, samples, .. } = *known;
+    let GuardInput { old_since_s, samples, .. } = *input;
     Change { channel: 0, at_s: changed_s, old_since_s, samples }.judge(watch, &node, now_s)
 }
 
@@ -129,11 +129,11 @@ pub fn judge(watch: &Watch, known: &Known<'_>, changed_s: i64, now_s: i64) -> Ve
 pub struct Change<'a> {
     /// The channel.
     pub channel: u64,
-    /// When it came into force, in Unix seconds.
+    /// The time at which the change took effect, in Unix seconds.
     pub at_s: i64,
     /// The baseline begins no earlier.
     pub old_since_s: i64,
-    /// What the channel could send, ascending by time.
+    /// The channel's balances, ascending by time.
     pub samples: &'a [Sample],
 }
 
@@ -142,13 +142,14 @@ pub struct Change<'a> {
 pub struct Effect {
     /// The fees after the change.
     pub earned_msat: f64,
-    /// The estimate.
+    /// The fees expected without the change.
     pub expected_msat: f64,
-    /// The number of forwards on which it rests.
+    /// The number of forwards in the baseline.
     pub earlier_forwards: usize,
-    /// The variance that the chance of single payments gives their difference.
+    /// The variance of the difference that is due to the randomness of payments.
     chance_variance: f64,
-    /// The standard deviation that the trend gives it. A node's channels share that error.
+    /// The standard deviation that is due to the trend. This error is shared by a node's channels,
+    /// so it adds up linearly.
     trend_deviation_msat: f64,
 }
 
@@ -195,7 +196,7 @@ impl Comparison {
             earned_msat: self.after.fees_msat,
             expected_msat,
             earlier_forwards: self.before.forwards,
-            // If nothing but the trend had changed, the time after would scatter like the baseline.
+            // Under the null hypothesis, the later period has the baseline's variance, scaled.
             chance_variance: (scale + scale * scale) * self.before.squares,
             trend_deviation_msat: expected_msat * self.trend.variance.sqrt(),
         }
@@ -222,7 +223,7 @@ impl Comparison {
 }
 
 impl Change<'_> {
-    /// Later than the watch nothing new is learnt about the change.
+    /// The period after the change, which ends with the monitoring.
     fn watched(&self, watch: &Watch, now_s: i64) -> Span {
         Span { from_s: self.at_s, to_s: now_s.min(self.at_s.saturating_add(watch.watch_s)) }
     }
@@ -244,7 +245,7 @@ impl Change<'_> {
         }
     }
 
-    /// Its effect up to `until_s`; `None` without a usable day both before and after it.
+    /// The change's effect up to `until_s`; `None` without a usable day both before and after it.
     #[must_use]
     pub fn effect(&self, watch: &Watch, node: &NodePast, until_s: i64) -> Option<Effect> {
         let comparison = self.compare(watch, node, self.watched(watch, until_s));
@@ -252,13 +253,13 @@ impl Change<'_> {
         (usable_days >= 1.0).then(|| comparison.effect())
     }
 
-    /// Decides whether it has reduced the channel's revenue.
+    /// Decides whether the change has reduced the channel's revenue.
     #[must_use]
     pub fn judge(&self, watch: &Watch, node: &NodePast, now_s: i64) -> Verdict {
         let after = self.watched(watch, now_s);
         let usable_after_s = self.usable_s(watch, after);
-        let over = now_s >= self.at_s.saturating_add(watch.watch_s);
-        if usable_after_s < watch.least_usable_s && !over {
+        let has_ended = now_s >= self.at_s.saturating_add(watch.watch_s);
+        if usable_after_s < watch.least_usable_s && !has_ended {
             return Verdict::Wait { usable_s: usable_after_s, wanted_s: watch.least_usable_s };
         }
 
@@ -276,11 +277,12 @@ impl Change<'_> {
                 && figures.trend * earlier.fees_msat <= figures.after_msat_per_day * days(usable_s)
         });
         let is_evident = expected_bursts >= LEAST_EXPECTED_BURSTS && !has_been_as_low;
+
         // Every pass is another chance of a false alarm, so an early verdict needs more evidence.
         let earliness = (days(watch.watch_s) / days(after.length_s())).powf(0.25);
         let is_significant = figures.deviations >= earliness * watch.deviations;
-        let lost = is_evident && is_significant && figures.drop >= watch.threshold;
-        match (lost, over) {
+        let is_loss = is_evident && is_significant && figures.drop >= watch.threshold;
+        match (is_loss, has_ended) {
             (true, _) => Verdict::RollBack(figures),
             (false, true) => Verdict::Keep(figures),
             (false, false) => Verdict::Watching(figures),
@@ -288,7 +290,7 @@ impl Change<'_> {
     }
 }
 
-/// Windows as long as `after`, the same weekdays, before the change and under the old policy.
+/// The baseline windows: as long as `after`, on the same weekdays, and under the old policy.
 fn baseline(watch: &Watch, old_since_s: i64, after: Span) -> Vec<Span> {
     let weeks = after.length_s().div_euclid(WEEK_S) + 1;
     let shifts = (1..=watch.windows).map(|window| window.saturating_mul(weeks * WEEK_S));

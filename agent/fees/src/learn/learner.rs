@@ -1,10 +1,11 @@
-//! The next fee of a single channel, from its recorded past.
+//! Chooses the next fee rate of a single channel from its recorded history.
 //!
-//! It applies [`crate::learn::pricing`] to a channel without the rest of its node, once in each
-//! hold. A choice sees only what was recorded before its hold began, so it is the same throughout.
+//! This applies [`crate::learn::pricing`] to a channel without the rest of its node, once per hold
+//! period. A choice uses only the records from before its period began, so it stays the same
+//! throughout.
 
 use crate::learn::choose::{Bounds, Choice, Motive};
-use crate::learn::demand::{Demand, Reading, Reign, grain_msat, trials};
+use crate::learn::demand::{Demand, Reign, TrialOptions, grain_msat, trials};
 use crate::learn::pricing::{
     Anchor, AnchorKind, AnchoredChannel, Peer, RateCurve, Tuning, rate_curves,
 };
@@ -16,36 +17,37 @@ use crate::learn::traffic::{
 use crate::learn::{DAY_S, WEEK_S};
 use serde::{Deserialize, Serialize};
 
-/// How a channel's fee is learned.
+/// The parameters of the single-channel learner.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Learner {
-    /// How the past is read.
-    pub reading: Reading,
-    /// How far one choice may go.
+    /// How the history is turned into trials.
+    pub reading: TrialOptions,
+    /// The limits of one choice.
     pub bounds: Bounds,
-    /// A fee stays at least this long, seconds.
+    /// The minimum time between two changes.
     pub hold_s: i64,
-    /// Older than this nothing counts, seconds.
+    /// The maximum age of the records that are used.
     pub look_back_s: i64,
-    /// The supply of liquidity is averaged over this long, seconds.
+    /// The period over which the supply of liquidity is averaged.
     pub supply_s: i64,
-    /// What the channel holds is counted as if it were sold over this long, days.
+    /// The current balance counts as supply that is spread over this many days.
     pub stock_days: f64,
-    /// Forwards out before anything is chosen.
+    /// The minimum number of outgoing forwards before the first choice.
     pub least_forwards: usize,
-    /// Usable time before anything is chosen, seconds.
+    /// The minimum usable time before the first choice.
     pub least_usable_s: i64,
-    /// So much usable time without enough forwards is an answer too: the fee is too high, seconds.
+    /// After this much usable time, `least_forwards` no longer applies: the lack of forwards is
+    /// evidence too.
     pub silent_s: i64,
 }
 
 impl Default for Learner {
     fn default() -> Self {
         Self {
-            reading: Reading::default(),
+            reading: TrialOptions::default(),
             bounds: Bounds::default(),
             hold_s: DAY_S,
-            // Six half-lives: what is older weighs less than two hundredths.
+            // Six half-lives, after which a record has less than 2 % of its weight.
             look_back_s: 126 * DAY_S,
             supply_s: 14 * DAY_S,
             stock_days: 30.0,
@@ -56,41 +58,41 @@ impl Default for Learner {
     }
 }
 
-/// A channel's past, everything ascending by time.
+/// A channel's history. All slices are sorted by time.
 #[derive(Debug, Clone, Copy)]
 pub struct Past<'a> {
-    /// Which fee was in force when; the last reign goes on.
-    pub reigns: &'a [Reign],
+    /// The channel's fee rates. The last one still applies.
+    pub periods: &'a [Reign],
     /// Forwards out through the channel.
     pub forwards: &'a [Forward],
-    /// What came in through it, and its capacity.
+    /// The incoming forwards, and the capacity.
     pub inbound: Inbound<'a>,
-    /// What it could send.
+    /// The balances.
     pub samples: &'a [Sample],
-    /// Now, unix seconds.
+    /// The current time, in Unix seconds.
     pub now_s: i64,
 }
 
-/// What a channel's past says about its next fee.
+/// The learner's result for a channel.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Verdict {
-    /// Too little is recorded under known fees.
+    /// There is too little data.
     Young {
         /// Forwards out.
         forwards: usize,
         /// Time in which the channel could forward, seconds.
         usable_s: i64,
     },
-    /// The fee in force stays until then, unix seconds.
+    /// The current rate stays until the end of its hold period.
     Held {
-        /// When the next choice is due.
+        /// The time at which the next choice is due, in Unix seconds.
         until_s: i64,
     },
     /// A fee is chosen.
     Chosen {
-        /// The fee and why.
+        /// The rate and its reason.
         choice: Choice,
-        /// Forwards out that it rests on.
+        /// The number of outgoing forwards that the choice is based on.
         forwards: usize,
         /// Time in which the channel could forward, seconds.
         usable_s: i64,
@@ -98,10 +100,11 @@ pub enum Verdict {
 }
 
 impl Learner {
-    /// What follows from the past of channel number `channel`; nothing without a reign.
+    /// Evaluates a channel's history. Returns `None` if it has no recorded rate.
     #[must_use]
     pub fn judge(&self, past: &Past<'_>, channel: u64) -> Option<Verdict> {
-        let (first, last) = (past.reigns.first()?, past.reigns.last()?);
+        let first = past.periods.first()?;
+        let last = past.periods.last()?;
         let hold_s = self.hold_s.max(1);
         let holds = past.now_s.saturating_sub(last.span.from_s).div_euclid(hold_s).max(0);
         let began_s = last.span.from_s.saturating_add(holds.saturating_mul(hold_s));
@@ -109,12 +112,14 @@ impl Learner {
         let old_s = seen_s.saturating_sub(self.look_back_s);
         let seen = Span { from_s: first.span.from_s.max(old_s), to_s: seen_s };
         let past = self.until(past, seen);
+
         let usable_s = usable_s(past.samples, seen, self.least_msat(past.forwards));
         let forwards = past.forwards.len();
-        let few = forwards < self.least_forwards && usable_s < self.silent_s;
-        if few || usable_s < self.least_usable_s {
+        let has_few_forwards = forwards < self.least_forwards && usable_s < self.silent_s;
+        if has_few_forwards || usable_s < self.least_usable_s {
             return Some(Verdict::Young { forwards, usable_s });
         }
+
         if holds == 0 {
             return Some(Verdict::Held { until_s: began_s.saturating_add(hold_s) });
         }
@@ -122,8 +127,7 @@ impl Learner {
         Some(Verdict::Chosen { choice, forwards, usable_s })
     }
 
-    /// The next fee of channel number `channel`; nothing while the present one must stay, or
-    /// without a reign.
+    /// The channel's next rate; `None` unless the verdict is [`Verdict::Chosen`].
     #[must_use]
     pub fn decide(&self, past: &Past<'_>, channel: u64) -> Option<Choice> {
         match self.judge(past, channel) {
@@ -132,7 +136,7 @@ impl Learner {
         }
     }
 
-    /// A past as it was when a span ended: nothing later is left in it.
+    /// The history as it was at the end of `seen`.
     fn until<'a>(&self, past: &Past<'a>, seen: Span) -> Past<'a> {
         let samples = past.samples.partition_point(|sample| sample.at_s < seen.to_s);
         Past {
@@ -143,7 +147,7 @@ impl Learner {
         }
     }
 
-    /// A channel that cannot send an ordinary payment is as good as empty.
+    /// The balance below which a channel counts as empty, because it cannot send a typical payment.
     fn least_msat(&self, forwards: &[Forward]) -> u64 {
         let grain = if forwards.is_empty() { 0 } else { grain_msat(forwards) as u64 };
         self.reading.least_msat.max(grain)
@@ -157,18 +161,20 @@ impl Learner {
         };
         let mut state = ChannelState::new(channel, capacity_sat, local_sat(past.samples.last()));
         state.opened_s = Some(seen.from_s);
+
         let incoming = past.inbound.incoming.iter().filter(|(at_s, _)| seen.holds(*at_s));
         let records = Records {
             outgoing: past.forwards.to_vec(),
             incoming: incoming.map(|&(at_s, amount_msat)| Transfer { at_s, amount_msat }).collect(),
             samples: past.samples.to_vec(),
-            rates: past.reigns.to_vec(),
+            rates: past.periods.to_vec(),
             ..Records::default()
         };
         let history =
             RecordedHistory { channels: [(channel, records)].into(), failures_from_s: i64::MAX };
+
         let Ok(node) = DemandModel::new(WINDOW_DAYS).estimate(&[state], &history, past.now_s);
-        let first_ppm = past.reigns.first()?.fee_ppm;
+        let first_ppm = past.periods.first()?.fee_ppm;
         let anchor = Anchor::new(first_ppm, local_sat(past.samples.first()), capacity_sat);
         let peer = Peer {
             channels: vec![AnchoredChannel { demand: node.channel(channel)?, anchor }],
@@ -180,7 +186,7 @@ impl Learner {
     }
 
     fn next_ppm(&self, past: &Past<'_>, seen: Span, channel: u64) -> Option<u32> {
-        let present_ppm = past.reigns.last()?.fee_ppm;
+        let present_ppm = past.periods.last()?.fee_ppm;
         let Bounds { min_ppm, max_ppm, step, .. } = self.bounds;
         let stepped = |factor: f64| {
             let ppm = (f64::from(present_ppm.max(1)) * factor).round() as u32;
@@ -191,15 +197,15 @@ impl Learner {
     }
 
     fn choose(&self, past: &Past<'_>, seen: Span, channel: u64) -> Choice {
-        let present_ppm = past.reigns.last().map_or(0, |reign| reign.fee_ppm);
+        let present_ppm = past.periods.last().map_or(0, |period| period.fee_ppm);
         let fee_ppm = self.next_ppm(past, seen, channel).unwrap_or(present_ppm);
 
-        let pieces = pieces(past.reigns, self.hold_s.max(1), past.now_s);
+        let pieces = pieces(past.periods, self.hold_s.max(1), past.now_s);
         let recent = pieces.partition_point(|piece| piece.span.to_s <= seen.from_s);
         let recent = pieces.get(recent..).unwrap_or_default();
-        let reading = Reading { least_msat: self.least_msat(past.forwards), ..self.reading };
-        let read = trials(&reading, recent, past.forwards, past.samples, past.now_s);
-        let demand = Demand::after(&read, grain_msat(past.forwards));
+        let reading = TrialOptions { least_msat: self.least_msat(past.forwards), ..self.reading };
+        let observed = trials(&reading, recent, past.forwards, past.samples, past.now_s);
+        let demand = Demand::after(&observed, grain_msat(past.forwards));
         let from_s = past.now_s.saturating_sub(self.supply_s).max(seen.from_s);
         let span = Span { from_s, to_s: past.now_s };
         let supply = supply_msat_per_day(&past.inbound, past.samples, span, self.stock_days);
@@ -213,15 +219,16 @@ impl Learner {
     }
 }
 
-/// Reigns up to a time, cut into holds: what is old in a long reign fades before what is new.
-fn pieces(reigns: &[Reign], hold_s: i64, end_s: i64) -> Vec<Reign> {
+/// Splits the rate periods before `end_s` into hold periods, so that the older part of a long
+/// period loses its weight first.
+fn pieces(periods: &[Reign], hold_s: i64, end_s: i64) -> Vec<Reign> {
     let mut pieces = Vec::new();
-    for reign in reigns {
-        let to_s = reign.span.to_s.min(end_s);
-        let mut from_s = reign.span.from_s;
+    for period in periods {
+        let to_s = period.span.to_s.min(end_s);
+        let mut from_s = period.span.from_s;
         while from_s < to_s {
             let cut_s = from_s.saturating_add(hold_s).min(to_s);
-            pieces.push(Reign { span: Span { from_s, to_s: cut_s }, ..*reign });
+            pieces.push(Reign { span: Span { from_s, to_s: cut_s }, ..*period });
             from_s = cut_s;
         }
     }
@@ -240,43 +247,44 @@ mod tests {
         (0..days * 24).map(|hour| forward(hour * 3_600 + 7)).collect()
     }
 
-    fn judged(learner: &Learner, forwards: &[Forward], now_s: i64) -> Verdict {
+    fn verdict_at(learner: &Learner, forwards: &[Forward], now_s: i64) -> Verdict {
         let span = Span { from_s: 0, to_s: now_s };
-        let reigns = [Reign { span, fee_ppm: 200 }];
+        let periods = [Reign { span, fee_ppm: 200 }];
         let inbound = Inbound { capacity_msat: 1_000_000_000, incoming: &[] };
-        let past = Past { reigns: &reigns, forwards, inbound, samples: &[], now_s };
+        let past = Past { periods: &periods, forwards, inbound, samples: &[], now_s };
         learner.judge(&past, 7).unwrap()
     }
 
     #[test]
-    fn within_a_hold_nothing_that_happens_changes_the_choice() {
+    fn the_choice_is_constant_within_a_hold_period() {
         let learner = Learner::default();
-        let choice = judged(&learner, &every_hour(9), 9 * DAY_S);
+        let choice = verdict_at(&learner, &every_hour(9), 9 * DAY_S);
         assert!(matches!(choice, Verdict::Chosen { forwards: 216, .. }), "{choice:?}");
         for later_s in [1, 3_600, DAY_S - 1] {
-            assert_eq!(judged(&learner, &every_hour(10), 9 * DAY_S + later_s), choice);
+            assert_eq!(verdict_at(&learner, &every_hour(10), 9 * DAY_S + later_s), choice);
         }
-        assert_ne!(judged(&learner, &every_hour(10), 10 * DAY_S), choice);
+        assert_ne!(verdict_at(&learner, &every_hour(10), 10 * DAY_S), choice);
     }
 
     #[test]
     fn a_new_fee_is_held_and_a_young_channel_is_left_to_its_rules() {
         let learner = Learner { least_forwards: 30, least_usable_s: DAY_S, ..Learner::default() };
-        let young = judged(&learner, &every_hour(1), DAY_S);
+        let young = verdict_at(&learner, &every_hour(1), DAY_S);
         assert_eq!(young, Verdict::Young { forwards: 24, usable_s: DAY_S });
-        let early = judged(&Learner { least_usable_s: 0, ..learner }, &every_hour(2), DAY_S - 9);
+        let early =
+            verdict_at(&Learner { least_usable_s: 0, ..learner }, &every_hour(2), DAY_S - 9);
         assert_eq!(early, Verdict::Young { forwards: 24, usable_s: DAY_S - 9 });
-        let held = judged(&Learner::default(), &every_hour(1), DAY_S - 9);
+        let held = verdict_at(&Learner::default(), &every_hour(1), DAY_S - 9);
         assert_eq!(held, Verdict::Held { until_s: DAY_S });
-        assert!(matches!(judged(&learner, &every_hour(3), 3 * DAY_S), Verdict::Chosen { .. }));
+        assert!(matches!(verdict_at(&learner, &every_hour(3), 3 * DAY_S), Verdict::Chosen { .. }));
     }
 
     #[test]
     fn a_long_silence_ends_the_wait_but_alone_moves_no_fee() {
         let learner = Learner { least_forwards: 3, ..Learner::default() };
-        assert!(matches!(judged(&learner, &[], 6 * DAY_S), Verdict::Young { forwards: 0, .. }));
+        assert!(matches!(verdict_at(&learner, &[], 6 * DAY_S), Verdict::Young { forwards: 0, .. }));
         for days in 7..20 {
-            let Verdict::Chosen { choice, .. } = judged(&learner, &[], days * DAY_S) else {
+            let Verdict::Chosen { choice, .. } = verdict_at(&learner, &[], days * DAY_S) else {
                 panic!("silent for {days} days")
             };
             assert_eq!((choice.fee_ppm, choice.motive), (200, Motive::Hold));
@@ -284,9 +292,9 @@ mod tests {
     }
 
     #[test]
-    fn long_reigns_are_cut_into_holds_and_none_of_their_time_is_lost() {
-        let reign = |from_s, to_s, fee_ppm| Reign { span: Span { from_s, to_s }, fee_ppm };
-        let cut = pieces(&[reign(5, 25, 1), reign(25, 30, 2), reign(30, 99, 3)], 8, 40);
+    fn long_rate_periods_are_split_without_losing_time() {
+        let period = |from_s, to_s, fee_ppm| Reign { span: Span { from_s, to_s }, fee_ppm };
+        let cut = pieces(&[period(5, 25, 1), period(25, 30, 2), period(30, 99, 3)], 8, 40);
         let spans: Vec<(i64, i64, u32)> =
             cut.iter().map(|piece| (piece.span.from_s, piece.span.to_s, piece.fee_ppm)).collect();
         assert_eq!(
@@ -296,9 +304,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_look_back_does_not_count() {
+    fn records_before_the_look_back_are_ignored() {
         let learner = Learner { look_back_s: 2 * DAY_S, ..Learner::default() };
-        let seen = judged(&learner, &every_hour(9), 9 * DAY_S);
+        let seen = verdict_at(&learner, &every_hour(9), 9 * DAY_S);
         assert!(matches!(seen, Verdict::Chosen { forwards: 48, usable_s, .. }
             if usable_s == 2 * DAY_S));
     }

@@ -1,8 +1,8 @@
-//! A simulated channel: payers with a willingness to pay, liquidity that runs out and comes back.
+//! Simulates one channel's customers, each with a maximum fee rate, and the inflow that refills it.
 //!
-//! Every payer's draw is made before any fee is set, so that all methods meet the same payers. The
-//! market must never be built from the curves of [`crate::learn::demand`]: what learns is tested on
-//! demand of another family than the one it believes in.
+//! All payments are drawn before any fee is set, so every pricing method meets the same customers.
+//! The demand deliberately does not follow the curves of [`crate::learn::demand`], so that the
+//! learner is tested outside its own model.
 
 use crate::learn::DAY_S;
 use crate::learn::span::{Forward, Sample};
@@ -10,17 +10,17 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-/// What kind of demand.
+/// The kind of demand in a market.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// Payers have alternatives of much the same price.
+    /// Payers have alternatives at a similar price.
     Elastic,
     /// Payers differ widely in what they would pay.
     Inelastic,
-    /// What payers would pay wanders, and jumps once.
+    /// The payers' maximum rates follow a random walk, with one jump.
     Drifting,
-    /// More is wanted than comes back: liquidity is scarce.
+    /// The outgoing demand exceeds the inflow.
     Scarce,
 }
 
@@ -28,7 +28,7 @@ impl Kind {
     /// All kinds.
     pub const ALL: [Self; 4] = [Self::Elastic, Self::Inelastic, Self::Drifting, Self::Scarce];
 
-    /// Its name.
+    /// The kind's name in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -40,16 +40,16 @@ impl Kind {
     }
 }
 
-/// Somebody who wants something forwarded.
+/// An attempted forward.
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    /// Out through the channel, if it costs at most this.
-    Out { amount_msat: u64, worth_ppm: f64 },
-    /// In through the channel: liquidity comes back.
+    /// An outgoing forward, which is made only if the rate is at most `max_fee_ppm`.
+    Out { amount_msat: u64, max_fee_ppm: f64 },
+    /// An incoming forward, which refills the channel.
     In { amount_msat: u64 },
 }
 
-/// A channel and everybody who will want to use it.
+/// A channel and all its future payment attempts.
 #[derive(Debug, Clone)]
 pub struct Market {
     capacity_msat: u64,
@@ -57,31 +57,31 @@ pub struct Market {
     events: Vec<(i64, Event)>,
 }
 
-/// What a method sees when it is asked for a fee.
+/// The data from which a pricing method chooses a rate.
 #[derive(Debug, Clone, Copy)]
 pub struct View<'a> {
-    /// Now, seconds since the start.
+    /// The seconds since the start.
     pub now_s: i64,
-    /// The fee in force, ppm.
+    /// The current rate.
     pub fee_ppm: u32,
-    /// The whole channel.
+    /// The channel's capacity.
     pub capacity_msat: u64,
     /// The share of the capacity that can be sent, 0 to 1.
     pub ratio: f64,
     /// Forwards out so far.
     pub forwards: &'a [Forward],
-    /// What came in so far: when and how much, msat.
+    /// The times and amounts in msat of the incoming forwards so far.
     pub incoming: &'a [(i64, u64)],
-    /// What could be sent, whenever it changed.
+    /// The balance after each change.
     pub samples: &'a [Sample],
 }
 
-/// What a method earned.
+/// The result of a pricing method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Earned {
     /// Fees, msat.
     pub revenue_msat: u64,
-    /// How often the fee changed.
+    /// The number of rate changes.
     pub changes: u32,
 }
 
@@ -99,13 +99,14 @@ impl Market {
         };
         let mut median_ppm: f64 = low * f64::powf(high / low, rng.random());
         let per_day = rng.random_range(4.0..=40.0);
-        // Amounts scatter around a thousandth to a fiftieth of the channel.
+        // The typical amount is between 0.1 % and 2 % of the capacity.
         let amount_msat = capacity_msat as f64 * rng.random_range(0.001..=0.02);
-        let back = match kind {
+        let inflow_ratio = match kind {
             Kind::Scarce => rng.random_range(0.1..=0.4),
             _ => rng.random_range(0.8..=1.2),
         };
         let jump_day = rng.random_range(days / 3..=(2 * days / 3).max(days / 3));
+
         let mut events = Vec::new();
         for day in 0..days {
             if kind == Kind::Drifting {
@@ -113,33 +114,37 @@ impl Market {
                 median_ppm = (median_ppm * (0.03 * normal(&mut rng) + jump).exp()).clamp(20.0, 4e3);
             }
             for _ in 0..poisson(&mut rng, per_day) {
-                let worth_ppm = median_ppm * (spread * normal(&mut rng)).exp();
+                let max_fee_ppm = median_ppm * (spread * normal(&mut rng)).exp();
                 let amount_msat = amount(&mut rng, amount_msat);
-                let out = Event::Out { amount_msat, worth_ppm };
+                let out = Event::Out { amount_msat, max_fee_ppm };
                 events.push((day * DAY_S + rng.random_range(0..DAY_S), out));
             }
-            for _ in 0..poisson(&mut rng, per_day * back * 0.6) {
-                let back = Event::In { amount_msat: amount(&mut rng, amount_msat) };
-                events.push((day * DAY_S + rng.random_range(0..DAY_S), back));
+            for _ in 0..poisson(&mut rng, per_day * inflow_ratio * 0.6) {
+                let incoming = Event::In { amount_msat: amount(&mut rng, amount_msat) };
+                events.push((day * DAY_S + rng.random_range(0..DAY_S), incoming));
             }
         }
+
         events.sort_by_key(|(at_s, _)| *at_s);
         Self { capacity_msat, days, events }
     }
 
-    /// Lets a method set the fee every day.
+    /// Runs the market, and lets `method` set the rate at the end of each day.
     pub fn play(&self, first_ppm: u32, mut method: impl FnMut(&View<'_>) -> u32) -> Earned {
         let mut local_msat = self.capacity_msat / 2;
-        let (mut forwards, mut incoming) = (Vec::new(), Vec::new());
+        let mut forwards = Vec::new();
+        let mut incoming = Vec::new();
         let mut samples = vec![Sample { at_s: 0, outbound_msat: local_msat, active: true }];
-        let (mut fee_ppm, mut earned) = (first_ppm, Earned { revenue_msat: 0, changes: 0 });
+        let mut fee_ppm = first_ppm;
+        let mut earned = Earned { revenue_msat: 0, changes: 0 };
         let mut events = self.events.iter().peekable();
+
         for day in 1..=self.days {
             let end_s = day * DAY_S;
             while let Some((at_s, event)) = events.next_if(|(at_s, _)| *at_s < end_s) {
                 match *event {
-                    Event::Out { amount_msat, worth_ppm } => {
-                        if worth_ppm < f64::from(fee_ppm) || amount_msat > local_msat {
+                    Event::Out { amount_msat, max_fee_ppm } => {
+                        if max_fee_ppm < f64::from(fee_ppm) || amount_msat > local_msat {
                             continue;
                         }
                         local_msat -= amount_msat;
@@ -155,6 +160,7 @@ impl Market {
                 }
                 samples.push(Sample { at_s: *at_s, outbound_msat: local_msat, active: true });
             }
+
             let view = View {
                 now_s: end_s,
                 fee_ppm,
@@ -173,7 +179,7 @@ impl Market {
 }
 
 fn amount(rng: &mut ChaCha8Rng, mean_msat: f64) -> u64 {
-    // A float to whole msat: at least one sat, far below 2^60.
+    // The amount is at least one sat and far below 2^60, so the cast is safe.
     (mean_msat * (0.8 * normal(rng)).exp()).max(1_000.0) as u64
 }
 
@@ -183,9 +189,10 @@ pub(crate) fn normal(rng: &mut ChaCha8Rng) -> f64 {
     radius * (std::f64::consts::TAU * rng.random::<f64>()).cos()
 }
 
-/// A Poisson draw by waiting times; the means here are small.
+/// A Poisson draw that sums exponential waiting times, which is fast enough for small means.
 fn poisson(rng: &mut ChaCha8Rng, mean: f64) -> u32 {
-    let (mut count, mut waited) = (0, 0.0);
+    let mut count = 0;
+    let mut waited = 0.0;
     loop {
         waited -= f64::ln(1.0 - rng.random::<f64>());
         if waited > mean {
@@ -200,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_market_is_its_seed_and_money_in_it_is_bounded() {
+    fn a_market_is_deterministic_and_its_balance_stays_within_the_capacity() {
         let market = Market::draw(Kind::Elastic, 60, 4);
         let play = |fee: u32| market.play(fee, |_| fee);
         assert_eq!(play(100), Market::draw(Kind::Elastic, 60, 4).play(100, |_| 100));
@@ -214,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn draws_have_the_means_they_should() {
+    fn draws_have_the_expected_moments() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let poissons: u32 = (0..20_000).map(|_| poisson(&mut rng, 7.0)).sum();
         assert!((f64::from(poissons) / 20_000.0 - 7.0).abs() < 0.1);

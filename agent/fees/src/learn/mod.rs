@@ -1,14 +1,17 @@
-//! Statistics on a node's fee history: what a change of fees did to a channel's revenue, and which
-//! fee to try next.
+//! Statistics on a node's fee history: the demand on each channel, the effect of a fee change on
+//! revenue, and the rate to try next.
 //!
-//! Pure: no clock, no database, no network; the same history gives the same answer on every
-//! machine. It must never decide to send anything: it answers with figures and reasons, and the
-//! caller, who knows budgets and hold times, acts.
+//! Everything here is a pure function of the history. The results are figures and reasons; the
+//! caller applies the update budgets and hold times, and sends the changes.
+//!
+//! Two terms are used throughout. A *burst* is a group of payments that follow each other closely,
+//! and counts as one observation. A channel is *in stock* while it is active and has the balance
+//! for a typical payment.
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `traffic` | the demand model, for fees, valuations and forecasts |
-//! | `pricing` | the fee learner |
+//! | [`traffic`] | the demand model, for fees, valuations and forecasts |
+//! | [`pricing`] | the fee learner |
 //! | [`span`], [`guard`] | the time in which a channel could forward; automatic rollback |
 //! | [`demand`], [`supply`] | demand curves; the amount that a channel can send in the long run |
 //! | [`replay`], [`market`], [`contest`] | comparisons of fees, on recorded or simulated demand |
@@ -29,7 +32,7 @@ pub mod span;
 pub mod supply;
 pub mod traffic;
 
-/// Seconds of a day.
+/// The seconds in a day.
 pub const DAY_S: i64 = 86_400;
-/// Seconds of a week.
+/// The seconds in a week.
 pub const WEEK_S: i64 = 7 * DAY_S;

@@ -1,9 +1,8 @@
-//! What other fees would have earned on a recorded past, with an interval.
+//! Estimates what other fee rates would have earned over a recorded history, with an interval.
 //!
-//! Nobody knows what payers would have done at a fee they never saw: the demand posterior says
-//! what is plausible, draws from it give the interval, and the share of the estimate that rests on
-//! fees further than a factor of two from any tried one is said. It must never be read as what a
-//! fee will earn: it compares fees on the same past before anything is applied.
+//! The demand at untried rates is unknown, so it is sampled from the posterior. Each estimate also
+//! reports how much of it comes from rates that are more than a factor of two from any tried one.
+//! The results compare pricing methods on the same past; they are not a forecast.
 
 use crate::learn::choose::Bounds;
 use crate::learn::demand::{Curve, Demand, grain_msat, trials};
@@ -14,20 +13,20 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-/// Classes that balances are put into.
+/// The number of equal classes into which the balance is divided.
 pub const BALANCES: usize = 10;
-/// A fee within this factor of a tried one is known ground.
-const KNOWN: f64 = 2.0;
+/// An estimate at a rate within this factor of a tried one is not counted as an extrapolation.
+const NEAR_FACTOR: f64 = 2.0;
 
-/// A way to set fees.
+/// A pricing method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Method {
-    /// The fees that were in force.
+    /// The rates that the channel actually had.
     Recorded,
-    /// The fees in force now.
+    /// The current rate.
     Present,
-    /// What a rule file sets, by the channel's balance.
+    /// The rates of a rule file, by balance.
     Rules,
     /// One fee, ppm.
     Fixed(u32),
@@ -38,40 +37,40 @@ pub enum Method {
         /// At an empty channel, ppm.
         empty_ppm: u32,
     },
-    /// What the learner would set in the end, by the channel's balance.
+    /// The rates of the learned curve, by balance.
     Learned,
 }
 
-/// What a method would have earned over all channels.
+/// A method's estimated revenue on all channels.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Estimate {
     /// The method.
     pub method: Method,
     /// Mean revenue, msat a day.
     pub mean_msat_per_day: f64,
-    /// The 2.5 % and 97.5 % points, msat a day.
+    /// The 2.5 % and 97.5 % quantiles of the revenue.
     pub interval_msat_per_day: (f64, f64),
-    /// Revenue more than the fees in force now would have earned on the same draws, msat a day: the
-    /// mean, and the 2.5 % and 97.5 % points.
+    /// The gain over the current rates on the same draws: the mean, and the 2.5 % and 97.5 %
+    /// quantiles.
     pub gain_msat_per_day: (f64, f64, f64),
     /// The share of the mean at fees far from any tried one, 0 to 1.
     pub unknown_ground: f64,
 }
 
-/// A channel's past, and what may be done with it.
+/// One channel's inputs to a replay.
 #[derive(Debug, Clone, Copy)]
 pub struct Case<'a> {
-    /// The past.
+    /// The channel's history.
     pub past: Past<'a>,
     /// The limits of a learned fee, ppm.
     pub limits_ppm: (u32, u32),
-    /// What the rules set at each class of balance, from empty to full, ppm; without it they leave
-    /// the fee in force.
+    /// The rules' rate for each class of balance, from empty to full; `None` keeps the current
+    /// rate.
     pub rules_ppm: Option<[u32; BALANCES]>,
 }
 
 impl<'a> Case<'a> {
-    /// A past with the learner's own limits and without rules.
+    /// A case with the learner's own limits and without rules.
     #[must_use]
     pub const fn of(learner: &Learner, past: Past<'a>) -> Self {
         let limits_ppm = (learner.bounds.min_ppm, learner.bounds.max_ppm);
@@ -79,8 +78,8 @@ impl<'a> Case<'a> {
     }
 }
 
-/// Compares methods on the pasts of all channels, by `draws` draws from the posteriors. Every
-/// method meets the same draws.
+/// Compares methods on all channels, with `draws` samples from their posteriors. All methods are
+/// evaluated on the same samples.
 #[must_use]
 pub fn replay(
     learner: &Learner,
@@ -89,44 +88,49 @@ pub fn replay(
     draws: usize,
     seed: u64,
 ) -> Vec<Estimate> {
-    let channels: Vec<Channel> =
-        cases.iter().filter_map(|case| Channel::of(learner, case)).collect();
+    let channels: Vec<ChannelModel> =
+        cases.iter().filter_map(|case| ChannelModel::of(learner, case)).collect();
     let (present, _) = totals(Method::Present, &channels, draws.max(1), seed);
     let of = |method: &Method| estimate(*method, &channels, &present, seed);
     methods.iter().map(of).collect()
 }
 
-/// What is known of one channel.
-struct Channel {
+/// The fitted model of one channel.
+struct ChannelModel {
     demand: Demand,
-    /// Msat that stand for one forward, and forwards and days the scale rests on.
+    /// The amount that counts as one forward.
     grain_msat: f64,
+    /// The effective number of outgoing forwards behind the demand's scale.
     forwards: f64,
     supply_msat_per_day: f64,
-    /// Forwards in that the supply rests on.
-    returns: f64,
+    /// The number of incoming forwards behind the supply.
+    incoming_forwards: f64,
     /// Share of the usable time at each class of balance, from empty to full.
     balances: [f64; BALANCES],
-    /// Fees that were tried, with their share of the time.
+    /// The rates that were tried, each with its share of the time.
     tried: Vec<(f64, f64)>,
     learned_ppm: Option<[u32; BALANCES]>,
     present_ppm: f64,
     rules_ppm: Option<[u32; BALANCES]>,
 }
 
-impl Channel {
+impl ChannelModel {
     fn of(learner: &Learner, case: &Case<'_>) -> Option<Self> {
         let past = &case.past;
-        let (first, last) = (past.reigns.first()?, past.reigns.last()?);
+        let first = past.periods.first()?;
+        let last = past.periods.last()?;
         let grain = grain_msat(past.forwards);
-        let read = trials(&learner.reading, past.reigns, past.forwards, past.samples, past.now_s);
-        let demand = Demand::after(&read, grain);
+        let observed =
+            trials(&learner.reading, past.periods, past.forwards, past.samples, past.now_s);
+        let demand = Demand::after(&observed, grain);
+
         let span = Span { from_s: first.span.from_s, to_s: past.now_s };
         let supply = supply_msat_per_day(&past.inbound, past.samples, span, learner.stock_days);
         let length = (span.length_s().max(1)) as f64;
         let share = |fee: &crate::learn::demand::Reign| {
             (f64::from(fee.fee_ppm), fee.span.length_s() as f64 / length)
         };
+
         let (low, high) = case.limits_ppm;
         let learner = Learner { bounds: Bounds { min_ppm: low, ..learner.bounds }, ..*learner };
         let learned_ppm = learner.curve(past, span, 0).map(|curve| {
@@ -135,15 +139,21 @@ impl Channel {
                 (curve.ppm_at(local_sat).round() as u32).min(high).max(low)
             })
         });
+
         Some(Self {
             grain_msat: grain,
-            forwards: read.iter().map(|trial| trial.sent_msat / grain.max(1.0)).sum::<f64>() + 0.5,
+            forwards: observed.iter().map(|trial| trial.sent_msat / grain.max(1.0)).sum::<f64>()
+                + 0.5,
             supply_msat_per_day: supply,
-            returns: past.inbound.incoming.iter().filter(|(at_s, _)| span.holds(*at_s)).count()
-                as f64
+            incoming_forwards: past
+                .inbound
+                .incoming
+                .iter()
+                .filter(|(at_s, _)| span.holds(*at_s))
+                .count() as f64
                 + 0.5,
             balances: balances(past, span),
-            tried: past.reigns.iter().map(share).collect(),
+            tried: past.periods.iter().map(share).collect(),
             learned_ppm,
             present_ppm: f64::from(last.fee_ppm),
             rules_ppm: case.rules_ppm,
@@ -151,7 +161,7 @@ impl Channel {
         })
     }
 
-    /// Fees of a method with their share of the time.
+    /// A method's rates, each with its share of the time.
     fn fees(&self, method: Method) -> Vec<(f64, f64)> {
         let by_balance = |rates: Option<[u32; BALANCES]>| match rates {
             None => vec![(self.present_ppm, 1.0)],
@@ -164,7 +174,8 @@ impl Channel {
             Method::Present => by_balance(None),
             Method::Rules => by_balance(self.rules_ppm),
             Method::Proportional { full_ppm, empty_ppm } => {
-                let (full, empty) = (f64::from(full_ppm), f64::from(empty_ppm));
+                let full = f64::from(full_ppm);
+                let empty = f64::from(empty_ppm);
                 let at = |class: usize| {
                     let ratio = (class as f64 + 0.5) / BALANCES as f64;
                     full + (1.0 - ratio) * (empty - full)
@@ -174,16 +185,17 @@ impl Channel {
         }
     }
 
-    fn is_known(&self, fee_ppm: f64) -> bool {
+    fn is_near_tried(&self, fee_ppm: f64) -> bool {
         let near = |tried: f64| {
-            let (low, high) = (tried.max(1.0) / KNOWN, tried.max(1.0) * KNOWN);
+            let low = tried.max(1.0) / NEAR_FACTOR;
+            let high = tried.max(1.0) * NEAR_FACTOR;
             (low..=high).contains(&fee_ppm.max(1.0))
         };
         self.tried.iter().any(|(tried, _)| near(*tried))
     }
 
-    /// A plausible curve and supply: the curve's shape by belief, both scales by how few forwards
-    /// they rest on.
+    /// Samples a demand curve and a supply. The curve's shape is drawn from the posterior. Both
+    /// scales get gamma noise, which is larger if they rest on few forwards.
     fn draw(&self, rng: &mut ChaCha8Rng) -> Option<(Curve, f64)> {
         let mut left: f64 = rng.random();
         let mut curves = self.demand.curves().iter();
@@ -193,25 +205,30 @@ impl Channel {
         });
         let scale = gamma(rng, self.forwards) / self.forwards;
         let curve = hit.or(self.demand.curves().last())?;
-        let supply = self.supply_msat_per_day * gamma(rng, self.returns) / self.returns;
+        let supply =
+            self.supply_msat_per_day * gamma(rng, self.incoming_forwards) / self.incoming_forwards;
         Some((Curve { free_msat_per_day: curve.free_msat_per_day * scale, ..*curve }, supply))
     }
 
-    /// Revenue of some fees under a curve, msat a day: all, and that far from tried fees.
+    /// The revenue of some rates under a sample, in msat a day: the total, and the part at rates
+    /// far from any tried one.
     fn revenue(&self, fees: &[(f64, f64)], (curve, supply): &(Curve, f64)) -> (f64, f64) {
         let wanted: f64 =
             fees.iter().map(|(fee, share)| share * curve.demand_msat_per_day(*fee)).sum();
-        let sent = (supply / wanted.max(self.grain_msat * 1e-9)).min(1.0);
-        let mut both = (0.0, 0.0);
+        let served_share = (supply / wanted.max(self.grain_msat * 1e-9)).min(1.0);
+
+        let mut total = 0.0;
+        let mut extrapolated = 0.0;
         for (fee, share) in fees {
-            let earned = share * fee / 1e6 * curve.demand_msat_per_day(*fee) * sent;
-            both.0 += earned;
-            both.1 += if self.is_known(*fee) { 0.0 } else { earned };
+            let earned = share * fee / 1e6 * curve.demand_msat_per_day(*fee) * served_share;
+            total += earned;
+            extrapolated += if self.is_near_tried(*fee) { 0.0 } else { earned };
         }
-        both
+        (total, extrapolated)
     }
 }
 
+/// The share of the time that the channel spent in each class of balance.
 fn balances(past: &Past<'_>, span: Span) -> [f64; BALANCES] {
     let capacity = past.inbound.capacity_msat.max(1) as f64;
     let mut seconds = [0.0; BALANCES];
@@ -227,44 +244,46 @@ fn balances(past: &Past<'_>, span: Span) -> [f64; BALANCES] {
     if total > 0.0 { seconds.map(|part| part / total) } else { [1.0 / BALANCES as f64; BALANCES] }
 }
 
-/// What a method earns under each draw, msat a day, and how much of it all on unknown ground.
-fn totals(method: Method, channels: &[Channel], draws: usize, seed: u64) -> (Vec<f64>, f64) {
+/// A method's revenue under each draw in msat a day, and the sum of the extrapolated parts.
+fn totals(method: Method, channels: &[ChannelModel], draws: usize, seed: u64) -> (Vec<f64>, f64) {
     let fees: Vec<Vec<(f64, f64)>> = channels.iter().map(|channel| channel.fees(method)).collect();
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let (mut totals, mut unknown) = (Vec::with_capacity(draws), 0.0);
+    let mut totals = Vec::with_capacity(draws);
+    let mut extrapolated_sum = 0.0;
     for _ in 0..draws {
         let mut total = 0.0;
         for (channel, fees) in channels.iter().zip(&fees) {
             let Some(drawn) = channel.draw(&mut rng) else { continue };
-            let (all, far) = channel.revenue(fees, &drawn);
+            let (all, extrapolated) = channel.revenue(fees, &drawn);
             total += all;
-            unknown += far;
+            extrapolated_sum += extrapolated;
         }
         totals.push(total);
     }
-    (totals, unknown)
+    (totals, extrapolated_sum)
 }
 
-fn estimate(method: Method, channels: &[Channel], present: &[f64], seed: u64) -> Estimate {
-    let (mut totals, unknown) = totals(method, channels, present.len(), seed);
+fn estimate(method: Method, channels: &[ChannelModel], present: &[f64], seed: u64) -> Estimate {
+    let (mut totals, extrapolated_sum) = totals(method, channels, present.len(), seed);
     let pairs = totals.iter().zip(present);
     let mut gains: Vec<f64> = pairs.map(|(own, present)| own - present).collect();
     totals.sort_by(f64::total_cmp);
     gains.sort_by(f64::total_cmp);
+
     let mean = |of: &[f64]| of.iter().sum::<f64>() / of.len().max(1) as f64;
     let sum: f64 = totals.iter().sum();
-    let gain = (mean(&gains), point(&gains, 0.025), point(&gains, 0.975));
+    let gain = (mean(&gains), quantile(&gains, 0.025), quantile(&gains, 0.975));
     Estimate {
         method,
         mean_msat_per_day: mean(&totals),
-        interval_msat_per_day: (point(&totals, 0.025), point(&totals, 0.975)),
+        interval_msat_per_day: (quantile(&totals, 0.025), quantile(&totals, 0.975)),
         gain_msat_per_day: gain,
-        unknown_ground: if sum > 0.0 { unknown / sum } else { 0.0 },
+        unknown_ground: if sum > 0.0 { extrapolated_sum / sum } else { 0.0 },
     }
 }
 
-/// The point below which a share of sorted values lies.
-fn point(sorted: &[f64], share: f64) -> f64 {
+/// A quantile of sorted values.
+fn quantile(sorted: &[f64], share: f64) -> f64 {
     let at = (share * (sorted.len().saturating_sub(1)) as f64).round() as usize;
     sorted.get(at).copied().unwrap_or_default()
 }
@@ -298,7 +317,7 @@ mod tests {
     /// Fees of 100, 200 and 400 ppm, ten days each, in turn.
     const TURNS: [u32; 3] = [100, 200, 400];
 
-    fn reigns_of(days: i64) -> Vec<Reign> {
+    fn periods_of(days: i64) -> Vec<Reign> {
         let turn = |index: i64| {
             let span = Span { from_s: index * 10 * DAY_S, to_s: (index + 1) * 10 * DAY_S };
             Reign { span, fee_ppm: TURNS[(index % 3) as usize] }
@@ -306,13 +325,13 @@ mod tests {
         (0..days / 10).map(turn).collect()
     }
 
-    /// The estimates after a market was played by turns.
-    fn judged(market: &Market, methods: &[Method]) -> Vec<Estimate> {
-        let reigns = reigns_of(90);
+    /// The estimates after 90 days in which the rates of `TURNS` alternated.
+    fn estimates_for(market: &Market, methods: &[Method]) -> Vec<Estimate> {
+        let periods = periods_of(90);
         let mut found = Vec::new();
         market.play(TURNS[0], |view: &View<'_>| {
             let past = Past {
-                reigns: &reigns,
+                periods: &periods,
                 forwards: view.forwards,
                 inbound: Inbound { capacity_msat: view.capacity_msat, incoming: view.incoming },
                 samples: view.samples,
@@ -328,11 +347,11 @@ mod tests {
     }
 
     #[test]
-    fn what_a_tried_fee_earned_is_inside_its_interval_more_often_than_not() {
+    fn the_interval_usually_contains_the_true_revenue_of_a_tried_rate() {
         let mut inside = 0;
         for seed in 0..30 {
             let market = Market::draw(Kind::Elastic, 90, 900 + seed);
-            let estimates = judged(&market, &[Method::Fixed(200)]);
+            let estimates = estimates_for(&market, &[Method::Fixed(200)]);
             let truth = market.play(200, |_| 200).revenue_msat as f64 / 90.0;
             let (low, high) = estimates[0].interval_msat_per_day;
             inside += u32::from((low..=high).contains(&truth));
@@ -342,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn the_learned_fee_is_estimated_no_worse_than_the_tried_ones_and_unknown_ground_is_said() {
+    fn the_learned_rate_is_no_worse_than_the_tried_ones_and_extrapolation_is_reported() {
         let market = Market::draw(Kind::Elastic, 90, 4);
         let methods = [
             Method::Learned,
@@ -351,18 +370,18 @@ mod tests {
             Method::Fixed(5_000),
             Method::Recorded,
         ];
-        let estimates = judged(&market, &methods);
+        let estimates = estimates_for(&market, &methods);
         let mean = |index: usize| estimates[index].mean_msat_per_day;
         assert!(mean(0) >= 0.95 * mean(1).max(mean(2)), "{estimates:?}");
         assert!(estimates[1].unknown_ground == 0.0 && estimates[3].unknown_ground > 0.999);
         assert!(mean(4) > 0.0);
-        // The last turn is 400 ppm: it is its own measure.
-        let own = judged(&market, &[Method::Present, Method::Rules]);
+        // The last rate is 400 ppm, which has no gain over itself.
+        let own = estimates_for(&market, &[Method::Present, Method::Rules]);
         assert_eq!(own[0].gain_msat_per_day, (0.0, 0.0, 0.0));
         assert_eq!(own[1].gain_msat_per_day, (0.0, 0.0, 0.0), "no rules: the fee in force");
         let (gain, low, high) = estimates[0].gain_msat_per_day;
         assert!(low <= gain && gain <= high && gain > 0.0, "{estimates:?}");
-        assert_eq!(judged(&market, &methods), estimates, "the same draws");
+        assert_eq!(estimates_for(&market, &methods), estimates, "the same draws");
     }
 
     #[test]

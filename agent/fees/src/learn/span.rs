@@ -1,10 +1,8 @@
-//! Spans of time, what happened in them, and how much of them a channel could forward.
-//!
-//! It must never count time in which a channel was empty as time in which nobody wanted it.
+//! Time spans, a channel's forwards and balance samples, and the time in which it could forward.
 
 use serde::{Deserialize, Serialize};
 
-/// A span of time, unix seconds; the end is not part of it.
+/// A half-open interval of Unix seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
     /// First second.
@@ -14,19 +12,19 @@ pub struct Span {
 }
 
 impl Span {
-    /// How long it is, seconds; nothing if it ends before it begins.
+    /// The length; zero if the span ends before it begins.
     #[must_use]
     pub fn length_s(self) -> i64 {
         self.to_s.saturating_sub(self.from_s).max(0)
     }
 
-    /// The same span earlier.
+    /// The span shifted into the past.
     #[must_use]
     pub fn earlier(self, by_s: i64) -> Self {
         Self { from_s: self.from_s.saturating_sub(by_s), to_s: self.to_s.saturating_sub(by_s) }
     }
 
-    /// Whether a moment is in it.
+    /// Whether the span contains a time.
     #[must_use]
     pub fn holds(self, at_s: i64) -> bool {
         (self.from_s..self.to_s).contains(&at_s)
@@ -37,7 +35,7 @@ impl Span {
         both.length_s()
     }
 
-    /// The seconds that it shares with `others`, which ascend and do not overlap.
+    /// The seconds that overlap with `others`, which must be sorted and disjoint.
     pub(crate) fn covered_s(self, others: &[Self]) -> i64 {
         let first = others.partition_point(|other| other.to_s <= self.from_s);
         let touching = others.iter().skip(first).take_while(|other| other.from_s < self.to_s);
@@ -48,28 +46,27 @@ impl Span {
 /// A settled forward out through a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forward {
-    /// When, unix seconds.
+    /// The time, in Unix seconds.
     pub at_s: i64,
-    /// What left.
+    /// The outgoing amount.
     pub amount_msat: u64,
-    /// What it earned.
+    /// The fee earned.
     pub fee_msat: u64,
 }
 
-/// What a channel could send at one moment; it holds until the next sample.
+/// An observation of a channel's balance, which is valid until the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sample {
-    /// When, unix seconds.
+    /// The time, in Unix seconds.
     pub at_s: i64,
     /// Outbound liquidity.
     pub outbound_msat: u64,
-    /// Whether the peer was connected and the channel switched on.
+    /// Whether the peer was connected and the channel enabled.
     pub active: bool,
 }
 
-/// Seconds of `span` in which the channel was active and could send `least_msat`. Samples ascend by
-/// time. Before the first sample nothing is known, and the time counts as usable: a channel without
-/// samples is judged by its whole time.
+/// The seconds of `span` in which the channel was active and could send `least_msat`. The samples
+/// must be sorted by time. Time before the first sample counts as usable.
 #[must_use]
 pub fn usable_s(samples: &[Sample], span: Span, least_msat: u64) -> i64 {
     let samples = touching(samples, span);
@@ -82,7 +79,7 @@ pub fn usable_s(samples: &[Sample], span: Span, least_msat: u64) -> i64 {
     span.length_s() - unusable.sum::<i64>()
 }
 
-/// The samples that hold at some moment of a span: those in it, and the one before.
+/// The samples that are valid at some time in a span: those within it, and the one before.
 fn touching(samples: &[Sample], span: Span) -> &[Sample] {
     let first = samples.partition_point(|sample| sample.at_s <= span.from_s).saturating_sub(1);
     let end = samples.partition_point(|sample| sample.at_s < span.to_s);
@@ -122,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_has_its_first_second_and_not_its_last() {
+    fn a_span_includes_its_start_and_excludes_its_end() {
         let forward = |at_s| Forward { at_s, amount_msat: 1, fee_msat: 1 };
         let forwards = [forward(1), forward(2), forward(3)];
         assert_eq!(within(&forwards, Span { from_s: 1, to_s: 3 }), &forwards[..2]);

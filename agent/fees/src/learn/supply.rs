@@ -1,27 +1,25 @@
-//! What a channel can send in the long run: what comes back into it, and what it holds.
+//! Estimates how much a channel can send in the long run, from its inflow and its balance.
 //!
-//! It must never take a full channel for one into which nothing flows: while there is no room,
-//! what would have come is unknown.
+//! Time in which the channel was full is not counted, because it could not receive then.
 
 use crate::learn::DAY_S;
 use crate::learn::span::{Sample, Span};
 
 /// A channel with less room than this share of its capacity is full.
-const ROOM: f64 = 0.05;
+const MIN_ROOM_SHARE: f64 = 0.05;
 
-/// What flowed back into a channel.
+/// A channel's inflow.
 #[derive(Debug, Clone, Copy)]
 pub struct Inbound<'a> {
-    /// The whole channel.
+    /// The channel's capacity.
     pub capacity_msat: u64,
-    /// When and how much, ascending by time.
+    /// The times and amounts in msat of the incoming forwards, ascending by time.
     pub incoming: &'a [(i64, u64)],
 }
 
-/// What can be sent per day in the long run: the rate of what came in while there was room for it
-/// in
-/// `span`, and the newest sample's stock spread over `stock_days`. Infinite where the channel was
-/// full all the time.
+/// The amount that can be sent per day in the long run. This is the inflow per day with room for it
+/// in `span`, plus the latest balance spread over `stock_days`. It is infinite if the channel was
+/// always full.
 #[must_use]
 pub fn supply_msat_per_day(
     inbound: &Inbound<'_>,
@@ -30,21 +28,23 @@ pub fn supply_msat_per_day(
     stock_days: f64,
 ) -> f64 {
     let capacity = inbound.capacity_msat as f64;
-    let full = |sample: &Sample| (sample.outbound_msat as f64) > (1.0 - ROOM) * capacity;
-    let room_s = span.length_s() - held_s(samples, span, full);
+    let is_full =
+        |sample: &Sample| (sample.outbound_msat as f64) > (1.0 - MIN_ROOM_SHARE) * capacity;
+    let room_s = span.length_s() - seconds_where(samples, span, is_full);
     if room_s <= 0 {
         return f64::INFINITY;
     }
-    let came = inbound.incoming.iter().filter(|(at_s, _)| span.holds(*at_s));
-    let came: f64 = came.map(|(_, amount_msat)| *amount_msat as f64).sum();
+
+    let inflow = inbound.incoming.iter().filter(|(at_s, _)| span.holds(*at_s));
+    let inflow: f64 = inflow.map(|(_, amount_msat)| *amount_msat as f64).sum();
     let stock = samples.last().map_or(0.0, |sample| sample.outbound_msat as f64);
-    came * DAY_S as f64 / room_s as f64 + stock / stock_days
+    inflow * DAY_S as f64 / room_s as f64 + stock / stock_days
 }
 
-/// Seconds of `span` in which samples say something.
-fn held_s(samples: &[Sample], span: Span, says: impl Fn(&Sample) -> bool) -> i64 {
+/// The seconds of `span` in which the valid sample meets a condition.
+fn seconds_where(samples: &[Sample], span: Span, condition: impl Fn(&Sample) -> bool) -> i64 {
     let ends = samples.iter().skip(1).map(|next| next.at_s).chain([i64::MAX]);
-    let spans = samples.iter().zip(ends).filter(|(sample, _)| says(sample));
+    let spans = samples.iter().zip(ends).filter(|(sample, _)| condition(sample));
     spans.map(|(sample, to_s)| span.shared_s(Span { from_s: sample.at_s, to_s })).sum()
 }
 
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_have_come_into_a_full_channel_is_not_nothing() {
+    fn time_in_which_a_channel_is_full_does_not_lower_its_supply() {
         let sample =
             |day: i64, outbound_msat| Sample { at_s: day * DAY_S, outbound_msat, active: true };
         let samples = [sample(0, 0), sample(5, 100)];

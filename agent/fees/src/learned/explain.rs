@@ -1,4 +1,4 @@
-//! The learner's decisions in an operator's words.
+//! The messages that explain the learner's decisions to the operator.
 
 use crate::advice::SectionTerms;
 use crate::learn::pricing::{AnchorKind, RateCurve};
@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 pub(super) const UNKNOWN: &str =
     "learned: inactive, the channel has no history; using the rule's own rate";
 pub(super) const NOT_FINITE: &str = "learned: the estimate is not a finite number; the rate stays";
-/// A part of a rate that changes it by a smaller share is not mentioned.
+/// A step that changes the rate by a smaller share is not mentioned.
 const NOTABLE_SHARE: f64 = 0.03;
 
 fn first_and_count(channels: &[u64]) -> Option<String> {
@@ -70,7 +70,7 @@ pub(super) struct Sentence<'a> {
 }
 
 impl Sentence<'_> {
-    /// Why the rate is not the curve's, if it is not.
+    /// The reason why the rate differs from the curve's; `None` if it does not.
     fn deviation(&self, curve_ppm: f64) -> Option<&'static str> {
         let fee_ppm = f64::from(self.fee_ppm);
         if (fee_ppm - curve_ppm).abs() <= 1.0_f64.max(NOTABLE_SHARE * curve_ppm) {
@@ -99,6 +99,7 @@ impl fmt::Display for Sentence<'_> {
         if self.channels > 1 {
             write!(f, " for all {} channels with this peer", self.channels)?;
         }
+
         let whose = match self.anchor_kind {
             AnchorKind::Operator => "your",
             AnchorKind::Usual => "a usual",
@@ -110,6 +111,7 @@ impl fmt::Display for Sentence<'_> {
             curve.anchor_ppm,
             percent(curve.anchor_sat)
         )?;
+
         let curve_ppm = curve.ppm_at(curve.local_sat);
         let mut last_ppm = curve.anchor_ppm;
         let mut step = |cause: &str, ppm: f64| {
@@ -119,17 +121,20 @@ impl fmt::Display for Sentence<'_> {
             last_ppm = ppm;
             write!(f, "; {cause} it {ppm:.0}")
         };
+
         let balance = format!("the balance of {:.0} % makes", percent(curve.local_sat));
         let balance_ppm = curve.balance_ppm(curve.local_sat);
         let sales_ppm = curve.sales_ppm(curve.local_sat);
         step(&balance, balance_ppm)?;
-        // Evidence that takes a rise back is one step with it: the rate between them never applies.
+        // If the evidence undoes a rise, both are reported as one step, because the rate between
+        // them never applies.
         let mut cause = String::new();
         if curve.learned_factor >= 1.0 {
             step("recent sales make", sales_ppm)?;
         } else if sales_ppm / balance_ppm > 1.0 + NOTABLE_SHARE {
             cause += "with recent sales, ";
         }
+
         cause += &match curve.forwards {
             0 => "the lack of forwards makes".to_owned(),
             1 => "the evidence of 1 forward makes".to_owned(),

@@ -1,7 +1,7 @@
 //! Learned fees: the adviser of the sections that set `learning_enabled`.
 //!
-//! It follows from the rules, the state, the demand and the [`Memory`] alone. The fee manager and
-//! the benchmarks differ only in where they keep these.
+//! The advice depends only on the rules, the state, the demand and the [`Memory`]. The fee manager
+//! and the benchmarks differ only in where they store these.
 
 mod explain;
 mod resume;
@@ -13,7 +13,7 @@ pub use crate::learning_start::LearningStart;
 pub use resume::{EarlierAgent, ResumedStart};
 pub use start::{MarketStart, Memory, OperatorRate, RateOrigin, Start, needs_competitors};
 
-use crate::advice::{Advice, Adviser, Ask};
+use crate::advice::{Advice, AdviceRequest, Adviser};
 use crate::learn::DAY_S;
 use crate::learn::pricing::{
     Anchor, AnchorKind, AnchoredChannel, Peer, RateCurve, Tuning, rate_curves,
@@ -31,7 +31,7 @@ pub const RULE_FILE: &str = include_str!("../../examples/learned.conf");
 /// A rate that was set outside DEBAL stays for this long.
 const FOREIGN_HOLD_S: i64 = DAY_S;
 
-/// By channel: the highest rate that a recent rebalance into it has cost.
+/// The highest rate that a recent rebalance into each channel has cost.
 pub type RefillCosts = BTreeMap<u64, u32>;
 
 /// The learned rate of one channel at each of its balances.
@@ -50,14 +50,14 @@ impl ChannelCurve {
     }
 }
 
-/// By channel.
+/// The learned curves, by channel.
 pub type Curves = BTreeMap<u64, ChannelCurve>;
 
 /// The learner's decisions of one pass.
 #[derive(Clone, Debug, Default)]
 pub struct LearnedFees {
     advice: BTreeMap<u64, Advice>,
-    /// For the valuation.
+    /// The curves, with which rebalances are valued.
     pub curves: Curves,
     /// The starts that are new in this pass. The caller keeps them for the next.
     pub new_starts: BTreeMap<u64, Start>,
@@ -68,9 +68,9 @@ pub struct LearnedFees {
 }
 
 impl Adviser for LearnedFees {
-    fn advise(&self, ask: &Ask) -> Advice {
+    fn advise(&self, request: &AdviceRequest) -> Advice {
         let unknown = || Advice::Fallback { why: explain::UNKNOWN.to_owned() };
-        self.advice.get(&ask.chan_id).cloned().unwrap_or_else(unknown)
+        self.advice.get(&request.chan_id).cloned().unwrap_or_else(unknown)
     }
 }
 
@@ -78,10 +78,10 @@ impl Adviser for LearnedFees {
 struct Learning<'a> {
     enrolled: Enrolled<'a>,
     demand: &'a ChannelDemand,
-    /// With a market start only if its present section uses that.
+    /// The start, which has a market start only if the channel's current section uses one.
     start: Start,
     is_new: bool,
-    /// Whether its resumed start applies, if it has one.
+    /// Whether the resumed start applies, if there is one.
     resumes: bool,
 }
 
@@ -99,20 +99,20 @@ impl Learning<'_> {
 struct PeerChannels<'a>(Vec<Learning<'a>>);
 
 impl PeerChannels<'_> {
-    fn highest(&self, of: impl Fn(&Ask) -> u32) -> u32 {
-        self.0.iter().map(|channel| of(&channel.enrolled.ask)).max().unwrap_or(0)
+    fn highest(&self, of: impl Fn(&AdviceRequest) -> u32) -> u32 {
+        self.0.iter().map(|channel| of(&channel.enrolled.request)).max().unwrap_or(0)
     }
 
     fn start(&self) -> Option<Start> {
         self.0.iter().map(Learning::start_in_force).max_by_key(Start::rank)
     }
 
-    /// lnd's senders price a hop at the highest rate of its channels. One that the peer has just
-    /// opened must not move the others.
+    /// The peer's current rate, which is the highest of its channels, because lnd's senders price a
+    /// hop that way. A channel that the peer has just opened must not move the others.
     fn present_ppm(&self) -> u32 {
         let established = self.0.iter().filter(|channel| !channel.is_new);
-        let highest_ppm = established.map(|channel| channel.enrolled.ask.present_ppm).max();
-        highest_ppm.unwrap_or_else(|| self.highest(|ask| ask.present_ppm))
+        let highest_ppm = established.map(|channel| channel.enrolled.request.present_ppm).max();
+        highest_ppm.unwrap_or_else(|| self.highest(|request| request.present_ppm))
     }
 
     fn anchor_kind(&self) -> AnchorKind {
@@ -123,10 +123,11 @@ impl PeerChannels<'_> {
         }
     }
 
-    /// Each section applies its own limits again, so conflicting ones still hold.
+    /// The limits that all the channels share. If they conflict, each section still applies its own
+    /// afterwards.
     fn limits(&self) -> RangeInclusive<u32> {
-        let max_ppm = self.0.iter().map(|channel| channel.enrolled.ask.max_fee_ppm).min();
-        self.highest(|ask| ask.min_fee_ppm)..=max_ppm.unwrap_or(u32::MAX)
+        let max_ppm = self.0.iter().map(|channel| channel.enrolled.request.max_fee_ppm).min();
+        self.highest(|request| request.min_fee_ppm)..=max_ppm.unwrap_or(u32::MAX)
     }
 
     fn peer(&self, costs: &RefillCosts) -> Peer<'_> {
@@ -136,7 +137,7 @@ impl PeerChannels<'_> {
             demand: channel.demand,
             anchor: market_anchor.unwrap_or(Anchor { fee_ppm, ..channel.start.anchor }),
         });
-        let cost_ppm = self.highest(|ask| costs.get(&ask.chan_id).copied().unwrap_or(0));
+        let cost_ppm = self.highest(|request| costs.get(&request.chan_id).copied().unwrap_or(0));
         Peer {
             channels: channels.collect(),
             anchor_kind: self.anchor_kind(),
@@ -155,6 +156,7 @@ impl PeerChannels<'_> {
         {
             return Advice::Fee { fee_ppm: rate.fee_ppm, why: explain::held(rate.fee_ppm) };
         }
+
         let present_ppm = self.present_ppm();
         let replaces_default = self.0.iter().all(|Learning { enrolled, demand, .. }| {
             enrolled.operator_rate.fee_ppm == present_ppm && enrolled.has_default_rate(node, demand)
@@ -162,7 +164,8 @@ impl PeerChannels<'_> {
         if !replaces_default && self.waits_after_reinstall(memory, node.now) {
             return Advice::Fee { fee_ppm: present_ppm, why: explain::waiting(present_ppm) };
         }
-        // The operator's `fee_ppm` needs no gradual approach.
+
+        // A newly configured `fee_ppm` applies at once, without the limit on one step.
         let is_newly_stated = self.0.iter().all(|Learning { enrolled, start, .. }| {
             let changed_s = memory.changed_s.get(&enrolled.channel.chan_id);
             start.configured_ppm.is_some() && changed_s.is_none_or(|at_s| *at_s < start.at_s)
@@ -172,6 +175,7 @@ impl PeerChannels<'_> {
         } else {
             curve.next_ppm(present_ppm, &self.limits())
         };
+
         let sentence = explain::Sentence {
             curve,
             anchor_kind: self.anchor_kind(),
@@ -181,6 +185,32 @@ impl PeerChannels<'_> {
             fee_ppm,
         };
         Advice::Fee { fee_ppm, why: sentence.to_string() }
+    }
+}
+
+/// Adapts a channel's first start to that of an open or recently closed channel with its peer.
+fn inherit_start(
+    start: Start,
+    enrolled: &Enrolled<'_>,
+    peer_starts: &BTreeMap<&str, Start>,
+    memory: &Memory,
+) -> Start {
+    let peer = enrolled.channel.remote_pubkey.as_str();
+
+    // A peer can open a channel at any time, and its initial rate must not replace the operator's
+    // choice for the peer's existing channels.
+    if enrolled.has_initial_rate()
+        && let Some(older) = peer_starts.get(peer)
+    {
+        let anchor = enrolled.anchor(older.anchor.fee_ppm);
+        return Start { anchor, configured_ppm: start.configured_ppm, ..*older };
+    }
+
+    // Keep the old anchor's balance too. The peer chooses the new one, and could otherwise open its
+    // channel empty, and get a discount once that fills.
+    match memory.closed_starts.get(peer) {
+        Some(closed) if start.is_estimated => Start { anchor: closed.anchor, ..start },
+        _ => start,
     }
 }
 
@@ -218,6 +248,7 @@ impl LearnedFees {
         let has_market_start = rules.has_market_start();
         let peer_starts = peer_starts(state, memory);
         let mut by_peer: BTreeMap<&str, Vec<Learning<'_>>> = BTreeMap::new();
+
         for enrolled in enrolled(rules, state, memory) {
             let id = enrolled.channel.chan_id;
             let Some(demand) = demand.channel(id) else { continue };
@@ -230,24 +261,13 @@ impl LearnedFees {
                 learned.advice.insert(id, Advice::Fallback { why });
                 continue;
             }
+
             let mut new_start = enrolled.new_start(node, demand, earlier);
-            // A peer can open a channel at any time. Its initial rate is not the operator's word
-            // on the channels that this peer already has.
-            if let Some(start) = &mut new_start
-                && earlier.is_none()
-                && enrolled.has_initial_rate()
-                && let Some(older) = peer_starts.get(enrolled.channel.remote_pubkey.as_str())
-            {
-                let anchor = enrolled.anchor(older.anchor.fee_ppm);
-                *start = Start { anchor, configured_ppm: start.configured_ppm, ..*older };
-            } else if let Some(start) = new_start.as_mut().filter(|start| start.is_estimated)
-                && earlier.is_none()
-                && let Some(closed) = memory.closed_starts.get(&enrolled.channel.remote_pubkey)
-            {
-                // The old balance stays too. The peer chooses the new one, and could otherwise
-                // open its channel empty, and get a discount once that fills.
-                *start = Start { anchor: closed.anchor, ..*start };
+            if earlier.is_none() {
+                new_start =
+                    new_start.map(|start| inherit_start(start, &enrolled, &peer_starts, memory));
             }
+
             let Some(mut start) = new_start.or(earlier.copied()) else { continue };
             start.market = start.market.filter(|_| has_market_start);
             if enrolled.starts_at_market() && start.market.is_none() && !memory.lacks_competitors {
@@ -256,11 +276,13 @@ impl LearnedFees {
             if earlier != Some(&start) {
                 learned.new_starts.insert(id, start);
             }
+
             start.market = start.market.filter(|_| enrolled.starts_at_market());
             let channels = by_peer.entry(&enrolled.channel.remote_pubkey).or_default();
             let is_new = earlier.is_none();
             channels.push(Learning { enrolled, demand, start, is_new, resumes: false });
         }
+
         let mut by_peer: Vec<PeerChannels<'_>> = by_peer.into_values().map(PeerChannels).collect();
         let curves_of = |by_peer: &[PeerChannels<'_>]| {
             let peers: Vec<_> = by_peer.iter().map(|channels| channels.peer(costs)).collect();
@@ -272,7 +294,7 @@ impl LearnedFees {
         for (channels, curve) in by_peer.iter().zip(curves_of(&by_peer)) {
             match curve {
                 Ok(curve) => {
-                    learned.follow(channels, curve, &channels.advice(&curve, node, memory))
+                    learned.store_advice(channels, curve, &channels.advice(&curve, node, memory))
                 }
                 Err(_) => learned.keep_rates(channels),
             }
@@ -280,7 +302,8 @@ impl LearnedFees {
         learned
     }
 
-    fn follow(&mut self, channels: &PeerChannels<'_>, curve: RateCurve, advice: &Advice) {
+    /// Stores the curve and the advice for each of a peer's channels.
+    fn store_advice(&mut self, channels: &PeerChannels<'_>, curve: RateCurve, advice: &Advice) {
         for Learning { enrolled, demand, .. } in &channels.0 {
             let parallel_sat = curve.local_sat - demand.state.local_sat as f64;
             let id = enrolled.channel.chan_id;
@@ -289,10 +312,11 @@ impl LearnedFees {
         }
     }
 
-    /// Without advice the strategy's own rate would apply, which may be far from the learned one.
+    /// Advises the current rates. Without advice the strategy's own rate would apply, which may be
+    /// far from the learned one.
     fn keep_rates(&mut self, channels: &PeerChannels<'_>) {
         for Learning { enrolled, .. } in &channels.0 {
-            let Ask { chan_id, present_ppm, .. } = enrolled.ask;
+            let AdviceRequest { chan_id, present_ppm, .. } = enrolled.request;
             let why = explain::NOT_FINITE.to_owned();
             self.advice.insert(chan_id, Advice::Fee { fee_ppm: present_ppm, why });
             self.not_finite.push(chan_id);

@@ -1,4 +1,4 @@
-//! Learning after a reinstall, when the present rates are an earlier agent's.
+//! Resumes learning after a reinstall, when the current rates were set by an earlier agent.
 //!
 //! Starting at such a rate would raise it again for the same sales. The resumed start lies between
 //! that rate and the one that the sales paid, where the curve passes through the present rate.
@@ -11,11 +11,11 @@ use crate::learn::DAY_S;
 use crate::learn::pricing::{AnchorKind, NotFinite, RateCurve};
 use crate::state::NodeState;
 
-/// The learner makes no smaller change, so a smaller difference is not its work.
+/// The learner makes no smaller change, so a smaller difference was not caused by it.
 const LEAST_RISE: f64 = 1.15;
 /// A curve is nearly proportional to its start, so a few corrections are enough.
 const CORRECTIONS: usize = 4;
-/// One rise by hand leaves sales at two rates.
+/// Sales at this many rates indicate automation. One manual rise leaves sales at only two.
 const AUTOMATED_RATES: usize = 3;
 /// The earlier agent's last changes are unknown, and they count towards the daily gossip limit.
 const WAIT_S: i64 = DAY_S;
@@ -27,19 +27,19 @@ type PeerCurves = Vec<Result<RateCurve, NotFinite>>;
 /// Whether the node's payments show an agent from before this fee history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EarlierAgent {
-    /// They show none, or cannot be listed.
+    /// No such payment was found, or the payments cannot be listed.
     #[default]
     NotFound,
-    /// They are still being read.
+    /// The payments are still being read.
     Pending,
-    /// They have its marks.
+    /// A payment was made by an agent.
     Found,
 }
 
 /// The start that applies if an earlier agent has set the channel's initial rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResumedStart {
-    /// It replaces the rate of the start's anchor.
+    /// The rate that replaces that of the start's anchor.
     pub fee_ppm: u32,
     /// Whether the node's earlier sales show that its rates were changed again and again.
     pub was_automated: bool,
@@ -58,7 +58,8 @@ impl Learning<'_> {
 }
 
 impl PeerChannels<'_> {
-    /// The mean rate of its sales, if learning begins now at a higher rate of unknown origin.
+    /// The mean rate of the peer's sales, if learning begins now at a higher rate of unknown
+    /// origin.
     fn earlier_ppm(&self, discount_ppm: f64) -> Option<f64> {
         let begins =
             self.0.iter().all(|channel| channel.is_new && channel.enrolled.has_initial_rate());
@@ -79,7 +80,7 @@ impl PeerChannels<'_> {
         (lower_ppm < start_ppm).then_some(lower_ppm)
     }
 
-    /// Whether its rate stays, because this is the first day after a reinstall.
+    /// Whether the peer's rate is kept, because this is the first day after a reinstall.
     pub(super) fn waits_after_reinstall(&self, memory: &Memory, now_s: i64) -> bool {
         let age_s = memory.installed_s.map(|installed_s| now_s.saturating_sub(installed_s));
         let may_be_reinstalled = memory.earlier_agent != EarlierAgent::NotFound
@@ -94,7 +95,7 @@ impl PeerChannels<'_> {
             && age_s.is_some_and(|age_s| (0..WAIT_S).contains(&age_s))
     }
 
-    /// Whether the operator's answer would change its rate.
+    /// Whether the operator's answer would change the peer's rate.
     fn is_in_doubt(&self, now_s: i64) -> bool {
         self.anchor_kind() == AnchorKind::Operator
             && self.start().is_some_and(|start| {
@@ -164,7 +165,7 @@ impl LearnedFees {
         explain::start_question(&self.in_doubt)
     }
 
-    /// The same, but only in the pass in which it arises.
+    /// Like [`Self::start_question`], but only in the pass in which the question arises.
     #[must_use]
     pub fn new_start_question(&self) -> Option<String> {
         let is_new = self.in_doubt.iter().any(|channel| self.new_starts.contains_key(channel));

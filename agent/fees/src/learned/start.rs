@@ -1,7 +1,7 @@
-//! The channels that learn, and the rate at which each begins.
+//! Finds the channels whose sections enable learning, and the rate at which each one starts.
 
 use super::resume::{EarlierAgent, ResumedStart};
-use crate::advice::{Advice, Adviser, Ask, SectionTerms};
+use crate::advice::{Advice, AdviceRequest, Adviser, SectionTerms};
 use crate::evaluate::evaluate_advised;
 use crate::learn::DAY_S;
 use crate::learn::pricing::{Anchor, Tuning};
@@ -17,10 +17,10 @@ const DEFAULT_BASE_FEE_MSAT: i64 = 1_000;
 /// A rate that other rules have kept for this long replaces the one at which learning once began.
 /// A section that applies only while a channel is empty must not do that.
 const SETTLED_RULE_S: i64 = 14 * DAY_S;
-/// With so many days in stock, `trial_min_forwards` no longer holds learning up.
+/// After this many days in stock, `trial_min_forwards` no longer delays learning.
 const SILENT_DAYS: f64 = 7.0;
 
-/// Where a channel's learning began.
+/// The point at which a channel's learning began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Start {
     /// The rate and the balance.
@@ -54,16 +54,16 @@ impl Start {
         Some(Anchor::at_half(market.fee_ppm))
     }
 
-    /// Among a peer's channels, the operator's latest rate counts.
+    /// Orders a peer's starts, so that the operator's latest rate takes precedence.
     pub(super) fn rank(&self) -> impl Ord + use<> {
         (!self.is_estimated, self.at_s, self.anchor.fee_ppm)
     }
 }
 
-/// Who has set a rate.
+/// The source of a rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RateOrigin {
-    /// The channel had it when it was first seen.
+    /// The channel had the rate when it was first seen.
     Initial,
     /// A rule that does not learn.
     Rule,
@@ -76,16 +76,17 @@ pub enum RateOrigin {
 pub struct OperatorRate {
     /// The rate.
     pub fee_ppm: u32,
-    /// Who has set it.
+    /// The source of the rate.
     pub origin: RateOrigin,
     /// Unix seconds.
     pub at_s: i64,
 }
 
-/// What the learner needs of the past besides the demand, by channel.
+/// The stored state that the learner needs besides the demand. The maps are by channel, unless
+/// stated.
 #[derive(Clone, Debug, Default)]
 pub struct Memory {
-    /// As an earlier pass has left them.
+    /// The starts from earlier passes.
     pub starts: BTreeMap<u64, Start>,
     /// By peer: the start of its recently closed channel.
     pub closed_starts: BTreeMap<String, Start>,
@@ -95,7 +96,7 @@ pub struct Memory {
     pub changed_s: BTreeMap<u64, i64>,
     /// Whether reading other nodes' rates has failed. No market start is then estimated.
     pub lacks_competitors: bool,
-    /// When the history first recorded a channel, in Unix seconds.
+    /// The time at which the history first recorded a channel, in Unix seconds.
     pub installed_s: Option<i64>,
     /// Whether another agent has managed the node before that.
     pub earlier_agent: EarlierAgent,
@@ -109,25 +110,25 @@ impl Memory {
     }
 }
 
-/// Finds the channels whose sections learn.
+/// An adviser that gives no advice, and only records the channels that it is asked about.
 #[derive(Default)]
-struct Enrollment(RefCell<BTreeMap<u64, (Ask, SectionTerms)>>);
+struct Enrollment(RefCell<BTreeMap<u64, (AdviceRequest, SectionTerms)>>);
 
 impl Adviser for Enrollment {
-    fn advise(&self, _: &Ask) -> Advice {
+    fn advise(&self, _: &AdviceRequest) -> Advice {
         Advice::Fallback { why: String::new() }
     }
 
-    fn advise_section(&self, ask: &Ask, terms: &SectionTerms) -> Advice {
-        self.0.borrow_mut().insert(ask.chan_id, (*ask, *terms));
-        self.advise(ask)
+    fn advise_section(&self, request: &AdviceRequest, terms: &SectionTerms) -> Advice {
+        self.0.borrow_mut().insert(request.chan_id, (*request, *terms));
+        self.advise(request)
     }
 }
 
 /// A channel whose section learns.
 pub(super) struct Enrolled<'a> {
     pub(super) channel: &'a Channel,
-    pub(super) ask: Ask,
+    pub(super) request: AdviceRequest,
     pub(super) terms: SectionTerms,
     pub(super) operator_rate: OperatorRate,
 }
@@ -141,18 +142,19 @@ pub(super) fn enrolled<'a>(
     if rules.learns() {
         evaluate_advised(rules, state, Some(&enrollment));
     }
+
     let sections = enrollment.0.into_inner();
-    // Such a channel's rate is unknown, not zero.
+    // The rate of a channel that is not in the graph is unknown, not zero.
     let listed = state.channels.iter().filter(|channel| !channel.switches.absent_from_graph);
     let enroll = |channel: &'a Channel| {
-        let (ask, terms) = *sections.get(&channel.chan_id)?;
+        let (request, terms) = *sections.get(&channel.chan_id)?;
         let initial = OperatorRate {
-            fee_ppm: ask.present_ppm,
+            fee_ppm: request.present_ppm,
             origin: RateOrigin::Initial,
             at_s: state.node.now,
         };
         let operator_rate = memory.operator_rates.get(&channel.chan_id).copied().unwrap_or(initial);
-        Some(Enrolled { channel, ask, terms, operator_rate })
+        Some(Enrolled { channel, request, terms, operator_rate })
     };
     listed.filter_map(enroll).collect()
 }
@@ -168,7 +170,7 @@ pub fn needs_competitors(rules: &Rules, state: &NodeState, memory: &Memory) -> b
     })
 }
 
-/// The start that counts for each peer with which learning has begun.
+/// The highest-ranking start of each peer with which learning has begun.
 pub(super) fn peer_starts<'a>(state: &'a NodeState, memory: &Memory) -> BTreeMap<&'a str, Start> {
     let mut starts: BTreeMap<&str, Start> = BTreeMap::new();
     for channel in &state.channels {
@@ -201,7 +203,8 @@ impl Enrolled<'_> {
             && defaults.contains(&self.operator_rate.fee_ppm)
     }
 
-    /// Whether nobody has chosen its rate. After sales at higher rates, somebody has lowered it.
+    /// Whether the channel still has the node's default rate. Sales at higher rates show that
+    /// someone has lowered it on purpose.
     pub(super) fn has_default_rate(&self, node: &Node, demand: &ChannelDemand) -> bool {
         let base_msat = self.channel.local_policy.base_fee_msat.max(DEFAULT_BASE_FEE_MSAT);
         let default_fees_msat = f64::from(demand.forwards) * base_msat as f64
@@ -230,18 +233,18 @@ impl Enrolled<'_> {
         self.terms.rule_ppm.is_none() && self.operator_rate.origin == RateOrigin::Initial
     }
 
-    /// A rate at the present balance.
+    /// An anchor with this rate at the current balance.
     pub(super) fn anchor(&self, fee_ppm: u32) -> Anchor {
         let local_sat = self.channel.funds.local_balance.max(0).unsigned_abs();
-        Anchor::new(fee_ppm, local_sat, self.ask.capacity_sat)
+        Anchor::new(fee_ppm, local_sat, self.request.capacity_sat)
     }
 
-    /// Whether the section's `trial_min_*` keys still hold learning up. They never do so for a
+    /// Whether the section's `trial_min_*` keys still delay learning. They never do so for a
     /// channel that has sold half of its capacity, because it may never be in stock again.
     pub(super) fn is_too_young(&self, demand: &ChannelDemand) -> bool {
         let SectionTerms { trial_hours, trial_forwards, .. } = self.terms;
         let has_few = demand.forwards < trial_forwards && demand.stocked_days < SILENT_DAYS;
-        let has_sold_out = demand.sold_sat >= self.ask.capacity_sat.div_ceil(2);
+        let has_sold_out = demand.sold_sat >= self.request.capacity_sat.div_ceil(2);
         (has_few || 24.0 * demand.stocked_days < trial_hours) && !has_sold_out
     }
 
@@ -257,8 +260,8 @@ impl Enrolled<'_> {
         if let Some(earlier) = earlier
             && earlier.configured_ppm == self.terms.configured_ppm
         {
-            let is_settled =
-                fee_ppm == self.ask.present_ppm && node.now.saturating_sub(at_s) >= SETTLED_RULE_S;
+            let is_settled = fee_ppm == self.request.present_ppm
+                && node.now.saturating_sub(at_s) >= SETTLED_RULE_S;
             let replaces =
                 origin == RateOrigin::Foreign || origin == RateOrigin::Rule && is_settled;
             if !replaces || at_s <= earlier.at_s {
@@ -266,6 +269,7 @@ impl Enrolled<'_> {
             }
             start_ppm = fee_ppm;
         }
+
         // Sales at learned rates do not show that the operator had chosen the first one.
         let was_replaced =
             earlier.is_some_and(|earlier| earlier.is_estimated || earlier.configured_ppm.is_some());
@@ -276,6 +280,7 @@ impl Enrolled<'_> {
         } else {
             self.anchor(start_ppm)
         };
+
         let configured_ppm = self.terms.configured_ppm;
         let mut market = earlier.and_then(|earlier| earlier.market);
         let start_s = node.now.max(at_s);

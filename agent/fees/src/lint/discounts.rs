@@ -1,13 +1,13 @@
-//! Inbound discounts that a rule file states, and that no channel gets.
+//! Finds inbound discounts that a rule file sets, but that no channel gets.
 
 use super::keys::reads;
-use crate::criteria::{Bound, Operand, Quantity, Subject, definition, quantity};
+use crate::criteria::{Bound, ChannelContext, Operand, Quantity, definition, quantity};
 use crate::decision::Decision;
 use crate::facts::Facts;
 use crate::fault::{Fault, Place};
 use crate::names::{Property, Strategy};
 use crate::rules::{Rules, Section, Setting};
-use crate::select::{Collected, Trail};
+use crate::select::{Settings, Trace};
 use crate::state::{Channel, Lack, NodeState};
 use crate::strategy::table_has_discount;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::ops::RangeInclusive;
 
 /// The settings that apply to some channels, among them a negative `inbound_fee_ppm`.
 struct Discount<'a> {
-    stated: &'a Setting,
+    configured: &'a Setting,
     strategy: Strategy,
     mode: &'a str,
     has_level: bool,
@@ -30,8 +30,8 @@ impl<'a> Discount<'a> {
         ratios: RangeInclusive<f64>,
     ) -> Option<Self> {
         Some(Self {
-            stated: setting(Property::InboundFee)
-                .filter(|stated| stated.integer.unwrap_or(0) < 0)?,
+            configured: setting(Property::InboundFee)
+                .filter(|configured| configured.integer.unwrap_or(0) < 0)?,
             strategy: section.strategy.as_ref()?.strategy?,
             mode: setting(Property::InboundMode).map_or("refill", |mode| mode.text.as_str()),
             has_level: setting(Property::InboundLevel).is_some(),
@@ -39,7 +39,8 @@ impl<'a> Discount<'a> {
         })
     }
 
-    /// Why the strategy sets no such discount, and the setting with which it does.
+    /// Explains why the strategy does not apply this discount, and how to fix that. Returns `None`
+    /// if it does apply it.
     fn obstacle(&self) -> Option<String> {
         let Self { strategy, mode, .. } = *self;
         if !reads(strategy, Property::InboundFee) {
@@ -66,23 +67,24 @@ impl<'a> Discount<'a> {
     }
 }
 
-/// The outcome of each stated discount, by its place. Several sections can inherit one.
+/// The warning for each configured discount, by its position; `None` if the discount takes effect.
+/// Several sections can inherit the same discount.
 #[derive(Default)]
 struct Outcomes(BTreeMap<Place, Option<Fault>>);
 
 impl Outcomes {
-    /// One use without an obstacle is enough.
-    fn note(&mut self, stated: &Setting, verdict: &str, obstacle: Option<String>) {
+    /// Records one use of a discount. A single use without an obstacle clears its warning.
+    fn record(&mut self, configured: &Setting, verdict: &str, obstacle: Option<String>) {
         let fault = obstacle.map(|obstacle| {
-            let message = format!("inbound_fee_ppm = {} {verdict}: {obstacle}", stated.text);
-            Fault::new(&stated.place, message)
+            let message = format!("inbound_fee_ppm = {} {verdict}: {obstacle}", configured.text);
+            Fault::new(&configured.place, message)
         });
-        if fault.is_none() || !self.0.contains_key(&stated.place) {
-            self.0.insert(stated.place.clone(), fault);
+        if fault.is_none() || !self.0.contains_key(&configured.place) {
+            self.0.insert(configured.place.clone(), fault);
         }
     }
 
-    fn note_sections(&mut self, rules: &Rules) {
+    fn record_sections(&mut self, rules: &Rules) {
         let sections = || rules.sections.iter().filter(|section| section.enabled);
         let may_inherit_mode = sections()
             .any(|section| !section.is_final && section.setting(Property::InboundMode).is_some());
@@ -91,22 +93,26 @@ impl Outcomes {
                 Discount::read(section, |property| section.setting(property), ratios(section));
             let is_mode_known =
                 !may_inherit_mode || section.setting(Property::InboundMode).is_some();
-            if let Some(stated) = section.setting(Property::InboundFee) {
+            if let Some(configured) = section.setting(Property::InboundFee) {
                 let known = discount.filter(|_| section.is_final && is_mode_known);
-                self.note(stated, "has no effect", known.and_then(|discount| discount.obstacle()));
+                self.record(
+                    configured,
+                    "has no effect",
+                    known.and_then(|discount| discount.obstacle()),
+                );
             }
             if let Some(Ok(inner)) = &section.included {
-                self.note_sections(inner);
+                self.record_sections(inner);
             }
         }
     }
 
-    fn note_channel(&mut self, rules: &Rules, subject: &Subject<'_>, decision: &Decision) {
-        let (rules, trail) = innermost(rules, &decision.trail);
-        let Some(section) = trail.chosen.and_then(|index| rules.section(index)) else { return };
+    fn record_channel(&mut self, rules: &Rules, subject: &ChannelContext<'_>, decision: &Decision) {
+        let (rules, trace) = innermost(rules, &decision.trace);
+        let Some(section) = trace.chosen.and_then(|index| rules.section(index)) else { return };
         let Some(ratio) = subject.ratio() else { return };
-        let collected = Collected { rules, origins: trail.origins };
-        let discount = Discount::read(section, |property| collected.get(property), ratio..=ratio);
+        let settings = Settings { rules, origins: trace.origins };
+        let discount = Discount::read(section, |property| settings.get(property), ratio..=ratio);
         let Some(discount) = discount else { return };
 
         let rate = decision.target.as_ref().and_then(|target| target.inbound_fee_ppm);
@@ -115,9 +121,13 @@ impl Outcomes {
                 return Some("inbound fees need lnd 0.18".to_owned());
             }
             rate.filter(|rate| *rate >= 0)?;
-            Some(limit_of(&collected, subject.channel, decision).to_owned())
+            Some(limit_of(&settings, subject.channel, decision).to_owned())
         };
-        self.note(discount.stated, "has no effect at present", discount.obstacle().or_else(limit));
+        self.record(
+            discount.configured,
+            "has no effect at present",
+            discount.obstacle().or_else(limit),
+        );
     }
 
     fn faults(self) -> Vec<Fault> {
@@ -128,9 +138,9 @@ impl Outcomes {
 /// The local ratios that a section's criteria allow.
 fn ratios(section: &Section) -> RangeInclusive<f64> {
     // The criteria of `[default]` are not evaluated.
-    let tests = section.tests.iter().filter(|_| &*section.name != "default");
+    let groups = section.groups.iter().filter(|_| &*section.name != "default");
     let limit = |bound: Bound| {
-        tests.clone().flat_map(|test| &test.criteria).find_map(|criterion| {
+        groups.clone().flat_map(|group| &group.criteria).find_map(|criterion| {
             let is_limit = quantity(criterion) == Some(Quantity::Ratio)
                 && definition(criterion).is_some_and(|definition| definition.bound == bound);
             match criterion.operand {
@@ -142,18 +152,18 @@ fn ratios(section: &Section) -> RangeInclusive<f64> {
     limit(Bound::Min).unwrap_or(0.0)..=limit(Bound::Max).unwrap_or(1.0)
 }
 
-/// The included file in which a decision was made, and the path through it.
-fn innermost<'a>(rules: &'a Rules, trail: &'a Trail) -> (&'a Rules, &'a Trail) {
-    let inner = trail.inner.as_ref().and_then(|(index, inner_trail)| {
+/// The included file in which a decision was made, and the trace through it.
+fn innermost<'a>(rules: &'a Rules, trace: &'a Trace) -> (&'a Rules, &'a Trace) {
+    let inner = trace.inner.as_ref().and_then(|(index, inner_trace)| {
         let inner_rules = rules.section(*index)?.included.as_ref()?.as_ref().ok()?;
-        Some(innermost(inner_rules, inner_trail))
+        Some(innermost(inner_rules, inner_trace))
     });
-    inner.unwrap_or((rules, trail))
+    inner.unwrap_or((rules, trace))
 }
 
-/// The limit that has reduced a strategy's discount to nothing.
-fn limit_of(collected: &Collected<'_>, channel: &Channel, decision: &Decision) -> &'static str {
-    let floor_ppm = collected.get(Property::MinInboundFee).and_then(|floor| floor.integer);
+/// Names the limit that has reduced a strategy's discount to zero.
+fn limit_of(settings: &Settings<'_>, channel: &Channel, decision: &Decision) -> &'static str {
+    let floor_ppm = settings.get(Property::MinInboundFee).and_then(|floor| floor.integer);
     let outbound_ppm = decision.target.as_ref().and_then(|target| target.fee_ppm);
     if floor_ppm.is_some_and(|floor_ppm| floor_ppm >= 0) {
         "min_inbound_fee_ppm allows no discount; lower it"
@@ -165,19 +175,20 @@ fn limit_of(collected: &Collected<'_>, channel: &Channel, decision: &Decision) -
 }
 
 impl Rules {
-    /// The stated discounts that no channel could ever get.
+    /// Warnings for the configured discounts that no channel could ever get.
     #[must_use]
     pub fn impossible_discounts(&self) -> Vec<Fault> {
         let mut outcomes = Outcomes::default();
-        outcomes.note_sections(self);
+        outcomes.record_sections(self);
         outcomes.faults()
     }
 
-    /// The same, and those that none of their present channels gets.
+    /// Like [`Self::impossible_discounts`], with the discounts that none of their current channels
+    /// gets.
     #[must_use]
     pub fn unused_discounts(&self, state: &NodeState, decisions: &[Decision]) -> Vec<Fault> {
         let facts = Facts::new(state);
-        // Each decision reports that already.
+        // Each decision already reports that the node has no inbound fees.
         if facts.lacks(Lack::InboundFees) {
             return Vec::new();
         }
@@ -186,7 +197,11 @@ impl Rules {
         let mut outcomes = Outcomes::default();
         for (decision, channel) in decisions.iter().zip(&state.channels) {
             if decision.error.is_none() {
-                outcomes.note_channel(self, &Subject::new(&facts, channel, &splices), decision);
+                outcomes.record_channel(
+                    self,
+                    &ChannelContext::new(&facts, channel, &splices),
+                    decision,
+                );
             }
         }
         for fault in self.impossible_discounts() {

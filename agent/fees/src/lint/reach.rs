@@ -1,127 +1,137 @@
-//! Reach: sections that no channel can come to, and conditions that no channel can meet.
+//! Finds unreachable sections, and criteria that no channel can meet.
 //!
-//! It must never call a section unreachable that a channel could reach.
+//! The analysis is conservative: a section that any channel could reach is never reported.
 
 use super::Findings;
 use crate::criteria::{Bound, Criterion, Operand, Quantity, definition, quantity};
 use crate::fault::Fault;
 use crate::rules::{Rules, Section};
 
-/// In files with more sections than this, only sections that apply to all are compared with those
-/// behind them: comparing every pair would take too long.
+/// In a file with more sections than this, comparing every pair would take too long. Only sections
+/// without criteria are then considered to hide later ones.
 const PAIRS_SECTIONS_MAX: usize = 500;
 
 /// Finds a `[default]` section whose settings can never apply.
-pub(super) fn lint_ignored_default(rules: &Rules, found: &mut Findings) {
+pub(super) fn lint_ignored_default(rules: &Rules, findings: &mut Findings) {
     let Some(default) = rules.default.and_then(|index| rules.section(index)) else { return };
     if default.strategy.is_none() {
-        found.warn(&default.place, "[default] has no strategy, so it has no effect");
+        findings.warn(&default.place, "[default] has no strategy, so it has no effect");
     }
 
-    let mut tried = rules.order.iter().filter_map(|index| rules.section(*index));
-    if let Some(all) = tried.find(|section| section.is_final && covers_all(section)) {
+    let mut ordered = rules.order.iter().filter_map(|index| rules.section(*index));
+    if let Some(all) = ordered.find(|section| section.is_final && covers_all(section)) {
         let message = format!("never reached: [{}] applies to every channel", all.name);
-        found.warn(&default.place, message);
+        findings.warn(&default.place, message);
     }
 }
 
 /// Lints the order and the conditions of the sections.
-pub(super) fn lint(rules: &Rules, found: &mut Findings) {
-    let tried: Vec<&Section> = rules.order.iter().filter_map(|it| rules.section(*it)).collect();
-    let few = tried.len() <= PAIRS_SECTIONS_MAX;
-    let ends = |first: &Section, section: &Section| {
-        first.is_final && (covers_all(first) || (few && covers(first, section)))
+pub(super) fn lint(rules: &Rules, findings: &mut Findings) {
+    let ordered: Vec<&Section> =
+        rules.order.iter().filter_map(|index| rules.section(*index)).collect();
+    let compare_pairs = ordered.len() <= PAIRS_SECTIONS_MAX;
+    let hides = |first: &Section, section: &Section| {
+        first.is_final && (covers_all(first) || (compare_pairs && covers(first, section)))
     };
-    for (index, section) in tried.iter().enumerate() {
-        let mut earlier = tried.iter().take(index);
-        if let Some(first) = earlier.find(|first| ends(first, section)) {
-            let (name, line) = (&first.name, first.place.line);
+
+    for (index, section) in ordered.iter().enumerate() {
+        let mut earlier = ordered.iter().take(index);
+        if let Some(first) = earlier.find(|first| hides(first, section)) {
+            let name = &first.name;
+            let line = first.place.line;
             let message = format!("never reached: [{name}] in line {line} ends the evaluation");
-            found.warn(&section.place, message);
+            findings.warn(&section.place, message);
         }
-        contradictions(section, found);
-        idle(section, found);
+        check_contradictions(section, findings);
+        check_activity_period(section, findings);
         if section.name.eq_ignore_ascii_case("default") {
             let message = format!(
                 "[{}] is an ordinary section; only [default] in lower case is the fallback",
                 section.name
             );
-            found.warn(&section.place, message);
+            findings.warn(&section.place, message);
         }
     }
+
     if let Some(default) = rules.default.and_then(|index| rules.section(index)) {
-        if let Some(test) = default.tests.first() {
+        if let Some(group) = default.groups.first() {
             let message = "[default] applies without evaluating its criteria";
-            found.warn(&test.first.place, message);
+            findings.warn(&group.first.place, message);
         }
-        lint_ignored_default(rules, found);
-    } else if tried.iter().all(|section| section.strategy.is_none())
-        && let Some(first) = tried.first()
+        lint_ignored_default(rules, findings);
+    } else if ordered.iter().all(|section| section.strategy.is_none())
+        && let Some(first) = ordered.first()
     {
-        found.warn(&first.place, "no section has a strategy, so no channel is changed");
+        findings.warn(&first.place, "no section has a strategy, so no channel is changed");
     }
 }
 
 /// Whether a section applies to every channel.
 fn covers_all(section: &Section) -> bool {
-    section.tests.is_empty() && section.broken.is_none()
+    section.groups.is_empty() && section.broken.is_none()
 }
 
-/// Whether whatever meets `later` meets `earlier`: all it asks is asked there too, word for word.
+/// Whether every channel that matches `later` also matches `earlier`, because `later` repeats all
+/// of its criteria literally.
 fn covers(earlier: &Section, later: &Section) -> bool {
-    let asked = |criterion: &Criterion| {
-        later.tests.iter().flat_map(|test| &test.criteria).any(|other| {
+    let is_repeated = |criterion: &Criterion| {
+        later.groups.iter().flat_map(|group| &group.criteria).any(|other| {
             other.key == criterion.key && other.text == criterion.text && other.operand.is_ok()
         })
     };
-    let sound = |section: &Section| {
-        section.tests.iter().all(|test| test.space.is_some() && test.unknown.is_none())
+    let is_valid = |section: &Section| {
+        section.groups.iter().all(|group| group.namespace.is_some() && group.unknown.is_none())
     };
-    // A name space may ask something by itself, so it must be named in both.
-    let spaces = earlier.tests.iter().all(|test| later.tests.iter().any(|it| it.name == test.name));
-    sound(earlier)
+    // A namespace has preconditions of its own, so both sections must use it.
+    let shares_namespaces = earlier
+        .groups
+        .iter()
+        .all(|group| later.groups.iter().any(|other| other.name == group.name));
+    is_valid(earlier)
         && earlier.broken.is_none()
-        && spaces
-        && earlier.tests.iter().flat_map(|test| &test.criteria).all(asked)
-        && !earlier.tests.iter().any(|test| parameters_differ(&test.criteria, later))
+        && shares_namespaces
+        && earlier.groups.iter().flat_map(|group| &group.criteria).all(is_repeated)
+        && !earlier.groups.iter().any(|group| parameters_differ(&group.criteria, later))
 }
 
-/// Whether the later section says differently how something is judged.
+/// Whether `later` sets a parameter, such as a period, that `criteria` leave at its default.
 fn parameters_differ(criteria: &[Criterion], later: &Section) -> bool {
-    let others = later.tests.iter().flat_map(|test| &test.criteria);
-    let mut others =
-        others.filter(|it| definition(it).is_some_and(|d| d.bound == Bound::Parameter));
+    let others = later.groups.iter().flat_map(|group| &group.criteria);
+    let mut others = others.filter(|criterion| {
+        definition(criterion).is_some_and(|definition| definition.bound == Bound::Parameter)
+    });
     others.any(|other| {
-        let judged = criteria.iter().any(|it| same_space(it, other));
-        judged && !criteria.iter().any(|it| it.key == other.key)
+        let uses_namespace = criteria.iter().any(|criterion| same_namespace(criterion, other));
+        uses_namespace && !criteria.iter().any(|criterion| criterion.key == other.key)
     })
 }
 
-fn same_space(one: &Criterion, other: &Criterion) -> bool {
+fn same_namespace(one: &Criterion, other: &Criterion) -> bool {
     one.key.split('.').next() == other.key.split('.').next()
 }
 
-/// A least above its most: no channel meets both.
-fn contradictions(section: &Section, found: &mut Findings) {
-    let criteria: Vec<&Criterion> = section.tests.iter().flat_map(|test| &test.criteria).collect();
-    for least in criteria.iter().filter(|it| bound(it) == Some(Bound::Min)) {
-        let most = criteria.iter().find(|most| {
-            bound(most) == Some(Bound::Max)
-                && quantity(most) == quantity(least)
-                && most.window == least.window
+/// Reports a minimum that is above its maximum.
+fn check_contradictions(section: &Section, findings: &mut Findings) {
+    let criteria: Vec<&Criterion> =
+        section.groups.iter().flat_map(|group| &group.criteria).collect();
+    for min in criteria.iter().filter(|criterion| bound(criterion) == Some(Bound::Min)) {
+        let max = criteria.iter().find(|max| {
+            bound(max) == Some(Bound::Max)
+                && quantity(max) == quantity(min)
+                && max.window == min.window
         });
-        let Some(most) = most else { continue };
-        let empty = match (&least.operand, &most.operand) {
-            (Ok(Operand::Integer(least)), Ok(Operand::Integer(most))) => least > most,
-            (Ok(Operand::Float(least)), Ok(Operand::Float(most))) => least > most,
+        let Some(max) = max else { continue };
+        let empty = match (&min.operand, &max.operand) {
+            (Ok(Operand::Integer(min)), Ok(Operand::Integer(max))) => min > max,
+            (Ok(Operand::Float(min)), Ok(Operand::Float(max))) => min > max,
             _ => false,
         };
         if empty {
             let message = format!(
                 "no channel can match both {} = {} and {} = {}",
-                least.key, least.text, most.key, most.text
+                min.key, min.text, max.key, max.text
             );
-            found.error(Fault::new(&least.place, message));
+            findings.error(Fault::new(&min.place, message));
         }
     }
 }
@@ -130,17 +140,17 @@ fn bound(criterion: &Criterion) -> Option<Bound> {
     definition(criterion).map(|definition| definition.bound)
 }
 
-/// Bounds that are not looked at.
-pub(super) fn idle(section: &Section, found: &mut Findings) {
-    let criteria = || section.tests.iter().flat_map(|test| &test.criteria);
-    if criteria().any(|it| quantity(it) == Some(Quantity::ActivityPeriod)) {
+/// Reports activity criteria that are ignored because `chan.activity_period` is missing.
+pub(super) fn check_activity_period(section: &Section, findings: &mut Findings) {
+    let criteria = || section.groups.iter().flat_map(|group| &group.criteria);
+    if criteria().any(|criterion| quantity(criterion) == Some(Quantity::ActivityPeriod)) {
         return;
     }
     for criterion in criteria() {
-        let activity = definition(criterion).is_some_and(|it| it.stage == 3);
+        let activity = definition(criterion).is_some_and(|definition| definition.stage == 3);
         if activity && criterion.key.starts_with("chan.") {
             let message = format!("{} has no effect without chan.activity_period", criterion.key);
-            found.warn(&criterion.place, message);
+            findings.warn(&criterion.place, message);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the recorded node would refuse of what the rules decide for its channels.
+//! Finds the updates that a recorded node would reject.
 //!
 //! It must never repeat a finding that is already at its place.
 
@@ -12,29 +12,38 @@ use crate::rules::Rules;
 use crate::scid;
 use crate::state::NodeState;
 
-/// Finds every reason for which an update would be refused, once.
-pub(super) fn lint(rules: &Rules, state: &NodeState, decisions: &[Decision], found: &mut Findings) {
+/// Reports each reason for a rejection once, with the number of its channels. Positions that
+/// already have an error are skipped.
+pub(super) fn lint(
+    rules: &Rules,
+    state: &NodeState,
+    decisions: &[Decision],
+    findings: &mut Findings,
+) {
+    // The first channel and the number of channels, by position and reason.
     let mut reasons: BTreeMap<(Place, String), (u64, usize)> = BTreeMap::new();
     for (decision, channel) in decisions.iter().zip(&state.channels) {
         let Some(update) = &decision.update else { continue };
         let Some(refused) = would_refuse(update, channel, state) else { continue };
-        let section = decision.trail.chosen.and_then(|index| rules.section(index));
+        let section = decision.trace.chosen.and_then(|index| rules.section(index));
         let Some(section) = section else { continue };
         let set = refused.property.and_then(|property| section.setting(property));
         let place = set.map_or(&section.place, |setting| &setting.place);
-        let count = reasons.entry((place.clone(), refused.why)).or_insert((channel.chan_id, 0));
-        count.1 += 1;
+        let (_, count) =
+            reasons.entry((place.clone(), refused.why)).or_insert((channel.chan_id, 0));
+        *count += 1;
     }
+
     for ((place, why), (first, count)) in reasons {
         let known = |finding: &super::Finding| {
             finding.severity == Severity::Error && finding.fault.place == place
         };
-        if found.0.iter().any(known) {
+        if findings.0.iter().any(known) {
             continue;
         }
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         let message =
             format!("the node would reject this for {}{others}: {why}", scid::show(first));
-        found.error(Fault::new(&place, message));
+        findings.error(Fault::new(&place, message));
     }
 }

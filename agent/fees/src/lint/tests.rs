@@ -1,6 +1,4 @@
-//! What lint finds, and where.
-//!
-//! It must never compare more of a message than its decisive words.
+//! The linter's findings and their positions. Only the key words of each message are compared.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use super::*;
@@ -18,43 +16,75 @@ fn findings(text: &str) -> Vec<String> {
 }
 
 #[track_caller]
-fn finds(text: &str, place: &str, words: &str) {
+fn assert_finding(text: &str, place: &str, words: &str) {
     let found = findings(text);
     let hit = found.iter().any(|line| line.starts_with(place) && line.contains(words));
     assert!(hit, "{place} ... {words} is not in {found:#?}");
 }
 
 #[test]
-fn names_that_do_not_exist_are_found_with_the_nearest_one() {
-    finds("[a]\nchan.min_capcity = 1\nstrategy = ignore\n", "r:2:1: error", "chan.min_capacity?");
-    finds("[a]\nstrategy = Static\n", "r:2:12: error", "did you mean static?");
-    finds("[a]\nstrategy = static\nfee_pm = 3\n", "r:3:1: warning", "did you mean fee_ppm?");
-    finds(
+fn unknown_names_are_found_with_a_suggestion() {
+    assert_finding(
+        "[a]\nchan.min_capcity = 1\nstrategy = ignore\n",
+        "r:2:1: error",
+        "chan.min_capacity?",
+    );
+    assert_finding("[a]\nstrategy = Static\n", "r:2:12: error", "did you mean static?");
+    assert_finding(
+        "[a]\nstrategy = static\nfee_pm = 3\n",
+        "r:3:1: warning",
+        "did you mean fee_ppm?",
+    );
+    assert_finding(
         "[a]\nchn.id = 3\nstrategy = static\n",
         "r:2:1: error",
         "did you mean chan.id or node.id?",
     );
-    finds("[a]\nchan.min_ratio.x = 3\nstrategy = static\n", "r:2:1: error", "not a criterion");
+    assert_finding(
+        "[a]\nchan.min_ratio.x = 3\nstrategy = static\n",
+        "r:2:1: error",
+        "not a criterion",
+    );
 }
 
 #[test]
 fn keys_of_the_superset_in_a_file_of_charge_lnd_are_found() {
     let text = "[a]\nchan.min_age_days = 3\nstrategy = static\n";
-    finds(text, "r:2:1: error", "# dialect: debal");
+    assert_finding(text, "r:2:1: error", "# dialect: debal");
     assert_eq!(findings(&format!("# dialect: debal\n{text}")), Vec::<String>::new());
 }
 
 #[test]
 fn values_of_the_wrong_kind_are_found() {
-    finds("[a]\nchan.min_capacity = many\nstrategy = static\n", "r:2:21: error", "an integer");
-    finds("[a]\nstrategy = static\nfee_ppm = 10.5\n", "r:3:11: error", "an integer");
-    finds("[a]\nstrategy = static\nmin_fee_ppm_delta = x\n", "r:3:21: error", "an integer");
-    finds("[a]\nstrategy = static\ncb_clear_limit = nope\n", "r:3:18: warning", "read as true");
-    finds("[a]\nstrategy = static\nfee_ppm = ${x}\n", "r:3:11: error", "is not defined");
-    finds("[a]\nstrategy = static\ntime_lock_delta = 17\n", "r:3:19: error", "outside");
-    finds("[a]\nstrategy = static\ninbound_fee_ppm = 5\n", "r:3:19: warning", "is positive");
-    finds("[a]\nstrategy = static\ncb_mode = 7\n", "r:3:11: error", "must be 0, 1, 2 or 3");
-    finds(
+    assert_finding(
+        "[a]\nchan.min_capacity = many\nstrategy = static\n",
+        "r:2:21: error",
+        "an integer",
+    );
+    assert_finding("[a]\nstrategy = static\nfee_ppm = 10.5\n", "r:3:11: error", "an integer");
+    assert_finding(
+        "[a]\nstrategy = static\nmin_fee_ppm_delta = x\n",
+        "r:3:21: error",
+        "an integer",
+    );
+    assert_finding(
+        "[a]\nstrategy = static\ncb_clear_limit = nope\n",
+        "r:3:18: warning",
+        "read as true",
+    );
+    assert_finding("[a]\nstrategy = static\nfee_ppm = ${x}\n", "r:3:11: error", "is not defined");
+    assert_finding("[a]\nstrategy = static\ntime_lock_delta = 17\n", "r:3:19: error", "outside");
+    assert_finding(
+        "[a]\nstrategy = static\ninbound_fee_ppm = 5\n",
+        "r:3:19: warning",
+        "is positive",
+    );
+    assert_finding(
+        "[a]\nstrategy = static\ncb_mode = 7\n",
+        "r:3:11: error",
+        "must be 0, 1, 2 or 3",
+    );
+    assert_finding(
         "[a]\nstrategy = balance_based\ninbound_mode = refil\n",
         "r:3:16: error",
         "did you mean refill?",
@@ -62,54 +92,90 @@ fn values_of_the_wrong_kind_are_found() {
 }
 
 #[test]
-fn lists_that_say_something_else_are_found() {
+fn malformed_lists_are_found() {
     let key = "02f65142b499062d0a9387840698435c572c3731bfdab2a8043b31237ca63d046e";
     let text = format!("[a]\nnode.id = {key}\n  {key}\nstrategy = ignore\n");
-    finds(&text, "r:2:11: warning", "missing comma");
-    finds("[a]\nnode.id = 02AB\nstrategy = ignore\n", "r:2:11: warning", "not a public key");
-    finds("[a]\nchan.id = 1x2x3,\nstrategy = ignore\n", "r:2:11: error", "extra comma");
-    finds("[a]\nchan.id = file://list\nstrategy = ignore\n", "list:3:1: warning", "rubbish");
-    finds(
+    assert_finding(&text, "r:2:11: warning", "missing comma");
+    assert_finding(
+        "[a]\nnode.id = 02AB\nstrategy = ignore\n",
+        "r:2:11: warning",
+        "not a public key",
+    );
+    assert_finding("[a]\nchan.id = 1x2x3,\nstrategy = ignore\n", "r:2:11: error", "extra comma");
+    assert_finding(
+        "[a]\nchan.id = file://list\nstrategy = ignore\n",
+        "list:3:1: warning",
+        "rubbish",
+    );
+    assert_finding(
         "[a]\nnode.id = file://keys\nstrategy = ignore\n",
         "keys:1:1: warning",
         "ignored: '02AB'",
     );
-    finds("[a]\nchan.id = file://no\nstrategy = ignore\n", "r:2:11: error", "no such file");
+    assert_finding(
+        "[a]\nchan.id = file://no\nstrategy = ignore\n",
+        "r:2:11: error",
+        "no such file",
+    );
 }
 
 #[test]
-fn sections_that_nobody_reaches_are_found() {
+fn unreachable_sections_are_found() {
     let all = "[all]\nstrategy = ignore\n[b]\nchan.private = yes\nstrategy = ignore\n";
-    finds(all, "r:3:1: warning", "never reached: [all] in line 1");
+    assert_finding(all, "r:3:1: warning", "never reached: [all] in line 1");
     let same = "[a]\nchan.private = yes\nstrategy = ignore\n\
                 [b]\nchan.min_capacity = 5\nchan.private = yes\nstrategy = static\n";
-    finds(same, "r:4:1: warning", "never reached: [a]");
-    finds("[all]\nstrategy = ignore\n[default]\nstrategy = static\n", "r:3:1", "never reached");
-    finds("[Default]\nchan.private = yes\nstrategy = ignore\n", "r:1:1: warning", "ordinary");
-    finds(
+    assert_finding(same, "r:4:1: warning", "never reached: [a]");
+    assert_finding(
+        "[all]\nstrategy = ignore\n[default]\nstrategy = static\n",
+        "r:3:1",
+        "never reached",
+    );
+    assert_finding(
+        "[Default]\nchan.private = yes\nstrategy = ignore\n",
+        "r:1:1: warning",
+        "ordinary",
+    );
+    assert_finding(
         "[default]\nchan.private = yes\nstrategy = ignore\n",
         "r:2:1: warning",
         "without evaluating",
     );
-    finds("[default]\nfee_ppm = 3\n", "r:1:1: warning", "has no effect");
-    finds(
+    assert_finding("[default]\nfee_ppm = 3\n", "r:1:1: warning", "has no effect");
+    assert_finding(
         "[a]\nchan.min_ratio = 0.5\nchan.max_ratio = 0.4\nstrategy = ignore\n",
         "r:2:18: error",
         "no channel can match",
     );
-    finds("[a]\nchan.min_htlcs_in = 5\nstrategy = ignore\n", "r:2:21: warning", "activity_period");
+    assert_finding(
+        "[a]\nchan.min_htlcs_in = 5\nstrategy = ignore\n",
+        "r:2:21: warning",
+        "activity_period",
+    );
 }
 
 #[test]
-fn included_files_are_linted_and_circles_found() {
-    finds("[a]\nstrategy = use_config\nconfig_file = inner\n", "inner:2:12: error", "statik");
-    finds("[a]\nstrategy = use_config\nconfig_file = loop\n", "loop:3:15: error", "itself");
-    finds("[a]\nstrategy = use_config\nconfig_file = no\n", "r:3:15: error", "no such file");
-    finds("[a]\nstrategy = use_config\n", "r:2:12: error", "needs config_file");
+fn included_files_are_linted_and_cycles_are_found() {
+    assert_finding(
+        "[a]\nstrategy = use_config\nconfig_file = inner\n",
+        "inner:2:12: error",
+        "statik",
+    );
+    assert_finding(
+        "[a]\nstrategy = use_config\nconfig_file = loop\n",
+        "loop:3:15: error",
+        "itself",
+    );
+    assert_finding(
+        "[a]\nstrategy = use_config\nconfig_file = no\n",
+        "r:3:15: error",
+        "no such file",
+    );
+    assert_finding("[a]\nstrategy = use_config\n", "r:2:12: error", "needs config_file");
 }
 
 #[test]
-fn a_sound_file_has_no_findings() {
+fn a_valid_file_has_no_findings() {
     let text = "[DEFAULT]\nusual = 250\n\n[big]\nchan.min_capacity = 5_000_000\n\
                 strategy = proportional\nmin_fee_ppm = 10\nmax_fee_ppm = ${usual}\n\n\
                 [default]\nstrategy = static\nfee_ppm = ${usual}\ninbound_fee_ppm = -10\n";
@@ -117,7 +183,7 @@ fn a_sound_file_has_no_findings() {
 }
 
 #[test]
-fn what_a_node_is_too_old_for_is_found() {
+fn settings_that_need_a_newer_node_are_found() {
     let text = "[a]\nstrategy = disable\n[b]\nstrategy = static\ninbound_fee_ppm = -5\n";
     let mut read = |_: &str| Err(String::new());
     let node = r#"{"pubkey": "", "version": "0.12.1-beta", "block_height": 0, "now": 0}"#;
@@ -129,7 +195,7 @@ fn what_a_node_is_too_old_for_is_found() {
 }
 
 #[test]
-fn a_number_in_another_unit_is_found_with_what_was_meant() {
+fn a_number_in_the_wrong_unit_is_found_with_a_suggestion() {
     for (line, words) in [
         ("chan.activity_period = 7", "did you mean 7d?"),
         ("chan.min_capacity = 2.5M", "did you mean 2500000?"),
@@ -140,12 +206,12 @@ fn a_number_in_another_unit_is_found_with_what_was_meant() {
         ("onchain_fee_btc = 100000", "did you mean 0.001?"),
         ("min_fee_ppm = 500\nmax_fee_ppm = 5", "the emptier the channel"),
     ] {
-        finds(&format!("[a]\n{line}\nstrategy = proportional\n"), "r:2:", words);
+        assert_finding(&format!("[a]\n{line}\nstrategy = proportional\n"), "r:2:", words);
     }
 }
 
 #[test]
-fn a_run_is_told_of_every_line_that_has_no_effect() {
+fn a_run_reports_every_line_that_has_no_effect() {
     for (line, words) in [
         ("channel.max_ratio = 0.2", "unknown namespace"),
         ("peer.id = 02ab", "not a criterion"),
@@ -157,8 +223,11 @@ fn a_run_is_told_of_every_line_that_has_no_effect() {
     ] {
         let mut read = |_: &str| Ok("[b]\nmax_ratio = 0.1\nstrategy = ignore\n".to_owned());
         let rules = Rules::compile(&format!("[a]\n{line}\n"), "r", &mut read, Options::default());
-        let said = rules.unwrap().passed_over();
-        assert!(said.len() == 1 && said[0].to_string().contains(words), "{line}: {said:?}");
+        let ignored = rules.unwrap().passed_over();
+        assert!(
+            ignored.len() == 1 && ignored[0].to_string().contains(words),
+            "{line}: {ignored:?}"
+        );
     }
 }
 
@@ -175,7 +244,7 @@ fn a_discount_that_no_channel_can_get_is_named_with_the_setting_that_gives_it() 
         ("strategy = static; inbound_level_ppm = 50", "inbound_level_ppm overrides it"),
         ("strategy = flow_based", "does not use inbound_fee_ppm; static"),
     ] {
-        finds(&section(keys), "r:2:19: warning", remedy);
+        assert_finding(&section(keys), "r:2:19: warning", remedy);
         assert_eq!(findings(&section(keys)).len(), 1, "{keys}");
     }
 
@@ -193,7 +262,7 @@ fn a_discount_that_no_channel_can_get_is_named_with_the_setting_that_gives_it() 
 fn a_discount_or_a_mode_that_sections_share_is_judged_by_all_of_them() {
     let full = "[full]\nchan.min_ratio = 0.9\nstrategy = balance_based\n";
     let shared = format!("[DEFAULT]\ninbound_fee_ppm = -120\n{full}");
-    finds(&shared, "r:2:19: warning", "set inbound_mode = seed");
+    assert_finding(&shared, "r:2:19: warning", "set inbound_mode = seed");
     assert_eq!(findings(&(shared + "[default]\nstrategy = balance_based\n")), [""; 0]);
 
     let inherited = format!("[mode]\ninbound_mode = seed\n{full}inbound_fee_ppm = -120\n");

@@ -1,10 +1,11 @@
-//! Values: wrong kinds, ranges that a node refuses, lists that say something else.
+//! Checks the values in a section: their types, ranges and units, and the entries of lists.
 //!
-//! It must never repeat what compiling already found.
+//! Errors that the compiler has already found are not repeated.
 
 use super::Findings;
 use crate::criteria::{
-    Operand, Quantity, ReadFile, file_name, items, list_entries, no_channel_id, no_key, quantity,
+    Operand, Quantity, ReadFile, explain_invalid_channel_id, explain_invalid_key, file_name, items,
+    list_entries, quantity,
 };
 use crate::fault::{Fault, Place};
 use crate::names::{Kind, Property, Strategy};
@@ -12,69 +13,73 @@ use crate::rules::{Section, Setting};
 use crate::state::{Lack, Node};
 use crate::{number, scid};
 
-/// Time lock deltas that LND has accepted at any time, blocks.
+/// The widest range of time lock deltas that any version of LND accepts, in blocks.
 const TIME_LOCK_RANGE: (i128, i128) = (18, 65_535);
 
-/// Lints what a section sets.
-pub(super) fn lint(section: &Section, node: Option<&Node>, found: &mut Findings) {
+/// Checks the values of a section.
+pub(super) fn lint(section: &Section, node: Option<&Node>, findings: &mut Findings) {
     for property in Property::ALL {
         if let Some(setting) = section.setting(*property) {
-            kind(*property, setting, found);
+            check_type(*property, setting, findings);
         }
     }
-    ranges(section, node, found);
-    beyond(section, found);
-    units(section, found);
-    no_strategy(section, found);
-    inbound(section, node, found);
+
+    check_valid_ranges(section, node, findings);
+    check_plausible_ranges(section, findings);
+    check_units(section, findings);
+    check_empty_strategy(section, findings);
+    check_inbound(section, node, findings);
     if let Some(node) = node {
-        too_old(section, node, found);
+        check_node_support(section, node, findings);
     }
+
     let integer = |property| section.setting(property).and_then(|setting| setting.integer);
-    if let (Some(least), Some(most)) = (integer(Property::MinHtlc), integer(Property::MaxHtlc))
-        && most != 0
-        && least > most
+    if let (Some(min), Some(max)) = (integer(Property::MinHtlc), integer(Property::MaxHtlc))
+        && max != 0
+        && min > max
     {
-        let place = section.setting(Property::MinHtlc).map_or(&section.place, |it| &it.place);
-        let message = format!(
-            "min_htlc_msat {least} is above max_htlc_msat {most}; the node would reject it"
-        );
-        found.error(Fault::new(place, message));
+        let place =
+            section.setting(Property::MinHtlc).map_or(&section.place, |setting| &setting.place);
+        let message =
+            format!("min_htlc_msat {min} is above max_htlc_msat {max}; the node would reject it");
+        findings.error(Fault::new(place, message));
     }
+
     let strategy = section.strategy.as_ref().and_then(|named| named.strategy);
-    if let (Some(least), Some(most)) = (integer(Property::MinFee), integer(Property::MaxFee))
-        && least > most
+    if let (Some(min), Some(max)) = (integer(Property::MinFee), integer(Property::MaxFee))
+        && min > max
     {
-        let place = section.setting(Property::MinFee).map_or(&section.place, |it| &it.place);
-        let message = format!("min_fee_ppm {least} is above max_fee_ppm {most}");
+        let place =
+            section.setting(Property::MinFee).map_or(&section.place, |setting| &setting.place);
+        let message = format!("min_fee_ppm {min} is above max_fee_ppm {max}");
         match strategy {
             Some(Strategy::Proportional) => {
-                found.warn(place, message + ": the emptier the channel, the lower its fee")
+                findings.warn(place, message + ": the emptier the channel, the lower its fee")
             }
             Some(Strategy::Static) | None => {}
-            Some(_) => found.error(Fault::new(place, message)),
+            Some(_) => findings.error(Fault::new(place, message)),
         }
     }
 }
 
-fn kind(property: Property, setting: &Setting, found: &mut Findings) {
+fn check_type(property: Property, setting: &Setting, findings: &mut Findings) {
     let Setting { text, place, .. } = setting;
-    let wanted = match property.kind() {
+    let expected = match property.kind() {
         Kind::Integer if setting.integer.is_none() => "an integer",
         Kind::Float if setting.float.is_none() => "a number",
         Kind::Span if setting.integer.is_none() => "seconds, or a number with s, m, h or d",
         Kind::Flag if !text.is_empty() && number::flag(text).is_none() => {
             let message = format!("'{text}' is read as true for {}", property.name());
-            return found.warn(place, message);
+            return findings.warn(place, message);
         }
         _ => return,
     };
-    let message = format!("'{text}' is not a valid value for {}: {wanted}", property.name());
-    let near = number::meant(text, property.name().contains("_ppm"));
-    found.error(Fault::new(place, message).near(near));
+    let message = format!("'{text}' is not a valid value for {}: {expected}", property.name());
+    let near = number::suggest(text, property.name().contains("_ppm"));
+    findings.error(Fault::new(place, message).near(near));
 }
 
-/// Properties whose numbers have ends: the least and the most that make sense.
+/// The plausible minimum and maximum of each property.
 const RANGES: &[(Property, i128, i128)] = &[
     (Property::Fee, 0, PPM_MAX),
     (Property::BaseFee, 0, MSAT_MAX),
@@ -93,77 +98,82 @@ const RANGES: &[(Property, i128, i128)] = &[
     (Property::FlowPeriod, 1, i128::MAX),
     (Property::TrialMinForwards, 0, i128::MAX),
 ];
-/// A rate of the whole amount.
+/// A fee of 100 %.
 const PPM_MAX: i128 = 1_000_000;
-/// All the coins there will be.
+/// The supply of bitcoin.
 const MSAT_MAX: i128 = 21_000_000 * 100_000_000 * 1_000;
 
-/// Numbers beyond what makes sense for a property or a criterion.
-fn beyond(section: &Section, found: &mut Findings) {
-    for &(property, least, most) in RANGES {
+/// Reports properties and criteria whose numbers are outside their plausible range.
+fn check_plausible_ranges(section: &Section, findings: &mut Findings) {
+    for &(property, min, max) in RANGES {
         let Some(setting) = section.setting(property) else { continue };
         let Some(value) = setting.integer else { continue };
         let name = property.name();
-        if value < least && least == 0 {
-            found.error(Fault::new(
+        if value < min && min == 0 {
+            findings.error(Fault::new(
                 &setting.place,
                 format!("{name} is negative; the node would reject it"),
             ));
-        } else if value > most && most == PPM_MAX {
+        } else if value > max && max == PPM_MAX {
             let message = format!("{name} {value} exceeds the payment itself (1000000 is 100 %)");
-            found.warn(&setting.place, message);
-        } else if !(least..=most).contains(&value) {
-            let message = format!("{name} {value} is outside {least} to {most}");
-            found.warn(&setting.place, message);
+            findings.warn(&setting.place, message);
+        } else if !(min..=max).contains(&value) {
+            let message = format!("{name} {value} is outside {min} to {max}");
+            findings.warn(&setting.place, message);
         }
     }
+
     for property in [Property::CostFactor, Property::OnchainFeeBtc, Property::TrialMinHours] {
         let Some(setting) = section.setting(property) else { continue };
         if setting.float.is_some_and(|value| value < 0.0) {
-            found.warn(&setting.place, format!("{} is negative", property.name()));
+            findings.warn(&setting.place, format!("{} is negative", property.name()));
         }
     }
-    for criterion in section.tests.iter().flat_map(|test| &test.criteria) {
-        let (key, place) = (&criterion.key, &criterion.place);
+
+    for criterion in section.groups.iter().flat_map(|group| &group.criteria) {
+        let key = &criterion.key;
+        let place = &criterion.place;
         let share = key.contains("ratio") && !key.starts_with("peer.");
         match &criterion.operand {
             Ok(Operand::Float(value)) if share && !(0.0..=1.0).contains(value) => {
                 let percent = *value > 1.0 && *value <= 100.0;
                 let near = percent.then(|| (value / 100.0).to_string());
                 let message = format!("{key} {value} is not between 0 and 1");
-                found.warn_near(Fault::new(place, message).near(near));
+                findings.warn_fault(Fault::new(place, message).near(near));
             }
             Ok(Operand::Float(value)) if *value < 0.0 => {
-                found.warn(place, format!("{key} {value} is negative"));
+                findings.warn(place, format!("{key} {value} is negative"));
             }
             Ok(Operand::Integer(value)) if *value < 0 && !key.contains("expiry") => {
-                found.warn(place, format!("{key} {value} is negative"));
+                findings.warn(place, format!("{key} {value} is negative"));
             }
             _ => {}
         }
     }
 }
 
-/// Numbers that are allowed, and make sense only in another unit than the key's.
-fn units(section: &Section, found: &mut Findings) {
-    for (property, odd, why) in [
+/// Reports valid numbers that were probably meant in another unit.
+fn check_units(section: &Section, findings: &mut Findings) {
+    for (property, suspicious, why) in [
         (Property::MaxHtlc, 1..1_000, "is less than one sat"),
         (Property::BaseFee, 10_000_000..MSAT_MAX, "is 10000 sat or more for each forward"),
         (Property::MinFeeDelta, i128::MIN..0, "is negative"),
         (Property::MinInboundFeeDelta, i128::MIN..0, "is negative"),
     ] {
         let Some(setting) = section.setting(property) else { continue };
-        if let Some(value) = setting.integer.filter(|value| odd.contains(value)) {
-            found.warn(&setting.place, format!("{} {value} {why}", property.name()));
+        if let Some(value) = setting.integer.filter(|value| suspicious.contains(value)) {
+            findings.warn(&setting.place, format!("{} {value} {why}", property.name()));
         }
     }
+
     if let Some(setting) = section.setting(Property::OnchainFeeBtc)
         && let Some(value) = setting.float.filter(|value| (1e3..1e16).contains(value))
     {
         let fault = Fault::new(&setting.place, "onchain_fee_btc is in BTC, not in sat");
-        found.warn_near(fault.near(Some((value / 1e8).to_string())));
+        findings.warn_fault(fault.near(Some((value / 1e8).to_string())));
     }
-    for criterion in section.tests.iter().flat_map(|test| &test.criteria) {
+
+    for criterion in section.groups.iter().flat_map(|group| &group.criteria) {
         let (key, Some(value)) = (&criterion.key, number::integer(&criterion.text)) else {
             continue;
         };
@@ -174,36 +184,39 @@ fn units(section: &Section, found: &mut Findings) {
             _ => continue,
         };
         let message = format!("{key} is {value} {unit}; check the unit");
-        found.warn_near(Fault::new(&criterion.place, message).near(near));
+        findings.warn_fault(Fault::new(&criterion.place, message).near(near));
     }
 }
 
-fn ranges(section: &Section, node: Option<&Node>, found: &mut Findings) {
+/// Checks the properties that have a fixed range of valid values.
+fn check_valid_ranges(section: &Section, node: Option<&Node>, findings: &mut Findings) {
     let integer = |property: Property| {
         let setting = section.setting(property)?;
         Some((setting.integer?, &setting.place))
     };
     if let Some((delta, place)) = integer(Property::TimeLockDelta) {
-        let (least, most) = node.map_or(TIME_LOCK_RANGE, |node| {
+        let (min, max) = node.map_or(TIME_LOCK_RANGE, |node| {
             (node.time_lock_delta_range.0.into(), node.time_lock_delta_range.1.into())
         });
-        if !(least..=most).contains(&delta) {
+        if !(min..=max).contains(&delta) {
             let message = format!(
-                "time_lock_delta {delta} is outside {least} to {most}; the node would reject it"
+                "time_lock_delta {delta} is outside {min} to {max}; the node would reject it"
             );
-            found.error(Fault::new(place, message));
+            findings.error(Fault::new(place, message));
         } else if node.is_none() && delta < 24 {
-            found.warn(
+            findings.warn(
                 place,
                 format!("time_lock_delta {delta}: LND 0.21 and newer require at least 24"),
             );
         }
     }
+
     if let Some((mode, place)) = integer(Property::BreakerMode)
         && !(0..=3).contains(&mode)
     {
-        found.error(Fault::new(place, format!("cb_mode {mode} must be 0, 1, 2 or 3")));
+        findings.error(Fault::new(place, format!("cb_mode {mode} must be 0, 1, 2 or 3")));
     }
+
     let float = |property: Property| {
         let setting = section.setting(property)?;
         Some((setting.float?, &setting.place))
@@ -215,159 +228,188 @@ fn ranges(section: &Section, node: Option<&Node>, found: &mut Findings) {
             let fault =
                 Fault::new(place, format!("{} {value} is not between 0 and 1", property.name()));
             let percent = value > 1.0 && value <= 100.0;
-            found.warn_near(fault.near(percent.then(|| (value / 100.0).to_string())));
+            findings.warn_fault(fault.near(percent.then(|| (value / 100.0).to_string())));
         }
     }
+
     if let Some((value, place)) = float(Property::OnchainFeeBtc)
         && (value == 0.0 || !value.is_finite())
     {
-        found.error(Fault::new(place, "onchain_fee_btc is not a valid amount"));
+        findings.error(Fault::new(place, "onchain_fee_btc is not a valid amount"));
     }
 }
 
-/// Inbound fees above zero, and modes that do not exist.
-fn inbound(section: &Section, node: Option<&Node>, found: &mut Findings) {
+/// Reports positive inbound fees, and unknown inbound modes.
+fn check_inbound(section: &Section, node: Option<&Node>, findings: &mut Findings) {
     for property in [Property::InboundFee, Property::InboundBaseFee] {
         let Some(setting) = section.setting(property) else { continue };
         if setting.integer.is_none_or(|fee| fee <= 0) {
             continue;
         }
         let name = property.name();
-        let without = node.is_some_and(|node| node.lacks.contains(&Lack::InboundFees));
-        match node.map(|node| node.accept_positive_inbound_fees || without) {
+        let lacks_inbound_fees = node.is_some_and(|node| node.lacks.contains(&Lack::InboundFees));
+        match node.map(|node| node.accept_positive_inbound_fees || lacks_inbound_fees) {
             Some(true) => {}
             Some(false) => {
                 let message = format!("{name} is positive: this node rejects the whole update");
-                found.error(Fault::new(&setting.place, message));
+                findings.error(Fault::new(&setting.place, message));
             }
             None => {
                 let message = format!("{name} is positive: LND rejects it by default");
-                found.warn(&setting.place, message);
+                findings.warn(&setting.place, message);
             }
         }
     }
+
     if let Some(setting) = section.setting(Property::InboundMode) {
         let modes = crate::strategy::MODES;
         if !modes.contains(&setting.text.as_str()) {
             let message = format!("'{}' is not a valid value for inbound_mode", setting.text);
             let fault = Fault::new(&setting.place, message);
-            found.error(fault.near(crate::names::nearest(&setting.text, modes)));
+            findings.error(fault.near(crate::names::nearest(&setting.text, modes)));
         }
     }
 }
 
-/// What the node's version cannot do.
-fn too_old(section: &Section, node: &Node, found: &mut Findings) {
+/// Reports settings that the node's version or implementation does not support.
+fn check_node_support(section: &Section, node: &Node, findings: &mut Findings) {
     let version = crate::facts::version(&node.version);
     let older = |major, minor| version.is_none_or(|version| version < (major, minor, 0));
     let strategy = section.strategy.as_ref().and_then(|named| named.strategy);
     if !node.lacks.is_empty() {
-        return lacking(section, strategy, node, found);
+        return check_missing_features(section, strategy, node, findings);
     }
+
     if strategy == Some(Strategy::Disable) && older(0, 13) {
-        let place = section.setting(Property::Strategy).map_or(&section.place, |it| &it.place);
+        let place =
+            section.setting(Property::Strategy).map_or(&section.place, |setting| &setting.place);
         let message = format!("strategy disable needs LND 0.13; this node is {}", node.version);
-        found.error(Fault::new(place, message));
+        findings.error(Fault::new(place, message));
     }
     for property in [Property::InboundFee, Property::InboundBaseFee, Property::InboundLevel] {
         if let Some(setting) = section.setting(property).filter(|_| older(0, 18)) {
             let name = property.name();
             let message = format!("{name} needs LND 0.18; this node is {}", node.version);
-            found.warn(&setting.place, message);
+            findings.warn(&setting.place, message);
         }
     }
 }
 
-/// What a node of this kind does not have.
-fn lacking(section: &Section, strategy: Option<Strategy>, node: &Node, found: &mut Findings) {
+/// Reports settings that the node's implementation does not support in any version.
+fn check_missing_features(
+    section: &Section,
+    strategy: Option<Strategy>,
+    node: &Node,
+    findings: &mut Findings,
+) {
     let lacks = |lack: Lack| node.lacks.contains(&lack);
     if strategy == Some(Strategy::Disable) && lacks(Lack::Switch) {
-        let place = section.setting(Property::Strategy).map_or(&section.place, |it| &it.place);
+        let place =
+            section.setting(Property::Strategy).map_or(&section.place, |setting| &setting.place);
         let message = "strategy disable: this node cannot disable a channel";
-        found.error(Fault::new(place, message));
+        findings.error(Fault::new(place, message));
     }
+
     let inbound = [Property::InboundFee, Property::InboundBaseFee, Property::InboundLevel];
     let inbound = inbound.map(|property| (property, Lack::InboundFees, "no inbound fees"));
     let delta = (Property::TimeLockDelta, Lack::TimeLockDelta, "one delta for all channels");
-    for (property, _, why) in inbound.into_iter().chain([delta]).filter(|it| lacks(it.1)) {
+    for (property, _, why) in inbound.into_iter().chain([delta]).filter(|(_, lack, _)| lacks(*lack))
+    {
         if let Some(setting) = section.setting(property) {
             let message = format!("{} is ignored: this node has {why}", property.name());
-            found.warn(&setting.place, message);
+            findings.warn(&setting.place, message);
         }
     }
 }
 
-/// The entries of a section's lists of ids: where they stand, and whether they are channels.
-fn listed(section: &Section) -> impl Iterator<Item = (&str, &Place, bool)> {
-    let criteria = section.tests.iter().flat_map(|test| &test.criteria);
-    let lists =
-        criteria.filter(|it| matches!(quantity(it), Some(Quantity::ChannelId | Quantity::NodeId)));
+/// The entries of a section's `chan.id` and `node.id` lists, each with its position and whether it
+/// is a channel id.
+fn list_items(section: &Section) -> impl Iterator<Item = (&str, &Place, bool)> {
+    let criteria = section.groups.iter().flat_map(|group| &group.criteria);
+    let lists = criteria.filter(|criterion| {
+        matches!(quantity(criterion), Some(Quantity::ChannelId | Quantity::NodeId))
+    });
     lists.flat_map(|list| {
-        let channels = quantity(list) == Some(Quantity::ChannelId);
-        // A comma behind the last entry does no harm.
+        let is_channel_list = quantity(list) == Some(Quantity::ChannelId);
+        // A trailing comma is harmless.
         let items = items(&list.text).filter(move |item| !item.is_empty() || list.text.is_empty());
-        items.map(move |item| (item, &list.place, channels))
+        items.map(move |item| (item, &list.place, is_channel_list))
     })
 }
 
-/// Lists whose entries are not what they seem, in the rule file and in the files it names.
-pub(super) fn lists(section: &Section, read: &mut ReadFile<'_>, found: &mut Findings) {
-    lists_in_place(section, found);
-    for (item, _, channels) in listed(section) {
+/// Checks the entries of lists, both inline and in list files.
+pub(super) fn check_lists(section: &Section, read: &mut ReadFile<'_>, findings: &mut Findings) {
+    check_inline_lists(section, findings);
+    for (item, _, is_channel_list) in list_items(section) {
         if let Some(name) = file_name(item) {
-            list_file(&name, channels, read, found);
+            check_list_file(&name, is_channel_list, read, findings);
         }
     }
 }
 
-/// The same in the rule file alone.
-pub(super) fn lists_in_place(section: &Section, found: &mut Findings) {
-    for (item, place, channels) in listed(section).filter(|it| file_name(it.0).is_none()) {
-        let keys = item.split(number::is_space).filter(|word| is_node(word)).count();
-        if item.contains(number::is_space) && (channels || keys != 1) {
-            found.warn(
+/// Checks the entries of inline lists.
+pub(super) fn check_inline_lists(section: &Section, findings: &mut Findings) {
+    for (item, place, is_channel_list) in
+        list_items(section).filter(|(item, ..)| file_name(item).is_none())
+    {
+        let keys = item.split(number::is_space).filter(|word| is_node_key(word)).count();
+        if item.contains(number::is_space) && (is_channel_list || keys != 1) {
+            findings.warn(
                 place,
-                format!("'{}' is read as one entry; check for a missing comma", shown(item)),
+                format!("'{}' is read as one entry; check for a missing comma", excerpt(item)),
             );
-        } else if !channels && !is_node(item) {
+        } else if !is_channel_list && !is_node_key(item) {
             let file = item.contains('/') || item.ends_with(".list") || item.ends_with(".txt");
-            let fault = Fault::new(place, format!("never matches: {}", no_key(item)));
-            found.warn_near(fault.near(file.then(|| format!("file://{}", shown(item)))));
+            let fault = Fault::new(place, format!("never matches: {}", explain_invalid_key(item)));
+            findings.warn_fault(fault.near(file.then(|| format!("file://{}", excerpt(item)))));
         }
     }
 }
 
-/// `strategy =` and nothing behind it.
-pub(super) fn no_strategy(section: &Section, found: &mut Findings) {
-    if let Some(setting) = section.setting(Property::Strategy).filter(|it| it.text.is_empty()) {
-        found.warn(
+/// Reports `strategy =` without a value.
+pub(super) fn check_empty_strategy(section: &Section, findings: &mut Findings) {
+    if let Some(setting) =
+        section.setting(Property::Strategy).filter(|setting| setting.text.is_empty())
+    {
+        findings.warn(
             &setting.place,
             format!("strategy is empty, so [{}] has no effect", section.name),
         );
     }
 }
 
-fn list_file(name: &str, channels: bool, read: &mut ReadFile<'_>, found: &mut Findings) {
-    // A file that cannot be read is already found.
+fn check_list_file(
+    name: &str,
+    is_channel_list: bool,
+    read: &mut ReadFile<'_>,
+    findings: &mut Findings,
+) {
+    // The compiler has already reported a file that cannot be read.
     let Ok(text) = read(name) else { return };
     if list_entries(&text).next().is_none() {
-        found.warn(&Place { file: name.into(), line: 1, column: 1 }, "the list is empty");
+        findings.warn(&Place { file: name.into(), line: 1, column: 1 }, "the list is empty");
     }
+
     for (line, entry) in list_entries(&text) {
-        let sound = if channels { scid::parse(entry).is_some() } else { is_node(entry) };
-        if !sound {
+        let is_valid =
+            if is_channel_list { scid::parse(entry).is_some() } else { is_node_key(entry) };
+        if !is_valid {
             let place = Place { file: name.into(), line, column: 1 };
-            let why = if channels { no_channel_id(entry) } else { no_key(entry) };
-            found.warn(&place, format!("ignored: {why}"));
+            let why = if is_channel_list {
+                explain_invalid_channel_id(entry)
+            } else {
+                explain_invalid_key(entry)
+            };
+            findings.warn(&place, format!("ignored: {why}"));
         }
     }
 }
 
-fn is_node(text: &str) -> bool {
+fn is_node_key(text: &str) -> bool {
     text.len() == 66 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// The start of an entry: two keys fit.
-fn shown(entry: &str) -> String {
+/// Shortens an entry for a message, to a length that fits two node keys.
+fn excerpt(entry: &str) -> String {
     entry.chars().take(140).collect()
 }

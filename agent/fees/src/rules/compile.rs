@@ -1,22 +1,21 @@
-//! From text to [`Rules`].
-//!
-//! It must never look at a channel.
+//! Compiles the text of a rule file, and the files that it includes, into [`Rules`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Named, Options, Rules, Section, Setting};
-use crate::criteria::{DEFINITIONS, Definition, Dialect, Files, ReadFile, Space, file_name, tests};
+use super::{NamedStrategy, Options, Rules, Section, Setting};
+use crate::criteria::{
+    DEFINITIONS, Definition, Dialect, Files, Namespace, ReadFile, file_name, group_criteria,
+};
 use crate::fault::{Fault, Place};
-use crate::ini::{self, Block, Document, Entry};
+use crate::ini::{self, Document, Entry, RawSection};
 use crate::interpolate::resolve;
 use crate::learning_start::{LearningStart, StartSetting};
 use crate::limits::{INCLUDE_DEPTH_MAX, INCLUDES_MAX, LIST_FILE_MAX_BYTES, RULE_FILE_MAX_BYTES};
 use crate::names::{Kind, Origin, Property, Strategy};
 use crate::number;
 
-/// The priority of a section that names none.
-const PRIORITY: i128 = 100;
+const DEFAULT_PRIORITY: i128 = 100;
 
 /// Compiles a rule file and all that it includes.
 pub(super) fn compile(
@@ -25,8 +24,12 @@ pub(super) fn compile(
     read: &mut ReadFile<'_>,
     options: Options,
 ) -> Result<Rules, Fault> {
-    let mut compiler =
-        Compiler { files: Files::new(read), options, open: Vec::new(), done: BTreeMap::new() };
+    let mut compiler = Compiler {
+        files: Files::new(read),
+        options,
+        in_progress: Vec::new(),
+        compiled: BTreeMap::new(),
+    };
     let mut rules = compiler.rules(text, file)?;
     rules.passed_over = compiler.files.passed_over();
     Ok(rules)
@@ -36,23 +39,25 @@ struct Compiler<'a> {
     files: Files<'a>,
     options: Options,
     /// The files that are being compiled, outermost first.
-    open: Vec<String>,
-    /// The files that are compiled.
-    done: BTreeMap<String, Result<Arc<Rules>, Fault>>,
+    in_progress: Vec<String>,
+    /// The included files that have been compiled, by name.
+    compiled: BTreeMap<String, Result<Arc<Rules>, Fault>>,
 }
 
 impl Compiler<'_> {
     fn rules(&mut self, text: &str, file: &str) -> Result<Rules, Fault> {
         let mut document = ini::parse(text, file)?;
         let blocks = document.sections.iter_mut().chain([&mut document.defaults]);
-        blocks.flat_map(|block| &mut block.entries).for_each(|entry| self.keep_file_name(entry));
-        let dialect = self.options.dialect.unwrap_or_else(|| spoken(&document));
-        self.open.push(file.to_owned());
+        blocks.flat_map(|block| &mut block.entries).for_each(|entry| self.restore_file_name(entry));
+        let dialect = self.options.dialect.unwrap_or_else(|| detect_dialect(&document));
+
+        self.in_progress.push(file.to_owned());
         let mut sections = Vec::with_capacity(document.sections.len());
         for block in &document.sections {
             sections.push(self.section(&document, block, dialect));
         }
-        self.open.pop();
+        self.in_progress.pop();
+
         let mut order: Vec<usize> = Vec::new();
         let mut default = None;
         let mut refusals = Vec::new();
@@ -60,80 +65,82 @@ impl Compiler<'_> {
             if !section.enabled {
                 continue;
             }
-            refusals.extend(thresholds(section));
+            refusals.extend(threshold_errors(section));
             if &*section.name == "default" {
                 default = Some(index);
             } else {
                 order.push(index);
             }
         }
+
         let priority = |index: &usize| sections.get(*index).map(|section| section.priority);
         order.sort_by_key(priority);
-        let (file, passed_over) = (Arc::from(file), Vec::new());
-        let held = std::collections::BTreeSet::new();
+
         Ok(Rules {
-            file,
+            file: Arc::from(file),
             dialect,
             sections,
             order,
             default,
             refusals,
             document,
-            passed_over,
-            held,
+            passed_over: Vec::new(),
+            held: Default::default(),
             splices: Default::default(),
         })
     }
 
-    /// Puts back what looks like a comment and belongs to the name of a file that is there, as in
-    /// `file://my list #1.txt`: the original knows no comments behind values.
-    fn keep_file_name(&mut self, entry: &mut Entry) {
-        let Entry { key, value, cuts, .. } = entry;
+    /// Restores text that looks like a comment, but is part of an existing file's name, as in
+    /// `file://my list #1.txt`. charge-lnd has no inline comments, so such names work there.
+    fn restore_file_name(&mut self, entry: &mut Entry) {
+        let Entry { key, value, comments, .. } = entry;
         let mut kept = Vec::new();
-        // From behind, so that what is put back moves no other place.
-        while let Some(cut) = cuts.pop() {
-            let before = value.get(..cut.at).unwrap_or_default();
+        // Start at the end, so that an insertion does not shift the remaining offsets.
+        while let Some(comment) = comments.pop() {
+            let before = value.get(..comment.at).unwrap_or_default();
             let item = before.rsplit([',', '\n']).next().unwrap_or_default().trim_start();
             let name = file_name(item).or_else(|| (key == "config_file").then(|| item.to_owned()));
-            let ends = cut.text.match_indices(['#', ';']).map(|(at, _)| at).skip(1);
-            let ends = ends.chain([cut.text.len()]).collect::<Vec<_>>();
+            let ends = comment.text.match_indices(['#', ';']).map(|(at, _)| at).skip(1);
+            let ends = ends.chain([comment.text.len()]).collect::<Vec<_>>();
             let found = name.filter(|name| !name.is_empty()).and_then(|name| {
                 ends.into_iter().rev().find_map(|end| {
-                    let more = cut.text.get(..end)?.trim_end();
-                    self.files.get(&format!("{name}{more}"), LIST_FILE_MAX_BYTES).ok()?;
-                    Some(more.to_owned())
+                    let suffix = comment.text.get(..end)?.trim_end();
+                    self.files.get(&format!("{name}{suffix}"), LIST_FILE_MAX_BYTES).ok()?;
+                    Some(suffix.to_owned())
                 })
             });
             match found {
-                Some(more) => value.insert_str(cut.at, &more),
-                None => kept.push(cut),
+                Some(suffix) => value.insert_str(comment.at, &suffix),
+                None => kept.push(comment),
             }
         }
+
         kept.reverse();
-        *cuts = kept;
+        *comments = kept;
     }
 
-    fn section(&mut self, document: &Document, block: &Block, dialect: Dialect) -> Section {
+    fn section(&mut self, document: &Document, block: &RawSection, dialect: Dialect) -> Section {
         let value = |entry: &Entry| resolve(document, block, entry);
-        let tests = tests(document.entries(block), dialect, &value, &mut self.files);
+        let groups = group_criteria(document.entries(block), dialect, &value, &mut self.files);
         let mut section = Section {
             name: Arc::from(block.name.as_str()),
             place: block.place.clone(),
-            tests,
+            groups,
             settings: vec![None; Property::COUNT],
             learning_start: None,
             strategy: None,
             is_final: false,
             enabled: true,
-            priority: PRIORITY,
+            priority: DEFAULT_PRIORITY,
             broken: None,
             included: None,
         };
+
         for entry in document.entries(block) {
             let text = match value(entry) {
                 Ok(text) => text,
                 Err(fault) => {
-                    // The original reads every value of a section that matches.
+                    // charge-lnd expands every value of a matching section, even an unused one.
                     section.broken.get_or_insert(fault);
                     continue;
                 }
@@ -147,12 +154,13 @@ impl Compiler<'_> {
                 }
             }
         }
-        section.control();
+
+        section.read_control_keys();
         section.included = self.included(&section);
         section
     }
 
-    /// The rule file that a section names, compiled.
+    /// Compiles the rule file that a section's `config_file` names.
     fn included(&mut self, section: &Section) -> Option<Result<Arc<Rules>, Fault>> {
         let setting = section.setting(Property::ConfigFile)?;
         let name = file_name(&setting.text).unwrap_or_else(|| setting.text.clone());
@@ -163,24 +171,25 @@ impl Compiler<'_> {
     }
 
     fn include(&mut self, name: &str, place: &Place) -> Result<Arc<Rules>, Fault> {
-        if self.open.iter().any(|open| open == name) {
-            let way = format!("{} -> {name}", self.open.join(" -> "));
-            return Err(Fault::new(place, format!("{name} includes itself: {way}")));
+        if self.in_progress.iter().any(|in_progress| in_progress == name) {
+            let chain = format!("{} -> {name}", self.in_progress.join(" -> "));
+            return Err(Fault::new(place, format!("{name} includes itself: {chain}")));
         }
-        if self.open.len() > INCLUDE_DEPTH_MAX || self.done.len() >= INCLUDES_MAX {
+        if self.in_progress.len() > INCLUDE_DEPTH_MAX || self.compiled.len() >= INCLUDES_MAX {
             return Err(Fault::new(place, format!("{name}: too many included files")));
         }
-        if let Some(done) = self.done.get(name) {
-            return done.clone();
+        if let Some(compiled) = self.compiled.get(name) {
+            return compiled.clone();
         }
+
         let text = self.files.get(name, RULE_FILE_MAX_BYTES);
         let rules = match text {
             Ok(text) => self.rules(&text, name).map(Arc::new),
             Err(reason) => Err(Fault::new(place, format!("rule file {name}: {reason}"))),
         };
-        // What failed for going in circles may be sound from elsewhere; everything else stays.
-        if self.open.len() <= 1 || rules.is_ok() {
-            self.done.insert(name.to_owned(), rules.clone());
+        // A failure in a nested include may depend on the chain of includes, so it is not cached.
+        if self.in_progress.len() <= 1 || rules.is_ok() {
+            self.compiled.insert(name.to_owned(), rules.clone());
         }
         rules
     }
@@ -199,21 +208,24 @@ impl Section {
         }
     }
 
-    /// Reads the keys that say how the section itself is treated.
-    fn control(&mut self) {
+    /// Reads the keys that control the section itself: `strategy`, `priority`, `final` and
+    /// `enabled`.
+    fn read_control_keys(&mut self) {
         let named = self.setting(Property::Strategy).filter(|setting| !setting.text.is_empty());
-        let named = named.map(|setting| Named {
+        let named = named.map(|setting| NamedStrategy {
             name: Arc::from(setting.text.as_str()),
             strategy: Strategy::of(&setting.text),
         });
         self.is_final = named.is_some();
         self.strategy = named;
+
         let priority = self.setting(Property::Priority);
         match priority.map(|setting| (setting.integer, setting.place.clone())) {
             None => {}
             Some((Some(priority), _)) => self.priority = priority,
-            Some((None, place)) => self.break_with(&place, "priority is not an integer"),
+            Some((None, place)) => self.mark_broken(&place, "priority is not an integer"),
         }
+
         let flag = |section: &Section, property: Property| {
             let setting = section.setting(property)?;
             Some((number::flag(&setting.text), setting.place.clone()))
@@ -221,23 +233,23 @@ impl Section {
         match flag(self, Property::Final) {
             None => {}
             Some((Some(is_final), _)) => self.is_final = is_final,
-            Some((None, place)) => self.break_with(&place, "final must be true or false"),
+            Some((None, place)) => self.mark_broken(&place, "final must be true or false"),
         }
         match flag(self, Property::Enabled) {
             None => {}
             Some((Some(enabled), _)) => self.enabled = enabled,
-            Some((None, place)) => self.break_with(&place, "enabled must be true or false"),
+            Some((None, place)) => self.mark_broken(&place, "enabled must be true or false"),
         }
     }
 
-    fn break_with(&mut self, place: &Place, message: &str) {
+    fn mark_broken(&mut self, place: &Place, message: &str) {
         self.broken.get_or_insert_with(|| Fault::new(place, message));
     }
 }
 
-/// The thresholds of a section that are no integers. The original dies of them halfway through a
-/// run, so they refuse the file.
-fn thresholds(section: &Section) -> impl Iterator<Item = Fault> {
+/// The errors for a section's thresholds that are not integers. charge-lnd crashes on these partway
+/// through a run, so they reject the file.
+fn threshold_errors(section: &Section) -> impl Iterator<Item = Fault> {
     [Property::MinFeeDelta, Property::MinInboundFeeDelta].into_iter().filter_map(|property| {
         let setting = section.setting(property)?;
         let message =
@@ -246,28 +258,28 @@ fn thresholds(section: &Section) -> impl Iterator<Item = Fault> {
     })
 }
 
-/// Whose language a file speaks. Four keys of the superset lie in charge-lnd's own name spaces,
-/// where charge-lnd refuses what it does not know; so a file counts as the superset's only if
-/// something else in it is the superset's, or a comment says so.
-fn spoken(document: &Document) -> Dialect {
+/// Detects a file's dialect. Four of DEBAL's keys are in charge-lnd's namespaces, where charge-lnd
+/// rejects unknown keys. So these alone do not select DEBAL's dialect: that takes another
+/// extension, or the comment `# dialect: debal`.
+fn detect_dialect(document: &Document) -> Dialect {
     let mut entries =
         document.sections.iter().chain([&document.defaults]).flat_map(|block| &block.entries);
-    if document.asks_for_superset || entries.any(shows_superset) {
+    if document.has_dialect_comment || entries.any(is_extension) {
         Dialect::Debal
     } else {
         Dialect::ChargeLnd
     }
 }
 
-fn shows_superset(entry: &Entry) -> bool {
+fn is_extension(entry: &Entry) -> bool {
     let criterion = || {
         let (number, _) = Definition::of(&entry.key)?;
-        DEFINITIONS.get(number).map(|definition| definition.space == Space::Superset)
+        DEFINITIONS.get(number).map(|definition| definition.namespace == Namespace::Superset)
     };
     let property = || Property::of(&entry.key).map(|found| found.origin() == Origin::Superset);
     let strategy = || match entry.key.as_str() {
         "strategy" => Strategy::of(&entry.value).map(|found| found.origin() == Origin::Superset),
         _ => None,
     };
-    !entry.cuts.is_empty() || [criterion(), property(), strategy()].contains(&Some(true))
+    !entry.comments.is_empty() || [criterion(), property(), strategy()].contains(&Some(true))
 }

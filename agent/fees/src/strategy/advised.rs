@@ -1,53 +1,56 @@
-//! `learning_enabled`: an adviser's rate in place of the strategy's.
+//! Implements `learning_enabled`, which replaces the strategy's rate with an adviser's.
 //!
-//! The rate must never leave `min_fee_ppm` to `max_fee_ppm` of the section, whatever the adviser
-//! says, and a strategy that leaves fees alone is not asked about.
+//! The advised rate is always clamped to the section's `min_fee_ppm` and `max_fee_ppm`. The adviser
+//! is not asked if the strategy sets no fees.
 
-use super::{Proposal, Work};
-use crate::advice::{Advice, Adviser, Ask, SectionTerms};
+use super::{Proposal, StrategyContext};
+use crate::advice::{Advice, AdviceRequest, Adviser, SectionTerms};
 use crate::fault::Fault;
 use crate::names::{Property, Strategy};
 
-/// The threshold of a learned rate: the adviser weighs itself whether a change is worth its gossip.
+/// The default threshold for a learned rate. The adviser itself decides whether a change justifies
+/// its gossip.
 const DELTA_PPM: i128 = 1;
 
-impl Work<'_> {
-    /// Whether other rates than the strategy's may be tried.
+impl StrategyContext<'_> {
+    /// Whether `learning_enabled` is set.
     pub fn learns(&self) -> bool {
-        self.collected.flag(Property::LearningEnabled).unwrap_or(false)
+        self.settings.flag(Property::LearningEnabled).unwrap_or(false)
     }
 
-    /// Puts an adviser's rate into a proposal; whether it did.
+    /// Puts the adviser's rate into a proposal. Returns false if there is no such rate.
     pub(crate) fn take_advice(
         &self,
         strategy: Strategy,
         adviser: &dyn Adviser,
         proposal: &mut Proposal,
     ) -> Result<bool, Fault> {
-        let leaves_fees = [
+        let without_fees = [
             Strategy::Ignore,
             Strategy::IgnoreFees,
             Strategy::Disable,
-            // The included file decides, and it was not asked whether it learns.
+            // The included file decides the fees, and has not enabled learning itself.
             Strategy::UseConfig,
         ];
-        if leaves_fees.contains(&strategy) {
+        if without_fees.contains(&strategy) {
             return Ok(false);
         }
-        let (least, most) = self.fee_limits()?;
+
+        let (min_ppm, max_ppm) = self.fee_limits()?;
         let channel = self.subject.channel;
         let rate = |value: i128| u32::try_from(value.max(0)).unwrap_or(u32::MAX);
-        let ask = Ask {
+        let request = AdviceRequest {
             chan_id: channel.chan_id,
             present_ppm: rate(channel.local_policy.fee_ppm.into()),
-            min_fee_ppm: rate(least),
-            max_fee_ppm: rate(most),
-            least_hours: self.trial_hours()?,
-            least_forwards: rate(self.trial_forwards()?),
+            min_fee_ppm: rate(min_ppm),
+            max_fee_ppm: rate(max_ppm),
+            min_hours: self.trial_hours()?,
+            min_forwards: rate(self.trial_forwards()?),
             capacity_sat: channel.funds.capacity.unsigned_abs(),
         };
+
         let configured_ppm = self.integer(Property::Fee)?.map(rate);
-        // `revenue_max` proposes the best earlier trial, which is no choice of the operator's.
+        // `revenue_max` proposes the best earlier trial, which the operator did not choose.
         let uses_trials = strategy == Strategy::RevenueMax;
         let terms = SectionTerms {
             rule_ppm: if uses_trials {
@@ -56,11 +59,12 @@ impl Work<'_> {
                 proposal.unlimited_fee_ppm().map(rate)
             },
             configured_ppm,
-            start: self.collected.learning_start().unwrap_or_default(),
+            start: self.settings.learning_start().unwrap_or_default(),
             trial_hours: self.float_or(Property::TrialMinHours, 0.0)?,
             trial_forwards: self.integer(Property::TrialMinForwards)?.map_or(0, rate),
         };
-        match adviser.advise_section(&ask, &terms) {
+
+        match adviser.advise_section(&request, &terms) {
             Advice::Fallback { why } => {
                 proposal.notes.push(why);
                 Ok(false)
@@ -71,16 +75,19 @@ impl Work<'_> {
                     proposal.notes.clear();
                     let configured = self.integer(Property::InboundFee)?;
                     let outbound = configured_ppm.map(i128::from);
-                    inbound = self.inbound_within(configured, outbound, &mut proposal.notes)?;
+                    inbound = self.limit_inbound(configured, outbound, &mut proposal.notes)?;
                 }
+
                 proposal.notes.push(why);
-                let fee = self.limited(fee_ppm.into(), (least, most), &mut proposal.notes)?;
+                let fee =
+                    self.limit_step(fee_ppm.into(), (min_ppm, max_ppm), &mut proposal.notes)?;
                 proposal.target.fee_ppm = Some(fee);
-                let inbound = self.inbound_within(inbound, Some(fee), &mut proposal.notes)?;
+                let inbound = self.limit_inbound(inbound, Some(fee), &mut proposal.notes)?;
                 proposal.target.inbound_fee_ppm = inbound;
+
                 let delta = self.integer(Property::MinFeeDelta)?.filter(|delta| *delta >= 0);
                 proposal.fee_delta = Some(delta.unwrap_or(DELTA_PPM));
-                self.head_for(fee_ppm.into(), (least, most), proposal);
+                self.set_final_rate(fee_ppm.into(), (min_ppm, max_ppm), proposal);
                 Ok(true)
             }
         }

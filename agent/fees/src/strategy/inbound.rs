@@ -1,29 +1,28 @@
-//! Inbound rates by balance: which way they pull, and how far they may go.
+//! Computes inbound fee rates from a channel's balance or its competitors, and limits them.
 //!
-//! A discount on a channel attracts payments into it, which raises our balance there. The default
-//! must never discount a channel that is already full; the table of mode `seed`, which does,
-//! has to be asked for by name.
+//! A discount attracts payments into a channel, which raises our balance there. So the default mode
+//! never discounts a full channel. The mode `seed` does, and must be chosen explicitly.
 
-use super::Work;
+use super::StrategyContext;
 use crate::fault::Fault;
 use crate::names::{Property, Strategy};
 use crate::number::truncate;
 use std::ops::RangeInclusive;
 
-/// Which table gives the inbound rate.
+/// The value of `inbound_mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     /// A discount where our balance is low.
     Refill,
     /// A discount where our balance is high.
     Seed,
-    /// A discount where we are dearer than the ways around us.
+    /// A discount where our rate is well above that of other channels to the peer.
     Competitive,
-    /// None.
+    /// The inbound rate is left unchanged.
     Off,
 }
 
-/// A band of the local share: above `above`, `ppm` applies. The first band that holds counts.
+/// A row of a table: `ppm` applies if the local ratio exceeds `above`. The first such row is used.
 struct Band {
     above: f64,
     ppm: f64,
@@ -33,7 +32,7 @@ const fn band(above: f64, ppm: f64) -> Band {
     Band { above, ppm }
 }
 
-/// `balance_based`, refill: the discounts of mode `seed`, at the end where they attract.
+/// `balance_based`, refill: the discounts of the mode `seed`, moved to the low balances.
 const BALANCE_REFILL: &[Band] = &[band(0.4, 0.0), band(0.2, -25.0), band(-1.0, -100.0)];
 /// `balance_based`, seed.
 const BALANCE_SEED: &[Band] =
@@ -41,14 +40,14 @@ const BALANCE_SEED: &[Band] =
 /// `inbound_discount`, refill.
 const DISCOUNT_REFILL: &[Band] =
     &[band(0.6, 0.0), band(0.4, -10.0), band(0.2, -30.0), band(-1.0, -50.0)];
-/// `inbound_discount`, seed: the table of its program, full channels first.
+/// `inbound_discount`, seed.
 const DISCOUNT_SEED: &[Band] =
     &[band(0.8, -50.0), band(0.6, -30.0), band(0.4, -10.0), band(-1.0, -5.0)];
 
 /// The names of the modes.
 pub(crate) const MODES: [&str; 4] = ["refill", "seed", "competitive", "off"];
 
-/// `steep` stands for `balance_based`.
+/// Selects a table. `steep` is true for `balance_based`, and false for `inbound_discount`.
 const fn table(is_seed: bool, steep: bool) -> &'static [Band] {
     match (is_seed, steep) {
         (false, true) => BALANCE_REFILL,
@@ -71,10 +70,10 @@ pub(crate) fn table_has_discount(
     })
 }
 
-impl Work<'_> {
+impl StrategyContext<'_> {
     /// The configured mode.
     pub(super) fn inbound_mode(&self) -> Result<Mode, Fault> {
-        let Some(setting) = self.collected.get(Property::InboundMode) else {
+        let Some(setting) = self.settings.get(Property::InboundMode) else {
             return Ok(Mode::Refill);
         };
         match setting.text.as_str() {
@@ -103,6 +102,7 @@ impl Work<'_> {
             Mode::Competitive => return self.competitive(notes),
             Mode::Off => return Ok(None),
         };
+
         let table = bands.iter().find(|band| ratio > band.above).map_or(0.0, |band| band.ppm);
         // A configured rate is the largest discount; the table keeps its proportions.
         let deepest = bands.iter().map(|band| band.ppm).fold(0.0, f64::min);
@@ -111,13 +111,15 @@ impl Work<'_> {
             _ => 1.0,
         };
         let rate = truncate(table * scale).unwrap_or_default();
+
         let named = if mode == Mode::Seed { "mode seed" } else { "refill" };
         notes.push(format!("local ratio {ratio:.4}: {named} gives an inbound rate of {rate} ppm"));
         Ok(Some(rate))
     }
 
-    /// The inbound rate against the ways around us: a discount of 0.3 of what we are dearer, once
-    /// we are half as dear again; no premium.
+    /// The mode `competitive`. If our rate exceeds 1.5 times the capacity-weighted mean of the
+    /// other channels to the peer, the discount is 30 % of the difference. There is never a
+    /// surcharge.
     fn competitive(&self, notes: &mut Vec<String>) -> Result<Option<i128>, Fault> {
         let channel = self.subject.channel;
         let peer = self.subject.peer.graph;
@@ -125,48 +127,53 @@ impl Work<'_> {
         let others = others.ok_or_else(|| {
             self.fault("inbound_mode competitive: the state has no other channels of the peer")
         })?;
-        let (mut weight, mut weighted) = (0.0, 0.0);
+
+        let mut total_capacity = 0.0;
+        let mut weighted_sum = 0.0;
         for other in others.iter().filter(|other| !other.disabled) {
-            weight += other.capacity as f64;
-            weighted += other.capacity as f64 * other.fee_ppm as f64;
+            total_capacity += other.capacity as f64;
+            weighted_sum += other.capacity as f64 * other.fee_ppm as f64;
         }
-        if weight <= 0.0 {
+        if total_capacity <= 0.0 {
             notes.push("no competing channel: no discount".to_owned());
             return Ok(Some(0));
         }
-        let (ours, theirs) = (channel.local_policy.fee_ppm as f64, weighted / weight);
+
+        let ours = channel.local_policy.fee_ppm as f64;
+        let theirs = weighted_sum / total_capacity;
         let rate = if ours > 1.5 * theirs { truncate(-0.3 * (ours - theirs)) } else { Some(0) };
         notes
             .push(format!("our rate is {ours} ppm, competing channels {theirs:.0} ppm on average"));
         Ok(Some(rate.unwrap_or_default()))
     }
 
-    /// Keeps an inbound rate within its limits: the configured bounds, four fifths of our own
-    /// outbound rate as the deepest discount, and nothing above zero that the node would refuse.
-    pub(super) fn inbound_within(
+    /// Limits an inbound rate. The discount is at most 80 % of our outbound rate, the configured
+    /// bounds apply, and a positive rate becomes 0 if the node would reject it.
+    pub(super) fn limit_inbound(
         &self,
         rate: Option<i128>,
         outbound: Option<i128>,
         notes: &mut Vec<String>,
     ) -> Result<Option<i128>, Fault> {
-        let Some(asked) = rate else { return Ok(None) };
+        let Some(requested) = rate else { return Ok(None) };
         let outbound = outbound.unwrap_or(self.subject.channel.local_policy.fee_ppm.into());
         let deepest = -(outbound.max(0).saturating_mul(4) / 5);
-        let mut rate = asked.max(deepest);
-        if let Some(least) = self.integer(Property::MinInboundFee)? {
-            rate = rate.max(least);
+        let mut rate = requested.max(deepest);
+        if let Some(min_ppm) = self.integer(Property::MinInboundFee)? {
+            rate = rate.max(min_ppm);
         }
-        if let Some(most) = self.integer(Property::MaxInboundFee)? {
-            rate = rate.min(most);
+        if let Some(max_ppm) = self.integer(Property::MaxInboundFee)? {
+            rate = rate.min(max_ppm);
         }
+
         if rate > 0 && !self.subject.facts.state.node.accept_positive_inbound_fees {
             notes.push(format!(
                 "the node does not accept positive inbound fees: using 0 instead of {rate}"
             ));
             rate = 0;
         }
-        if rate != asked {
-            notes.push(format!("inbound rate {asked} ppm limited to {rate} ppm"));
+        if rate != requested {
+            notes.push(format!("inbound rate {requested} ppm limited to {rate} ppm"));
         }
         Ok(Some(rate))
     }

@@ -1,22 +1,23 @@
-//! charge-lnd's strategies: the same doubles in the same order.
+//! charge-lnd's strategies.
 //!
-//! A formula here must never be rearranged: the last unit depends on the order.
+//! The formulas use the same floating-point operations in the same order as charge-lnd. Rearranging
+//! one can change a result by 1 ppm.
 
-use super::{Proposal, Work};
-use crate::criteria::CONFIRMATION_TARGET;
+use super::{Proposal, StrategyContext};
+use crate::criteria::DEFAULT_CONFIRMATION_TARGET;
 use crate::decision::Target;
 use crate::facts::{peer_policy, share};
 use crate::fault::Fault;
 use crate::names::Property;
 use crate::number::truncate;
 
-/// The least change worth an update, for strategies whose result moves all the time, ppm.
+/// The default of `min_fee_ppm_delta`, for strategies whose result changes continuously.
 const DELTA_PPM: i128 = 10;
 /// Virtual bytes of the on-chain payment that `onchain_fee` compares with.
 const PAYMENT_VBYTES: f64 = 223.0;
 
-impl Work<'_> {
-    /// The configured threshold, or the usual one where none or a negative one is given.
+impl StrategyContext<'_> {
+    /// The configured `min_fee_ppm_delta`, or the default if it is missing or negative.
     pub(super) fn delta(&self) -> Result<Option<i128>, Fault> {
         let delta = self.integer(Property::MinFeeDelta)?;
         Ok(Some(delta.filter(|delta| *delta >= 0).unwrap_or(DELTA_PPM)))
@@ -25,19 +26,21 @@ impl Work<'_> {
     pub(super) fn proportional(&self) -> Result<Proposal, Fault> {
         let fee_delta = self.delta()?;
         let bounds = (self.integer(Property::MinFee)?, self.integer(Property::MaxFee)?);
-        let (Some(least), Some(most)) = bounds else {
+        let (Some(min_ppm), Some(max_ppm)) = bounds else {
             return Err(self.fault("strategy proportional needs min_fee_ppm and max_fee_ppm"));
         };
-        let together = self.collected.flag(Property::SumPeerChannels) == Some(true);
-        let ratio = if together { self.peer_ratio() } else { self.subject.ratio() };
+
+        let sums_peer_channels = self.settings.flag(Property::SumPeerChannels) == Some(true);
+        let ratio = if sums_peer_channels { self.peer_ratio() } else { self.subject.ratio() };
         let Some(ratio) = ratio else {
             return Err(self.fault("cannot compute a ratio: there is no balance on either side"));
         };
-        let fee = least as f64 + (1.0 - ratio) * (most.saturating_sub(least) as f64);
+
+        let fee = min_ppm as f64 + (1.0 - ratio) * (max_ppm.saturating_sub(min_ppm) as f64);
         let fee = truncate(fee).map(|fee| fee.max(0));
-        let mut proposal = self.like_static(fee, self.integer(Property::InboundFee)?)?;
+        let mut proposal = self.static_proposal(fee, self.integer(Property::InboundFee)?)?;
         proposal.fee_delta = fee_delta;
-        proposal.notes.push(format!("local ratio {ratio:.4} between {least} and {most} ppm"));
+        proposal.notes.push(format!("local ratio {ratio:.4} between {min_ppm} and {max_ppm} ppm"));
         Ok(proposal)
     }
 
@@ -49,59 +52,65 @@ impl Work<'_> {
     }
 
     pub(super) fn match_peer(&self) -> Result<Proposal, Fault> {
-        self.needs_edge("match_peer")?;
+        self.require_in_graph("match_peer")?;
         let peer = peer_policy(self.subject.channel);
-        let own = |property, peers: i64| -> Result<Option<i128>, Fault> {
-            Ok(Some(self.integer(property)?.unwrap_or(peers.into())))
+        let configured_or = |property, peer_value: i64| -> Result<Option<i128>, Fault> {
+            Ok(Some(self.integer(property)?.unwrap_or(peer_value.into())))
         };
         let target = Target {
-            base_fee_msat: own(Property::BaseFee, peer.base_fee_msat)?,
-            fee_ppm: own(Property::Fee, peer.fee_ppm)?,
-            inbound_base_fee_msat: own(Property::InboundBaseFee, peer.inbound_base_fee_msat)?,
-            inbound_fee_ppm: own(Property::InboundFee, peer.inbound_fee_ppm)?,
+            base_fee_msat: configured_or(Property::BaseFee, peer.base_fee_msat)?,
+            fee_ppm: configured_or(Property::Fee, peer.fee_ppm)?,
+            inbound_base_fee_msat: configured_or(
+                Property::InboundBaseFee,
+                peer.inbound_base_fee_msat,
+            )?,
+            inbound_fee_ppm: configured_or(Property::InboundFee, peer.inbound_fee_ppm)?,
             ..Target::default()
         };
         Ok(Proposal { target, ..Proposal::default() })
     }
 
     pub(super) fn cost(&self) -> Result<Proposal, Fault> {
-        self.needs_edge("cost")?;
+        self.require_in_graph("cost")?;
         let channel = self.subject.channel;
         let (fee, note) = match self.subject.facts.opening(channel) {
             None => (Some(1), "the funding transaction is not in the wallet".to_owned()),
             Some(opening) => {
                 let factor = self.float_or(Property::CostFactor, 1.0)?;
-                let (paid, capacity) = (opening.total_fees_sat, channel.funds.capacity);
+                let paid = opening.total_fees_sat;
+                let capacity = channel.funds.capacity;
                 let fee = factor * 1e6 * paid as f64 / capacity as f64;
                 (truncate(fee), format!("{factor} x {paid} sat paid for {capacity} sat"))
             }
         };
         let fee =
             fee.ok_or_else(|| self.fault("the cost per sat of capacity is not a finite number"))?;
-        let mut proposal = self.like_static(Some(fee), self.integer(Property::InboundFee)?)?;
+        let mut proposal = self.static_proposal(Some(fee), self.integer(Property::InboundFee)?)?;
         proposal.notes.push(note);
         Ok(proposal)
     }
 
     pub(super) fn onchain_fee(&self) -> Result<Proposal, Fault> {
         let fee_delta = self.delta()?;
-        let target = self.integer(Property::OnchainFeeBlocks)?.unwrap_or(CONFIRMATION_TARGET);
+        let target =
+            self.integer(Property::OnchainFeeBlocks)?.unwrap_or(DEFAULT_CONFIRMATION_TARGET);
         let rate = self.subject.facts.sat_per_vbyte(target);
         let rate = rate.ok_or_else(|| self.fault("the node has no on-chain fee estimate"))?;
         if rate < 1.0 {
-            // The original cannot say what such a fee would be, and its users never saw one.
+            // charge-lnd fails here too, so no existing rule file relies on such a fee.
             return Err(self.fault(format!("the estimate of {rate} sat/vB is below 1 sat/vB")));
         }
+
         let reference = self.float_or(Property::OnchainFeeBtc, 0.1)?;
         let fee = truncate((0.01 / reference) * (PAYMENT_VBYTES * rate));
         let fee = fee.ok_or_else(|| self.fault("onchain_fee_btc is not a valid amount"))?;
-        let mut proposal = self.like_static(Some(fee), self.integer(Property::InboundFee)?)?;
+        let mut proposal = self.static_proposal(Some(fee), self.integer(Property::InboundFee)?)?;
         proposal.fee_delta = fee_delta;
         proposal.notes.push(format!("a payment of {reference} BTC at {rate} sat/vB"));
         Ok(proposal)
     }
 
-    fn needs_edge(&self, strategy: &str) -> Result<(), Fault> {
+    fn require_in_graph(&self, strategy: &str) -> Result<(), Fault> {
         if self.subject.channel.switches.absent_from_graph {
             let message = format!("strategy {strategy}: the channel is not in the graph");
             return Err(self.fault(message));

@@ -1,26 +1,28 @@
-//! `learning_enabled`: who is asked, within which limits, and what an answer may do.
+//! `learning_enabled`: when the adviser is asked, and how its rate is limited.
 
 use crate::states::drawn;
-use debal_fees::{Advice, Adviser, Ask, NodeState, Options, Rules, evaluate, evaluate_advised};
+use debal_fees::{
+    Advice, AdviceRequest, Adviser, NodeState, Options, Rules, evaluate, evaluate_advised,
+};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use std::cell::RefCell;
 
-struct Scripted {
-    asked: RefCell<Vec<Ask>>,
+struct FixedAdviser {
+    requests: RefCell<Vec<AdviceRequest>>,
     answer: Advice,
 }
 
-impl Adviser for Scripted {
-    fn advise(&self, ask: &Ask) -> Advice {
-        self.asked.borrow_mut().push(*ask);
+impl Adviser for FixedAdviser {
+    fn advise(&self, request: &AdviceRequest) -> Advice {
+        self.requests.borrow_mut().push(*request);
         self.answer.clone()
     }
 }
 
-fn fee(fee_ppm: u32) -> Scripted {
+fn fee(fee_ppm: u32) -> FixedAdviser {
     let why = "because".to_owned();
-    Scripted { asked: RefCell::default(), answer: Advice::Fee { fee_ppm, why } }
+    FixedAdviser { requests: RefCell::default(), answer: Advice::Fee { fee_ppm, why } }
 }
 
 fn rules(body: &str) -> Rules {
@@ -40,29 +42,33 @@ fn state() -> NodeState {
 }
 
 #[test]
-fn a_rate_from_outside_stays_within_the_sections_limits_whatever_it_is() {
+fn any_advised_rate_is_clamped_to_the_sections_limits() {
     let rules = rules(
         "strategy = revenue_max\nfee_ppm = 300\nmin_fee_ppm = 100\nmax_fee_ppm = 900\n\
          learning_enabled = true",
     );
-    for (said, taken) in [(0, 100), (99, 100), (500, 500), (901, 900), (u32::MAX, 900)] {
-        let adviser = fee(said);
+    for (advised, expected) in [(0, 100), (99, 100), (500, 500), (901, 900), (u32::MAX, 900)] {
+        let adviser = fee(advised);
         for decision in evaluate_advised(&rules, &state(), Some(&adviser)).decisions {
-            assert_eq!(decision.target.unwrap().fee_ppm, Some(taken), "said {said}");
+            assert_eq!(decision.target.unwrap().fee_ppm, Some(expected), "said {advised}");
             assert!(decision.learned && decision.notes.contains(&"because".to_owned()));
         }
-        let asked = adviser.asked.borrow();
-        assert!(asked.iter().all(|ask| (ask.min_fee_ppm, ask.max_fee_ppm) == (100, 900)));
-        assert!(asked.iter().all(|ask| (ask.present_ppm, ask.least_forwards) == (400, 3)));
-        assert_eq!(asked.len(), 3);
+        let requests = adviser.requests.borrow();
+        assert!(
+            requests.iter().all(|request| (request.min_fee_ppm, request.max_fee_ppm) == (100, 900))
+        );
+        assert!(
+            requests.iter().all(|request| (request.present_ppm, request.min_forwards) == (400, 3))
+        );
+        assert_eq!(requests.len(), 3);
     }
 }
 
 #[test]
-fn too_little_known_leaves_the_strategys_rate_and_says_so() {
+fn a_fallback_keeps_the_strategys_rate_and_adds_its_note() {
     let rules = rules("strategy = static\nfee_ppm = 250\nlearning_enabled = yes");
     let why = "young".to_owned();
-    let adviser = Scripted { asked: RefCell::default(), answer: Advice::Fallback { why } };
+    let adviser = FixedAdviser { requests: RefCell::default(), answer: Advice::Fallback { why } };
     let evaluation = evaluate_advised(&rules, &state(), Some(&adviser));
     for (decision, alone) in evaluation.decisions.iter().zip(evaluate(&rules, &state()).decisions) {
         assert_eq!(decision.update, alone.update);
@@ -71,7 +77,7 @@ fn too_little_known_leaves_the_strategys_rate_and_says_so() {
 }
 
 #[test]
-fn nobody_is_asked_where_the_rules_do_not_learn_or_leave_fees_alone() {
+fn the_adviser_is_not_asked_unless_the_rules_learn_and_set_fees() {
     for body in [
         "strategy = static\nfee_ppm = 250",
         "strategy = revenue_max\nlearning_enabled = false",
@@ -83,15 +89,15 @@ fn nobody_is_asked_where_the_rules_do_not_learn_or_leave_fees_alone() {
         let adviser = fee(7);
         let decisions = evaluate_advised(&rules(body), &state(), Some(&adviser)).decisions;
         assert!(decisions.iter().all(|decision| !decision.learned), "{body}");
-        assert_eq!(adviser.asked.borrow().len(), 0, "{body}");
+        assert_eq!(adviser.requests.borrow().len(), 0, "{body}");
     }
 }
 
 #[test]
 fn a_small_learned_step_is_sent_unless_a_threshold_is_set_and_discounts_follow_the_rate() {
     let body = "strategy = revenue_max\nlearning_enabled = true\ninbound_fee_ppm = -500";
-    let rates = |said: u32| {
-        let evaluation = evaluate_advised(&rules(body), &state(), Some(&fee(said)));
+    let rates = |advised: u32| {
+        let evaluation = evaluate_advised(&rules(body), &state(), Some(&fee(advised)));
         let target = evaluation.decisions[0].target.clone().unwrap();
         (target.fee_ppm, target.inbound_fee_ppm)
     };

@@ -1,6 +1,4 @@
-//! The examples in the repository are sound, and the documentation names everything.
-//!
-//! It must never pass an example that lint has a word about.
+//! The example rule files pass the linter without a finding, and the manual lists every key.
 
 use crate::states::drawn;
 use debal_fees::{Options, Property, Rules, Strategy, evaluate, lint};
@@ -13,14 +11,14 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("advanced", include_str!("../../examples/advanced.conf")),
 ];
 
-fn none(name: &str) -> Result<String, String> {
+fn no_files(name: &str) -> Result<String, String> {
     Err(format!("no file {name}"))
 }
 
 #[test]
-fn every_example_passes_lint_without_a_word() {
+fn every_example_passes_lint() {
     for (name, text) in EXAMPLES {
-        let found = lint(text, name, &mut none, Options::default(), None);
+        let found = lint(text, name, &mut no_files, Options::default(), None);
         assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), Vec::<String>::new());
     }
 }
@@ -28,19 +26,19 @@ fn every_example_passes_lint_without_a_word() {
 #[test]
 fn the_rules_for_learned_fees_pass_lint() {
     let text = include_str!("../../examples/learned.conf");
-    let found = lint(text, "learned", &mut none, Options::default(), None);
+    let found = lint(text, "learned", &mut no_files, Options::default(), None);
     assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), Vec::<String>::new());
 }
 
 #[test]
-fn every_rule_file_in_the_documentation_passes_lint_without_a_word() {
+fn every_rule_file_in_the_documentation_passes_lint() {
     let text =
         ["guide/fees.md", "guide/fee-rules.md"].map(debal_test_support::manual_page).concat();
     let blocks: Vec<&str> =
         text.split("```").skip(1).step_by(2).filter(|block| block.contains("strategy =")).collect();
     assert!(blocks.len() >= 3, "{blocks:?}");
     for block in blocks {
-        let found = lint(block, "manual", &mut none, Options::default(), None);
+        let found = lint(block, "manual", &mut no_files, Options::default(), None);
         let found: Vec<String> = found.iter().map(ToString::to_string).collect();
         assert_eq!(found, Vec::<String>::new(), "{block}");
     }
@@ -50,7 +48,7 @@ fn every_rule_file_in_the_documentation_passes_lint_without_a_word() {
 fn every_example_decides_every_channel_without_an_error() {
     let state = drawn(&mut ChaCha8Rng::seed_from_u64(11), 200);
     for (name, text) in EXAMPLES {
-        let rules = Rules::compile(text, name, &mut none, Options::default()).unwrap();
+        let rules = Rules::compile(text, name, &mut no_files, Options::default()).unwrap();
         let evaluation = evaluate(&rules, &state);
         let mut sections = std::collections::BTreeSet::new();
         for decision in &evaluation.decisions {

@@ -1,16 +1,15 @@
-//! Bytes that nobody meant: into the parser, the lists, the states, the flags.
-//!
-//! Every run prints its seed when it fails. Nothing here may do worse than refuse.
+//! Random input for the parsers of rules, lists, states and flags. They may reject it, but must not
+//! panic. A failure prints its seed.
 
 use crate::states::drawn;
 use debal_fees::{Dialect, Flags, NodeState, Options, Rules, evaluate, explain, lint};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// How many texts each test draws.
+/// The number of inputs that each test generates.
 const ROUNDS: u64 = 3000;
 
-/// Pieces that rule files are made of, sound and broken.
+/// Valid and invalid fragments of rule files.
 const PIECES: &[&str] = &[
     "[a]",
     "[b]",
@@ -120,12 +119,13 @@ fn text(random: &mut ChaCha8Rng) -> String {
 }
 
 #[test]
-fn no_rule_file_does_worse_than_being_refused() {
+fn random_rule_files_cause_no_panic() {
     let node = drawn(&mut ChaCha8Rng::seed_from_u64(7), 6);
     for seed in 0..ROUNDS {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let rules = text(&mut random);
-        let (inner, list) = (text(&mut random), text(&mut random));
+        let inner = text(&mut random);
+        let list = text(&mut random);
         let mut read = |name: &str| match name {
             "inner" => Ok(inner.clone()),
             "list" => Ok(list.clone()),
@@ -133,7 +133,7 @@ fn no_rule_file_does_worse_than_being_refused() {
         };
         let dialect = [None, Some(Dialect::ChargeLnd), Some(Dialect::Debal)];
         let options = Options { dialect: dialect[random.random_range(0..3)] };
-        let shown = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let compiled = Rules::compile(&rules, "rules", &mut read, options);
             if let Ok(compiled) = &compiled {
                 let evaluation = evaluate(compiled, &node);
@@ -145,12 +145,12 @@ fn no_rule_file_does_worse_than_being_refused() {
             let found = lint(&rules, "rules", &mut read, options, Some(&node.node));
             assert!(compiled.is_ok() || !found.is_empty(), "lint passes what is refused");
         }));
-        assert!(shown.is_ok(), "seed {seed}: {rules:?}\ninner {inner:?}\nlist {list:?}");
+        assert!(result.is_ok(), "seed {seed}: {rules:?}\ninner {inner:?}\nlist {list:?}");
     }
 }
 
 #[test]
-fn no_bytes_do_worse_than_being_refused() {
+fn random_bytes_cause_no_panic() {
     for seed in 0..ROUNDS {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let bytes: Vec<u8> = (0..random.random_range(0..200)).map(|_| random.random()).collect();
@@ -166,28 +166,29 @@ fn no_bytes_do_worse_than_being_refused() {
 }
 
 #[test]
-fn no_state_does_worse_than_being_refused() {
-    let sound = serde_json::to_string(&drawn(&mut ChaCha8Rng::seed_from_u64(3), 3)).unwrap();
+fn mutated_states_cause_no_panic() {
+    let valid = serde_json::to_string(&drawn(&mut ChaCha8Rng::seed_from_u64(3), 3)).unwrap();
     let rules = "[a]\nchan.min_ratio = 0.5\nstrategy = proportional\nmin_fee_ppm = 1\n\
         max_fee_ppm = 9\nmax_htlc_msat_ratio = 0.7\n[b]\nflow.7d.min = 5\nstrategy = flow_based\n\
         fee_ppm = 9\n[c]\nnode.min_shared_ratio = 0.5\nstrategy = onchain_fee\n\
         [default]\nstrategy = cost\n";
     let rules = crate::rules(rules);
     let digits: Vec<usize> =
-        sound.char_indices().filter(|(_, c)| c.is_ascii_digit()).map(|(at, _)| at).collect();
+        valid.char_indices().filter(|(_, c)| c.is_ascii_digit()).map(|(at, _)| at).collect();
     for seed in 0..ROUNDS {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let mut mutated = sound.clone();
+        let mut mutated = valid.clone();
         for _ in 0..random.random_range(1..6) {
             let at = digits[random.random_range(0..digits.len())].min(mutated.len() - 1);
-            let with = ["", "9", "-", "9223372036854775807", "e9", "null", "\"", "0"];
-            mutated.replace_range(at..=at, with[random.random_range(0..with.len())]);
+            let replacements = ["", "9", "-", "9223372036854775807", "e9", "null", "\"", "0"];
+            mutated
+                .replace_range(at..=at, replacements[random.random_range(0..replacements.len())]);
         }
-        let shown = std::panic::catch_unwind(|| {
+        let result = std::panic::catch_unwind(|| {
             if let Ok(state) = NodeState::from_json(&mutated) {
                 drop(evaluate(&rules, &state));
             }
         });
-        assert!(shown.is_ok(), "seed {seed}: {mutated}");
+        assert!(result.is_ok(), "seed {seed}: {mutated}");
     }
 }

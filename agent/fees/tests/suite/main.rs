@@ -1,6 +1,5 @@
-//! What holds for the rules beyond the recorded cases; one program, to be linked once.
-//!
-//! Nothing here may read a file or a clock.
+//! Tests of the rules beyond the recorded vectors. They form one program, so that they are linked
+//! once.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod advice;

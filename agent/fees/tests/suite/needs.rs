@@ -1,6 +1,4 @@
-//! What rules ask of a node is enough: over a state cut down to it they decide the same.
-//!
-//! It must never compare with a recorded result.
+//! [`Needs`] is sufficient: a state that is reduced to it gives the same decisions as the full one.
 
 use crate::rules;
 use crate::states::{NOW, drawn};
@@ -10,11 +8,12 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
-/// A state that holds no more than is needed.
-fn cut(state: &NodeState, needs: &Needs) -> NodeState {
-    let mut cut = state.clone();
-    let node = &mut cut.node;
-    // A node answers each target by itself: here as a full state would.
+/// Removes all data from a state that `needs` does not list.
+fn reduce(state: &NodeState, needs: &Needs) -> NodeState {
+    let mut reduced = state.clone();
+    let node = &mut reduced.node;
+
+    // A node returns an estimate for each requested target. Use the one that the full state gives.
     let estimates = std::mem::take(&mut node.fee_estimates_sat_per_kw);
     for target in &needs.fee_targets {
         let near = estimates.range(..=target).next_back().or_else(|| estimates.iter().next());
@@ -30,29 +29,31 @@ fn cut(state: &NodeState, needs: &Needs) -> NodeState {
         peer.alternatives = None;
     }
     let now = node.now;
-    node.forwards.retain(|it| needs.forwards_s > 0 && it.timestamp >= now - needs.forwards_s);
-    node.failed_forwards.retain(|it| needs.failed_s > 0 && it.timestamp >= now - needs.failed_s);
-    for channel in cut.channels.iter_mut().filter(|_| !needs.peer_switches) {
+    node.forwards
+        .retain(|forward| needs.forwards_s > 0 && forward.timestamp >= now - needs.forwards_s);
+    node.failed_forwards
+        .retain(|forward| needs.failed_s > 0 && forward.timestamp >= now - needs.failed_s);
+    for channel in reduced.channels.iter_mut().filter(|_| !needs.peer_switches) {
         if let Some(policy) = &mut channel.remote_policy {
             policy.disabled = false;
         }
     }
-    cut
+    reduced
 }
 
 fn decided(rules: &Rules, state: &NodeState) -> String {
     let evaluation = evaluate(rules, state);
-    let one = |decision: &debal_fees::Decision| {
-        let said = (&decision.error, &decision.warnings, &decision.target, decision.safety);
-        let done = (&decision.section, &decision.update, decision.status);
-        format!("{said:?} {done:?} {:?}\n", explain(rules, decision))
+    let describe = |decision: &debal_fees::Decision| {
+        let result = (&decision.error, &decision.warnings, &decision.target, decision.safety);
+        let change = (&decision.section, &decision.update, decision.status);
+        format!("{result:?} {change:?} {:?}\n", explain(rules, decision))
     };
-    let all: String = evaluation.decisions.iter().map(one).collect();
+    let all: String = evaluation.decisions.iter().map(describe).collect();
     format!("{all}{:?} {:?}", evaluation.breaker, evaluation.refused)
 }
 
 #[test]
-fn every_recorded_case_decides_the_same_over_what_its_rules_ask_for() {
+fn every_vector_gives_the_same_decisions_on_a_reduced_state() {
     let folder = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors"));
     let mut cases = 0;
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -70,8 +71,8 @@ fn every_recorded_case_decides_the_same_over_what_its_rules_ask_for() {
                 continue;
             };
             let state = NodeState::from_json(&case.to_string()).unwrap();
-            let small = cut(&state, &rules.needs());
-            assert_eq!(decided(&rules, &small), decided(&rules, &state), "{}", case["name"]);
+            let reduced = reduce(&state, &rules.needs());
+            assert_eq!(decided(&rules, &reduced), decided(&rules, &state), "{}", case["name"]);
             cases += 1;
         }
     }
@@ -79,7 +80,7 @@ fn every_recorded_case_decides_the_same_over_what_its_rules_ask_for() {
 }
 
 #[test]
-fn the_examples_decide_the_same_over_what_they_ask_for() {
+fn the_examples_give_the_same_decisions_on_a_reduced_state() {
     for seed in 0..20 {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut state = drawn(&mut random, 20);
@@ -110,14 +111,14 @@ fn the_examples_decide_the_same_over_what_they_ask_for() {
             "[t]\nonchain_fee_numblocks = 100\n[default]\nstrategy = onchain_fee\n",
         ] {
             let rules = rules(text);
-            let small = cut(&state, &rules.needs());
-            assert_eq!(decided(&rules, &small), decided(&rules, &state), "seed {seed}: {text}");
+            let reduced = reduce(&state, &rules.needs());
+            assert_eq!(decided(&rules, &reduced), decided(&rules, &state), "seed {seed}: {text}");
         }
     }
 }
 
 #[test]
-fn the_examples_ask_for_exactly_this() {
+fn the_examples_need_exactly_the_expected_data() {
     let days = |days: i64| days * 86_400;
     let of = |text: &str| rules(text).needs();
     let starter = Needs { forwards_s: days(7), ..Needs::default() };
@@ -141,7 +142,7 @@ fn the_examples_ask_for_exactly_this() {
 }
 
 #[test]
-fn what_an_included_file_asks_for_is_asked_for() {
+fn the_needs_of_an_included_file_count() {
     let text = "[default]\nstrategy = use_config\nconfig_file = inner\n";
     let mut read = |_: &str| Ok("[a]\nnode.min_channels = 3\nstrategy = cost\n".to_owned());
     let rules = Rules::compile(text, "rules", &mut read, Options::default()).unwrap();

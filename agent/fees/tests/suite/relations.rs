@@ -1,6 +1,4 @@
-//! Relations that hold for any rules and any node, on drawn ones.
-//!
-//! Every run prints its seed when it fails. It must never compare with a recorded result.
+//! Property tests of the evaluation, on random rules and nodes. A failure prints its seed.
 
 use crate::decide;
 use crate::states::{HEIGHT, drawn};
@@ -10,9 +8,9 @@ use proptest::prelude::*;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// A drawn section's criteria: what a naive evaluator can judge too.
+/// A random criterion, of a kind that the reference evaluator supports.
 #[derive(Debug, Clone)]
-enum Ask {
+enum Criterion {
     MinCapacity(i64),
     MaxRatio(f64),
     MinRatio(f64),
@@ -23,49 +21,53 @@ enum Ask {
     MinPending(usize),
 }
 
-impl Ask {
-    fn draw(random: &mut ChaCha8Rng) -> Ask {
+impl Criterion {
+    fn draw(random: &mut ChaCha8Rng) -> Criterion {
         match random.random_range(0..8) {
-            0 => Ask::MinCapacity([0, 500_000, 1_000_001, 5_000_000][random.random_range(0..4)]),
-            1 => Ask::MaxRatio([0.0, 0.25, 0.5, 0.9][random.random_range(0..4)]),
-            2 => Ask::MinRatio([0.1, 0.5, 0.75, 1.0][random.random_range(0..4)]),
-            3 => Ask::Private(random.random_bool(0.5)),
-            4 => Ask::MinAge(random.random_range(0..150_000)),
-            5 => Ask::MaxPeerFee(random.random_range(0..2500)),
-            6 => Ask::NodeMinChannels(random.random_range(4..13)),
-            _ => Ask::MinPending(random.random_range(0..2)),
+            0 => Criterion::MinCapacity(
+                [0, 500_000, 1_000_001, 5_000_000][random.random_range(0..4)],
+            ),
+            1 => Criterion::MaxRatio([0.0, 0.25, 0.5, 0.9][random.random_range(0..4)]),
+            2 => Criterion::MinRatio([0.1, 0.5, 0.75, 1.0][random.random_range(0..4)]),
+            3 => Criterion::Private(random.random_bool(0.5)),
+            4 => Criterion::MinAge(random.random_range(0..150_000)),
+            5 => Criterion::MaxPeerFee(random.random_range(0..2500)),
+            6 => Criterion::NodeMinChannels(random.random_range(4..13)),
+            _ => Criterion::MinPending(random.random_range(0..2)),
         }
     }
 
     fn text(&self) -> String {
         match self {
-            Ask::MinCapacity(least) => format!("chan.min_capacity = {least}"),
-            Ask::MaxRatio(most) => format!("chan.max_ratio = {most}"),
-            Ask::MinRatio(least) => format!("chan.min_ratio = {least}"),
-            Ask::Private(private) => format!("chan.private = {private}"),
-            Ask::MinAge(least) => format!("chan.min_age = {least}"),
-            Ask::MaxPeerFee(most) => format!("chan.max_fee_ppm = {most}"),
-            Ask::NodeMinChannels(least) => format!("node.min_channels = {least}"),
-            Ask::MinPending(least) => format!("chan.min_count_pending_htlcs = {least}"),
+            Criterion::MinCapacity(min) => format!("chan.min_capacity = {min}"),
+            Criterion::MaxRatio(max) => format!("chan.max_ratio = {max}"),
+            Criterion::MinRatio(min) => format!("chan.min_ratio = {min}"),
+            Criterion::Private(private) => format!("chan.private = {private}"),
+            Criterion::MinAge(min) => format!("chan.min_age = {min}"),
+            Criterion::MaxPeerFee(max) => format!("chan.max_fee_ppm = {max}"),
+            Criterion::NodeMinChannels(min) => format!("node.min_channels = {min}"),
+            Criterion::MinPending(min) => format!("chan.min_count_pending_htlcs = {min}"),
         }
     }
 
-    /// The naive judgement, from the definition.
+    /// Evaluates the criterion directly from its definition.
     fn holds(&self, channel: &Channel, state: &NodeState) -> bool {
         let ratio = naive_ratio(channel);
         match self {
-            Ask::MinCapacity(least) => *least <= channel.funds.capacity,
-            Ask::MaxRatio(most) => *most >= ratio,
-            Ask::MinRatio(least) => *least <= ratio,
-            Ask::Private(private) => *private == channel.private,
-            Ask::MinAge(least) => *least <= HEIGHT - i64::try_from(channel.chan_id >> 40).unwrap(),
-            Ask::MaxPeerFee(most) => {
-                *most >= channel.remote_policy.as_ref().map_or(0, |policy| policy.fee_ppm)
+            Criterion::MinCapacity(min) => *min <= channel.funds.capacity,
+            Criterion::MaxRatio(max) => *max >= ratio,
+            Criterion::MinRatio(min) => *min <= ratio,
+            Criterion::Private(private) => *private == channel.private,
+            Criterion::MinAge(min) => {
+                *min <= HEIGHT - i64::try_from(channel.chan_id >> 40).unwrap()
             }
-            Ask::NodeMinChannels(least) => {
-                *least <= state.node.peers[&channel.remote_pubkey].num_channels
+            Criterion::MaxPeerFee(max) => {
+                *max >= channel.remote_policy.as_ref().map_or(0, |policy| policy.fee_ppm)
             }
-            Ask::MinPending(least) => *least <= channel.funds.pending_htlcs.len(),
+            Criterion::NodeMinChannels(min) => {
+                *min <= state.node.peers[&channel.remote_pubkey].num_channels
+            }
+            Criterion::MinPending(min) => *min <= channel.funds.pending_htlcs.len(),
         }
     }
 }
@@ -82,10 +84,10 @@ fn naive_ratio(channel: &Channel) -> f64 {
     local as f64 / (local + remote) as f64
 }
 
-/// A drawn section.
+/// A random section.
 #[derive(Debug, Clone)]
-struct Part {
-    asks: Vec<Ask>,
+struct Section {
+    criteria: Vec<Criterion>,
     fee: Option<i64>,
     base: Option<i64>,
     delta: Option<i64>,
@@ -93,11 +95,11 @@ struct Part {
     is_final: bool,
 }
 
-impl Part {
-    fn draw(random: &mut ChaCha8Rng) -> Part {
+impl Section {
+    fn draw(random: &mut ChaCha8Rng) -> Section {
         let is_final = random.random_bool(0.7);
-        Part {
-            asks: (0..random.random_range(0..4)).map(|_| Ask::draw(random)).collect(),
+        Section {
+            criteria: (0..random.random_range(0..4)).map(|_| Criterion::draw(random)).collect(),
             fee: random.random_bool(0.7).then(|| random.random_range(0..2000)),
             base: random.random_bool(0.4).then(|| random.random_range(0..2000)),
             delta: random.random_bool(0.3).then(|| random.random_range(0..300)),
@@ -110,8 +112,8 @@ impl Part {
     fn text(&self, name: usize) -> String {
         let mut lines = vec![format!("[s{name}]")];
         let mut keys = std::collections::BTreeSet::new();
-        for ask in &self.asks {
-            let text = ask.text();
+        for criterion in &self.criteria {
+            let text = criterion.text();
             if keys.insert(text.split(' ').next().unwrap().to_owned()) {
                 lines.push(text);
             }
@@ -134,33 +136,38 @@ impl Part {
         lines.join("\n") + "\n"
     }
 
-    fn asks(&self) -> Vec<&Ask> {
-        // As in the text, the first of two equal keys stays.
+    fn criteria(&self) -> Vec<&Criterion> {
+        // As in the text, only the first of two equal keys counts.
         let mut keys = std::collections::BTreeSet::new();
-        let fresh = self
-            .asks
-            .iter()
-            .filter(|ask| keys.insert(ask.text().split(' ').next().unwrap().to_owned()));
+        let fresh = self.criteria.iter().filter(|criterion| {
+            keys.insert(criterion.text().split(' ').next().unwrap().to_owned())
+        });
         fresh.collect()
     }
 }
 
-/// The naive evaluator: section, rate, base fee and whether an update is sent.
-fn naive(parts: &[Part], channel: &Channel, state: &NodeState) -> (Option<usize>, Target, bool) {
-    let (mut fee, mut base, mut delta) = (None, None, None);
-    for (index, part) in parts.iter().enumerate() {
-        if !part.asks().iter().all(|ask| ask.holds(channel, state)) {
+/// The reference evaluator. Returns the section, the target, and whether an update is sent.
+fn naive(
+    sections: &[Section],
+    channel: &Channel,
+    state: &NodeState,
+) -> (Option<usize>, Target, bool) {
+    let mut fee = None;
+    let mut base = None;
+    let mut delta = None;
+    for (index, section) in sections.iter().enumerate() {
+        if !section.criteria().iter().all(|criterion| criterion.holds(channel, state)) {
             continue;
         }
-        fee = part.fee.or(fee);
-        base = part.base.or(base);
-        delta = part.delta.or(delta);
-        if !part.is_final {
+        fee = section.fee.or(fee);
+        base = section.base.or(base);
+        delta = section.delta.or(delta);
+        if !section.is_final {
             continue;
         }
-        let (rate, delta) = match part.proportional {
-            Some((least, most)) => {
-                let rate = least as f64 + (1.0 - naive_ratio(channel)) * (most - least) as f64;
+        let (rate, delta) = match section.proportional {
+            Some((min, max)) => {
+                let rate = min as f64 + (1.0 - naive_ratio(channel)) * (max - min) as f64;
                 (Some((rate as i64).max(0)), delta.unwrap_or(10))
             }
             None => (fee, delta.unwrap_or(0)),
@@ -180,23 +187,23 @@ fn naive(parts: &[Part], channel: &Channel, state: &NodeState) -> (Option<usize>
     (None, Target::default(), false)
 }
 
-fn draw(seed: u64) -> (Vec<Part>, String, NodeState) {
+fn draw(seed: u64) -> (Vec<Section>, String, NodeState) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let state = drawn(&mut random, 12);
-    let parts: Vec<Part> =
-        (0..random.random_range(1..8)).map(|_| Part::draw(&mut random)).collect();
-    let text = parts.iter().enumerate().map(|(name, part)| part.text(name)).collect();
-    (parts, text, state)
+    let sections: Vec<Section> =
+        (0..random.random_range(1..8)).map(|_| Section::draw(&mut random)).collect();
+    let text = sections.iter().enumerate().map(|(name, section)| section.text(name)).collect();
+    (sections, text, state)
 }
 
-/// What a decision comes to, without the way it took.
-fn essence(decision: &Decision) -> (Option<String>, Option<Target>, Option<PolicyUpdate>, String) {
+/// A decision's result, without its trace.
+fn outcome(decision: &Decision) -> (Option<String>, Option<Target>, Option<PolicyUpdate>, String) {
     let section = decision.section.as_ref().map(|section| section.to_string());
     let rest = format!("{:?} {:?} {:?}", decision.error, decision.status, decision.warnings);
     (section, decision.target.clone(), decision.update.clone(), rest)
 }
 
-/// No file keeps failures: the seed is printed, and a test can be written from it.
+/// Failures are not persisted; their seed is printed instead.
 fn config() -> ProptestConfig {
     ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() }
 }
@@ -206,9 +213,9 @@ proptest! {
 
     #[test]
     fn a_naive_evaluator_agrees(seed: u64) {
-        let (parts, text, state) = draw(seed);
+        let (sections, text, state) = draw(seed);
         for (decision, channel) in decide(&text, &state).iter().zip(&state.channels) {
-            let (section, target, sent) = naive(&parts, channel, &state);
+            let (section, target, sent) = naive(&sections, channel, &state);
             let named = section.map(|index| format!("s{index}"));
             prop_assert_eq!(decision.section.as_deref(), named.as_deref(), "{}", &text);
             prop_assert_eq!(decision.update.is_some(), sent, "{}", &text);
@@ -226,38 +233,39 @@ proptest! {
     }
 
     #[test]
-    fn the_order_of_keys_means_nothing_within_a_name_space(seed: u64) {
-        let (parts, text, state) = draw(seed);
-        let turned: String = text.split_inclusive('\n').collect::<Vec<_>>()
+    fn the_order_of_keys_does_not_matter(seed: u64) {
+        let (sections, text, state) = draw(seed);
+        let reversed: String = text.split_inclusive('\n').collect::<Vec<_>>()
             .chunk_by(|_, next| !next.starts_with('['))
-            .flat_map(|part| {
-                let (head, keys) = part.split_first().unwrap();
+            .flat_map(|section| {
+                let (head, keys) = section.split_first().unwrap();
                 std::iter::once(*head).chain(keys.iter().rev().copied())
             })
             .collect();
-        prop_assume!(!parts.is_empty());
-        let (one, other) = (decide(&text, &state), decide(&turned, &state));
+        prop_assume!(!sections.is_empty());
+        let one = decide(&text, &state);
+        let other = decide(&reversed, &state);
         for (one, other) in one.iter().zip(&other) {
-            prop_assert_eq!(essence(one), essence(other), "{}\n{}", &text, &turned);
+            prop_assert_eq!(outcome(one), outcome(other), "{}\n{}", &text, &reversed);
         }
     }
 
     #[test]
-    fn spelling_means_nothing(seed: u64) {
+    fn case_spacing_and_comments_do_not_matter(seed: u64) {
         let (_, text, state) = draw(seed);
         let other = text.replace(" = ", " :\t").replace('\n', "\r\n# comment\r\n\r\n");
         let other = other.replace("chan.", "CHAN.").replace("fee_ppm", "Fee_PPM");
         for (one, other) in decide(&text, &state).iter().zip(&decide(&other, &state)) {
-            prop_assert_eq!(essence(one), essence(other));
+            prop_assert_eq!(outcome(one), outcome(other));
         }
     }
 
     #[test]
-    fn a_section_that_nobody_meets_changes_nothing(seed: u64) {
+    fn a_section_that_no_channel_matches_changes_nothing(seed: u64) {
         let (_, text, state) = draw(seed);
         let more = format!("[never]\nchan.min_capacity = 99999999999999999999\nstrategy = disable\n{text}");
         for (one, other) in decide(&text, &state).iter().zip(&decide(&more, &state)) {
-            prop_assert_eq!(essence(one), essence(other));
+            prop_assert_eq!(outcome(one), outcome(other));
         }
     }
 
@@ -268,9 +276,10 @@ proptest! {
         let first = state.channels[0].remote_pubkey.clone();
         state.channels.retain(|channel| channel.remote_pubkey == first);
         let alone = decide(&text, &state);
-        let shared = all.iter().filter(|d| state.channels.iter().any(|c| c.chan_id == d.chan_id));
+        let is_kept = |id| state.channels.iter().any(|channel| channel.chan_id == id);
+        let shared = all.iter().filter(|decision| is_kept(decision.chan_id));
         for (one, other) in shared.zip(&alone) {
-            prop_assert_eq!(essence(one), essence(other));
+            prop_assert_eq!(outcome(one), outcome(other));
         }
     }
 
@@ -290,7 +299,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_not_decided_is_not_touched(seed: u64) {
+    fn a_channel_without_a_valid_section_is_unchanged(seed: u64) {
         let (_, text, state) = draw(seed);
         for decision in decide(&text, &state) {
             let decided = decision.section.is_some() && decision.error.is_none();

@@ -1,6 +1,4 @@
-//! States for tests and benchmarks: by hand, or drawn from a seed.
-//!
-//! It must never use the crate under test to decide anything.
+//! Node states for tests and benchmarks, both fixed and random.
 
 use debal_fees::state::{
     Alternative, Channel, Constraints, FeeTrial, Forward, Funds, Node, NodeState, Peer,
@@ -98,7 +96,7 @@ pub fn state(channels: Vec<Channel>) -> NodeState {
     NodeState { node, channels, circuitbreaker: None }
 }
 
-/// A drawn state: channels of every kind, and what went through them.
+/// A random state, with channels of every kind and their forwards.
 pub fn drawn(random: &mut ChaCha8Rng, channels: usize) -> NodeState {
     let channels = (0..channels as u64).map(|index| drawn_channel(random, index)).collect();
     let mut state = state(channels);

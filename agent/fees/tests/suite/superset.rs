@@ -1,6 +1,5 @@
-//! The superset: every criterion and strategy that charge-lnd lacks, by its formula.
-//!
-//! Numbers here are worked out by hand; it must never take them from the crate.
+//! Every criterion and strategy that DEBAL adds to charge-lnd. The expected numbers follow from the
+//! formulas, and not from the crate's output.
 
 use crate::decide;
 use crate::states::{HEIGHT, NOW, channel, id, key, state};
@@ -14,7 +13,7 @@ fn with_share(percent: i64) -> Channel {
     channel
 }
 
-/// Which section a channel falls in, of one with these criteria and a default.
+/// Whether the first channel matches a section with these criteria.
 fn meets(criteria: &str, state: &NodeState) -> bool {
     let text = format!(
         "# dialect: debal\n[m]\n{criteria}\nstrategy = ignore\n[default]\nstrategy = ignore\n"
@@ -34,7 +33,7 @@ fn check(state: &NodeState, met: &[&str], unmet: &[&str]) {
     }
 }
 
-/// The rates that a strategy asks for: outbound, inbound.
+/// The outbound and inbound rates that a strategy asks for.
 fn rates(properties: &str, state: &NodeState) -> (Option<i128>, Option<i128>) {
     // Without a threshold, which would hold small changes back.
     let text = format!("[default]\nmin_fee_ppm_delta = 0\n{properties}\n");
@@ -77,9 +76,10 @@ fn age_activity_and_names_are_evaluated() {
 }
 
 #[test]
-fn flow_revenue_and_levels_look_back_as_far_as_they_say() {
+fn flow_revenue_and_levels_use_their_windows() {
     let mut node = state(vec![channel(0)]);
     let ours = node.channels[0].chan_id;
+
     // 50,001 sat in two days ago and 30,000 sat out six days ago, of 1,000,000 sat: 8 %.
     node.node.forwards =
         vec![forward(6 * 86_400, 1, ours, 30_000), forward(2 * 86_400, ours, 1, 50_000)];
@@ -139,7 +139,8 @@ fn failed_forwards_alternatives_and_fee_ratios_are_evaluated() {
     );
     node.channels[0].remote_policy = None;
     check(&node, &["peer.fee_ratio.min = inf"], &["peer.fee_ratio.max = 1000"]);
-    // A way around us that could not carry what we can is none.
+
+    // A competing channel that is smaller than ours does not count.
     node.channels[0].funds.capacity = 2_000_001;
     check(&node, &["network.max_alternatives = 0"], &[]);
 }
@@ -156,7 +157,7 @@ fn the_clock_is_evaluated() {
 }
 
 #[test]
-fn what_the_state_does_not_know_leaves_the_channel_alone() {
+fn missing_data_or_an_invalid_value_leaves_the_channel_unchanged() {
     let mut node = state(vec![channel(0)]);
     node.node.peers.get_mut(&key(0)).unwrap().alternatives = None;
     let text = "[m]\nnetwork.min_alternatives = 1\nstrategy = static\nfee_ppm = 1\n\
@@ -215,7 +216,8 @@ fn balance_based_refills_where_our_balance_is_low() {
     ] {
         assert_eq!(rates_at(percent, ""), (Some(outbound), Some(inbound)), "{percent} %");
     }
-    // The configured rate is the deepest discount, and the table keeps its proportions.
+
+    // The configured rate is the largest discount, and the table is scaled to it.
     assert_eq!(rates_at(10, "inbound_fee_ppm = -40"), (Some(2000), Some(-40)));
     assert_eq!(rates_at(30, "inbound_fee_ppm = -40"), (Some(1000), Some(-10)));
     assert_eq!(rates_at(10, "max_fee_ppm = 1200"), (Some(1200), Some(-100)));
@@ -224,7 +226,7 @@ fn balance_based_refills_where_our_balance_is_low() {
 }
 
 #[test]
-fn the_printed_table_has_to_be_asked_for() {
+fn the_mode_seed_discounts_full_channels() {
     let rates_at = |percent, more: &str, positive| {
         let text = format!("strategy = balance_based\nfee_ppm = 1000\ninbound_mode = seed\n{more}");
         let mut node = state(vec![with_share(percent)]);
@@ -242,7 +244,7 @@ fn the_printed_table_has_to_be_asked_for() {
 }
 
 #[test]
-fn without_a_centre_the_outbound_rate_stays() {
+fn without_fee_ppm_the_outbound_rate_stays() {
     let node = state(vec![with_share(10)]);
     for strategy in
         ["balance_based", "flow_based", "inbound_discount", "revenue_max", "cost_recovery"]
@@ -269,12 +271,13 @@ fn inbound_discount_follows_balance_or_competition() {
     let seed: Vec<i128> =
         [10, 30, 50, 70, 90].map(|percent| at(percent, "inbound_mode = seed")).into();
     assert_eq!(seed, [-5, -5, -10, -30, -50]);
-    // Ours is 500 ppm, the way around us 100 ppm: 0.3 of 400.
+
+    // Our rate is 500 ppm and the competitor's 100 ppm, so the discount is 30 % of 400.
     assert_eq!(at(50, "inbound_mode = competitive"), -120);
 }
 
 #[test]
-fn flow_based_follows_what_went_through() {
+fn flow_based_follows_the_forwards() {
     let at = |sats_in: i64, sats_out: i64, positive| {
         let mut node = state(vec![channel(0)]);
         let ours = node.channels[0].chan_id;
@@ -294,7 +297,7 @@ fn flow_based_follows_what_went_through() {
 }
 
 #[test]
-fn revenue_max_takes_the_best_sound_trial() {
+fn revenue_max_takes_the_best_eligible_trial() {
     let trial = |fee_ppm, hours, forwards, revenue_msat| FeeTrial {
         fee_ppm,
         inbound_fee_ppm: -7,
@@ -331,7 +334,7 @@ fn cost_recovery_shares_a_batch_among_its_channels() {
 }
 
 #[test]
-fn how_a_change_is_watched_travels_with_the_decision() {
+fn the_decision_has_the_learning_and_rollback_settings() {
     let text = "[default]\nstrategy = static\nfee_ppm = 1\nlearning_enabled = yes\n\
                 enable_auto_rollback = true\nrollback_threshold = 0.25 # a quarter\n";
     let decision = &decide(text, &state(vec![channel(0)]))[0];
@@ -340,7 +343,7 @@ fn how_a_change_is_watched_travels_with_the_decision() {
 }
 
 #[test]
-fn an_error_never_switches_a_channel_off() {
+fn an_error_never_changes_a_channels_status() {
     let mut node = state(vec![channel(0)]);
     node.channels[0].local_policy.disabled = true;
     for broken in [
@@ -361,7 +364,7 @@ fn an_error_never_switches_a_channel_off() {
 }
 
 #[test]
-fn what_a_kind_of_node_lacks_is_left_out_and_told_and_the_rest_applies() {
+fn unsupported_settings_are_reported_and_the_rest_applies() {
     use debal_fees::state::Lack;
     let mut node = state(vec![channel(0)]);
     node.node.lacks = [Lack::InboundFees, Lack::TimeLockDelta, Lack::Switch].into();
@@ -378,7 +381,8 @@ fn what_a_kind_of_node_lacks_is_left_out_and_told_and_the_rest_applies() {
             "inbound_fee_ppm -9: this node does not support inbound fees",
         ]
     );
-    // Nothing else to do: nothing is sent, and it is told all the same.
+
+    // With no other change, nothing is sent, but the setting is still reported.
     let level = "[default]\nstrategy = static\ninbound_level_ppm = 400\n";
     let decision = decide(level, &node).remove(0);
     assert_eq!((decision.update, decision.unsupported.len()), (None, 1));

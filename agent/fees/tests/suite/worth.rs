@@ -1,5 +1,5 @@
-//! What a move is worth at the fees that will apply, by numbers worked out by hand, and that no way
-//! there and back ever pays.
+//! The valuation of moves, against worked examples, and the property that a move and its reverse
+//! cancel out.
 
 use crate::rules;
 use crate::states::{NOW, channel, id, state};
@@ -18,7 +18,7 @@ fn ours() -> u64 {
 }
 
 /// One channel of a million sat, `local_sat` of them ours.
-fn holding(local_sat: i64) -> NodeState {
+fn state_with_balance(local_sat: i64) -> NodeState {
     let mut channel = channel(0);
     channel.funds.capacity = 1_000_000;
     channel.funds.local_balance = local_sat;
@@ -29,7 +29,7 @@ fn holding(local_sat: i64) -> NodeState {
     state(vec![channel])
 }
 
-fn asked(amount_sat: i64, out_sat_per_day: u64, in_sat_per_day: u64) -> Move {
+fn planned_move(amount_sat: i64, out_sat_per_day: u64, in_sat_per_day: u64) -> Move {
     let demand = Demand {
         out_msat_per_day: out_sat_per_day * 1_000,
         in_msat_per_day: in_sat_per_day * 1_000,
@@ -38,9 +38,14 @@ fn asked(amount_sat: i64, out_sat_per_day: u64, in_sat_per_day: u64) -> Move {
 }
 
 #[test]
-fn a_refill_is_worth_what_it_sells_at_the_falling_and_rising_fee_of_the_days_after_it() {
-    let found = worth(&rules(PROPORTIONAL), &holding(100_000), &asked(400_000, 100_000, 0));
+fn a_refill_is_valued_at_the_rates_that_apply_while_it_sells() {
+    let found = worth(
+        &rules(PROPORTIONAL),
+        &state_with_balance(100_000),
+        &planned_move(400_000, 100_000, 0),
+    );
     let found = found.unwrap();
+
     // Eight days. Without: 100,000 sat at 1,000 ppm, then empty. With: 100,000 sat a day at 600,
     // 700, 800, 900 and 1,000 ppm.
     assert_eq!((found.fee_before_ppm, found.fee_after_ppm), (1_000, 600));
@@ -52,38 +57,41 @@ fn a_refill_is_worth_what_it_sells_at_the_falling_and_rising_fee_of_the_days_aft
 }
 
 #[test]
-fn a_refill_nobody_asks_for_is_worth_nothing_and_one_that_only_lowers_the_fee_costs() {
+fn a_refill_without_demand_gains_nothing_and_one_that_only_lowers_the_fee_loses() {
     let rules = rules(PROPORTIONAL);
-    let idle = worth(&rules, &holding(100_000), &asked(400_000, 0, 0)).unwrap();
+    let idle = worth(&rules, &state_with_balance(100_000), &planned_move(400_000, 0, 0)).unwrap();
     assert_eq!((idle.gain_msat, idle.empty_after_h), (0, None));
+
     // Balanced demand: all of it is served either way, at 700 ppm before and 350 after the refill.
-    let balanced = worth(&rules, &holding(400_000), &asked(350_000, 50_000, 50_000)).unwrap();
+    let balanced =
+        worth(&rules, &state_with_balance(400_000), &planned_move(350_000, 50_000, 50_000))
+            .unwrap();
     assert_eq!(balanced.served_before_msat, balanced.served_after_msat);
     assert_eq!(balanced.gain_msat, 8 * 50 * (350 - 700) * SAT / 1_000);
     assert!(balanced.gain_ppm < 0);
 }
 
 #[test]
-fn what_leaves_an_idle_channel_costs_nothing_and_what_is_not_there_cannot_leave() {
+fn draining_an_idle_channel_is_free_and_limited_to_its_balance() {
     let rules = rules(PROPORTIONAL);
-    let state = holding(300_000);
-    assert_eq!(worth(&rules, &state, &asked(-200_000, 0, 0)).unwrap().gain_msat, 0);
-    let refused = worth(&rules, &state, &asked(-300_001, 0, 0)).unwrap_err();
+    let state = state_with_balance(300_000);
+    assert_eq!(worth(&rules, &state, &planned_move(-200_000, 0, 0)).unwrap().gain_msat, 0);
+    let refused = worth(&rules, &state, &planned_move(-300_001, 0, 0)).unwrap_err();
     assert!(matches!(refused, WorthError::Amount { .. }), "{refused}");
-    let stranger = Move { chan_id: 7, ..asked(1, 0, 0) };
-    assert_eq!(worth(&rules, &state, &stranger), Err(WorthError::NoChannel(7)));
+    let unknown_channel = Move { chan_id: 7, ..planned_move(1, 0, 0) };
+    assert_eq!(worth(&rules, &state, &unknown_channel), Err(WorthError::NoChannel(7)));
 }
 
 #[test]
-fn a_rule_in_error_gives_no_worth() {
+fn an_error_in_the_rules_fails_the_valuation() {
     let broken = rules("[default]\nstrategy = proportional\nmin_fee_ppm = many\n");
-    let found = worth(&broken, &holding(100_000), &asked(1_000, 1, 1));
+    let found = worth(&broken, &state_with_balance(100_000), &planned_move(1_000, 1, 1));
     assert!(matches!(found, Err(WorthError::Rules { .. })), "{found:?}");
 }
 
 #[test]
-fn what_failed_for_want_of_balance_was_asked_for() {
-    let mut node = holding(0);
+fn failed_forwards_count_as_demand() {
+    let mut node = state_with_balance(0);
     node.node.forwards = vec![
         Forward {
             timestamp: NOW - 3_600,
@@ -119,7 +127,7 @@ fn what_failed_for_want_of_balance_was_asked_for() {
 
 proptest! {
     #[test]
-    fn a_way_there_and_back_earns_nothing_whatever_the_rules_and_the_demand(
+    fn a_move_and_its_reverse_cancel_out_for_any_rules_and_demand(
         local_sat in 0i64..=1_000_000,
         left_sat in 0i64..=1_000_000,
         out in 0u64..300_000,
@@ -133,9 +141,10 @@ proptest! {
             bounds.0, bounds.1,
         );
         let rules = rules(&text);
-        let there = worth(&rules, &holding(local_sat), &asked(left_sat - local_sat, out, into));
-        let back = worth(&rules, &holding(left_sat), &asked(local_sat - left_sat, out, into));
-        let (there, back) = (there.unwrap(), back.unwrap());
-        prop_assert_eq!(there.gain_msat, -back.gain_msat);
+        let gain_msat = |from_sat: i64, to_sat: i64| {
+            let request = planned_move(to_sat - from_sat, out, into);
+            worth(&rules, &state_with_balance(from_sat), &request).unwrap().gain_msat
+        };
+        prop_assert_eq!(gain_msat(local_sat, left_sat), -gain_msat(left_sat, local_sat));
     }
 }

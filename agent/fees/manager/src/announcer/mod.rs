@@ -1,7 +1,7 @@
-//! Lowers and restores the channels' largest HTLC, by the rule of [`debal_fees::announced`].
+//! Lowers and restores each channel's maximum HTLC, by the rule of [`debal_fees::announced`].
 //!
-//! The operator's limit is on disk before a lower one is sent. Every reading of the node is
-//! compared with those records, so a crash at any point needs no recovery of its own.
+//! The operator's limit is stored before a lower one is sent. Every reading of the node is compared
+//! with those records, so a crash at any point needs no separate recovery.
 
 mod reading;
 
@@ -22,7 +22,7 @@ use reading::{Reading, settled_msat, spendable_by_peer};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The pause before a fall is sent again to a channel that the node has refused.
+/// The delay before retrying a reduction that the node has refused.
 const RETRY_S: u64 = 30;
 
 /// The action to take on a channel's limit.
@@ -32,9 +32,9 @@ pub enum Treatment {
     Follow(Following),
     /// Restore the operator's limit, for this reason. An interim one may come first.
     Restore(Reason),
-    /// Restore it exactly, because no later update will follow.
+    /// Restore the limit without an interim one, because no later update will follow.
     Release,
-    /// Restore it exactly, also without a record: to the fee history's last limit, or else to the
+    /// Like `Release`, but also without a record: restore the fee history's last limit, or else the
     /// most that the channel allows.
     Recover,
     /// Recover, and also raise a limit that release 0.1.8 may have left without a record.
@@ -43,14 +43,14 @@ pub enum Treatment {
     Skip,
 }
 
-/// The terms on which a limit follows the balance.
+/// The parameters with which a limit follows the balance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Following {
     /// The limit is lowered below this balance.
     pub theta_sat: u64,
     /// The direction in which a balance is rounded to a step.
     pub rounding: Rounding,
-    /// The reason for which the limit must not fall. [`Reason::AwaitsDemand`] also restores it.
+    /// A reason not to lower the limit. [`Reason::AwaitsDemand`] also restores a lowered one.
     pub withheld: Option<Reason>,
 }
 
@@ -65,9 +65,9 @@ pub struct ChannelLimit {
     pub ceiling_msat: u64,
     /// Whether the ceiling is an assumption, because the limit was found lowered without a record.
     pub is_ceiling_assumed: bool,
-    /// The cause of that limit.
+    /// The reason for the announced limit.
     pub reason: Reason,
-    /// The cause for which it is not the limit that was wanted.
+    /// The error, if the intended limit could not be set.
     pub error: Option<String>,
 }
 
@@ -114,7 +114,7 @@ struct SeenFees {
     raised_s: Option<i64>,
 }
 
-/// The one writer of announced limits. Its caller keeps fee changes out while it runs.
+/// The only writer of announced limits. The caller must not change fees while an update runs.
 pub struct Announcer {
     node: Box<dyn FeeNode>,
     history: FeeHistory,
@@ -170,7 +170,8 @@ impl Announcer {
             });
         }
 
-        // A limit that is too low costs payments, most of all on a large channel.
+        // Restore lowered limits first, from the largest channel: a limit that is too low costs
+        // payments.
         readings.sort_by_key(|reading| {
             let is_lowered = reading.stored.as_ref().is_some_and(LimitRecord::is_lowered);
             Reverse((is_lowered, reading.channel.funds.capacity))
@@ -208,6 +209,7 @@ impl Announcer {
         Ok(())
     }
 
+    /// Remembers when the channel's fees last rose, for [`Self::is_in_grace_period`].
     fn note_fees(&mut self, channel: &Channel, now_s: i64) -> Result<(), HistoryError> {
         let is_raised = |old: &Policy, new: &Policy| {
             new.fee_ppm > old.fee_ppm || new.base_fee_msat > old.base_fee_msat
@@ -249,7 +251,7 @@ impl Announcer {
             error: None,
         };
 
-        // Without the key, the limit may be that of another agent, which has the record.
+        // An unrecorded limit may belong to another agent, which has the record. Leave it alone.
         if reading.is_unrecorded()
             && matches!(treatment, Treatment::Restore(_) | Treatment::Release)
         {
@@ -301,12 +303,13 @@ impl Announcer {
         let liquidity = liquidity(reading, record);
         let restore =
             |reason| Limit { msat: liquidity.restored_msat(&record.updates, now_s), reason };
+
         let following = match treatment {
             Treatment::Restore(reason) => return restore(reason),
             Treatment::Release | Treatment::Recover | Treatment::Reset | Treatment::Skip => {
                 return Limit { msat: record.ceiling_msat, reason: Reason::Disabled };
             }
-            // From a splice's lock until its announcement, no update reaches the senders.
+            // Between a splice's lock and its announcement, no update reaches the senders.
             _ if reading.is_splicing => return restore(Reason::Splicing),
             _ if record.is_contested(now_s) => return restore(Reason::Contested),
             _ if !reading.is_accepted() => return restore(Reason::InvalidPolicy),
@@ -347,7 +350,7 @@ impl Announcer {
             return keep(Reason::FallNotDue);
         }
 
-        // A fall must also hold if the node's figure is too low.
+        // Lower the limit only if that is also right when the node understates the balance.
         let limit = limit_with(reading.unsettled_msat());
         if is_fall(limit) { limit } else { keep(limit.reason) }
     }
@@ -372,7 +375,8 @@ impl Announcer {
         let unsent = record.clone();
         record.begin_update(msat, now_s);
         if let Err(error) = self.history.store_limit_record(reading.key, record, now_s) {
-            // A full disk must not keep a refilled channel closed, and its ceiling is on disk.
+            // The ceiling is already stored, so a full disk need not keep a refilled channel
+            // limited.
             if is_fall {
                 return Err(error.into());
             }
@@ -384,7 +388,7 @@ impl Announcer {
         let result = self.replace(reading, msat).await;
         match &result {
             Ok(()) => record.announced_msat = msat,
-            // It may be in force, which the next reading shows.
+            // The update may have been applied. The next reading will show that.
             Err(NodeError::Unknown(_) | NodeError::Broken(_)) => {}
             Err(error) => {
                 self.refusals.insert(chan_id, Refusal { at_s: now_s, error: error.clone() });
@@ -395,8 +399,8 @@ impl Announcer {
         Ok(result?)
     }
 
-    /// Sends a limit. If the node refuses another field of the policy, that field is mended, since
-    /// the limit would otherwise stay for good. Only a restore meets such a policy.
+    /// Sends a limit. If the node refuses another field of the policy, that field is corrected,
+    /// because the limit would otherwise stay lowered for good. This happens only when restoring.
     async fn replace(&self, reading: &Reading<'_>, msat: u64) -> Result<(), NodeError> {
         let Channel { chan_id, channel_point, .. } = reading.channel;
         let target = Target { chan_id: *chan_id, point: channel_point };
@@ -409,14 +413,14 @@ impl Announcer {
         let policy = self.node.policy(*chan_id).await?;
         let is_unchanged = |policy: &Policy| *policy == reading.channel.local_policy;
         let Some(policy) = policy.filter(is_unchanged) else { return Err(refusal) };
-        let mended =
+        let corrected =
             Policy { max_htlc_msat: msat.cast_signed(), ..reading.accepted_policy(policy) };
-        self.node.update(target, &restoring(&mended, &policy)).await?;
+        self.node.update(target, &restoring(&corrected, &policy)).await?;
 
         tracing::warn!(
             channel = debal_fees::scid::show(*chan_id),
-            time_lock_delta = mended.time_lock_delta,
-            min_htlc_msat = mended.min_htlc_msat,
+            time_lock_delta = corrected.time_lock_delta,
+            min_htlc_msat = corrected.min_htlc_msat,
             "the node no longer accepts this channel's policy; it was changed to restore the limit"
         );
         Ok(())

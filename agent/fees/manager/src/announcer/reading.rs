@@ -1,4 +1,4 @@
-//! A channel in one reading of the node: its settled balance, and whose limit it has.
+//! One channel as the announcer has just read it: its settled balance, and the owner of its limit.
 
 use super::Treatment;
 use crate::history::{FeeHistory, HistoryError};
@@ -6,7 +6,7 @@ use debal_fees::announced::{LimitRecord, is_marked, is_unmarked_step};
 use debal_fees::state::{Channel, Node, Policy};
 use std::collections::BTreeMap;
 
-/// More than the anchors and the rounding by which lnd's figures miss a channel's capacity.
+/// An upper bound on the anchors and rounding by which lnd's figures fall short of the capacity.
 const UNLISTED_SAT: i64 = 1_000;
 
 pub(super) struct Reading<'a> {
@@ -14,7 +14,7 @@ pub(super) struct Reading<'a> {
     pub(super) channel: &'a Channel,
     pub(super) key: &'a str,
     pub(super) stored: Option<LimitRecord>,
-    /// The largest among the channels with its peer.
+    /// The largest spendable balance among the channels with this peer.
     pub(super) spendable_msat: u64,
     pub(super) has_failed_forward: bool,
     pub(super) is_splicing: bool,
@@ -25,8 +25,8 @@ const fn msat(sat: i64) -> u64 {
     if sat < 0 { 0 } else { sat.unsigned_abs().saturating_mul(1_000) }
 }
 
-/// The balance if every pending HTLC fails. Anyone can add or hold one for free, so none moves a
-/// limit.
+/// The balance if every pending HTLC fails. Anyone can add or hold an HTLC for free, so pending
+/// ones must not move a limit.
 pub(super) fn settled_msat(channel: &Channel) -> u64 {
     let outgoing = channel.funds.pending_htlcs.iter().filter(|htlc| !htlc.incoming);
     let outgoing_sat = outgoing.map(|htlc| htlc.amount_sat);

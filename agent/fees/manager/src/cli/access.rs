@@ -1,8 +1,8 @@
-//! How a node is reached: addresses, certificate, macaroon, and the lock of its history.
+//! Connects to the node and the circuit breaker, and opens and locks the fee history.
 //!
-//! It must never print a macaroon, and never go on with a certificate that was not pinned.
+//! Macaroons are never printed, and lnd's certificate is always pinned.
 
-use crate::cli::Shown;
+use crate::cli::Output;
 use crate::cli::args::{Memory, NodeOptions};
 use crate::cli::failure::Failure;
 use crate::history::{FeeHistory, HistoryError, ManagerLock};
@@ -29,25 +29,26 @@ async fn client(access: &NodeOptions) -> Result<Lnd, Failure> {
     Lnd::new(config).map_err(|error| invalid(error.to_string()))
 }
 
-/// How long a single pass asks a node that says it does not follow the chain: it says so for a
-/// moment after every block.
-const ASKED_AGAIN: Duration = Duration::from_secs(300);
+/// The time that a single pass waits for a node that is not synced to the chain. lnd reports that
+/// for a moment after every block.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Connects for one pass; also what is to be said about the credentials.
+/// Connects for a single pass. Also returns a warning if the credentials allow too much.
 pub async fn connect(access: &NodeOptions) -> Result<(Box<dyn FeeNode>, String), Failure> {
-    connect_for(access, Some(ASKED_AGAIN)).await
+    connect_for(access, Some(SYNC_TIMEOUT)).await
 }
 
-/// Connects; `asked_again` is for a single pass.
+/// Connects to the node. With `sync_timeout`, a reading waits that long for an unsynced node.
 pub(crate) async fn connect_for(
     access: &NodeOptions,
-    asked_again: Option<Duration>,
+    sync_timeout: Option<Duration>,
 ) -> Result<(Box<dyn FeeNode>, String), Failure> {
     if let Some(socket) = access.node.cln_socket() {
         let node =
             ClnNode::connect(Cln::new(socket, debal_lightning::cln::Timeouts::default())).await;
         return Ok((Box::new(node.map_err(|error| failed(&error))?), String::new()));
     }
+
     let client = client(access).await?;
     let excess = client.audit().map(|audit| audit.excess).unwrap_or_default();
     let warning = if excess.is_empty() {
@@ -57,15 +58,16 @@ pub(crate) async fn connect_for(
          a minimal one\n"
             .to_owned()
     };
+
     let node = LndNode::connect(client, access.accept_positive_inbound).await;
     let node = node.map_err(|error| failed(&error))?;
-    Ok(match asked_again {
-        Some(long) => (Box::new(node.asked_again_for(long)), warning),
+    Ok(match sync_timeout {
+        Some(timeout) => (Box::new(node.with_sync_timeout(timeout)), warning),
         None => (Box::new(node), warning),
     })
 }
 
-/// The circuit breaker, if one is named; a note where others could listen.
+/// The circuit breaker's client, if an address is given. Adds a warning if that is not local.
 pub fn breaker(access: &NodeOptions, notes: &mut String) -> Result<Option<Breaker>, Failure> {
     let Some(address) = &access.circuitbreaker else { return Ok(None) };
     let breaker = Breaker::new(address);
@@ -79,30 +81,30 @@ pub fn breaker(access: &NodeOptions, notes: &mut String) -> Result<Option<Breake
     Ok(Some(breaker))
 }
 
-/// A node's error as a failure.
 pub fn failed(error: &NodeError) -> Failure {
     Failure::of(1, "node", error.to_string())
 }
 
-/// The right to write a history; released when dropped or when the process ends.
+/// The exclusive lock for writing a history. It is released on drop, or when the process ends.
 #[derive(Debug)]
-pub struct Writer(File);
+pub struct WriteLock(File);
 
-impl Drop for Writer {
+impl Drop for WriteLock {
     fn drop(&mut self) {
         // The system releases it anyway.
         let _ = FileExt::unlock(&self.0);
     }
 }
 
-/// Opens a history for the one process that writes it.
-pub fn history(memory: &Memory) -> Result<(Writer, FeeHistory), Failure> {
+/// Locks a history, and opens it for writing.
+pub fn history(memory: &Memory) -> Result<(WriteLock, FeeHistory), Failure> {
     let mut name = memory.history.clone().into_os_string();
     name.push(".lock");
     let io = |source: std::io::Error| {
         let path = memory.history.clone();
         Failure::of(1, "failed", HistoryError::Create { path, source }.to_string())
     };
+
     let file = File::options().write(true).create(true).truncate(false).open(&name).map_err(io)?;
     if FileExt::try_lock(&file).is_err() {
         let path = memory.history.display();
@@ -112,9 +114,10 @@ pub fn history(memory: &Memory) -> Result<(Writer, FeeHistory), Failure> {
         );
         return Err(Failure::of(1, "busy", text));
     }
+
     let opened = FeeHistory::open(&memory.history);
     let history = opened.map_err(|error| Failure::of(1, "history", error.to_string()))?;
-    Ok((Writer(file), history))
+    Ok((WriteLock(file), history))
 }
 
 /// Makes this process the one manager of a history's fees.
@@ -127,10 +130,10 @@ pub(crate) fn manage(memory: &Memory) -> Result<ManagerLock, Failure> {
     })
 }
 
-/// Opens a history to revert changes. A running manager finds those in it, and need not stop.
+/// Opens a history to revert changes. A running manager finds the reverts there, and need not stop.
 pub(crate) fn history_for_rollback(
     memory: &Memory,
-) -> Result<(Option<Writer>, FeeHistory), Failure> {
+) -> Result<(Option<WriteLock>, FeeHistory), Failure> {
     if !matches!(ManagerLock::try_take(&memory.history), Ok(None)) {
         return history(memory).map(|(writer, history)| (Some(writer), history));
     }
@@ -139,24 +142,24 @@ pub(crate) fn history_for_rollback(
     Ok((None, opened.map_err(|error| Failure::of(1, "history", error.to_string()))?))
 }
 
-/// A copy of the history for a question, with what went through since a second: nothing is written
-/// to a file, and a daemon goes on meanwhile.
-pub fn question(memory: &Memory, since_s: i64) -> Result<FeeHistory, Failure> {
+/// A temporary copy of the history, with the forwards and balances since `since_s`. Dry runs use
+/// it, so that they write no file and can run beside a daemon.
+pub fn history_copy(memory: &Memory, since_s: i64) -> Result<FeeHistory, Failure> {
     let copied = FeeHistory::borrow(&memory.history, since_s);
     copied.map_err(|error| Failure::of(1, "history", error.to_string()))
 }
 
-/// The least credentials.
-pub fn permissions(as_json: bool) -> Shown {
+/// The commands that create credentials with only the required permissions.
+pub fn permissions(as_json: bool) -> Output {
     // The client can make these calls for other programs; no fee command does.
     let unused = ["/FeeReport", "/GetNetworkInfo", "/DescribeGraph", "/ClosedChannels"];
     let used = |word: &&str| !unused.iter().any(|name| word.ends_with(name));
-    let least = debal_lightning::lnd::permissions();
-    let bake = least.bake_macaroon.split(' ').filter(used).collect::<Vec<_>>().join(" ");
+    let minimal = debal_lightning::lnd::permissions();
+    let bake = minimal.bake_macaroon.split(' ').filter(used).collect::<Vec<_>>().join(" ");
     let rune = debal_lightning::cln::create_rune();
     let text = if as_json {
         let methods: Vec<&str> =
-            least.methods.iter().map(|(method, _)| *method).filter(used).collect();
+            minimal.methods.iter().map(|(method, _)| *method).filter(used).collect();
         format!("{}\n", json!({"bake_macaroon": bake, "create_rune": rune, "methods": methods}))
     } else {
         format!(
@@ -165,7 +168,7 @@ pub fn permissions(as_json: bool) -> Shown {
              Core Lightning (for commando or REST; the RPC socket needs no rune):\n  {rune}\n"
         )
     };
-    Shown { text, notes: String::new(), code: 0 }
+    Output { text, notes: String::new(), code: 0 }
 }
 
 /// Unix seconds.

@@ -1,6 +1,5 @@
-//! The command line as it is typed.
-//!
-//! Only words: what they do is in the neighbouring modules.
+//! The command-line arguments of `debal fees`. The doc comments of commands and fields are the
+//! help.
 
 use std::path::PathBuf;
 
@@ -19,7 +18,7 @@ pub struct Args {
     pub common: Common,
 }
 
-/// What every command understands, before its name or behind it.
+/// The options that every command accepts, before or after its name.
 #[derive(Debug, Default, Group)]
 pub struct Common {
     /// The rule file.
@@ -33,7 +32,7 @@ pub struct Common {
     pub json: bool,
 }
 
-/// What rules are judged against.
+/// The recorded node and the flags with which rules are evaluated.
 #[derive(Debug, Group)]
 pub struct Given {
     /// The recorded node: JSON with `node` and `channels`.
@@ -47,7 +46,7 @@ pub struct Given {
     pub dialect: Option<DialectName>,
 }
 
-/// Whose language a rule file is.
+/// The dialect of a rule file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum DialectName {
     /// charge-lnd's syntax only.
@@ -261,7 +260,7 @@ pub struct NodeOptions {
     pub memory: Memory,
 }
 
-/// How a report is written.
+/// The format of a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Form {
     /// A table.

@@ -1,15 +1,15 @@
-//! `daemon`: pass after pass, with a fresh look at the rule file each time.
+//! `debal fees daemon`: runs a pass at each interval, and reloads the rule file before each.
 //!
-//! Beside the passes it listens to failed forwards and answers scrapes. A rule file that cannot be
-//! read keeps the old rules and says so. It must never change a channel oftener than its pace,
-//! never end because the node is away for a while, and never end in the middle of an update.
+//! Between passes it records failed forwards and serves metrics. If the rule file becomes invalid,
+//! that is reported and the previous rules stay. The daemon outlasts an outage of the node, and a
+//! signal never ends it in the middle of an update.
 
-use crate::cli::Shown;
+use crate::cli::Output;
 use crate::cli::access::{breaker, connect, connect_for, history, manage, now_s};
 use crate::cli::args::{Common, DialectName, NodeOptions};
 use crate::cli::evaluate::passed_over;
 use crate::cli::failure::Failure;
-use crate::cli::live::{RuleFile, block, rule_file};
+use crate::cli::live::{RuleFile, block_on, rule_file};
 use crate::cli::metrics::{bind, serve};
 use crate::cli::show;
 use crate::{
@@ -24,27 +24,27 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
-/// Failed forwards on their way into the history; a full queue makes the stream wait.
-const HEARD_MAX: usize = 10_000;
-/// What was heard is written down this often.
-const TAKE_EVERY: Duration = Duration::from_secs(5);
+/// The number of failed forwards that can be queued for the history. A full queue pauses the
+/// stream.
+const MAX_QUEUED_FAILURES: usize = 10_000;
+/// The interval at which queued failures are stored, and an unsynced node is polled.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How the daemon runs.
+/// The daemon's options.
 #[derive(Debug, Clone, Copy)]
-pub struct Daemon<'a> {
-    /// Between two passes; one pass is made without it.
-    pub every: Option<Duration>,
-    /// Whose language the rule file is.
+pub struct DaemonOptions<'a> {
+    /// The interval between passes; `None` runs a single pass.
+    pub interval: Option<Duration>,
     pub dialect: Option<DialectName>,
-    /// Where metrics are served.
+    /// The address at which metrics are served.
     pub metrics: Option<&'a str>,
 }
 
-/// What a signal asks.
-enum Asked {
-    /// To end after what is under way.
-    End,
-    /// To read the rule file and make a pass, now.
+/// The meaning of a signal.
+enum Request {
+    /// Stop after the current update.
+    Stop,
+    /// Reload the rule file, and run a pass now.
     Reload,
 }
 
@@ -56,41 +56,42 @@ struct Signals {
 impl Signals {
     fn new() -> Result<Self, Failure> {
         let of = |kind| {
-            let named = |error| {
+            let install_error = |error| {
                 Failure::of(1, "failed", format!("cannot install signal handlers: {error}"))
             };
-            signal(kind).map_err(named)
+            signal(kind).map_err(install_error)
         };
         let end = [of(SignalKind::terminate())?, of(SignalKind::interrupt())?];
         Ok(Self { end, reload: of(SignalKind::hangup())? })
     }
 
-    async fn next(&mut self) -> Asked {
+    async fn next(&mut self) -> Request {
         let [terminate, interrupt] = &mut self.end;
         tokio::select! {
-            _ = terminate.recv() => Asked::End,
-            _ = interrupt.recv() => Asked::End,
-            _ = self.reload.recv() => Asked::Reload,
+            _ = terminate.recv() => Request::Stop,
+            _ = interrupt.recv() => Request::Stop,
+            _ = self.reload.recv() => Request::Reload,
         }
     }
 }
 
-/// Runs passes until a signal; one pass without an interval.
+/// Runs passes until a signal arrives, or a single pass without an interval.
 pub fn run(
     access: &NodeOptions,
     common: &Common,
-    how: Daemon<'_>,
+    options: DaemonOptions<'_>,
     err: &mut dyn Write,
-) -> Result<Shown, Failure> {
-    let file = rule_file(common, how.dialect)?;
-    let (_writer, history) = history(&access.memory)?;
+) -> Result<Output, Failure> {
+    let file = rule_file(common, options.dialect)?;
+    let (_lock, history) = history(&access.memory)?;
     let _manager = manage(&access.memory)?;
-    block(async {
+    block_on(async {
         let signals = Signals::new()?;
-        let (node, mut warning) = match how.every {
+        let (node, mut warning) = match options.interval {
             Some(_) => connect_for(access, None).await?,
             None => connect(access).await?,
         };
+
         let breaker = breaker(access, &mut warning)?;
         let node = node.as_ref();
         warning += &unused_settings(&file.rules);
@@ -99,103 +100,114 @@ pub fn run(
         let stop = Arc::new(AtomicBool::new(false));
         manager.stop_on(Arc::clone(&stop));
         let metrics = FeeMetrics::default();
-        let Some(every) = how.every else {
-            let ended = pass(&mut manager, node, &file, &metrics).await;
-            let code = u8::from(ended.is_err());
-            let text = ended.unwrap_or_else(|error| pass_failed(&error));
-            return Ok(Shown { text, notes: String::new(), code });
+
+        let Some(interval) = options.interval else {
+            let result = pass(&mut manager, node, &file, &metrics).await;
+            let code = u8::from(result.is_err());
+            let text = result.unwrap_or_else(|error| pass_failed(&error));
+            return Ok(Output { text, notes: String::new(), code });
         };
-        if let Some(text) = how.metrics {
-            let (listener, said) = bind(text).await?;
-            let _ = err.write_all(said.as_bytes());
-            serve(listener, &metrics, every);
+
+        if let Some(text) = options.metrics {
+            let (listener, message) = bind(text).await?;
+            let _ = err.write_all(message.as_bytes());
+            serve(listener, &metrics, interval);
         }
-        let (tell, heard) = tokio::sync::mpsc::channel(HEARD_MAX);
-        let listening = Listener::new(heard);
-        let mut passes =
-            Passes { manager, node, file, signals, stop, listening, metrics: &metrics, err };
-        let ears = async {
-            listen(node, tell, FIRST_PAUSE).await;
+
+        let (sender, receiver) = tokio::sync::mpsc::channel(MAX_QUEUED_FAILURES);
+        let failures = Listener::new(receiver);
+        let mut daemon =
+            RunningDaemon { manager, node, file, signals, stop, failures, metrics: &metrics, err };
+        let subscription = async {
+            listen(node, sender, FIRST_PAUSE).await;
             std::future::pending::<()>().await;
         };
-        let eyes = async {
+        let sync_poll = async {
             loop {
-                tokio::time::sleep(TAKE_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 node.look_again().await;
             }
         };
+
         tokio::select! {
-            () = passes.go_on(common, how.dialect, every) => {}
-            () = ears => {}
-            () = eyes => {}
+            () = daemon.run_loop(common, options.dialect, interval) => {}
+            () = subscription => {}
+            () = sync_poll => {}
         }
-        Ok(Shown { text: "stopped\n".to_owned(), notes: String::new(), code: 0 })
+        Ok(Output { text: "stopped\n".to_owned(), notes: String::new(), code: 0 })
     })
 }
 
 /// A running daemon.
-struct Passes<'a, 'e> {
+struct RunningDaemon<'a, 'e> {
     manager: FeeManager<'a>,
     node: &'a dyn FeeNode,
     file: RuleFile,
     signals: Signals,
     stop: Arc<AtomicBool>,
-    listening: Listener,
+    failures: Listener,
     metrics: &'a FeeMetrics,
     err: &'e mut dyn Write,
 }
 
-impl Passes<'_, '_> {
-    async fn go_on(&mut self, common: &Common, dialect: Option<DialectName>, every: Duration) {
+impl RunningDaemon<'_, '_> {
+    async fn run_loop(
+        &mut self,
+        common: &Common,
+        dialect: Option<DialectName>,
+        interval: Duration,
+    ) {
         loop {
-            let again = self.pass().await;
-            self.take(true);
+            let reload_requested = self.pass().await;
+            self.store_failures(true);
             if self.stop.load(Ordering::Relaxed) {
                 return;
             }
-            if !again && !self.wait(Instant::now() + jittered(every)).await {
-                self.take(true);
+            if !reload_requested && !self.wait(Instant::now() + jittered(interval)).await {
+                self.store_failures(true);
                 return;
             }
+
             match rule_file(common, dialect) {
-                Ok(fresh) => {
-                    if fresh.digest != self.file.digest {
-                        self.say(&format!("loaded the rules from {}\n", fresh.rules.file()));
-                        self.say(&unused_settings(&fresh.rules));
+                Ok(reloaded) => {
+                    if reloaded.digest != self.file.digest {
+                        self.log(&format!("loaded the rules from {}\n", reloaded.rules.file()));
+                        self.log(&unused_settings(&reloaded.rules));
                     }
-                    self.file = fresh;
+                    self.file = reloaded;
                 }
                 Err(failure) => {
                     self.metrics.bad_rules();
-                    self.say(&format!("keeping the previous rules: {}\n", failure.message));
+                    self.log(&format!("keeping the previous rules: {}\n", failure.message));
                 }
             }
         }
     }
 
-    fn say(&mut self, text: &str) {
-        // The reader is gone, and with it whoever could read of that.
+    fn log(&mut self, text: &str) {
+        // If the error stream is closed, there is nowhere to report that.
         let _ = self.err.write_all(text.as_bytes());
     }
 
-    /// One pass; signals meanwhile are heard, and act when the update under way has ended. Whether
-    /// another pass was asked for.
+    /// Runs one pass. A signal takes effect after the current update. Returns whether a reload was
+    /// requested.
     async fn pass(&mut self) -> bool {
-        let mut again = false;
-        let ended = {
-            let made = pass(&mut self.manager, self.node, &self.file, self.metrics);
-            tokio::pin!(made);
+        let mut reload_requested = false;
+        let result = {
+            let running = pass(&mut self.manager, self.node, &self.file, self.metrics);
+            tokio::pin!(running);
             loop {
                 tokio::select! {
-                    ended = &mut made => break ended,
-                    asked = self.signals.next() => match asked {
-                        Asked::End => self.stop.store(true, Ordering::Relaxed),
-                        Asked::Reload => again = true,
+                    result = &mut running => break result,
+                    request = self.signals.next() => match request {
+                        Request::Stop => self.stop.store(true, Ordering::Relaxed),
+                        Request::Reload => reload_requested = true,
                     },
                 }
             }
         };
-        let line = match ended {
+
+        let line = match result {
             Ok(line) => {
                 self.metrics.pass_done();
                 line
@@ -205,34 +217,35 @@ impl Passes<'_, '_> {
                 pass_failed(&error)
             }
         };
-        self.say(&line);
-        again
+        self.log(&line);
+        reload_requested
     }
 
-    /// Waits for the next pass, and writes down what is heard meanwhile; false if it is to end.
+    /// Waits for the next pass, and stores failed forwards meanwhile. Returns false on a stop
+    /// signal.
     async fn wait(&mut self, next: Instant) -> bool {
         loop {
-            let due = next.min(Instant::now() + TAKE_EVERY);
+            let due = next.min(Instant::now() + POLL_INTERVAL);
             tokio::select! {
                 () = tokio::time::sleep_until(due) => {
-                    self.take(false);
+                    self.store_failures(false);
                     if due >= next {
                         return true;
                     }
                 }
-                asked = self.signals.next() => return matches!(asked, Asked::Reload),
+                request = self.signals.next() => return matches!(request, Request::Reload),
             }
         }
     }
 
-    /// Writes down what was heard of failed forwards.
-    fn take(&mut self, whole: bool) {
-        let said = self.listening.take(&mut self.manager, now_s(), whole);
-        let said = said
+    /// Stores the queued failed forwards, and logs changes of the subscription.
+    fn store_failures(&mut self, is_end_of_pass: bool) {
+        let lines = self.failures.take(&mut self.manager, now_s(), is_end_of_pass);
+        let lines = lines
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
-        self.metrics.heard(&self.listening);
-        for line in said {
-            self.say(&format!("{line}\n"));
+        self.metrics.heard(&self.failures);
+        for line in lines {
+            self.log(&format!("{line}\n"));
         }
     }
 }
@@ -261,10 +274,12 @@ async fn pass(
     let plan = manager.decide(&file.rules, &reading.state, &reading, &costs);
     let question = plan.learned().new_start_question();
     let pass = manager.execute(&file.rules, &mut reading, plan).await?;
+
     let reverted = pass.reverted().count();
     metrics.applied(&pass.applied, manager.budget_left(&pass.applied, now_s)?);
     metrics.rolled_back(reverted);
-    let mut lines = show::one_line(&pass.applied);
+
+    let mut lines = show::summary_line(&pass.applied);
     for remark in pass.applied.remarks.iter().cloned().chain(node.remarks()).chain(question) {
         lines += &format!("{remark}\n");
     }
@@ -278,7 +293,7 @@ async fn pass(
 }
 
 /// The interval, up to a fifth longer or shorter, so that nodes do not gossip in step.
-fn jittered(every: Duration) -> Duration {
+fn jittered(interval: Duration) -> Duration {
     let draw = getrandom::u32().map_or(0.5, |bits| f64::from(bits) / f64::from(u32::MAX));
-    every.mul_f64(0.8 + 0.4 * draw)
+    interval.mul_f64(0.8 + 0.4 * draw)
 }

@@ -1,6 +1,5 @@
-//! `evaluate`: rules against a recorded node.
-//!
-//! It must never decide anything: it reads, asks, prints.
+//! `debal fees evaluate` and `test-channel`: evaluate rules without changing anything, and print
+//! the result.
 
 use crate::cli::live::Reading;
 use debal_fees::learn::DAY_S;
@@ -15,12 +14,11 @@ use serde_json::Value;
 
 use crate::cli::args::{Common, DialectName, Given, NodeOptions};
 use crate::cli::failure::Failure;
-use crate::cli::{Shown, read};
+use crate::cli::{Output, read};
 
-/// How many lines a run says of what it passes over.
-const PASSED_OVER_MAX: usize = 10;
+/// The number of ignored keys and list entries that a run prints.
+const MAX_IGNORED_SHOWN: usize = 10;
 
-/// The options of a named dialect.
 pub fn options(dialect: Option<DialectName>) -> Options {
     let dialect = dialect.map(|name| match name {
         DialectName::ChargeLnd => Dialect::ChargeLnd,
@@ -29,19 +27,19 @@ pub fn options(dialect: Option<DialectName>) -> Options {
     Options { dialect }
 }
 
-/// The recorded state that is given.
-fn recorded(given: &Given) -> Result<NodeState, Failure> {
+/// Reads the file of `--state`.
+fn read_state(given: &Given) -> Result<NodeState, Failure> {
     let path = given.state.as_ref();
     let path = path.ok_or_else(|| Failure::of(2, "usage", "--state STATE.json is missing"))?;
     read::state(path)
 }
 
-/// The recorded state, and what the learner makes of its forwards alone.
+/// Reads the recorded state, and runs the learner on its forwards alone.
 fn recorded_reading(given: &Given, common: &Common) -> Result<Reading, Failure> {
-    let state = recorded(given)?;
+    let state = read_state(given)?;
     let mut history = NodeHistory::NONE;
     let mut notes = String::new();
-    // The run itself reports a faulty file.
+    // An invalid file is reported by the run itself.
     if let Ok(file) = crate::cli::live::rule_file(common, given.dialect)
         && file.rules.place_of(Property::LearningEnabled).is_some()
     {
@@ -61,7 +59,7 @@ fn recorded_reading(given: &Given, common: &Common) -> Result<Reading, Failure> 
     Ok(Reading { state, history, notes })
 }
 
-/// Runs what is given over a state.
+/// Evaluates the command line's rule file against a state.
 fn run(
     given: &Given,
     common: &Common,
@@ -73,6 +71,7 @@ fn run(
     let mut flags = Flags::parse(words).map_err(|error| usage(error.to_string()))?;
     flags.verbose |= common.verbose > 0;
     let config = common.config.as_ref().ok_or_else(|| usage("-c RULES is missing".to_owned()))?;
+
     let rules = read::rules(config)?;
     let mut files = read::named(config);
     let file = config.display().to_string();
@@ -81,10 +80,11 @@ fn run(
 }
 
 /// Prints what a run would do.
-pub fn evaluate(given: &Given, common: &Common, explained: bool) -> Result<Shown, Failure> {
-    let state = recorded(given)?;
+pub fn evaluate(given: &Given, common: &Common, explained: bool) -> Result<Output, Failure> {
+    let state = read_state(given)?;
     let run = run(given, common, &state, &NodeHistory::NONE)?;
     let explained = explained || common.verbose > 1;
+
     let code = match run.answer.error {
         None => 0,
         Some(RunError::ConfigMissing | RunError::ConfigSyntax | RunError::ConfigInvalid) => 3,
@@ -95,12 +95,12 @@ pub fn evaluate(given: &Given, common: &Common, explained: bool) -> Result<Shown
     } else {
         to_text(&run, &state, explained)
     };
-    let notes = complaints(&run);
-    Ok(Shown { text, notes, code })
+    let notes = diagnostics(&run);
+    Ok(Output { text, notes, code })
 }
 
-/// What went wrong, for the error stream.
-fn complaints(run: &Run) -> String {
+/// A run's errors and warnings, for the error stream.
+fn diagnostics(run: &Run) -> String {
     let mut text = String::new();
     if run.answer.error == Some(RunError::ConfigMissing) {
         text += "the rule file does not exist\n";
@@ -108,13 +108,14 @@ fn complaints(run: &Run) -> String {
     if let Some(fault) = &run.fault {
         text += &format!("{fault}\n");
     }
+
     let Some((rules, evaluation)) = &run.decided else { return text };
     text += &passed_over(rules);
     let mut last = String::new();
     for decision in &evaluation.decisions {
         let Some(error) = &decision.error else { continue };
         let line = format!("{}: skipped: {}\n", scid::show(decision.chan_id), error.fault);
-        // One fault may meet every channel; it is told once.
+        // The same error may affect every channel, so consecutive ones are printed once.
         let fault = error.fault.to_string();
         if fault != last {
             text += &line;
@@ -124,12 +125,12 @@ fn complaints(run: &Run) -> String {
     text
 }
 
-/// What the rules pass over, a line each, for the error stream.
+/// One line for each key or list entry that the rules ignore, for the error stream.
 pub fn passed_over(rules: &Rules) -> String {
     let faults = rules.passed_over();
     let mut text: String =
-        faults.iter().take(PASSED_OVER_MAX).map(|fault| format!("{fault}\n")).collect();
-    if let Some(more) = faults.len().checked_sub(PASSED_OVER_MAX).filter(|more| *more > 0) {
+        faults.iter().take(MAX_IGNORED_SHOWN).map(|fault| format!("{fault}\n")).collect();
+    if let Some(more) = faults.len().checked_sub(MAX_IGNORED_SHOWN).filter(|more| *more > 0) {
         text += &format!("and {more} more; `debal fees lint` shows all\n");
     }
     text
@@ -158,7 +159,7 @@ fn explanations<'a>(
 }
 
 fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
-    let Some((rules, evaluation)) = &run.decided else { return ended(&run.answer) };
+    let Some((rules, evaluation)) = &run.decided else { return without_evaluation(&run.answer) };
     let mut text = String::new();
     for (answer, (channel, decision)) in
         run.answer.channels.iter().zip(state.channels.iter().zip(&evaluation.decisions))
@@ -166,6 +167,7 @@ fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
         if !answer.reported && !explained {
             continue;
         }
+
         let peer = state.node.peers.get(&channel.remote_pubkey);
         let alias = peer.map(|peer| peer.alias.as_str()).filter(|alias| !alias.is_empty());
         let name = alias.map(|alias| format!("{alias}|")).unwrap_or_default();
@@ -178,7 +180,7 @@ fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
     text + &summary(&run.answer)
 }
 
-fn ended(answer: &Answer) -> String {
+fn without_evaluation(answer: &Answer) -> String {
     match answer.error {
         None => "the syntax is valid; run `lint` for a full check\n".to_owned(),
         Some(_) => "nothing was evaluated\n".to_owned(),
@@ -199,12 +201,14 @@ fn changes(answer: &ChannelAnswer, current: &debal_fees::state::Policy) -> Strin
     let line = |label: &str, value: String| format!("  {:<25}{value}\n", format!("{label}:"));
     let mut text = String::new();
     let inner = answer.inner_section.as_ref().map(|inner| format!(" ({inner})"));
+
     if let Some(section) = &answer.matched_section {
         text += &line("policy", format!("{section}{}", inner.unwrap_or_default()));
     }
     if let Some(strategy) = &answer.strategy {
         text += &line("strategy", strategy.clone());
     }
+
     let Some(target) = &answer.target else { return text };
     if let Some(disabled) = target.disabled {
         let word = |disabled: bool| if disabled { "disabled" } else { "enabled" };
@@ -213,6 +217,7 @@ fn changes(answer: &ChannelAnswer, current: &debal_fees::state::Policy) -> Strin
             text += &line("channel status", change);
         }
     }
+
     for (label, wanted, current) in [
         ("base_fee_msat", target.base_fee_msat, current.base_fee_msat),
         ("fee_ppm", target.fee_ppm, current.fee_ppm),
@@ -230,6 +235,7 @@ fn changes(answer: &ChannelAnswer, current: &debal_fees::state::Policy) -> Strin
             None => {}
         }
     }
+
     if let Some(refusal) = answer.rejected {
         let why = answer.rejected_why.clone().unwrap_or_else(|| format!("{refusal:?}"));
         text += &line("rejected by the node", why);
@@ -237,7 +243,7 @@ fn changes(answer: &ChannelAnswer, current: &debal_fees::state::Policy) -> Strin
     text
 }
 
-/// An explanation, line by line.
+/// Formats an explanation, including that of an included file.
 pub fn explanation(explanation: &Explanation, indent: &str) -> String {
     let mut text = String::new();
     for step in &explanation.steps {
@@ -257,13 +263,13 @@ pub fn explanation(explanation: &Explanation, indent: &str) -> String {
     text
 }
 
-/// `test-channel`: one channel, with every reason.
+/// `test-channel`: explains the decision for one channel.
 pub(crate) fn test_channel(
     channel: &str,
     given: &Given,
     access: &NodeOptions,
     common: &Common,
-) -> Result<Shown, Failure> {
+) -> Result<Output, Failure> {
     let chan_id = scid::read(channel).ok_or_else(|| {
         Failure::of(2, "usage", format!("{channel} is not a channel id: a number, BxTxO or B:T:O"))
     })?;
@@ -271,12 +277,14 @@ pub(crate) fn test_channel(
         Some(_) => recorded_reading(given, common)?,
         None => crate::cli::live::state(access, common, given.dialect)?,
     };
+
     let run = run(given, common, &state, &history)?;
-    let notes = warning + &complaints(&run);
+    let notes = warning + &diagnostics(&run);
     let Some((rules, evaluation)) = &run.decided else {
         let code = if run.answer.error.is_none() { 0 } else { 3 };
-        return Ok(Shown { text: ended(&run.answer), notes, code });
+        return Ok(Output { text: without_evaluation(&run.answer), notes, code });
     };
+
     let found =
         state.channels.iter().position(|channel| channel.is_named(history.ids.current(chan_id)));
     let found = found.and_then(|index| {
@@ -286,6 +294,7 @@ pub(crate) fn test_channel(
         let message = format!("the state has no channel {}", scid::show(chan_id));
         return Err(Failure::invalid("unknown_channel", message));
     };
+
     let answer = run.answer.channels.get(index);
     let explained = explain(rules, decision);
     let failed = |error: serde_json::Error| Failure::of(1, "failed", error.to_string());
@@ -296,13 +305,14 @@ pub(crate) fn test_channel(
             "explanation": serde_json::to_value(explained).map_err(failed)?,
             "safety": serde_json::to_value(decision.safety).map_err(failed)?,
         });
-        return Ok(Shown { text: format!("{value}\n"), notes, code: 0 });
+        return Ok(Output { text: format!("{value}\n"), notes, code: 0 });
     }
+
     let mut text = format!("{} with {}\n", scid::show(chan_id), channel.remote_pubkey);
     text += &explanation(&explained, "  ");
     text += &answer.map(|answer| changes(answer, &channel.local_policy)).unwrap_or_default();
     if decision.section.is_none() && decision.error.is_none() {
         text += "  no section applies: the channel is not changed\n";
     }
-    Ok(Shown { text, notes, code: 0 })
+    Ok(Output { text, notes, code: 0 })
 }

@@ -1,27 +1,22 @@
-//! Why a command did not do it: for people, and as data.
-//!
-//! It must never lose what is to blame.
+//! The error of a command, with its exit code and its JSON form.
 
 use serde_json::{Value, json};
 
-/// A failure with its exit code.
 #[derive(Debug)]
 pub struct Failure {
     /// Exit code.
     pub code: u8,
-    /// Stable name.
+    /// The stable name that scripts can match on.
     pub kind: &'static str,
-    /// In plain words.
     pub message: String,
 }
 
 impl Failure {
-    /// A failure of a kind.
     pub fn of(code: u8, kind: &'static str, message: impl Into<String>) -> Failure {
         Failure { code, kind, message: message.into() }
     }
 
-    /// Something given is no input.
+    /// A failure for invalid input, with exit code 3.
     pub fn invalid(kind: &'static str, message: impl Into<String>) -> Failure {
         Failure::of(3, kind, message)
     }

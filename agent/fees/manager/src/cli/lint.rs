@@ -1,54 +1,54 @@
-//! `lint` and `generate-config`.
-//!
-//! It must never judge a rule file itself.
+//! `debal fees lint` and `generate-config`.
 
 use std::path::Path;
 
-use debal_fees::{Severity, lint as find, lint_state};
+use debal_fees::{Severity, lint_state};
 use serde_json::json;
 
 use crate::cli::args::DialectName;
 use crate::cli::failure::Failure;
-use crate::cli::{Shown, evaluate, read};
+use crate::cli::{Output, evaluate, read};
 
 /// The rule file to start from.
 const STARTER: &str = include_str!("../../../examples/starter.conf");
 
-/// Prints what is wrong with a rule file; exit code 3 if a rule cannot do what it says.
+/// Prints a rule file's findings. The exit code is 3 if one of them is an error.
 pub fn lint(
     file: Option<&Path>,
     state: Option<&Path>,
     dialect: Option<DialectName>,
     json: bool,
-) -> Result<Shown, Failure> {
+) -> Result<Output, Failure> {
     let file = file.ok_or_else(|| Failure::of(2, "usage", "no rule file was given"))?;
     let shown = file.display().to_string();
     let text = read::rules(file)?
         .ok_or_else(|| Failure::invalid("config_missing", format!("{shown}: no such file")))?;
     let state = state.map(read::state).transpose()?;
+
     let mut files = read::named(file);
     let options = evaluate::options(dialect);
-    let found = match &state {
+    let findings = match &state {
         Some(state) => lint_state(&text, &shown, &mut files, options, state),
-        None => find(&text, &shown, &mut files, options, None),
+        None => debal_fees::lint(&text, &shown, &mut files, options, None),
     };
-    let errors = found.iter().filter(|finding| finding.severity == Severity::Error).count();
+
+    let errors = findings.iter().filter(|finding| finding.severity == Severity::Error).count();
     let code = if errors > 0 { 3 } else { 0 };
-    let warnings = found.len() - errors;
+    let warnings = findings.len() - errors;
     let text = if json {
-        let value = json!({"errors": errors, "warnings": warnings, "findings": found});
+        let value = json!({"errors": errors, "warnings": warnings, "findings": findings});
         format!("{value}\n")
     } else {
-        let lines: String = found.iter().map(|finding| format!("{finding}\n")).collect();
+        let lines: String = findings.iter().map(|finding| format!("{finding}\n")).collect();
         format!("{lines}{shown}: {errors} errors, {warnings} warnings\n")
     };
-    Ok(Shown { text, notes: String::new(), code })
+    Ok(Output { text, notes: String::new(), code })
 }
 
-/// Writes or prints the rule file to start from.
-pub fn generate(file: Option<&Path>, force: bool) -> Result<Shown, Failure> {
+/// Writes or prints the starter rule file.
+pub fn generate(file: Option<&Path>, force: bool) -> Result<Output, Failure> {
     let Some(file) = file else {
-        return Ok(Shown { text: STARTER.to_owned(), notes: String::new(), code: 0 });
+        return Ok(Output { text: STARTER.to_owned(), notes: String::new(), code: 0 });
     };
     let shown = file.display();
     if file.exists() && !force {
@@ -57,5 +57,5 @@ pub fn generate(file: Option<&Path>, force: bool) -> Result<Shown, Failure> {
     }
     std::fs::write(file, STARTER)
         .map_err(|error| Failure::of(1, "failed", format!("{shown}: {error}")))?;
-    Ok(Shown { text: format!("wrote {shown}\n"), notes: String::new(), code: 0 })
+    Ok(Output { text: format!("wrote {shown}\n"), notes: String::new(), code: 0 })
 }

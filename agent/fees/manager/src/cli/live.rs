@@ -1,13 +1,12 @@
-//! Commands that speak with a node: apply, charge-lnd, snapshot.
-//!
-//! They must never send what the manager has not written down.
+//! The commands that connect to a node, `apply`, `charge-lnd` and `snapshot`, and the loading of
+//! rule files.
 
-use crate::cli::access::{breaker, connect, failed, history, now_s, question};
+use crate::cli::access::{breaker, connect, failed, history, history_copy, now_s};
 use crate::cli::args::{Common, DialectName, NodeOptions};
 use crate::cli::evaluate::{options, passed_over};
 use crate::cli::failure::Failure;
 use crate::cli::show::Reader;
-use crate::cli::{Shown, read, show};
+use crate::cli::{Output, read, show};
 use crate::{FeeManager, ManagerError, Pace, Run};
 use debal_fees::learned::RefillCosts;
 use debal_fees::{Needs, NodeHistory, NodeState, Rules};
@@ -15,7 +14,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
-/// A rule file and the name of its content.
+/// A compiled rule file, with the digest that identifies its content.
 pub struct RuleFile {
     /// The rules.
     pub rules: Rules,
@@ -33,10 +32,10 @@ pub(crate) fn rule_file(
     rule_file_at(path, dialect)
 }
 
-/// Reads and compiles a rule file with the files it names, for a program around this one.
+/// Reads and compiles a rule file, with the files that it refers to. The agent uses this.
 ///
 /// # Errors
-/// What is wrong, with file and line.
+/// A message with the file and line.
 pub fn read_rule_file(path: &Path) -> Result<RuleFile, String> {
     rule_file_at(path, None).map_err(|failure| failure.message)
 }
@@ -64,11 +63,11 @@ pub fn compile(path: &Path, text: &str, dialect: Option<DialectName>) -> Result<
     Ok(RuleFile { rules, digest })
 }
 
-/// What was learned may rest on so much of the past, seconds.
-pub(crate) const LEARNED_S: i64 = 130 * 86_400;
+/// The period of history that the learner may need.
+pub(crate) const LEARNING_HISTORY_S: i64 = 130 * 86_400;
 
-/// Runs a future to its end.
-pub fn block<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+/// Runs a future to completion on a new runtime.
+pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| {
         Failure::of(1, "failed", format!("cannot start the async runtime: {error}"))
@@ -76,8 +75,7 @@ pub fn block<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Fai
     runtime.block_on(work)
 }
 
-/// A manager's error as a failure.
-pub fn stopped(error: &ManagerError) -> Failure {
+pub fn manager_failure(error: &ManagerError) -> Failure {
     match error {
         ManagerError::Node(error) => failed(error),
         ManagerError::OtherNode { .. } => Failure::of(1, "circuitbreaker", error.to_string()),
@@ -91,36 +89,40 @@ pub fn apply(
     common: &Common,
     dry_run: bool,
     dialect: Option<DialectName>,
-) -> Result<Shown, Failure> {
-    apply_for(access, common, (dry_run, dialect), Reader::Person)
+) -> Result<Output, Failure> {
+    apply_for(access, common, dry_run, dialect, Reader::Person)
 }
 
 fn apply_for(
     access: &NodeOptions,
     common: &Common,
-    (dry_run, dialect): (bool, Option<DialectName>),
+    dry_run: bool,
+    dialect: Option<DialectName>,
     reader: Reader,
-) -> Result<Shown, Failure> {
+) -> Result<Output, Failure> {
     let file = rule_file(common, dialect)?;
-    let (_writer, history) = match dry_run {
-        true => (None, question(&access.memory, since_s(&file.rules))?),
+    let (_lock, history) = match dry_run {
+        true => (None, history_copy(&access.memory, since_s(&file.rules))?),
         false => history(&access.memory).map(|(writer, history)| (Some(writer), history))?,
     };
-    block(async {
+
+    block_on(async {
         let (node, mut notes) = connect(access).await?;
         if reader == Reader::Mail && common.verbose == 0 {
-            // Nobody wants to read about the macaroon after each run.
+            // Keep the macaroon's warning out of every mail from cron.
             notes.clear();
         }
         notes += &passed_over(&file.rules);
+
         let breaker = breaker(access, &mut notes)?;
         let mut manager =
             FeeManager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
         let run = manager.run(&file.rules, &file.digest, dry_run, now_s()).await;
-        let Run { mut applied, mut advice, .. } = run.map_err(|error| stopped(&error))?;
+        let Run { mut applied, mut advice, .. } = run.map_err(|error| manager_failure(&error))?;
         if reader == Reader::Mail && common.verbose == 0 {
             advice.clear();
         }
+
         applied.remarks.extend(node.remarks());
         notes += &show::passed_over(&applied);
         let text = if common.json {
@@ -131,15 +133,15 @@ fn apply_for(
             advice + &show::applied(&applied, common.verbose, reader)
         };
         let code = u8::from(!applied.is_complete());
-        Ok(Shown { text, notes, code })
+        Ok(Output { text, notes, code })
     })
 }
 
-/// From which second on a question about rules needs to know what went through.
+/// The earliest time from which these rules need forwards; `i64::MAX` if they need none.
 fn since_s(rules: &Rules) -> i64 {
     let needed_s = rules.needs().forwards_s;
     match (rules.learns(), needed_s) {
-        (true, _) => now_s().saturating_sub(needed_s.max(LEARNED_S)),
+        (true, _) => now_s().saturating_sub(needed_s.max(LEARNING_HISTORY_S)),
         (false, 0) => i64::MAX,
         (false, needed_s) => now_s().saturating_sub(needed_s),
     }
@@ -152,7 +154,7 @@ pub struct Reading {
     pub notes: String,
 }
 
-/// The node as rules see it: what the given rules look at, or everything.
+/// Reads the data that the rule file needs from the node, or all data without a rule file.
 pub fn state(
     access: &NodeOptions,
     common: &Common,
@@ -161,14 +163,16 @@ pub fn state(
     let file = common.config.as_ref().map(|_| rule_file(common, dialect)).transpose()?;
     let (needs, since_s) = match &file {
         Some(RuleFile { rules, .. }) => (rules.needs(), since_s(rules)),
-        None => (Needs::everything(), now_s().saturating_sub(LEARNED_S)),
+        None => (Needs::everything(), now_s().saturating_sub(LEARNING_HISTORY_S)),
     };
-    let history = question(&access.memory, since_s)?;
-    block(async {
+    let history = history_copy(&access.memory, since_s)?;
+
+    block_on(async {
         let (node, mut notes) = connect(access).await?;
         let breaker = breaker(access, &mut notes)?;
         let mut manager =
             FeeManager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
+
         let now_s = now_s();
         let mut learned = None;
         let mut state = match file.filter(|file| file.rules.learns()) {
@@ -176,13 +180,16 @@ pub fn state(
                 let reading = manager
                     .read_for_preview(&rules, now_s)
                     .await
-                    .map_err(|error| stopped(&error))?;
+                    .map_err(|error| manager_failure(&error))?;
                 learned = reading.learn(&rules, &reading.state, &RefillCosts::new());
                 reading.state
             }
-            None => manager.snapshot(now_s, &needs).await.map_err(|error| stopped(&error))?,
+            None => {
+                manager.snapshot(now_s, &needs).await.map_err(|error| manager_failure(&error))?
+            }
         };
-        manager.add_trials(&mut state, now_s).map_err(|error| stopped(&error))?;
+
+        manager.add_trials(&mut state, now_s).map_err(|error| manager_failure(&error))?;
         node.remarks().iter().for_each(|remark| notes += &format!("{remark}\n"));
         let history = NodeHistory { ids: manager.channel_ids().clone(), learned };
         Ok(Reading { state, history, notes })
@@ -194,32 +201,35 @@ pub fn snapshot(
     access: &NodeOptions,
     common: &Common,
     output: Option<&Path>,
-) -> Result<Shown, Failure> {
+) -> Result<Output, Failure> {
     let Reading { state, notes, .. } = state(access, common, None)?;
     let channels = state.channels.len();
     let text = format!("{}\n", json!(state));
-    let Some(path) = output else { return Ok(Shown { text, notes, code: 0 }) };
+    let Some(path) = output else { return Ok(Output { text, notes, code: 0 }) };
     std::fs::write(path, text)
         .map_err(|error| Failure::of(1, "failed", format!("{}: {error}", path.display())))?;
     let text = format!("{channels} channels recorded in {}\n", path.display());
-    Ok(Shown { text, notes, code: 0 })
+    Ok(Output { text, notes, code: 0 })
 }
 
-/// `charge-lnd`: its flags, its language, its exit codes (0 ran, 1 did not).
+/// `charge-lnd`: a run in its dialect and with its exit codes, which are 0 and 1.
 pub fn charge_lnd(
     access: &NodeOptions,
     common: &Common,
-    (dry_run, check): (bool, bool),
-) -> Result<Shown, Failure> {
-    let ran = |failure: Failure| Failure { code: failure.code.min(1), ..failure };
+    dry_run: bool,
+    check: bool,
+) -> Result<Output, Failure> {
+    let with_exit_code_1 = |failure: Failure| Failure { code: failure.code.min(1), ..failure };
     let dialect = Some(DialectName::ChargeLnd);
     if check {
-        let file = rule_file(common, dialect).map_err(ran)?;
+        let file = rule_file(common, dialect).map_err(with_exit_code_1)?;
         let text =
             format!("{}: the syntax is valid; run `lint` for a full check\n", file.rules.file());
-        return Ok(Shown { text, notes: String::new(), code: 0 });
+        return Ok(Output { text, notes: String::new(), code: 0 });
     }
-    let shown = apply_for(access, common, (dry_run, dialect), Reader::Mail).map_err(ran)?;
-    // Refused updates are reported and are no failure there.
-    Ok(Shown { code: 0, ..shown })
+
+    let shown =
+        apply_for(access, common, dry_run, dialect, Reader::Mail).map_err(with_exit_code_1)?;
+    // charge-lnd reports rejected updates, but does not fail on them.
+    Ok(Output { code: 0, ..shown })
 }

@@ -1,8 +1,8 @@
-//! Commands that read the history alone: status and report.
+//! `debal fees status` and `report`.
 //!
-//! They must work while a daemon writes, and never need the node.
+//! Both only read the history, so they need no node and work while a daemon writes.
 
-use crate::cli::Shown;
+use crate::cli::Output;
 use crate::cli::access::now_s;
 use crate::cli::args::{Form, Memory};
 use crate::cli::failure::Failure;
@@ -15,8 +15,8 @@ use debal_text::csv::Field;
 use serde_json::json;
 use std::path::Path;
 
-/// Changes that `status` shows.
-const CHANGES: u32 = 20;
+/// The number of recent changes that `status` shows.
+const RECENT_CHANGES: u32 = 20;
 
 /// Opens a history for reading.
 pub fn open(memory: &Memory) -> Result<FeeHistory, Failure> {
@@ -25,12 +25,11 @@ pub fn open(memory: &Memory) -> Result<FeeHistory, Failure> {
     })
 }
 
-/// A history's error as a failure.
 pub fn failed(error: &crate::history::HistoryError) -> Failure {
     Failure::of(1, "history", error.to_string())
 }
 
-/// The format that a file's name asks for.
+/// The format that matches a file's extension.
 pub(crate) fn form_of(path: Option<&Path>) -> Option<Form> {
     match path?.extension()?.to_str()? {
         "json" => Some(Form::Json),
@@ -50,41 +49,44 @@ pub fn table(heads: &[&str]) -> Table {
     table
 }
 
-/// A cell with its text at the right.
+/// A right-aligned cell.
 pub fn right(text: impl ToString) -> Cell {
     Cell::new(text).set_alignment(CellAlignment::Right)
 }
 
 /// `status`.
-pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
+pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
     let history = open(memory)?;
     let now_s = now_s();
     let today = now_s.div_euclid(DAY_S) + 1;
     let open = history.open_changes().map_err(|error| failed(&error))?;
-    let recent = history.confirmed_since(now_s - 7 * DAY_S, CHANGES);
+    let recent = history.confirmed_since(now_s - 7 * DAY_S, RECENT_CHANGES);
     let recent = recent.map_err(|error| failed(&error))?;
-    let refused = history.refused_since(now_s - 7 * DAY_S, CHANGES);
+    let refused = history.refused_since(now_s - 7 * DAY_S, RECENT_CHANGES);
     let refused = refused.map_err(|error| failed(&error))?;
+
     let earned = |days: i64| -> Result<i64, Failure> {
         let rows = history.earnings(today - days, today).map_err(|error| failed(&error))?;
         Ok(rows.iter().map(|row| row.fee_msat).sum())
     };
     let sums = [earned(1)?, earned(7)?, earned(30)?];
-    let (lost, heard) = failures(&history, now_s).map_err(|error| failed(&error))?;
+    let (failed_forwards, monitored) = failures(&history, now_s).map_err(|error| failed(&error))?;
+
     if as_json {
         let [day, week, month] = sums;
         let earned = json!({"day_msat": day, "week_msat": week, "month_msat": month});
-        let lost = json!({"forwards_7d": lost, "heard_percent": heard});
+        let failed_forwards = json!({"forwards_7d": failed_forwards, "heard_percent": monitored});
         let value = json!({
             "open_changes": open,
             "changes_7d": recent,
             "refused_7d": refused,
             "earned": earned,
-            "failed": lost,
+            "failed": failed_forwards,
             "read_unix_s": history.state_kept_s().map_err(|error| failed(&error))?,
         });
-        return Ok(Shown { text: format!("{value}\n"), notes: String::new(), code: 0 });
+        return Ok(Output { text: format!("{value}\n"), notes: String::new(), code: 0 });
     }
+
     let [day, week, month] = sums.map(|msat| msat / 1_000);
     let mut text =
         format!("earned        {day} sat today, {week} sat in 7 days, {month} sat in 30 days\n");
@@ -96,15 +98,20 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
     text += &format!("open changes  {}", open.len());
     text +=
         if open.is_empty() { "\n" } else { ": the next run checks whether they were applied\n" };
-    text += &format!("failed        {lost} forwards in 7 days (monitored {heard} % of the time)\n");
+    text += &format!(
+        "failed        {failed_forwards} forwards in 7 days (monitored {monitored} % of the time)\n"
+    );
+
     if recent.is_empty() {
         text += "\nNo fee changed in the last 7 days.\n";
-        return Ok(Shown { text, notes: String::new(), code: 0 });
+        return Ok(Output { text, notes: String::new(), code: 0 });
     }
+
     let mut rows = table(&["channel", "hours ago", "by", "ppm", "inbound ppm"]);
     for change in &recent {
         let hours = (now_s - change.ended_s.unwrap_or(now_s)) / 3_600;
-        let (old, new) = (&change.old, &change.new);
+        let old = &change.old;
+        let new = &change.new;
         rows.add_row(vec![
             Cell::new(scid::show(change.channel)),
             right(hours),
@@ -118,7 +125,7 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
         ]);
     }
     text += &format!("\nLatest changes in the last 7 days:\n{rows}\n");
-    Ok(Shown { text, notes: String::new(), code: 0 })
+    Ok(Output { text, notes: String::new(), code: 0 })
 }
 
 /// A line on the age of the figures, because they come from the last run's copy of the forwards.
@@ -133,12 +140,13 @@ fn age(history: &FeeHistory, now_s: i64) -> Result<String, Failure> {
     Ok(read_s.map(line).unwrap_or_default())
 }
 
-/// Forwards that failed in the last seven days, and how much of them somebody listened, percent.
+/// The number of failed forwards in the last seven days, and the percentage of that time in which
+/// they were monitored.
 fn failures(history: &FeeHistory, now_s: i64) -> Result<(i64, i64), crate::history::HistoryError> {
     let since_s = now_s - 7 * DAY_S;
-    let heard: i64 = history.watched_since(since_s)?.iter().map(|span| span.length_s()).sum();
+    let monitored: i64 = history.watched_since(since_s)?.iter().map(|span| span.length_s()).sum();
     let failed = history.failed_from(since_s.div_euclid(DAY_S) + 1)?;
-    Ok((failed, 100 * heard.min(7 * DAY_S) / (7 * DAY_S)))
+    Ok((failed, 100 * monitored.min(7 * DAY_S) / (7 * DAY_S)))
 }
 
 /// `report`.
@@ -147,24 +155,26 @@ pub fn report(
     days: u32,
     form: Form,
     output: Option<&Path>,
-) -> Result<Shown, Failure> {
+) -> Result<Output, Failure> {
     let history = open(memory)?;
     let end = now_s().div_euclid(DAY_S) + 1;
     let earned = history.earnings(end - i64::from(days), end).map_err(|error| failed(&error))?;
     let since_s = (end - i64::from(days)) * DAY_S;
     let sections = || section_reports(&history, since_s).map_err(|error| failed(&error));
+
     let text = match form {
         Form::Json => {
             format!("{}\n", json!({"days": days, "channels": earned, "sections": sections()?}))
         }
         Form::Csv => csv(&earned),
-        Form::Table => columns(&earned, days) + &crate::cli::sections::text(&sections()?),
+        Form::Table => earnings_table(&earned, days) + &crate::cli::sections::text(&sections()?),
     };
-    let Some(path) = output else { return Ok(Shown { text, notes: String::new(), code: 0 }) };
+
+    let Some(path) = output else { return Ok(Output { text, notes: String::new(), code: 0 }) };
     std::fs::write(path, text)
         .map_err(|error| Failure::of(1, "failed", format!("{}: {error}", path.display())))?;
     let text = format!("{} channels reported in {}\n", earned.len(), path.display());
-    Ok(Shown { text, notes: String::new(), code: 0 })
+    Ok(Output { text, notes: String::new(), code: 0 })
 }
 
 fn csv(earned: &[Earning]) -> String {
@@ -177,7 +187,7 @@ fn csv(earned: &[Earning]) -> String {
     debal_text::csv::write(&header, earned.iter().map(row))
 }
 
-fn columns(earned: &[Earning], days: u32) -> String {
+fn earnings_table(earned: &[Earning], days: u32) -> String {
     let mut rows = table(&["channel", "out", "out sat", "earned sat", "ppm", "in", "in sat"]);
     for row in earned {
         let ppm = row.fee_msat.saturating_mul(1_000_000).checked_div(row.out_msat);

@@ -1,6 +1,6 @@
-//! The daemon's figures for Prometheus, over HTTP on an address that somebody chose.
+//! Serves the daemon's Prometheus metrics over HTTP.
 //!
-//! It must never listen beyond this machine without saying so.
+//! An address that other machines can reach causes a warning.
 
 use crate::FeeMetrics;
 use crate::cli::failure::Failure;
@@ -8,26 +8,31 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// Binds what `--metrics` names: `HOST:PORT`, or a port on this machine alone.
+/// Binds the address of `--metrics`: `HOST:PORT`, or a port on localhost. Also returns the lines to
+/// log.
 pub async fn bind(text: &str) -> Result<(TcpListener, String), Failure> {
-    let wrong = |why: String| Failure::of(2, "usage", format!("--metrics {text}: {why}"));
+    let usage_error = |why: String| Failure::of(2, "usage", format!("--metrics {text}: {why}"));
     let address: SocketAddr = match text.parse::<u16>() {
         Ok(port) => (IpAddr::V4(Ipv4Addr::LOCALHOST), port).into(),
-        Err(_) => text.parse().map_err(|_| wrong("expected PORT or ADDRESS:PORT".to_owned()))?,
+        Err(_) => {
+            text.parse().map_err(|_| usage_error("expected PORT or ADDRESS:PORT".to_owned()))?
+        }
     };
-    let listener = TcpListener::bind(address).await.map_err(|error| wrong(error.to_string()))?;
-    let bound = listener.local_addr().map_err(|error| wrong(error.to_string()))?;
-    let mut said = format!("metrics at http://{bound}/metrics\n");
+
+    let listener =
+        TcpListener::bind(address).await.map_err(|error| usage_error(error.to_string()))?;
+    let bound = listener.local_addr().map_err(|error| usage_error(error.to_string()))?;
+    let mut message = format!("metrics at http://{bound}/metrics\n");
     if !bound.ip().is_loopback() {
-        said += "warning: the metrics are reachable from other machines\n";
+        message += "warning: the metrics are reachable from other machines\n";
     }
-    Ok((listener, said))
+    Ok((listener, message))
 }
 
-/// Answers scrapes for as long as the runtime lasts.
-pub fn serve(listener: TcpListener, metrics: &FeeMetrics, every: Duration) {
+/// Serves the metrics until the runtime ends.
+pub fn serve(listener: TcpListener, metrics: &FeeMetrics, interval: Duration) {
     let mut registry = debal_web::metrics::registry();
-    metrics.register(&mut registry, every);
+    metrics.register(&mut registry, interval);
     let text = move || std::future::ready(debal_web::metrics::text(&registry).unwrap_or_default());
     tokio::spawn(debal_web::metrics::serve(listener, text));
 }

@@ -1,7 +1,7 @@
-//! `debal fees`: the fee rules on files and on nodes.
+//! The command `debal fees`, which runs fee rules against files and nodes.
 //!
-//! It must never decide anything that the rules decide: it reads, asks, prints.
-//! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.
+//! Each subcommand returns its text and exit code, and `run_command` prints them. The exit codes
+//! are 0 for success, 1 for a failure, 2 for wrong usage and 3 for invalid input.
 
 mod access;
 mod args;
@@ -29,8 +29,8 @@ pub use args::{Args, Command, Common, DialectName, Form, Given, Memory, NodeOpti
 pub use live::compile_rule_file;
 pub use live::{RuleFile, read_rule_file};
 
-/// Runs one command line (without the program's name and the word `fees`), prints to `out` what it
-/// answers and to `err` what went wrong, and returns the exit code.
+/// Runs a command line, without the program's name and the word `fees`. Prints the result to `out`
+/// and errors to `err`, and returns the exit code.
 pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let parsed = match Parsed::new(Args::command(), args, out, err) {
         Ok(parsed) => parsed,
@@ -61,7 +61,7 @@ pub fn run_on(
     run_command(&args.command, &args.common, out, err)
 }
 
-/// Runs one command; for a program that has its own command line around it.
+/// Runs a parsed command, and prints its result.
 pub(crate) fn run_command(
     command: &Command,
     common: &Common,
@@ -69,7 +69,7 @@ pub(crate) fn run_command(
     err: &mut dyn Write,
 ) -> u8 {
     let json = common.json;
-    let done = match command {
+    let result = match command {
         Command::Evaluate { given, explain } => evaluate::evaluate(given, common, *explain),
         Command::Lint { file, state, dialect } => lint::lint(
             file.as_deref().or(common.config.as_deref()),
@@ -84,7 +84,7 @@ pub(crate) fn run_command(
             live::apply(access, common, *dry_run, *dialect)
         }
         Command::ChargeLnd { access, dry_run, check } => {
-            live::charge_lnd(access, common, (*dry_run, *check))
+            live::charge_lnd(access, common, *dry_run, *check)
         }
         Command::Snapshot { access, output } => live::snapshot(access, common, output.as_deref()),
         Command::Rollback { access, last_run: true, execute, .. } => {
@@ -96,8 +96,12 @@ pub(crate) fn run_command(
         Command::Daemon { access, watch, interval, metrics, dialect } => {
             let minutes = std::time::Duration::from_secs(interval.saturating_mul(60));
             let every = watch.then_some(minutes);
-            let how = daemon::Daemon { every, dialect: *dialect, metrics: metrics.as_deref() };
-            daemon::run(access, common, how, err)
+            let daemon_options = daemon::DaemonOptions {
+                interval: every,
+                dialect: *dialect,
+                metrics: metrics.as_deref(),
+            };
+            daemon::run(access, common, daemon_options, err)
         }
         Command::Replay { memory, days, dialect } => {
             replay::replay(memory, common, *days, *dialect)
@@ -112,9 +116,10 @@ pub(crate) fn run_command(
         Command::Vectors { directory } => vectors::run(directory, json),
         Command::GenerateConfig { file, force } => lint::generate(file.as_deref(), *force),
     };
-    match done {
+
+    match result {
         Ok(shown) => {
-            // A reader that went away (`| head`) is no failure.
+            // A closed pipe, as with `| head`, is not a failure.
             let _ = err.write_all(shown.notes.as_bytes());
             let _ = out.write_all(shown.text.as_bytes());
             shown.code
@@ -129,9 +134,9 @@ pub(crate) fn run_command(
     }
 }
 
-/// What a command prints, and its exit code.
-pub(crate) struct Shown {
-    /// For the output.
+/// A command's output and exit code.
+pub(crate) struct Output {
+    /// For standard output.
     text: String,
     /// For the error stream.
     notes: String,

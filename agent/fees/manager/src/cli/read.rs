@@ -1,6 +1,4 @@
-//! Reading files, whatever they were saved with.
-//!
-//! It must never read more than the bound of what it reads.
+//! Reads state files, rule files and list files, each within its size limit.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +12,7 @@ fn text(path: &Path, max_bytes: usize) -> Result<String, TextError> {
     debal_text::read(path, u64::try_from(max_bytes).unwrap_or(u64::MAX))
 }
 
-/// A recorded node.
+/// Reads a recorded node state.
 pub fn state(path: &Path) -> Result<NodeState, Failure> {
     let shown = path.display();
     let text = text(path, STATE_MAX_BYTES)
@@ -28,7 +26,7 @@ pub fn state(path: &Path) -> Result<NodeState, Failure> {
     })
 }
 
-/// A rule file; nothing if there is none.
+/// Reads a rule file; `None` if it does not exist.
 pub fn rules(path: &Path) -> Result<Option<String>, Failure> {
     if !path.exists() {
         return Ok(None);
@@ -38,8 +36,8 @@ pub fn rules(path: &Path) -> Result<Option<String>, Failure> {
     read.map(Some).map_err(|why| Failure::invalid("unreadable", format!("{shown}: {why}")))
 }
 
-/// Reads the files that a rule file names: from the working directory, as charge-lnd does, or else
-/// from beside the rule file.
+/// Returns a reader for the files that a rule file refers to. It looks in the working directory, as
+/// charge-lnd does, and then in the rule file's directory.
 pub fn named(rules: &Path) -> impl FnMut(&str) -> Result<String, String> {
     let beside: PathBuf = rules.parent().map(Path::to_path_buf).unwrap_or_default();
     move |name| {

@@ -1,13 +1,13 @@
-//! `replay`: what other fees would have earned on the recorded past, before anything is applied.
+//! `debal fees replay`: estimates what other fees would have earned over the recorded history.
 //!
-//! It reads the history and nothing else, and must never hide how little an estimate rests on: the
-//! interval, the share on unknown ground and the channels without evidence are always shown.
+//! The command only reads the history. The output always shows how uncertain an estimate is: its
+//! interval, its share at untried rates, and the channels with too little data.
 
-use crate::cli::Shown;
-use crate::cli::access::{now_s, question};
+use crate::cli::Output;
+use crate::cli::access::{history_copy, now_s};
 use crate::cli::args::{Common, DialectName, Memory};
 use crate::cli::failure::Failure;
-use crate::cli::live::{LEARNED_S, compile, rule_file};
+use crate::cli::live::{LEARNING_HISTORY_S, compile, rule_file};
 use crate::cli::memory::{failed, open, right, table};
 use crate::cli::show;
 use crate::history::FeeHistory;
@@ -16,18 +16,18 @@ use comfy_table::Cell;
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::demand::Reign;
 use debal_fees::learn::learner::{Learner, Past};
-use debal_fees::learn::replay::{BALANCES, Case, Estimate, Method, replay as compare};
+use debal_fees::learn::replay::{BALANCES, Case, Estimate, Method};
 use debal_fees::learn::span::{Forward, Sample, Span};
 use debal_fees::learn::supply::Inbound;
 use debal_fees::learned::{Curves, RULE_FILE};
-use debal_fees::{Advice, Adviser, Ask, NodeState, Property, Rules, evaluate_advised};
+use debal_fees::{Advice, AdviceRequest, Adviser, NodeState, Property, Rules, evaluate_advised};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Draws from the posteriors.
 const DRAWS: usize = 1_000;
-/// The same history gives the same table.
+/// Fixed, so that the same history gives the same table.
 const SEED: u64 = 1;
 /// Fixed fees that are compared, ppm.
 const FIXED_PPM: [u32; 7] = [25, 50, 100, 200, 400, 800, 1_600];
@@ -39,21 +39,21 @@ const FEW_FORWARDS: usize = 20;
 /// By channel: its rate at each class of balance, from empty to full.
 type Rates = BTreeMap<u64, [u32; BALANCES]>;
 
-/// A channel's past as it is read.
-struct Record {
+/// A channel's recorded history.
+struct ChannelRecords {
     channel: u64,
-    reigns: Vec<Reign>,
+    periods: Vec<Reign>,
     forwards: Vec<Forward>,
     incoming: Vec<(i64, u64)>,
     samples: Vec<Sample>,
     capacity_msat: u64,
 }
 
-impl Record {
+impl ChannelRecords {
     fn case(&self, end_s: i64, rates: &Rates) -> Case<'_> {
         let inbound = Inbound { capacity_msat: self.capacity_msat, incoming: &self.incoming };
         let past = Past {
-            reigns: &self.reigns,
+            periods: &self.periods,
             forwards: &self.forwards,
             inbound,
             samples: &self.samples,
@@ -64,19 +64,19 @@ impl Record {
 
     fn fees_tried(&self) -> usize {
         let fees: std::collections::BTreeSet<u32> =
-            self.reigns.iter().map(|reign| reign.fee_ppm).collect();
+            self.periods.iter().map(|period| period.fee_ppm).collect();
         fees.len()
     }
 }
 
-/// How much the comparison rests on.
+/// The amount of data behind the comparison.
 struct Evidence {
     channels: usize,
     few_forwards: usize,
     one_fee: usize,
     forwards: usize,
     days: f64,
-    unruled: usize,
+    without_rules: usize,
 }
 
 /// `replay`.
@@ -85,31 +85,36 @@ pub fn replay(
     common: &Common,
     days: u32,
     dialect: Option<DialectName>,
-) -> Result<Shown, Failure> {
+) -> Result<Output, Failure> {
     let file = common.config.as_ref().map(|_| rule_file(common, dialect)).transpose()?;
     let history = open(memory)?;
     let records = read(&history, days)?;
     let state = newest_state(&history)?;
+
     let mut rule_rates = Rates::new();
-    let mut unruled = 0;
+    let mut without_rules = 0;
     if let Some(file) = &file {
         let text = "the history has no node snapshot; run `debal fees apply` to add one";
         let state = state.clone().ok_or_else(|| Failure::of(1, "history", text))?;
         rule_rates = rates_by_balance(&file.rules, state, &Curves::new());
-        unruled = records.iter().filter(|record| !rule_rates.contains_key(&record.channel)).count();
+        without_rules =
+            records.iter().filter(|record| !rule_rates.contains_key(&record.channel)).count();
     }
+
     let end_s = end_of(&records);
     let estimate = |methods: &[Method], rates: &Rates| {
         let cases: Vec<Case<'_>> = records.iter().map(|record| record.case(end_s, rates)).collect();
-        compare(&Learner::default(), &cases, methods, DRAWS, SEED)
+        debal_fees::learn::replay::replay(&Learner::default(), &cases, methods, DRAWS, SEED)
     };
+
     let mut methods = vec![Method::Present, Method::Recorded];
     methods.extend(file.as_ref().map(|_| Method::Rules));
     methods.extend(FIXED_PPM.map(Method::Fixed));
     methods.extend(
         PROPORTIONAL_PPM.map(|(full_ppm, empty_ppm)| Method::Proportional { full_ppm, empty_ppm }),
     );
-    let mut found = estimate(&methods, &rule_rates);
+
+    let mut estimates = estimate(&methods, &rule_rates);
     let learned = match state {
         Some(state) => {
             estimate(&[Method::Rules], &learned_rates(memory, file.map(|file| file.rules), state)?)
@@ -117,55 +122,58 @@ pub fn replay(
         // Without a snapshot of the node, each channel learns by itself.
         None => estimate(&[Method::Learned], &Rates::new()),
     };
-    found.extend(learned.into_iter().map(|row| Estimate { method: Method::Learned, ..row }));
-    let evidence = evidence(&records, end_s, unruled);
+    estimates.extend(learned.into_iter().map(|row| Estimate { method: Method::Learned, ..row }));
+
+    let evidence = evidence(&records, end_s, without_rules);
     let text = if common.json {
-        format!("{}\n", as_json(&found, &evidence))
+        format!("{}\n", as_json(&estimates, &evidence))
     } else {
-        shown(&found, &evidence)
+        as_text(&estimates, &evidence)
     };
-    Ok(Shown { text, notes: String::new(), code: 0 })
+    Ok(Output { text, notes: String::new(), code: 0 })
 }
 
-/// The pasts of all channels whose fee is known for some time.
-fn read(history: &FeeHistory, days: u32) -> Result<Vec<Record>, Failure> {
-    let wrong = |error| failed(&error);
-    let newest_ns = history.newest_forward_ns().map_err(wrong)?;
+/// Reads the history of each channel that has a known fee rate in the last `days`.
+fn read(history: &FeeHistory, days: u32) -> Result<Vec<ChannelRecords>, Failure> {
+    let to_failure = |error| failed(&error);
+    let newest_ns = history.newest_forward_ns().map_err(to_failure)?;
     let newest = newest_ns.map_or_else(now_s, |at_ns| at_ns.div_euclid(1_000_000_000) + 1);
-    let samples = history.newest_samples().map_err(wrong)?;
+    let samples = history.newest_samples().map_err(to_failure)?;
     let end_s = samples.iter().map(|sample| sample.at_s).max().unwrap_or(newest).max(newest);
     let span = Span { from_s: end_s.saturating_sub(i64::from(days) * DAY_S), to_s: end_s };
-    let mut out = history.out_by_channel(span).map_err(wrong)?;
+
+    let mut out = history.out_by_channel(span).map_err(to_failure)?;
     let mut records = Vec::new();
     for newest in samples {
         let channel = newest.channel;
-        let known = history.reigns(channel, end_s).map_err(wrong)?;
-        let within = |reign: &Reign| Reign {
-            span: Span { from_s: reign.span.from_s.max(span.from_s), ..reign.span },
-            ..*reign
+        let known = history.periods(channel, end_s).map_err(to_failure)?;
+        let within = |period: &Reign| Reign {
+            span: Span { from_s: period.span.from_s.max(span.from_s), ..period.span },
+            ..*period
         };
-        let reigns: Vec<Reign> =
-            known.iter().map(within).filter(|reign| reign.span.length_s() > 0).collect();
-        let Some(first) = reigns.first() else { continue };
+        let periods: Vec<Reign> =
+            known.iter().map(within).filter(|period| period.span.length_s() > 0).collect();
+        let Some(first) = periods.first() else { continue };
         let span = Span { from_s: first.span.from_s, ..span };
+
         let mut forwards = out.remove(&channel).unwrap_or_default();
-        // What was sent before the fee was known says nothing about a fee.
+        // A forward from before the first known rate cannot be attributed to one.
         forwards.retain(|forward| span.holds(forward.at_s));
-        records.push(Record {
+        records.push(ChannelRecords {
             channel,
-            reigns,
+            periods,
             forwards,
-            incoming: history.came_into(channel, span).map_err(wrong)?,
-            samples: history.samples(channel, span).map_err(wrong)?,
+            incoming: history.incoming_forwards(channel, span).map_err(to_failure)?,
+            samples: history.samples(channel, span).map_err(to_failure)?,
             capacity_msat: newest.capacity_msat.unsigned_abs(),
         });
     }
     Ok(records)
 }
 
-fn end_of(records: &[Record]) -> i64 {
-    let ends = records.iter().filter_map(|record| record.reigns.last());
-    ends.map(|reign| reign.span.to_s).max().unwrap_or(0)
+fn end_of(records: &[ChannelRecords]) -> i64 {
+    let ends = records.iter().filter_map(|record| record.periods.last());
+    ends.map(|period| period.span.to_s).max().unwrap_or(0)
 }
 
 fn newest_state(history: &FeeHistory) -> Result<Option<NodeState>, Failure> {
@@ -186,7 +194,7 @@ fn learned_rates(
         None => compile(Path::new("learned-fees.conf"), RULE_FILE, None)?.rules,
     };
     // The copy has the tables that a file of an earlier release lacks.
-    let history = question(memory, state.node.now.saturating_sub(LEARNED_S))?;
+    let history = history_copy(memory, state.node.now.saturating_sub(LEARNING_HISTORY_S))?;
     let learned = learn_from_history(&history, &rules, &state).map_err(|error| failed(&error))?;
     if let Some(fault) = learned.fault() {
         return Err(Failure::of(1, "failed", fault));
@@ -201,26 +209,27 @@ struct RatesAt<'a> {
 }
 
 impl Adviser for RatesAt<'_> {
-    fn advise(&self, ask: &Ask) -> Advice {
-        let local_sat = self.local_share * ask.capacity_sat as f64;
-        match self.curves.get(&ask.chan_id) {
+    fn advise(&self, request: &AdviceRequest) -> Advice {
+        let local_sat = self.local_share * request.capacity_sat as f64;
+        match self.curves.get(&request.chan_id) {
             Some(curve) => Advice::Fee { fee_ppm: curve.ppm_at(local_sat), why: String::new() },
             None => Advice::Fallback { why: String::new() },
         }
     }
 }
 
-/// What the rules set at every class of balance. Channels that they leave alone have no entry.
+/// The rules' rate at each class of balance. Channels whose rate they never set have no entry.
 fn rates_by_balance(rules: &Rules, mut state: NodeState, curves: &Curves) -> Rates {
     let mut fees = Rates::new();
     for class in 0..BALANCES {
         for channel in &mut state.channels {
             let funds = &mut channel.funds;
             let usable = funds.local_balance.saturating_add(funds.remote_balance).max(0);
-            // Integers: the middle of the class, in twentieths.
+            // The middle of the class, in twentieths of the balance.
             funds.local_balance = usable / 20 * (2 * class as i64 + 1);
             funds.remote_balance = usable - funds.local_balance;
         }
+
         let learned = RatesAt { curves, local_share: (class as f64 + 0.5) / BALANCES as f64 };
         let evaluation = evaluate_advised(rules, &state, Some(&learned));
         for (decision, channel) in evaluation.decisions.iter().zip(&state.channels) {
@@ -229,9 +238,9 @@ fn rates_by_balance(rules: &Rules, mut state: NodeState, curves: &Curves) -> Rat
             let fee = set.unwrap_or(channel.local_policy.fee_ppm.into());
             let fee = u32::try_from(fee.max(0)).unwrap_or(u32::MAX);
             if set.is_some() || fees.contains_key(&channel.chan_id) {
-                let of = fees.entry(channel.chan_id).or_insert([fee; BALANCES]);
-                if let Some(place) = of.get_mut(class) {
-                    *place = fee;
+                let rates = fees.entry(channel.chan_id).or_insert([fee; BALANCES]);
+                if let Some(slot) = rates.get_mut(class) {
+                    *slot = fee;
                 }
             }
         }
@@ -239,47 +248,50 @@ fn rates_by_balance(rules: &Rules, mut state: NodeState, curves: &Curves) -> Rat
     fees
 }
 
-fn evidence(records: &[Record], end_s: i64, unruled: usize) -> Evidence {
-    let first_s = records.iter().filter_map(|record| record.reigns.first());
-    let first_s = first_s.map(|reign| reign.span.from_s).min().unwrap_or(end_s);
-    let count = |is: fn(&Record) -> bool| records.iter().filter(|record| is(record)).count();
+fn evidence(records: &[ChannelRecords], end_s: i64, without_rules: usize) -> Evidence {
+    let first_s = records.iter().filter_map(|record| record.periods.first());
+    let first_s = first_s.map(|period| period.span.from_s).min().unwrap_or(end_s);
+    let count =
+        |is: fn(&ChannelRecords) -> bool| records.iter().filter(|record| is(record)).count();
     Evidence {
         channels: records.len(),
         few_forwards: count(|record| record.forwards.len() < FEW_FORWARDS),
         one_fee: count(|record| record.fees_tried() < 2),
         forwards: records.iter().map(|record| record.forwards.len()).sum(),
         days: (end_s - first_s) as f64 / DAY_S as f64,
-        unruled,
+        without_rules,
     }
 }
 
 impl Evidence {
-    /// Why the figures may mean little, in plain words.
+    /// The reasons why the estimates may be unreliable.
     fn warnings(&self) -> Vec<String> {
-        let Self { channels, few_forwards, one_fee, unruled, days, .. } = *self;
-        let mut said = Vec::new();
+        let Self { channels, few_forwards, one_fee, without_rules, days, .. } = *self;
+
+        let mut warnings = Vec::new();
         if few_forwards > 0 {
-            said.push(format!(
+            warnings.push(format!(
                 "{few_forwards} of {channels} channels have fewer than {FEW_FORWARDS} forwards: \
                  too few to compare fees."
             ));
         }
         if one_fee > 0 {
-            said.push(format!(
+            warnings.push(format!(
                 "{one_fee} of {channels} channels have only had one fee rate: their revenue at \
                  other rates is assumed, not measured."
             ));
         }
         if days < 14.0 {
-            said.push(format!("Only {days:.1} days are recorded: less than two weekly cycles."));
+            warnings
+                .push(format!("Only {days:.1} days are recorded: less than two weekly cycles."));
         }
-        if unruled > 0 {
-            said.push(format!(
-                "The rules set no fee for {unruled} of {channels} channels: their current fee is \
-                 used."
+        if without_rules > 0 {
+            warnings.push(format!(
+                "The rules set no fee for {without_rules} of {channels} channels: their current \
+                 fee is used."
             ));
         }
-        said
+        warnings
     }
 }
 
@@ -296,7 +308,7 @@ fn name(method: Method) -> String {
     }
 }
 
-/// Whole sat: msat believed, rounded.
+/// Rounds an estimate to whole sat.
 fn sat(msat: f64) -> i64 {
     (msat / 1_000.0).round() as i64
 }
@@ -305,7 +317,7 @@ fn percent(share: f64) -> i64 {
     (100.0 * share).round() as i64
 }
 
-fn shown(found: &[Estimate], evidence: &Evidence) -> String {
+fn as_text(estimates: &[Estimate], evidence: &Evidence) -> String {
     let Evidence { channels, forwards, days, .. } = evidence;
     let mut text = format!(
         "{forwards} forwards out of {channels} channels in {days:.1} days, with known fees.\n"
@@ -313,23 +325,25 @@ fn shown(found: &[Estimate], evidence: &Evidence) -> String {
     if *channels == 0 {
         return text + "Nothing to compare: `debal fees daemon` records fees and forwards.\n";
     }
+
     let heads = ["fees", "sat per day", "95 %", "gain", "95 %", "unknown"];
     let mut rows = table(&heads);
-    for estimate in found {
+    for estimate in estimates {
         let (low, high) = estimate.interval_msat_per_day;
-        let (gain, least, most) = estimate.gain_msat_per_day;
+        let (gain, gain_low, gain_high) = estimate.gain_msat_per_day;
         rows.add_row(vec![
             Cell::new(name(estimate.method)),
             right(sat(estimate.mean_msat_per_day)),
             right(format!("{} to {}", sat(low), sat(high))),
             right(format!("{:+}", sat(gain))),
-            right(format!("{:+} to {:+}", sat(least), sat(most))),
+            right(format!("{:+} to {:+}", sat(gain_low), sat(gain_high))),
             right(format!("{} %", percent(estimate.unknown_ground))),
         ]);
     }
+
     text += &format!("\n{rows}\n\n");
     text += "gain: extra sat per day over the current fees, for the same sampled demand.\n";
-    if found.iter().any(|estimate| estimate.method == Method::Rules) {
+    if estimates.iter().any(|estimate| estimate.method == Method::Rules) {
         text += "rules: the strategies' own rates, without learning.\n";
     }
     text += "learned: the rates that the learner would now set at the recorded balances.\n";
@@ -340,30 +354,30 @@ fn shown(found: &[Estimate], evidence: &Evidence) -> String {
     text + "Nothing was applied; the response to untried fees is an estimate.\n"
 }
 
-fn as_json(found: &[Estimate], evidence: &Evidence) -> serde_json::Value {
-    let rows: Vec<serde_json::Value> = found
+fn as_json(estimates: &[Estimate], evidence: &Evidence) -> serde_json::Value {
+    let rows: Vec<serde_json::Value> = estimates
         .iter()
         .map(|estimate| {
             let (low, high) = estimate.interval_msat_per_day;
-            let (gain, least, most) = estimate.gain_msat_per_day;
+            let (gain, gain_low, gain_high) = estimate.gain_msat_per_day;
             json!({
                 "fees": name(estimate.method),
                 "method": estimate.method,
                 "mean_sat_per_day": sat(estimate.mean_msat_per_day),
                 "interval_sat_per_day": [sat(low), sat(high)],
                 "gain_sat_per_day": sat(gain),
-                "gain_interval_sat_per_day": [sat(least), sat(most)],
+                "gain_interval_sat_per_day": [sat(gain_low), sat(gain_high)],
                 "unknown_ground_percent": percent(estimate.unknown_ground),
             })
         })
         .collect();
-    let Evidence { channels, few_forwards, one_fee, forwards, unruled, .. } = *evidence;
+    let Evidence { channels, few_forwards, one_fee, forwards, without_rules, .. } = *evidence;
     json!({
         "channels": channels,
         "forwards": forwards,
         "channels_with_few_forwards": few_forwards,
         "channels_with_one_fee": one_fee,
-        "channels_without_rules": unruled,
+        "channels_without_rules": without_rules,
         "warnings": evidence.warnings(),
         "estimates": rows,
     })

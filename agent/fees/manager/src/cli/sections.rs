@@ -25,7 +25,7 @@ fn effect_text(effect: &SectionEffect, changed_channels: usize) -> String {
     )
 }
 
-/// Nothing if no section has made a change.
+/// The text for all sections; empty if none has made a change.
 pub(crate) fn text(reports: &[SectionReport]) -> String {
     if reports.is_empty() {
         return String::new();

@@ -1,6 +1,6 @@
-//! Runs and verdicts for people, at 80 columns.
+//! Formats the results of runs and rollbacks as text of 80 columns.
 //!
-//! It must never colour what does not go to a terminal, or where NO_COLOR is set.
+//! Colours are used only on a terminal, and not if `NO_COLOR` is set.
 
 use crate::history::{Change, PeerLimit, Policy};
 use crate::{Applied, Candidate, ChannelRun, LimitRun, Outcome, Undone};
@@ -17,34 +17,35 @@ fn paint(code: &str, text: &str) -> String {
     if coloured() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
 }
 
-/// Who reads what a run prints.
+/// The audience of a run's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
-    /// Whoever typed the command.
+    /// The user who typed the command.
     Person,
-    /// Whoever gets cron's mail, which is sent if anything is printed.
+    /// The recipient of cron's mail, which is sent whenever anything is printed.
     Mail,
 }
 
-/// Every channel that changed or could not, and a last line that counts. Channels that the rules
-/// left alone are told by [`passed_over`].
+/// Lists the channels that changed or failed to change, and ends with a summary. Channels that were
+/// skipped for an error are listed by [`passed_over`].
 pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
     let mut text = String::new();
-    let told = |channel: &&ChannelRun| match &channel.outcome {
+    let is_listed = |channel: &&ChannelRun| match &channel.outcome {
         _ if verbose > 0 => true,
         Outcome::Unchanged => reader == Reader::Person && !channel.unsupported.is_empty(),
         Outcome::HeldBack(_) => reader == Reader::Person,
         Outcome::Error(_) => false,
         _ => true,
     };
-    for channel in applied.channels.iter().filter(told) {
+
+    for channel in applied.channels.iter().filter(is_listed) {
         let name = channel.alias.as_ref().map(|alias| format!("{alias}|")).unwrap_or_default();
         text += &format!("{:<14} [{name}{}]\n", scid::show(channel.chan_id), channel.peer);
         let name = channel.section.as_deref().unwrap_or("no section");
         let strategy = channel.strategy.as_deref().unwrap_or("-");
         text += &format!("  {:<25}{name} ({strategy})\n", "policy:");
         text += &difference(&channel.old, &channel.new);
-        text += &format!("  {:<25}{}\n", "result:", words(&channel.outcome));
+        text += &format!("  {:<25}{}\n", "result:", outcome_text(&channel.outcome));
         for what in &channel.unsupported {
             text += &format!("  {:<25}{}\n", "not applied:", paint("33", what));
         }
@@ -54,26 +55,29 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
             text += &wrapped("    ", note);
         }
     }
+
     for limit in &applied.limits {
         text += &format!("peer           [{}]\n", limit.peer);
-        let (old, new) = (limit_words(limit.old), limit_words(limit.new));
+        let old = limit_text(limit.old);
+        let new = limit_text(limit.new);
         text += &format!("  {:<25}{old} -> {}\n", "circuit breaker:", paint("1", &new));
-        text += &format!("  {:<25}{}\n", "result:", words(&limit.outcome));
+        text += &format!("  {:<25}{}\n", "result:", outcome_text(&limit.outcome));
     }
+
     for fault in &applied.faults {
         text += &format!("nothing was sent: {fault}\n");
     }
     if let Some(why) = &applied.stopped {
         text += &format!("stopped: {why}\n");
     }
+
     if reader == Reader::Mail && text.is_empty() && verbose == 0 {
         return text;
     }
-    text + &one_line(applied)
+    text + &summary_line(applied)
 }
 
-/// What a run passed over, each reason once: channels that the rules left alone, and what the node
-/// did not tell.
+/// Lists the skipped channels by reason, and the data that could not be read from the node.
 pub fn passed_over(applied: &Applied) -> String {
     let mut reasons: Vec<(&str, Vec<u64>)> = Vec::new();
     for channel in &applied.channels {
@@ -83,6 +87,7 @@ pub fn passed_over(applied: &Applied) -> String {
             None => reasons.push((why, vec![channel.chan_id])),
         }
     }
+
     let mut text = String::new();
     for (why, channels) in reasons {
         let named: Vec<String> = channels.iter().take(3).map(|id| scid::show(*id)).collect();
@@ -93,15 +98,15 @@ pub fn passed_over(applied: &Applied) -> String {
     applied.remarks.iter().fold(text, |text, remark| text + remark + "\n")
 }
 
-/// The one reason behind some outcomes, in a few words; nothing where there are several.
-fn reason(applied: &Applied, of: fn(&Outcome) -> Option<&str>) -> String {
+/// `": reason"` if all the outcomes that `of` selects have the same reason, and otherwise empty.
+fn common_reason(applied: &Applied, of: fn(&Outcome) -> Option<&str>) -> String {
     let mut reasons = applied.channels.iter().filter_map(|channel| of(&channel.outcome));
     let Some(first) = reasons.next() else { return String::new() };
     if reasons.all(|reason| reason == first) { format!(": {first}") } else { String::new() }
 }
 
-/// Why a channel waits, without the minutes.
-fn held(outcome: &Outcome) -> Option<&str> {
+/// The reason why a change is deferred, without the remaining time.
+fn deferral_reason(outcome: &Outcome) -> Option<&str> {
     let Outcome::HeldBack(why) = outcome else { return None };
     Some(match why {
         why if why.starts_with("it changed recently") => "changed less than 4 h ago",
@@ -110,21 +115,21 @@ fn held(outcome: &Outcome) -> Option<&str> {
     })
 }
 
-/// Why a channel was left alone.
-fn alone(outcome: &Outcome) -> Option<&str> {
+/// The reason why a channel was skipped.
+fn skip_reason(outcome: &Outcome) -> Option<&str> {
     match outcome {
         Outcome::Error(why) => Some(why),
         _ => None,
     }
 }
 
-/// A text at 80 columns, each line behind an indent.
+/// Wraps a text at 80 columns, and indents each line.
 pub fn wrapped(indent: &str, text: &str) -> String {
     debal_text::wrapped(&format!("{indent}{text}"), indent.len())
 }
 
-/// One line on a run.
-pub(crate) fn one_line(applied: &Applied) -> String {
+/// A run's summary in one line.
+pub(crate) fn summary_line(applied: &Applied) -> String {
     let count = |is: fn(&Outcome) -> bool| {
         applied.channels.iter().filter(|channel| is(&channel.outcome)).count()
     };
@@ -134,15 +139,23 @@ pub(crate) fn one_line(applied: &Applied) -> String {
             text += &format!(", {count} {what}");
         }
     };
-    add(count(|o| *o == Outcome::Changed), "changed");
-    add(count(|o| *o == Outcome::WouldChange), "would change (dry run)");
+
+    add(count(|outcome| *outcome == Outcome::Changed), "changed");
+    add(count(|outcome| *outcome == Outcome::WouldChange), "would change (dry run)");
     add(
-        count(|o| matches!(o, Outcome::HeldBack(_))),
-        &format!("deferred{}", reason(applied, held)),
+        count(|outcome| matches!(outcome, Outcome::HeldBack(_))),
+        &format!("deferred{}", common_reason(applied, deferral_reason)),
     );
-    add(count(|o| matches!(o, Outcome::Refused(_) | Outcome::NotInForce(_))), "refused");
-    add(count(|o| matches!(o, Outcome::Error(_))), &format!("skipped{}", reason(applied, alone)));
-    add(count(|o| *o == Outcome::NotReached), "not processed");
+    add(
+        count(|outcome| matches!(outcome, Outcome::Refused(_) | Outcome::NotInForce(_))),
+        "refused",
+    );
+    add(
+        count(|outcome| matches!(outcome, Outcome::Error(_))),
+        &format!("skipped{}", common_reason(applied, skip_reason)),
+    );
+    add(count(|outcome| *outcome == Outcome::NotReached), "not processed");
+
     let limits = applied.limits.iter();
     let done = |limit: &&LimitRun| matches!(limit.outcome, Outcome::Changed | Outcome::WouldChange);
     add(limits.clone().filter(done).count(), "peer limits");
@@ -154,7 +167,7 @@ pub(crate) fn one_line(applied: &Applied) -> String {
     text + "\n"
 }
 
-fn limit_words(limit: Option<PeerLimit>) -> String {
+fn limit_text(limit: Option<PeerLimit>) -> String {
     let Some(limit) = limit else { return "default".to_owned() };
     let mode = usize::try_from(limit.mode).ok();
     let modes = ["fail", "queue", "queue peer-initiated", "block"];
@@ -162,7 +175,7 @@ fn limit_words(limit: Option<PeerLimit>) -> String {
     format!("{} per hour, {} pending, {mode}", limit.max_hourly_rate, limit.max_pending)
 }
 
-fn words(outcome: &Outcome) -> String {
+fn outcome_text(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Unchanged => "unchanged".to_owned(),
         Outcome::WouldChange => paint("33", "would change"),
@@ -189,6 +202,7 @@ fn difference(old: &Policy, new: &Policy) -> String {
     let line = |(name, old, new): (&str, i64, i64)| {
         format!("  {:<25}{old} -> {}\n", format!("{name}:"), paint("1", &new.to_string()))
     };
+
     let mut text: String = moved.map(line).collect();
     if old.disabled != new.disabled {
         let word = if new.disabled { "disabled" } else { "enabled" };
@@ -202,7 +216,7 @@ fn unknown_limit_note(change: &Change) -> &'static str {
     if crate::hides_old_limit(change) { note } else { "" }
 }
 
-/// The changes of the last run, and what was taken back.
+/// The changes of the last run, and the results of reverting them.
 pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) -> String {
     let Some(first) = found.first() else {
         return "nothing to revert: no channel's latest change was made by a run\n".to_owned();
@@ -213,22 +227,23 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
         text += &format!("{}\n", scid::show(change.channel));
         text += &difference(&change.old, &change.new);
         text += unknown_limit_note(change);
-        let done = undone.iter().find(|one| one.change == change.id);
+        let done = undone.iter().find(|rollback| rollback.change == change.id);
         if let Some(done) = done {
             let word = match &done.outcome {
                 Outcome::Changed => paint("32", "reverted"),
-                outcome => words(outcome),
+                outcome => outcome_text(outcome),
             };
             text += &format!("  {:<25}{word}\n", "result:");
         }
     }
+
     if !execute {
         text += &format!("{} to revert: run again with --execute\n", found.len());
     }
     text
 }
 
-/// Verdicts, and what was taken back.
+/// The verdicts on recent changes, and the results of reverting them.
 pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String {
     if judged.is_empty() {
         return "no fee change is being monitored\n".to_owned();
@@ -236,7 +251,8 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
     let mut text = String::new();
     let mut due = 0;
     for Candidate { change, verdict } in judged {
-        let (old, new) = (change.old.fee_ppm, change.new.fee_ppm);
+        let old = change.old.fee_ppm;
+        let new = change.new.fee_ppm;
         text += &format!("{:<14} {old} -> {new} ppm: ", scid::show(change.channel));
         text += &match verdict {
             Verdict::Wait { usable_s, wanted_s } => {
@@ -245,7 +261,7 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
             Verdict::NoBaseline { forwards } => {
                 format!("no baseline: {forwards} forwards on the same days of earlier weeks\n")
             }
-            Verdict::Watching(f) | Verdict::Keep(f) | Verdict::RollBack(f) => {
+            Verdict::Watching(figures) | Verdict::Keep(figures) | Verdict::RollBack(figures) => {
                 let word = match verdict {
                     Verdict::RollBack(_) => "revert",
                     Verdict::Keep(_) => "keep",
@@ -255,10 +271,10 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
                 let sat = |msat: f64| msat / 1_000.0;
                 format!(
                     "{word}: {:.1} sat per day, expected {:.1} ({:+.0} %, {:.1} deviations)\n",
-                    sat(f.after_msat_per_day),
-                    sat(f.expected_msat_per_day),
-                    -100.0 * f.drop,
-                    f.deviations
+                    sat(figures.after_msat_per_day),
+                    sat(figures.expected_msat_per_day),
+                    -100.0 * figures.drop,
+                    figures.deviations
                 )
             }
         };
@@ -266,8 +282,10 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
             text += unknown_limit_note(change);
         }
     }
-    for one in undone {
-        text += &format!("{:<14} {}\n", scid::show(one.chan_id), words(&one.outcome));
+
+    for rollback in undone {
+        text +=
+            &format!("{:<14} {}\n", scid::show(rollback.chan_id), outcome_text(&rollback.outcome));
     }
     if !execute && due > 0 {
         text += &format!("{due} to revert: run again with --execute\n");

@@ -1,13 +1,13 @@
-//! `rollback`: changes that cost revenue, or those of the last run, taken back.
+//! `debal fees rollback`: reverts the changes that lost revenue, or those of the last run.
 //!
-//! Without `--execute` nothing is sent and nothing is written. It must never take back what
-//! somebody else changed since.
+//! Without `--execute`, nothing is sent or written. A change is not reverted if its channel has
+//! been changed again since.
 
-use crate::cli::Shown;
-use crate::cli::access::{Writer, connect, history_for_rollback, now_s, question};
+use crate::cli::Output;
+use crate::cli::access::{WriteLock, connect, history_copy, history_for_rollback, now_s};
 use crate::cli::args::{Common, NodeOptions};
 use crate::cli::failure::Failure;
-use crate::cli::live::{LEARNED_S, block, rule_file, stopped};
+use crate::cli::live::{LEARNING_HISTORY_S, block_on, manager_failure, rule_file};
 use crate::cli::show;
 use crate::history::{Change, FeeHistory};
 use crate::{Candidate, FeeManager, Outcome, Pace, Undone};
@@ -16,12 +16,15 @@ use debal_fees::{Decision, Needs, NodeState, Rules, evaluate, scid};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// The history: the file itself where something is to be changed.
-fn memory(access: &NodeOptions, execute: bool) -> Result<(Option<Writer>, FeeHistory), Failure> {
+/// Opens the history itself for `--execute`, and a temporary copy otherwise.
+fn open_history(
+    access: &NodeOptions,
+    execute: bool,
+) -> Result<(Option<WriteLock>, FeeHistory), Failure> {
     if execute {
         return history_for_rollback(&access.memory);
     }
-    Ok((None, question(&access.memory, now_s().saturating_sub(LEARNED_S))?))
+    Ok((None, history_copy(&access.memory, now_s().saturating_sub(LEARNING_HISTORY_S))?))
 }
 
 /// Each channel's funding output.
@@ -30,32 +33,34 @@ fn points(state: &NodeState) -> BTreeMap<u64, String> {
     channels.map(|channel| (channel.chan_id, channel.channel_point.clone())).collect()
 }
 
-/// `rollback --last-run`: what a wrong rule file did, without waiting for evidence.
-pub fn last_run(access: &NodeOptions, as_json: bool, execute: bool) -> Result<Shown, Failure> {
-    let (_writer, history) = memory(access, execute)?;
-    block(async {
+/// `rollback --last-run`: reverts the effect of a wrong rule file, without waiting for evidence.
+pub fn last_run(access: &NodeOptions, as_json: bool, execute: bool) -> Result<Output, Failure> {
+    let (_lock, history) = open_history(access, execute)?;
+    block_on(async {
         let (node, notes) = connect(access).await?;
         let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
         let now_s = now_s();
-        manager.recover(now_s).await.map_err(|error| stopped(&error))?;
+        manager.recover(now_s).await.map_err(|error| manager_failure(&error))?;
         let state = manager.snapshot(now_s, &Needs::default()).await;
-        let points = points(&state.map_err(|error| stopped(&error))?);
+        let points = points(&state.map_err(|error| manager_failure(&error))?);
+
         let found = manager.history().last_run();
-        let found = found.map_err(|error| stopped(&error.into()))?;
+        let found = found.map_err(|error| manager_failure(&error.into()))?;
         let open = |change: &&Change| execute && points.contains_key(&change.channel);
         let mut undone = Vec::new();
         for change in found.iter().filter(open) {
             let point = points.get(&change.channel).map_or("", String::as_str);
             let done = manager.undo(change, point, "the last run was reverted", now_s).await;
-            undone.push(done.map_err(|error| stopped(&error))?);
+            undone.push(done.map_err(|error| manager_failure(&error))?);
         }
+
         let failed = undone.iter().any(|undone| undone.outcome != Outcome::Changed);
         let text = if as_json {
             format!("{}\n", json!({"last_run": found, "undone": undone}))
         } else {
             show::last_run(&found, &undone, execute, now_s)
         };
-        Ok(Shown { text, notes, code: u8::from(failed) })
+        Ok(Output { text, notes, code: u8::from(failed) })
     })
 }
 
@@ -79,7 +84,8 @@ fn judge(
         Some(decision) => Some(Watch { threshold: decision.safety.rollback_threshold, ..default }),
         None => Some(default),
     };
-    let mut judged = manager.judge(watch_of, state.node.now).map_err(|error| stopped(&error))?;
+    let mut judged =
+        manager.judge(watch_of, state.node.now).map_err(|error| manager_failure(&error))?;
     judged.retain(|Candidate { change, .. }| {
         let error = decisions.get(&change.channel).and_then(|decision| decision.error.as_ref());
         if let Some(error) = error {
@@ -96,7 +102,7 @@ pub fn rollback(
     common: &Common,
     execute: bool,
     threshold: f64,
-) -> Result<Shown, Failure> {
+) -> Result<Output, Failure> {
     if !(0.0..=1.0).contains(&threshold) {
         return Err(Failure::of(2, "usage", "--threshold must be between 0 and 1".to_owned()));
     }
@@ -104,32 +110,36 @@ pub fn rollback(
     let file = follows_file.then(|| rule_file(common, None)).transpose()?;
     let rules = file.as_ref().map(|file| &file.rules);
 
-    let (_writer, history) = memory(access, execute)?;
-    block(async {
+    let (_lock, history) = open_history(access, execute)?;
+    block_on(async {
         let (node, mut notes) = connect(access).await?;
         let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
         let now_s = now_s();
-        manager.recover(now_s).await.map_err(|error| stopped(&error))?;
-        // Forwards up to now, and where the channels are.
+        manager.recover(now_s).await.map_err(|error| manager_failure(&error))?;
+
+        // Fetch the new forwards even if no rule needs them.
         let mut needs = rules.map(Rules::needs).unwrap_or_default();
         needs.forwards_s = needs.forwards_s.max(1);
-        let state = manager.snapshot(now_s, &needs).await.map_err(|error| stopped(&error))?;
+        let state =
+            manager.snapshot(now_s, &needs).await.map_err(|error| manager_failure(&error))?;
+
         let watch = Watch { threshold, ..Watch::default() };
         let judged = judge(&manager, rules, &state, watch, &mut notes)?;
         let points = points(&state);
         let undone =
             if execute { undo(&manager, &judged, &points, now_s).await? } else { Vec::new() };
+
         let failed = undone.iter().any(|undone| undone.outcome != Outcome::Changed);
         let text = if common.json {
             format!("{}\n", json!({"judged": judged, "undone": undone}))
         } else {
             show::judged(&judged, &undone, execute)
         };
-        Ok(Shown { text, notes, code: u8::from(failed) })
+        Ok(Output { text, notes, code: u8::from(failed) })
     })
 }
 
-/// Takes back what the guard says, each once.
+/// Reverts the changes whose verdict is a rollback.
 async fn undo(
     manager: &FeeManager<'_>,
     judged: &[Candidate],
@@ -138,14 +148,14 @@ async fn undo(
 ) -> Result<Vec<Undone>, Failure> {
     let mut undone = Vec::new();
     for candidate in judged {
-        if manager.is_to_stop() {
+        if manager.is_stop_requested() {
             break;
         }
         let Verdict::RollBack(figures) = candidate.verdict else { continue };
         let Some(point) = points.get(&candidate.change.channel) else { continue };
         let reason = format!("revenue fell by {:.0} %", 100.0 * figures.drop);
         let done = manager.undo(&candidate.change, point, &reason, now_s).await;
-        undone.push(done.map_err(|error| stopped(&error))?);
+        undone.push(done.map_err(|error| manager_failure(&error))?);
     }
     Ok(undone)
 }

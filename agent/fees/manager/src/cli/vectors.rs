@@ -1,19 +1,18 @@
-//! `vectors`: runs a folder of recorded cases and counts which pass.
-//!
-//! It must never look at an expectation before the answer is there.
+//! `debal fees vectors`: runs a directory of test vectors recorded from charge-lnd, and counts
+//! those that pass.
 
 use std::path::{Path, PathBuf};
 
 use debal_fees::{Flags, NodeState, Options, answer};
 use serde_json::{Value, json};
 
-use crate::cli::Shown;
+use crate::cli::Output;
 use crate::cli::failure::Failure;
 
 /// The longest file of cases, bytes.
 const VECTORS_MAX_BYTES: u64 = 256 << 20;
 
-/// How one file went.
+/// The results of one file.
 struct Tally {
     file: String,
     passed: usize,
@@ -22,7 +21,7 @@ struct Tally {
 }
 
 /// Runs every `.json` file of a folder.
-pub fn run(directory: &Path, json: bool) -> Result<Shown, Failure> {
+pub fn run(directory: &Path, json: bool) -> Result<Output, Failure> {
     let shown = directory.display();
     let unreadable = |reason: String| Failure::invalid("unreadable", format!("{shown}: {reason}"));
     let listing = std::fs::read_dir(directory).map_err(|error| unreadable(error.to_string()))?;
@@ -32,6 +31,7 @@ pub fn run(directory: &Path, json: bool) -> Result<Shown, Failure> {
     if files.is_empty() {
         return Err(unreadable("no .json files found".to_owned()));
     }
+
     let tallies = files.iter().map(|file| run_file(file)).collect::<Result<Vec<_>, _>>()?;
     let total: usize = tallies.iter().map(|tally| tally.total).sum();
     let passed: usize = tallies.iter().map(|tally| tally.passed).sum();
@@ -40,7 +40,7 @@ pub fn run(directory: &Path, json: bool) -> Result<Shown, Failure> {
     } else {
         to_text(&tallies, passed, total)
     };
-    Ok(Shown { text, notes: String::new(), code: u8::from(passed < total) })
+    Ok(Output { text, notes: String::new(), code: u8::from(passed < total) })
 }
 
 fn to_text(tallies: &[Tally], passed: usize, total: usize) -> String {
@@ -74,6 +74,7 @@ fn run_file(path: &Path) -> Result<Tally, Failure> {
     let value: Value = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     let cases = value.get("cases").and_then(Value::as_array);
     let cases = cases.ok_or_else(|| invalid("the list of cases is missing".to_owned()))?;
+
     let mut failures = Vec::new();
     for case in cases {
         if let Err(reason) = run_case(case) {
@@ -86,13 +87,15 @@ fn run_file(path: &Path) -> Result<Tally, Failure> {
     Ok(Tally { file: file.unwrap_or_default(), passed, total: cases.len(), failures })
 }
 
-/// One case; what differs, if anything does.
+/// Runs one case, which passes if it matches charge-lnd's result or the `recommended` one. An error
+/// lists the differences.
 fn run_case(case: &Value) -> Result<(), String> {
     let state = NodeState::from_json(&case.to_string()).map_err(|error| error.to_string())?;
     let none = Vec::new();
     let words = case.get("args").and_then(Value::as_array).unwrap_or(&none);
     let flags = Flags::parse(words.iter().filter_map(Value::as_str));
     let flags = flags.map_err(|error| error.to_string())?;
+
     let files = case.get("files").unwrap_or(&Value::Null);
     let mut read = |name: &str| {
         let text = files.get(name).and_then(Value::as_str);
@@ -101,52 +104,55 @@ fn run_case(case: &Value) -> Result<(), String> {
     let config = case.get("config").and_then(Value::as_str);
     let run = answer(config, "rules", &mut read, &state, &flags, Options::default());
     let found = serde_json::to_value(&run.answer).map_err(|error| error.to_string())?;
+
     let expect = case.get("expect").ok_or("the case has no expected result")?;
-    let plain = differences(&found, expect, None);
+    let original = differences(&found, expect, None);
     let overlay = case.get("recommended");
-    let careful = overlay.map(|overlay| differences(&found, expect, Some(overlay)));
-    match careful {
-        _ if plain.is_empty() => Ok(()),
-        Some(careful) if careful.is_empty() => Ok(()),
-        Some(careful) => Err(careful.join("; ")),
-        None => Err(plain.join("; ")),
+    let recommended = overlay.map(|overlay| differences(&found, expect, Some(overlay)));
+    match recommended {
+        _ if original.is_empty() => Ok(()),
+        Some(recommended) if recommended.is_empty() => Ok(()),
+        Some(recommended) => Err(recommended.join("; ")),
+        None => Err(original.join("; ")),
     }
 }
 
-/// What differs from an expectation, member by member; an overlay's members replace it, and what
-/// follows from a replaced member is not compared.
-fn differences(found: &Value, wanted: &Value, overlay: Option<&Value>) -> Vec<String> {
+/// Compares a result with the expected one, field by field. The fields of `overlay` replace the
+/// expected ones, and the fields that derive from a replaced channel are not compared.
+fn differences(found: &Value, expected: &Value, overlay: Option<&Value>) -> Vec<String> {
     let null = Value::Null;
     let mut differences = Vec::new();
-    for member in ["exit_code", "error", "circuitbreaker"] {
-        let replaced = overlay.and_then(|overlay| overlay.get(member));
-        let wanted = replaced.or(wanted.get(member)).unwrap_or(&null);
-        let found = found.get(member).unwrap_or(&null);
-        if found != wanted {
-            differences.push(format!("{member} is {found}, expected {wanted}"));
+    for field in ["exit_code", "error", "circuitbreaker"] {
+        let replaced = overlay.and_then(|overlay| overlay.get(field));
+        let expected = replaced.or(expected.get(field)).unwrap_or(&null);
+        let found = found.get(field).unwrap_or(&null);
+        if found != expected {
+            differences.push(format!("{field} is {found}, expected {expected}"));
         }
     }
+
     let channels = |value: &Value| value.get("channels").and_then(Value::as_object).cloned();
-    let (found, wanted) =
-        (channels(found).unwrap_or_default(), channels(wanted).unwrap_or_default());
-    let (ids, wanted_ids) = (found.keys().count(), wanted.keys().count());
-    if ids != wanted_ids {
-        differences.push(format!("{ids} channels, expected {wanted_ids}"));
+    let found = channels(found).unwrap_or_default();
+    let expected = channels(expected).unwrap_or_default();
+    let ids = found.keys().count();
+    let expected_ids = expected.keys().count();
+    if ids != expected_ids {
+        differences.push(format!("{ids} channels, expected {expected_ids}"));
     }
-    for (id, wanted) in &wanted {
+    for (id, expected) in &expected {
         let replaced = overlay.and_then(|overlay| overlay.get("channels")?.get(id));
         let found = found.get(id).unwrap_or(&null);
-        let members = [wanted, found].into_iter().filter_map(Value::as_object);
-        for name in members.flat_map(serde_json::Map::keys) {
+        let objects = [expected, found].into_iter().filter_map(Value::as_object);
+        for name in objects.flat_map(serde_json::Map::keys) {
             let replacement = replaced.and_then(|replaced| replaced.get(name));
-            let follows = ["target", "update", "warnings"].contains(&name.as_str());
-            if replaced.is_some() && replacement.is_none() && follows {
+            let is_derived = ["target", "update", "warnings"].contains(&name.as_str());
+            if replaced.is_some() && replacement.is_none() && is_derived {
                 continue;
             }
-            let wanted = replacement.or(wanted.get(name)).unwrap_or(&null);
+            let expected = replacement.or(expected.get(name)).unwrap_or(&null);
             let found = found.get(name).unwrap_or(&null);
-            if found != wanted {
-                differences.push(format!("{id}: {name} is {found}, expected {wanted}"));
+            if found != expected {
+                differences.push(format!("{id}: {name} is {found}, expected {expected}"));
             }
         }
     }

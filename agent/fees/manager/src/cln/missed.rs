@@ -1,7 +1,7 @@
-//! Forwards that our own channels could not carry, each read from the node once.
+//! Collects the forwards that failed for lack of balance on Core Lightning.
 //!
-//! lightningd answers on its one thread, and a node that is probed refuses far more than it
-//! forwards: a pass must never make it list a whole week again.
+//! lightningd has a single thread, and a node that is probed refuses far more than it forwards.
+//! Each forward is therefore read only once, and cached.
 
 use super::signed;
 use debal_fees::announced::is_marked;
@@ -9,13 +9,12 @@ use debal_fees::state::FailedForward;
 use debal_lightning::cln::{Channel, Cln};
 use std::collections::{BTreeMap, VecDeque};
 
-/// BOLT 4's temporary_channel_failure: what the node says for want of balance, but also for an
+/// BOLT 4's `temporary_channel_failure`. The node reports it for a lack of balance, but also for an
 /// HTLC outside the channel's limits and for an offline peer.
-/// What failed further on, or for its fee or its expiry, lacked nothing here.
-const NO_BALANCE: u32 = 0x1007;
-/// Failures cost their sender nothing; beyond so many (24 MB) the oldest go.
-const KEPT_MAX: usize = 1_000_000;
-/// Ten million forwards. The next pass goes on from there.
+const TEMPORARY_CHANNEL_FAILURE: u32 = 0x1007;
+/// Failures cost their sender nothing, so the cache is limited to this many, or 24 MB.
+const MAX_CACHED: usize = 1_000_000;
+/// Limits a pass to ten million forwards. The next pass continues from there.
 const PAGES_MAX: usize = 5_000;
 
 /// A channel at one reading.
@@ -39,7 +38,7 @@ impl Observed {
         }
     }
 
-    /// Whether nothing but the balance stood in the way of an HTLC.
+    /// Whether the balance was the only obstacle to an HTLC.
     fn lacks_balance(&self, amount_msat: u64) -> bool {
         self.is_connected
             && (self.min_htlc_msat..=self.max_htlc_msat).contains(&amount_msat)
@@ -47,21 +46,22 @@ impl Observed {
     }
 }
 
+/// The cache of the forwards that failed for lack of balance.
 #[derive(Debug, Default)]
 pub(super) struct Missed {
     /// See [`crate::FeeNode::set_ceilings`].
     pub(super) ceilings_msat: BTreeMap<u64, u64>,
     /// The channels at the last reading.
     observed: BTreeMap<u64, Observed>,
-    /// The longest window that was asked for.
+    /// The longest window that has been requested.
     window_s: i64,
-    /// The node's number of the last forward that was read.
+    /// The node's index of the last forward that was read.
     last: u64,
     kept: VecDeque<FailedForward>,
 }
 
 impl Missed {
-    /// Those of the last `window_s` seconds, the oldest first.
+    /// Reads the new failures, and returns those of the last `window_s` seconds, oldest first.
     pub(super) async fn within(
         &mut self,
         cln: &Cln,
@@ -75,6 +75,7 @@ impl Missed {
             let ceilings_msat = std::mem::take(&mut self.ceilings_msat);
             *self = Self { ceilings_msat, window_s, last, ..Self::default() };
         }
+
         let observe = |channel: &Channel| {
             let ceiling_msat = self.ceilings_msat.get(&channel.channel_id).copied();
             (channel.channel_id, Observed::new(channel, ceiling_msat))
@@ -84,10 +85,11 @@ impl Missed {
         let lacked_balance = |forward: &&debal_lightning::cln::Forward| {
             let readings = [&self.observed, &observed].map(|all| all.get(&forward.channel_out));
             let mut known = readings.into_iter().flatten().peekable();
-            forward.fail_code == Some(NO_BALANCE)
+            forward.fail_code == Some(TEMPORARY_CHANNEL_FAILURE)
                 && (known.peek().is_none()
                     || known.any(|channel| channel.lacks_balance(forward.amount_out_msat)))
         };
+
         for _ in 0..PAGES_MAX {
             let page = cln.refused_after(self.last).await?;
             let missed = page.forwards.iter().filter(lacked_balance);
@@ -96,19 +98,20 @@ impl Missed {
                 chan_id_out: forward.channel_out,
                 amt_msat: signed(forward.amount_out_msat),
             }));
-            self.kept.drain(..self.kept.len().saturating_sub(KEPT_MAX));
+            self.kept.drain(..self.kept.len().saturating_sub(MAX_CACHED));
             self.last = page.last;
             if !page.more {
                 break;
             }
         }
+
         self.observed = observed;
         let oldest_s = now_s.saturating_sub(self.window_s);
-        self.kept.retain(|it| it.timestamp >= oldest_s);
+        self.kept.retain(|forward| forward.timestamp >= oldest_s);
         Ok(self
             .kept
             .iter()
-            .filter(|it| (from_s..=now_s).contains(&it.timestamp))
+            .filter(|forward| (from_s..=now_s).contains(&forward.timestamp))
             .cloned()
             .collect())
     }

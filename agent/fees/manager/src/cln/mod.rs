@@ -1,7 +1,8 @@
-//! Core Lightning as a node whose fees are managed.
+//! The [`FeeNode`] implementation for Core Lightning.
 //!
-//! It has no inbound fees, no switch and no time lock per channel: its state says so, and rules
-//! that ask for these are told. It must never turn a lost answer into a refusal.
+//! Core Lightning has no inbound fees, cannot disable a channel, and has one time lock delta for
+//! all channels. Its state lists these as unsupported, so that rules which use them are reported. A
+//! lost response is reported as unknown, never as a rejection.
 
 pub(crate) mod fundings;
 mod missed;
@@ -22,20 +23,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// The bookkeeper writes an opening down when it is confirmed: so long before the channel comes
-/// into use, and after it, seconds.
-const CONFIRMED_S: (u64, u64) = (6 * 3_600, 3_600);
-/// The same for openings that took their time.
-const SLOWLY_S: (u64, u64) = (4 * 86_400, 86_400);
-/// Remarks kept until they are taken.
+/// The bookkeeper records an opening at its confirmation. This is the window in which to search for
+/// it: the seconds before and after the channel came into use.
+const OPENING_WINDOW_S: (u64, u64) = (6 * 3_600, 3_600);
+/// A wider window, for slow openings.
+const SLOW_OPENING_WINDOW_S: (u64, u64) = (4 * 86_400, 86_400);
+/// The maximum number of notes that are queued for [`FeeNode::remarks`].
 const REMARKS_MAX: usize = 100;
 
 /// A Core Lightning node.
 #[derive(Debug)]
 pub struct ClnNode {
     cln: Cln,
-    own: String,
-    /// When each channel came into use, by the last look.
+    own_key: String,
+    /// The time at which each channel came into use, as of the last reading.
     in_use_s: Mutex<BTreeMap<u64, u64>>,
     permanent_ids: Mutex<BTreeMap<u64, String>>,
     splicing: Mutex<BTreeSet<u64>>,
@@ -47,15 +48,15 @@ pub struct ClnNode {
 }
 
 impl ClnNode {
-    /// Connects: asks the node who it is.
+    /// Connects, and reads the node's identity.
     ///
     /// # Errors
-    /// [`NodeError`] if it does not say, or is too old.
+    /// [`NodeError`] if the node does not respond, or is too old.
     pub async fn connect(cln: Cln) -> Result<Self, NodeError> {
-        let own = cln.get_info().await?.node;
+        let own_key = cln.get_info().await?.node;
         Ok(Self {
             cln,
-            own,
+            own_key,
             in_use_s: Mutex::default(),
             permanent_ids: Mutex::default(),
             splicing: Mutex::default(),
@@ -71,22 +72,23 @@ impl ClnNode {
         *self.policies.lock().unwrap_or_else(PoisonError::into_inner) = policies.collect();
     }
 
-    /// An answer about one channel or one peer, or about something that only some rules look at:
-    /// nothing where the node does not give one. Only a node that is away is an error.
-    async fn of_one<T>(
+    /// Turns the failure of an optional query, such as one about a single peer, into a note and
+    /// `None`. It is an error only if the node is unavailable or denies access.
+    async fn optional<T>(
         &self,
         what: &str,
-        answer: debal_lightning::cln::Result<T>,
+        response: debal_lightning::cln::Result<T>,
     ) -> Result<Option<T>, NodeError> {
-        let error = match answer.map_err(NodeError::from) {
+        let error = match response.map_err(NodeError::from) {
             Ok(found) => return Ok(Some(found)),
-            // A node that still says who it is has failed this question alone.
+            // If the node still responds to `getinfo`, only this query has failed.
             Err(NodeError::Unavailable(why)) if self.cln.get_info().await.is_ok() => {
                 NodeError::Broken(why)
             }
             Err(error) if error.ends_run() => return Err(error),
             Err(error) => error,
         };
+
         let text = format!("{what} is skipped: {error}");
         let mut remarks = self.remarks.lock().unwrap_or_else(PoisonError::into_inner);
         if remarks.len() < REMARKS_MAX && !remarks.contains(&text) {
@@ -104,7 +106,7 @@ impl ClnNode {
     ) -> Result<Node, NodeError> {
         let mut estimates = BTreeMap::new();
         if !needs.fee_targets.is_empty() {
-            let rates = self.of_one("the on-chain fee", self.cln.fee_rates().await).await?;
+            let rates = self.optional("the on-chain fee", self.cln.fee_rates().await).await?;
             let rates = rates.unwrap_or_default();
             estimates.extend(rates.into_iter().map(|(target, rate)| (target, i64::from(rate))));
         }
@@ -114,7 +116,7 @@ impl ClnNode {
             version: identity.version_text,
             supports_inbound_fees: false,
             accept_positive_inbound_fees: false,
-            // None is ever sent; what is in force must not count as refused.
+            // The delta is never sent, so any current value must count as accepted.
             time_lock_delta_range: (0, 65_535),
             block_height: i64::from(identity.block_height),
             now: now_s,
@@ -140,7 +142,7 @@ impl ClnNode {
         let keys: BTreeSet<&String> = channels.iter().map(|channel| &channel.peer).collect();
         for key in keys {
             let node =
-                self.of_one(&format!("the peer {key}"), self.cln.graph_node(key).await).await?;
+                self.optional(&format!("the peer {key}"), self.cln.graph_node(key).await).await?;
             let Some(node) = node.flatten() else { continue };
             let alternatives = match needs.alternatives {
                 true => self.alternatives(key).await?,
@@ -159,9 +161,9 @@ impl ClnNode {
 
     async fn alternatives(&self, peer: &str) -> Result<Option<Vec<Alternative>>, NodeError> {
         let what = format!("the channels of {peer}");
-        let halves = self.of_one(&what, self.cln.channels_into(peer).await).await?;
+        let halves = self.optional(&what, self.cln.channels_into(peer).await).await?;
         let Some(halves) = halves else { return Ok(None) };
-        let others = halves.iter().filter(|half| half.source != self.own);
+        let others = halves.iter().filter(|half| half.source != self.own_key);
         let of = |half: &HalfChannel| Alternative {
             capacity: sat(half.amount_msat),
             fee_ppm: i64::from(half.fee_per_millionth),
@@ -189,19 +191,21 @@ impl ClnNode {
         needs: &Needs,
     ) -> Result<Channel, NodeError> {
         let mut remote_policy = channel.peer_policy.as_ref().map(policy);
-        // Older versions also call a side switched off whose owner is away.
-        let told = channel.active || version >= Version::TELLS_SWITCHES;
-        if let Some(policy) = remote_policy.as_mut().filter(|_| needs.peer_switches && told) {
+        // Older versions also report a side as disabled while its owner is offline.
+        let is_reliable = channel.active || version >= Version::TELLS_SWITCHES;
+        if let Some(policy) = remote_policy.as_mut().filter(|_| needs.peer_switches && is_reliable)
+        {
             let off = self.cln.is_switched_off(channel.channel_id, &channel.peer).await;
             let what = format!("the channel {}", debal_fees::scid::show(channel.channel_id));
-            policy.disabled = self.of_one(&what, off).await?.flatten().unwrap_or(false);
+            policy.disabled = self.optional(&what, off).await?.flatten().unwrap_or(false);
         }
+
         let (our_reserve, peer_reserve) = channel.reserves_msat;
-        // What the peer must keep away from its smallest HTLC is not told: the node applies it.
-        let constraints = |reserve_msat: u64, most_msat: u64| Constraints {
+        // The node does not report the peer's minimum HTLC, but applies it by itself.
+        let constraints = |reserve_msat: u64, max_pending_msat: u64| Constraints {
             chan_reserve_sat: sat(reserve_msat),
             min_htlc_msat: 0,
-            max_pending_amt_msat: signed(most_msat),
+            max_pending_amt_msat: signed(max_pending_msat),
         };
         Ok(Channel {
             chan_id: channel.channel_id,
@@ -232,10 +236,10 @@ fn policy(policy: &debal_lightning::cln::Policy) -> Policy {
     }
 }
 
-/// Amounts as rules count them: HTLCs under way apart from the balance of their sender. Our share
-/// of the node's answer holds the commitment fee already, so none is added.
+/// Converts the balances, which must not include pending HTLCs. The node's figure for our share
+/// already includes the commitment fee, so none is added.
 fn funds(channel: &debal_lightning::cln::Channel) -> Funds {
-    let under_way = |incoming: bool| -> u64 {
+    let pending_msat = |incoming: bool| -> u64 {
         let htlcs = channel.pending.iter().filter(|htlc| htlc.incoming == incoming);
         htlcs.fold(0, |sum: u64, htlc| sum.saturating_add(htlc.amount_msat))
     };
@@ -247,8 +251,8 @@ fn funds(channel: &debal_lightning::cln::Channel) -> Funds {
     });
     Funds {
         capacity: sat(channel.capacity_msat),
-        local_balance: sat(channel.ours_msat.saturating_sub(under_way(false))),
-        remote_balance: sat(theirs.saturating_sub(under_way(true))),
+        local_balance: sat(channel.ours_msat.saturating_sub(pending_msat(false))),
+        remote_balance: sat(theirs.saturating_sub(pending_msat(true))),
         commit_fee: 0,
         pending_htlcs: pending.collect(),
     }
@@ -303,29 +307,33 @@ impl FeeNode for ClnNode {
         *self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner) = permanent_ids;
         *self.splicing.lock().unwrap_or_else(PoisonError::into_inner) = splicing;
         self.remember_policies(&listed);
+
         let version = identity.version;
         let node = self.node(identity, &listed, needs, now_s).await?;
         let mut channels = Vec::with_capacity(listed.len());
         for channel in &listed {
             channels.push(self.channel(channel, version, needs).await?);
         }
+
         let used =
             listed.iter().filter_map(|channel| Some((channel.channel_id, channel.in_use_s?)));
         *self.in_use_s.lock().unwrap_or_else(PoisonError::into_inner) = used.collect();
+
         let state = NodeState { node, channels, circuitbreaker: None };
         state.check().map_err(|error| NodeError::Broken(error.to_string()))?;
         Ok(state)
     }
 
     async fn forwards(&self, from_s: i64, to_s: i64) -> Result<Vec<ForwardRow>, NodeError> {
-        let (from_s, to_s) = (from_s.max(0).unsigned_abs(), to_s.max(0).unsigned_abs());
+        let from_s = from_s.max(0).unsigned_abs();
+        let to_s = to_s.max(0).unsigned_abs();
         let forwards = self.cln.forwards(ForwardStatus::Settled, from_s, to_s).await;
         let mut forwards = forwards?;
         forwards.sort_by_key(|forward| forward.at_ns);
         Ok(forwards.iter().map(row).collect())
     }
 
-    /// The node numbers forwards as they settle: only what is new is read.
+    /// The node indexes forwards in the order of their settlement, so only new ones are read.
     async fn forwards_page(&self, from: Place, _to_s: i64) -> Result<Page, NodeError> {
         let after = match from.after {
             Some(after) => after,
@@ -339,20 +347,22 @@ impl FeeNode for ClnNode {
         Ok(Page { forwards: page.forwards.iter().map(row).collect(), next, more: page.more })
     }
 
-    /// The bookkeeper lists each payment that was ever routed, and the node stands still while it
-    /// does: it is asked for the hours around the opening alone.
+    /// The bookkeeper lists every payment that was ever routed, and blocks the node while it does
+    /// so. It is therefore queried only for the hours around the opening.
     async fn opening_fee(&self, channel: &Channel) -> Result<Option<i64>, NodeError> {
         let used = {
             let known = self.in_use_s.lock().unwrap_or_else(PoisonError::into_inner);
             known.get(&channel.chan_id).copied()
         };
-        let untold = || NodeError::Refused("it does not report when the channel was opened".into());
-        let used_s = used.ok_or_else(untold)?;
+        let unknown_opening =
+            || NodeError::Refused("it does not report when the channel was opened".into());
+        let used_s = used.ok_or_else(unknown_opening)?;
+
         let txid = crate::policy::opening(channel);
-        for (before_s, after_s) in [CONFIRMED_S, SLOWLY_S] {
+        for (before_s, after_s) in [OPENING_WINDOW_S, SLOW_OPENING_WINDOW_S] {
             let span = (used_s.saturating_sub(before_s), used_s.saturating_add(after_s));
             let paid = match self.cln.openings_between(span.0, span.1).await {
-                // Without the bookkeeper nobody knows: the strategies say what follows.
+                // Without the bookkeeper the fee is unknown, which each strategy handles.
                 Err(Error::Unimplemented { .. }) => return Ok(None),
                 paid => paid?,
             };
@@ -375,11 +385,11 @@ impl FeeNode for ClnNode {
         if !self.may_have_splices.load(Ordering::Relaxed) {
             return Ok(Some(Fundings::new()));
         }
-        self.of_one("the record of splices", fundings::read(&self.cln).await).await
+        self.optional("the record of splices", fundings::read(&self.cln).await).await
     }
 
     fn key(&self) -> Option<String> {
-        Some(self.own.clone())
+        Some(self.own_key.clone())
     }
 
     fn remarks(&self) -> Vec<String> {
@@ -387,13 +397,14 @@ impl FeeNode for ClnNode {
     }
 
     async fn update(&self, target: Target<'_>, update: &PolicyUpdate) -> Result<(), NodeError> {
-        let range = |what: &str| NodeError::Refused(format!("{what} is out of range"));
+        let out_of_range = |what: &str| NodeError::Refused(format!("{what} is out of range"));
         if update.inbound_base_fee_msat != 0 || update.inbound_fee_ppm != 0 {
             return Err(NodeError::Refused("this node has no inbound fees".to_owned()));
         }
-        let least = update.min_htlc_msat.map(u64::try_from).transpose();
-        let most = u64::try_from(update.max_htlc_msat).map_err(|_| range("max_htlc_msat"))?;
-        let least = least.map_err(|_| range("min_htlc_msat"))?;
+        let min_htlc_msat = update.min_htlc_msat.map(u64::try_from).transpose();
+        let max_htlc_msat =
+            u64::try_from(update.max_htlc_msat).map_err(|_| out_of_range("max_htlc_msat"))?;
+        let min_htlc_msat = min_htlc_msat.map_err(|_| out_of_range("min_htlc_msat"))?;
 
         // After a splice-out the present limit can exceed the capacity, and the node would lower it
         // if it were sent back.
@@ -403,22 +414,24 @@ impl FeeNode for ClnNode {
         let update = debal_lightning::cln::PolicyUpdate {
             channel_id: target.chan_id,
             base_fee_msat: u32::try_from(update.base_fee_msat)
-                .map_err(|_| range("base_fee_msat"))?,
-            fee_rate_ppm: u32::try_from(update.fee_ppm).map_err(|_| range("fee_ppm"))?,
-            min_htlc_msat: least
+                .map_err(|_| out_of_range("base_fee_msat"))?,
+            fee_rate_ppm: u32::try_from(update.fee_ppm).map_err(|_| out_of_range("fee_ppm"))?,
+            min_htlc_msat: min_htlc_msat
                 .filter(|msat| present.is_none_or(|own| own.min_htlc_msat != *msat)),
-            max_htlc_msat: Some(most)
+            max_htlc_msat: Some(max_htlc_msat)
                 .filter(|msat| *msat != 0 && present.is_none_or(|own| own.max_htlc_msat != *msat)),
         };
+
         let applied = self.cln.set_channel(&update).await?;
         let limits = [
             ("min_htlc_msat", update.min_htlc_msat, applied.min_htlc_msat),
             ("max_htlc_msat", update.max_htlc_msat, applied.max_htlc_msat),
         ];
-        for (name, asked, applied) in limits {
-            if let Some(asked) = asked.filter(|asked| *asked != applied) {
+        for (name, requested, applied) in limits {
+            if let Some(requested) = requested.filter(|requested| *requested != applied) {
                 return Err(NodeError::Adjusted(format!(
-                    "the peer's limit made {name} {applied} instead of {asked}; the rest was applied"
+                    "the peer's limit made {name} {applied} instead of {requested}; the rest was \
+                     applied"
                 )));
             }
         }
@@ -440,7 +453,7 @@ impl FeeNode for ClnNode {
 
     async fn switch(&self, _: Target<'_>, status: Status) -> Result<(), NodeError> {
         match status {
-            // It is never off by our doing.
+            // We never disable a channel on this node.
             Status::Enable => Ok(()),
             Status::Disable => {
                 Err(NodeError::Refused("this node cannot disable a channel".to_owned()))

@@ -24,7 +24,7 @@ CREATE TABLE IF NOT EXISTS lowered_periods (
 ";
 /// No demand model reads older periods.
 const PERIODS_KEPT_S: i64 = 366 * DAY_S;
-/// So many of a channel's changes are searched for the one that set its limit.
+/// The number of a channel's changes that are searched for the one that set its limit.
 const CHANGES_SEARCHED: u32 = 10_000;
 
 impl FeeHistory {
@@ -80,7 +80,7 @@ impl FeeHistory {
     ) -> Result<Option<u64>, HistoryError> {
         let policy = match self.confirmed(channel, 1)?.pop() {
             Some(change) => Some(change.new),
-            None => self.seen_first(channel)?.map(|(_, policy)| policy),
+            None => self.first_policy(channel)?.map(|(_, policy)| policy),
         };
         let limit_msat = policy.map(|policy| policy.max_htlc_msat.unsigned_abs());
         Ok(limit_msat.filter(|msat| *msat > lowered_msat && !is_marked(*msat)))
@@ -103,7 +103,7 @@ impl FeeHistory {
     /// The periods since `from_s` in which a channel's limit was lowered, oldest first. One that
     /// has not ended lasts for ever.
     pub fn lowered_periods(&self, channel: u64, from_s: i64) -> Result<Vec<Span>, HistoryError> {
-        // A history that is only read may be of an earlier release.
+        // A read-only history may come from an earlier release, which lacks the table.
         if !self.wrap(has_table(&self.connection, "lowered_periods"))? {
             return Ok(Vec::new());
         }

@@ -60,7 +60,7 @@ pub enum EntryKind {
     Opening,
     /// The fee of a closing transaction or a sweep.
     Closing,
-    /// The same, where the node's records do not show our part.
+    /// A closing fee of which the node's records do not show our part.
     UnknownClosing,
     /// The fee of any other transaction.
     Wallet,
@@ -96,13 +96,13 @@ impl FromSql for EntryKind {
 /// A payment or a fee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The record of the node that it comes from, such as a payment or a transaction.
+    /// The node's record from which the entry comes, such as a payment or a transaction.
     pub reference: String,
-    /// Its kind.
+    /// The kind of entry.
     pub kind: EntryKind,
     /// Unix seconds.
     pub at_s: u64,
-    /// Its channel, or 0. That of a rebalance is the target.
+    /// The channel, or 0. For a rebalance, this is the target.
     pub channel: u64,
     /// The source channel of a rebalance, or 0.
     pub source: u64,
@@ -119,7 +119,7 @@ pub struct ChannelRow {
     pub peer: String,
     /// The peer's alias; empty if it has none.
     pub alias: String,
-    /// Its capacity.
+    /// The capacity.
     pub capacity_msat: u64,
     /// Our balance when the channel was last seen open, or else at its close.
     pub local_msat: u64,
@@ -258,7 +258,7 @@ impl<'a> Tables<'a> {
         Ok(entries)
     }
 
-    /// Passes the same to `visit`, without holding them in memory.
+    /// Like [`Self::entries`], but passes each entry to `visit` instead of holding all in memory.
     pub fn visit_entries(self, time_s: Range<u64>, visit: &mut dyn FnMut(Entry)) -> Result<()> {
         let sql = "SELECT '', kind, at_s, channel, source, amount_msat, fee_msat FROM book_entries \
                    WHERE at_s >= ?1 AND at_s < ?2 ORDER BY at_s";

@@ -1,17 +1,16 @@
-//! A history for questions: what is asked for is copied into a database of its own, which is gone
-//! when the answer is given.
+//! A temporary copy of the history, for dry runs and other read-only commands.
 //!
-//! So a question can take in what the node tells now and judge by it, beside a running daemon and
-//! without a place to write. It must never change the file that it copies from.
+//! Such a command can add the node's latest data to the copy, beside a running daemon and without
+//! write access. The original file is never changed.
 
 use crate::history::{FeeHistory, HistoryError, schema};
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use rusqlite::{Connection, OpenFlags, params};
 use std::path::Path;
 
-/// Tables that are copied whole, a table before those that point at it. Decisions and daily sums
-/// are not among them: no question needs them.
-const WHOLE: [&str; 14] = [
+/// The tables that are copied in full, each before those that refer to it. Decisions and daily sums
+/// are left out, because no dry run reads them.
+const COPIED_TABLES: [&str; 14] = [
     "runs",
     "changes",
     "limit_changes",
@@ -29,47 +28,48 @@ const WHOLE: [&str; 14] = [
 ];
 
 impl FeeHistory {
-    /// Copies the history at `path`, of what went through only from a second on (`i64::MAX`:
-    /// nothing); if there is none, begins an empty one.
-    /// Nothing that is written to the copy is ever kept.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Copies the history at `path`, or starts an empty one if there is none. Forwards and balances
+    /// are copied only from `since_s` on, and not at all for `i64::MAX`. Writes to the copy are
+    /// discarded with it.
     pub fn borrow(path: &Path, since_s: i64) -> Result<Self, HistoryError> {
-        // A name of no characters is a private file, which goes to disk only if it grows.
+        // An empty name gives a private database, which goes to disk only if it grows large.
         let flags = OpenFlags::default() | OpenFlags::SQLITE_OPEN_URI;
         let connection = Connection::open_with_flags("", flags)
             .map_err(|source| HistoryError::Database { path: path.to_owned(), source })?;
-        let history = Self { connection, path: path.to_owned(), lasts: false };
+        let history = Self { connection, path: path.to_owned(), is_persistent: false };
         history.wrap(schema::migrate(&history.connection, 0))?;
         if !path.exists() {
             return Ok(history);
         }
-        let (kept, name) = Self::connect_read_only(path)?;
-        kept.readable()?;
-        let ids = kept.channel_ids()?;
+
+        let (original, name) = Self::connect_read_only(path)?;
+        original.check_readable()?;
+        let ids = original.channel_ids()?;
         history.update_channel_ids(|copy| *copy = ids)?;
-        drop(kept);
+        drop(original);
         history.wrap(history.copy(&name, since_s))?;
         Ok(history)
     }
 
     fn copy(&self, name: &str, since_s: i64) -> rusqlite::Result<()> {
         self.connection.execute("ATTACH ?1 AS kept", [name])?;
-        let there = "SELECT count(*) FROM kept.sqlite_master WHERE type = 'table' AND name = ?1";
+        let table_exists =
+            "SELECT count(*) FROM kept.sqlite_master WHERE type = 'table' AND name = ?1";
         let transaction = self.connection.unchecked_transaction()?;
-        for table in WHOLE {
-            let found: i64 = transaction.query_row(there, [table], |row| row.get(0))?;
+        for table in COPIED_TABLES {
+            let found: i64 = transaction.query_row(table_exists, [table], |row| row.get(0))?;
             if found > 0 {
                 let sql = format!("INSERT INTO main.{table} SELECT * FROM kept.{table}");
                 transaction.execute(&sql, [])?;
             }
         }
+
         if since_s == i64::MAX {
-            // Nobody looks at what went through.
+            // The caller needs no forwards or balances.
             transaction.commit()?;
             return self.connection.execute("DETACH kept", []).map(|_| ());
         }
+
         let since_ns = crate::history::flows::ns(since_s);
         for table in ["forwards", "failed_forwards"] {
             let sql = format!(
@@ -77,7 +77,8 @@ impl FeeHistory {
             );
             transaction.execute(&sql, [since_ns])?;
         }
-        // A sample holds until the next one: the newest before that second counts too.
+
+        // A sample is valid until the next one, so the last one before `since_s` is copied too.
         let later = "INSERT INTO main.samples SELECT * FROM kept.samples WHERE at_s > ?1";
         let last = "INSERT INTO main.samples SELECT sample.* FROM (SELECT channel, max(at_s) AS at_s \
                     FROM kept.samples WHERE at_s <= ?1 GROUP BY channel) AS newest \
@@ -90,9 +91,9 @@ impl FeeHistory {
     }
 }
 
-/// The names by which SQLite opens a file for reading only, in the order in which to try them.
-/// Where nobody may write beside it and nobody has it open, SQLite wants to be told that it does
-/// not change.
+/// The URIs with which to open a file read-only, in the order in which to try them. In a read-only
+/// directory SQLite cannot create its log, and must be told that the file is immutable. That is
+/// safe only if no writer has it open, which a missing log shows.
 pub(crate) fn read_only_names(path: &Path) -> Vec<String> {
     const RESERVED: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b'?').add(b'#');
     let name = format!("file:{}", percent_encode(path.as_os_str().as_encoded_bytes(), RESERVED));

@@ -1,7 +1,7 @@
-//! Runs, decisions and changes: written down before anything is sent.
+//! Stores runs, their decisions, and the changes of policies.
 //!
-//! A channel has at most one open change; the database itself refuses a second. It must never let a
-//! change end twice.
+//! A change is stored before it is sent, and is completed exactly once. A unique index allows at
+//! most one pending change per channel.
 
 use crate::history::rows::{POLICY, id, policy_values, read_policy};
 use crate::history::{
@@ -9,28 +9,36 @@ use crate::history::{
 };
 use rusqlite::{OptionalExtension, Row, params, params_from_iter, types::Value};
 
-/// Section, strategy, and when it was decided, unix seconds.
-pub type DecidedLast = (Option<String>, Option<String>, i64);
+/// The summary of a channel's last stored decision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LastDecision {
+    /// The section that applied.
+    pub section: Option<String>,
+    /// The section's strategy.
+    pub strategy: Option<String>,
+    /// The start of the run, in Unix seconds.
+    pub decided_s: i64,
+}
 
-/// A part of a channel's policy that is gossiped, and paced, by itself.
+/// A part of a channel's policy that has its own rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Fees, limits, time lock.
-    Terms,
-    /// The switch.
-    Switch,
+    /// The fees, the HTLC limits and the time lock delta.
+    Fees,
+    /// The disabled flag.
+    Status,
 }
 
 impl Part {
-    /// The condition of a change that moved it.
-    fn moved(self) -> String {
+    /// The SQL condition for a change of this part.
+    fn sql_condition(self) -> String {
         match self {
-            Self::Switch => "old_disabled != new_disabled".to_owned(),
-            Self::Terms => {
-                let terms = POLICY.iter().filter(|name| **name != "disabled");
-                let moved: Vec<String> =
-                    terms.map(|name| format!("old_{name} != new_{name}")).collect();
-                format!("({})", moved.join(" OR "))
+            Self::Status => "old_disabled != new_disabled".to_owned(),
+            Self::Fees => {
+                let fields = POLICY.iter().filter(|name| **name != "disabled");
+                let conditions: Vec<String> =
+                    fields.map(|name| format!("old_{name} != new_{name}")).collect();
+                format!("({})", conditions.join(" OR "))
             }
         }
     }
@@ -39,31 +47,28 @@ impl Part {
 /// A change about to be made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Intent<'a> {
-    /// The run that wants it.
+    /// The run that makes the change; `None` outside a run.
     pub run: Option<RunId>,
     /// The channel.
     pub channel: u64,
-    /// Who wants it.
+    /// The source of the change.
     pub origin: Origin,
-    /// Now, unix seconds.
+    /// The current time, in Unix seconds.
     pub at_s: i64,
-    /// Why, for people.
+    /// The reason, for the operator.
     pub reason: Option<&'a str>,
-    /// The change it takes back.
+    /// The change that this one reverts.
     pub undoes: Option<ChangeId>,
     /// Digest of the rule file.
     pub rules_digest: &'a str,
-    /// The policy in force.
+    /// The current policy.
     pub old: Policy,
-    /// The policy wanted.
+    /// The intended policy.
     pub new: Policy,
 }
 
 impl FeeHistory {
     /// Begins a run of the rules.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn begin_run(
         &self,
         at_s: i64,
@@ -76,37 +81,32 @@ impl FeeHistory {
     }
 
     /// Ends a run.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn end_run(&self, run: RunId, at_s: i64, end: RunEnd) -> Result<(), HistoryError> {
         let sql = "UPDATE runs SET ended_s = ?2, outcome = ?3 WHERE run_id = ?1";
         self.wrap(self.connection.execute(sql, params![run.0, at_s, end.name()])).map(|_| ())
     }
 
-    /// Keeps the decisions of a run, all or none.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn keep_decisions(&mut self, run: RunId, all: &[Decided]) -> Result<(), HistoryError> {
+    /// Stores the decisions of a run, in one transaction.
+    pub fn store_decisions(
+        &mut self,
+        run: RunId,
+        decisions: &[Decided],
+    ) -> Result<(), HistoryError> {
         let sql = "INSERT INTO decisions VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
-        let kept = (|| {
+        let result = (|| {
             let transaction = self.connection.transaction()?;
-            for one in all {
-                let Decided { channel, section, strategy, inputs_json, reason_json } = one;
+            for decision in decisions {
+                let Decided { channel, section, strategy, inputs_json, reason_json } = decision;
                 let values =
                     params![run.0, id(*channel), section, strategy, inputs_json, reason_json];
                 transaction.prepare_cached(sql)?.execute(values)?;
             }
             transaction.commit()
         })();
-        self.wrap(kept)
+        self.wrap(result)
     }
 
-    /// The newest decision about a channel, if any was kept.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The latest stored decision for a channel.
     pub fn newest_decision(&self, channel: u64) -> Result<Option<Decided>, HistoryError> {
         let sql = "SELECT section, strategy, inputs_json, reason_json FROM decisions \
                    WHERE channel = ?1 ORDER BY run_id DESC LIMIT 1";
@@ -122,22 +122,25 @@ impl FeeHistory {
         self.wrap(self.connection.query_row(sql, [id(channel)], read).optional())
     }
 
-    /// What was last kept about a channel: section, strategy, and when the run began, unix seconds.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn decided_last(&self, channel: u64) -> Result<Option<DecidedLast>, HistoryError> {
+    /// The summary of the latest stored decision for a channel.
+    pub fn last_decision(&self, channel: u64) -> Result<Option<LastDecision>, HistoryError> {
         let sql = "SELECT section, strategy, began_s FROM decisions JOIN runs USING (run_id) \
                    WHERE channel = ?1 ORDER BY run_id DESC LIMIT 1";
         let read = || {
             let mut statement = self.connection.prepare_cached(sql)?;
-            let read = |row: &Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?));
+            let read = |row: &Row<'_>| {
+                Ok(LastDecision {
+                    section: row.get(0)?,
+                    strategy: row.get(1)?,
+                    decided_s: row.get(2)?,
+                })
+            };
             statement.query_row([id(channel)], read).optional()
         };
         self.wrap(read())
     }
 
-    /// Writes a change down. It is on disk when this returns, and only then may it be sent.
+    /// Stores a change. It is on disk when this returns, and only then may it be sent.
     ///
     /// # Errors
     /// [`HistoryError`]; also if another change of the channel is still open.
@@ -145,10 +148,7 @@ impl FeeHistory {
         self.insert(intent, ChangeState::Decided, None)
     }
 
-    /// Writes down that somebody else changed a policy.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Records a change that was made outside DEBAL.
     pub fn found_foreign(
         &self,
         channel: u64,
@@ -157,9 +157,17 @@ impl FeeHistory {
         rules_digest: &str,
     ) -> Result<ChangeId, HistoryError> {
         let (old, new) = policies;
-        let (run, reason, undoes) = (None, None, None);
-        let origin = Origin::Foreign;
-        let intent = Intent { run, channel, origin, at_s, reason, undoes, rules_digest, old, new };
+        let intent = Intent {
+            run: None,
+            channel,
+            origin: Origin::Foreign,
+            at_s,
+            reason: None,
+            undoes: None,
+            rules_digest,
+            old,
+            new,
+        };
         self.insert(&intent, ChangeState::Confirmed, Some(at_s))
     }
 
@@ -170,13 +178,14 @@ impl FeeHistory {
         ended_s: Option<i64>,
     ) -> Result<ChangeId, HistoryError> {
         let columns = |side: &str| POLICY.map(|name| format!("{side}_{name}")).join(", ");
-        let places = (1..=25).map(|place| format!("?{place}")).collect::<Vec<_>>().join(", ");
+        let placeholders = (1..=25).map(|index| format!("?{index}")).collect::<Vec<_>>().join(", ");
         let sql = format!(
             "INSERT INTO changes (run_id, channel, origin, state, decided_s, ended_s, reason, \
-             undoes, rules_digest, {}, {}) VALUES ({places})",
+             undoes, rules_digest, {}, {}) VALUES ({placeholders})",
             columns("old"),
             columns("new")
         );
+
         let mut values: Vec<Value> = vec![
             intent.run.map(|run| run.0).into(),
             id(intent.channel).into(),
@@ -194,18 +203,18 @@ impl FeeHistory {
         Ok(ChangeId(self.connection.last_insert_rowid()))
     }
 
-    /// The change is being handed to the node.
+    /// Marks a change as sent, directly before the request.
     ///
     /// # Errors
     /// [`HistoryError::NotOpen`] if it has ended.
     pub fn sent(&self, change: ChangeId) -> Result<(), HistoryError> {
         let sql = "UPDATE changes SET state = 'sent' \
                    WHERE change_id = ?1 AND state IN ('decided', 'sent')";
-        let touched = self.wrap(self.connection.execute(sql, [change.0]))?;
-        self.must_be_one(change, touched)
+        let updated_rows = self.wrap(self.connection.execute(sql, [change.0]))?;
+        self.expect_one_row(change, updated_rows)
     }
 
-    /// The change ended: confirmed, refused or abandoned.
+    /// Completes a change as confirmed, refused or abandoned.
     ///
     /// # Errors
     /// [`HistoryError::NotOpen`] if it had ended before.
@@ -219,11 +228,11 @@ impl FeeHistory {
         let sql = "UPDATE changes SET state = ?2, ended_s = ?3, reason = coalesce(?4, reason) \
                    WHERE change_id = ?1 AND state IN ('decided', 'sent')";
         let values = params![change.0, state.name(), at_s, reason];
-        let touched = self.wrap(self.connection.execute(sql, values))?;
-        self.must_be_one(change, touched)
+        let updated_rows = self.wrap(self.connection.execute(sql, values))?;
+        self.expect_one_row(change, updated_rows)
     }
 
-    /// The change ended, and the node made this policy of it.
+    /// Confirms a change, with the policy that the node actually applied.
     ///
     /// # Errors
     /// [`HistoryError::NotOpen`] if it had ended before.
@@ -235,7 +244,7 @@ impl FeeHistory {
         reason: Option<&str>,
     ) -> Result<(), HistoryError> {
         let columns: Vec<String> =
-            (4..).zip(POLICY).map(|(place, name)| format!("new_{name} = ?{place}")).collect();
+            (4..).zip(POLICY).map(|(index, name)| format!("new_{name} = ?{index}")).collect();
         let sql = format!(
             "UPDATE changes SET state = 'confirmed', ended_s = ?2, reason = coalesce(?3, reason), \
              {} WHERE change_id = ?1 AND state IN ('decided', 'sent')",
@@ -244,61 +253,46 @@ impl FeeHistory {
         let mut values: Vec<Value> =
             vec![change.0.into(), at_s.into(), reason.map(str::to_owned).into()];
         values.extend(policy_values(found).map(Value::from));
-        let touched = self.wrap(self.connection.execute(&sql, params_from_iter(values)))?;
-        self.must_be_one(change, touched)
+        let updated_rows = self.wrap(self.connection.execute(&sql, params_from_iter(values)))?;
+        self.expect_one_row(change, updated_rows)
     }
 
-    fn must_be_one(&self, change: ChangeId, touched: usize) -> Result<(), HistoryError> {
-        match touched {
+    fn expect_one_row(&self, change: ChangeId, updated_rows: usize) -> Result<(), HistoryError> {
+        match updated_rows {
             1 => Ok(()),
             _ => Err(HistoryError::NotOpen { path: self.path.clone(), id: change.0 }),
         }
     }
 
-    /// Changes whose end is not known: after a crash, ask the node about each.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The pending changes, whose result must be read from the node after a crash.
     pub fn open_changes(&self) -> Result<Vec<Change>, HistoryError> {
         let clause =
             "INDEXED BY changes_open WHERE state IN ('decided', 'sent') ORDER BY change_id";
         self.select(clause, params![])
     }
 
-    /// Changes of a channel that came into force, newest first.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn confirmed(&self, channel: u64, most: u32) -> Result<Vec<Change>, HistoryError> {
+    /// A channel's confirmed changes, newest first.
+    pub fn confirmed(&self, channel: u64, limit: u32) -> Result<Vec<Change>, HistoryError> {
         let clause = "WHERE channel = ?1 AND state = 'confirmed' ORDER BY change_id DESC LIMIT ?2";
-        self.select(clause, params![id(channel), most])
+        self.select(clause, params![id(channel), limit])
     }
 
-    /// Changes that came into force since a time, newest first.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn confirmed_since(&self, since_s: i64, most: u32) -> Result<Vec<Change>, HistoryError> {
+    /// The changes confirmed since a time, newest first.
+    pub fn confirmed_since(&self, since_s: i64, limit: u32) -> Result<Vec<Change>, HistoryError> {
         let clause = "WHERE state = 'confirmed' AND ended_s >= ?1 \
                       ORDER BY ended_s DESC, change_id DESC LIMIT ?2";
-        self.select(clause, params![since_s, most])
+        self.select(clause, params![since_s, limit])
     }
 
     /// The changes that the node has refused since a time, the newest first.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn refused_since(&self, since_s: i64, most: u32) -> Result<Vec<Change>, HistoryError> {
+    pub fn refused_since(&self, since_s: i64, limit: u32) -> Result<Vec<Change>, HistoryError> {
         let clause = "WHERE state = 'refused' AND ended_s >= ?1 \
                       ORDER BY ended_s DESC, change_id DESC LIMIT ?2";
-        self.select(clause, params![since_s, most])
+        self.select(clause, params![since_s, limit])
     }
 
-    /// How many changes of a channel were sent since a time, refused ones included: peers count
-    /// gossip, whoever wanted it.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The number of a channel's sent or confirmed changes since a time, from any origin, because
+    /// peers limit all gossip alike.
     pub fn sent_since(&self, channel: u64, since_s: i64) -> Result<u32, HistoryError> {
         let sql = "SELECT count(*) FROM changes WHERE channel = ?1 AND decided_s >= ?2 \
                    AND state IN ('sent', 'confirmed')";
@@ -306,38 +300,33 @@ impl FeeHistory {
         self.wrap(self.connection.query_row(sql, values, |row| row.get(0)))
     }
 
-    /// The newest change of a channel that came into force and moved this part of its policy.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn moved_last(&self, channel: u64, part: Part) -> Result<Option<Change>, HistoryError> {
+    /// The latest confirmed change of this part of a channel's policy.
+    pub fn last_change_of(&self, channel: u64, part: Part) -> Result<Option<Change>, HistoryError> {
         let clause = format!(
             "WHERE channel = ?1 AND state = 'confirmed' AND {} ORDER BY change_id DESC LIMIT 1",
-            part.moved()
+            part.sql_condition()
         );
         Ok(self.select(&clause, params![id(channel)])?.pop())
     }
 
-    /// How many changes of this part of a channel's policy were sent since a time: as
-    /// [`sent_since`](Self::sent_since).
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn moved_since(&self, channel: u64, part: Part, since_s: i64) -> Result<u32, HistoryError> {
+    /// Like [`Self::sent_since`], for one part of the policy.
+    pub fn changes_since(
+        &self,
+        channel: u64,
+        part: Part,
+        since_s: i64,
+    ) -> Result<u32, HistoryError> {
         let sql = format!(
             "SELECT count(*) FROM changes WHERE channel = ?1 AND decided_s >= ?2 \
              AND state IN ('sent', 'confirmed') AND {}",
-            part.moved()
+            part.sql_condition()
         );
         let values = params![id(channel), since_s];
         self.wrap(self.connection.query_row(&sql, values, |row| row.get(0)))
     }
 
-    /// Dates the changes of a clock that was over ten minutes ahead back to now. They would hold up
-    /// their channels' next changes until their date.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Backdates the changes that are over ten minutes in the future, after a clock was wrong. They
+    /// would otherwise delay their channels' next changes until that date.
     pub fn limit_change_times(&self, now_s: i64) -> Result<(), HistoryError> {
         self.limit_start_times(now_s)?;
         let sql = "UPDATE changes SET decided_s = min(decided_s, ?1), ended_s = min(ended_s, ?1) \
@@ -345,11 +334,8 @@ impl FeeHistory {
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)
     }
 
-    /// The changes of the newest run of the rules whose changes are the newest of their channels:
-    /// those that were taken back, or changed since, are not among them.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The changes of the latest run that can still be reverted, which are those that are still the
+    /// latest of their channels.
     pub fn last_run(&self) -> Result<Vec<Change>, HistoryError> {
         let newest = "state = 'confirmed' AND origin IN ('rules', 'learning') AND change_id = \
                       (SELECT max(change_id) FROM changes AS other WHERE state = 'confirmed' \
@@ -361,10 +347,7 @@ impl FeeHistory {
         self.select(&clause, params![])
     }
 
-    /// Whether a change was taken back already, or is being taken back.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Whether a change has been reverted, or is being reverted.
     pub fn is_undone(&self, change: ChangeId) -> Result<bool, HistoryError> {
         let sql = "SELECT count(*) FROM changes WHERE undoes = ?1 \
                    AND state IN ('decided', 'sent', 'confirmed')";

@@ -1,11 +1,11 @@
-//! Why the history could not be opened, written or read.
+//! The errors of the fee history.
 //!
-//! Every error names the file and the next step; it must never print a row's content.
+//! Each message names the file and, where there is one, the remedy. None contains a row's content.
 
 use rusqlite::ErrorCode;
 use std::path::{Path, PathBuf};
 
-/// What went wrong.
+/// A failure to open, read or write the history.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// The file is not a database, or is damaged.
@@ -17,10 +17,10 @@ pub enum HistoryError {
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// What SQLite said.
+        /// SQLite's message.
         reason: String,
     },
-    /// It was written by a newer version of this program.
+    /// The file was written by a newer version of this program.
     #[error(
         "the fee history {} has schema {found}, but this version supports up to {known}; run the newer \
          version", .path.display()
@@ -33,7 +33,7 @@ pub enum HistoryError {
         /// Newest schema known here.
         known: i64,
     },
-    /// It was written by an older version of this program, and is open for reading only.
+    /// The file has an older schema, which a read-only connection cannot upgrade.
     #[error(
         "the fee history {} has schema {found}, but this version needs {known}; run `debal fees \
          apply` or `daemon` to upgrade it", .path.display()
@@ -46,7 +46,7 @@ pub enum HistoryError {
         /// Schema that is read here.
         known: i64,
     },
-    /// It could not be made.
+    /// The file cannot be created or written.
     #[error(
         "cannot write the fee history {}: {source}; choose its location with --history or \
          DEBAL_FEES_HISTORY", .path.display()
@@ -57,7 +57,7 @@ pub enum HistoryError {
         /// The system's reason.
         source: std::io::Error,
     },
-    /// It belongs to another node.
+    /// The history belongs to another node.
     #[error(
         "the fee history {} belongs to the node {owner}, not to {asking}; choose a separate file with \
          --history or DEBAL_FEES_HISTORY", .path.display()
@@ -65,9 +65,9 @@ pub enum HistoryError {
     OtherNode {
         /// The file.
         path: PathBuf,
-        /// Whose it is.
+        /// The node that it belongs to.
         owner: String,
-        /// Who wants it.
+        /// The node that tried to use it.
         asking: String,
     },
     /// There is no such change, or it has ended.
@@ -83,7 +83,7 @@ pub enum HistoryError {
     Database {
         /// The file.
         path: PathBuf,
-        /// What SQLite said.
+        /// SQLite's error.
         source: rusqlite::Error,
     },
 }

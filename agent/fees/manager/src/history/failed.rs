@@ -1,8 +1,8 @@
-//! Forwards that failed on our own links, and when somebody was looking.
+//! Stores the forwards that failed on our own channels, and the periods in which they were
+//! monitored.
 //!
-//! A node does not remember them, so what happened while nobody looked is unknown and never counts
-//! as nothing: the spans of looking are kept. A channel keeps a bounded number of them a day; what
-//! is beyond is counted and no more.
+//! lnd does not store failures, so a time without monitoring is unknown, and not free of failures.
+//! Each channel keeps a limited number per day; further ones are only counted.
 
 use crate::history::flows::{SECOND_NS, ns};
 use crate::history::rows::id;
@@ -12,24 +12,21 @@ use debal_fees::learn::span::Span;
 use rusqlite::{OptionalExtension, Row, Transaction, params};
 use std::collections::BTreeMap;
 
-/// Failures of a channel that are kept each day.
+/// The number of failures that are stored per channel and day.
 pub const FAILED_PER_DAY: i64 = 500;
 /// lnd's failure detail for a lack of local balance.
 pub const INSUFFICIENT_BALANCE: &str = "INSUFFICIENT_BALANCE";
-/// Failures read at once; of more, the newest.
+/// The maximum number of failures that one query returns. The newest are preferred.
 const READ_MAX: i64 = 1_000_000;
 
 impl FeeHistory {
-    /// Takes failed forwards in; one told twice counts once. Returns how many were new.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn add_failed(&mut self, all: &[FailedForward]) -> Result<usize, HistoryError> {
+    /// Stores failed forwards, without duplicates. Returns the number of new ones.
+    pub fn add_failed(&mut self, forwards: &[FailedForward]) -> Result<usize, HistoryError> {
         let added = (|| {
             let transaction = self.connection.transaction()?;
             let mut new = 0;
-            for one in all {
-                new += add(&transaction, one)?;
+            for forward in forwards {
+                new += add(&transaction, forward)?;
             }
             transaction.commit()?;
             Ok(new)
@@ -38,9 +35,6 @@ impl FeeHistory {
     }
 
     /// Failed forwards since a time, ascending by time.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn failed_since(&self, since_s: i64) -> Result<Vec<FailedForward>, HistoryError> {
         let sql = "SELECT timestamp_ns, channel_in, channel_out, htlc_in, amount_msat, \
                    offered_msat, reason FROM failed_forwards WHERE timestamp_ns >= ?1 \
@@ -65,10 +59,7 @@ impl FeeHistory {
         Ok(failed)
     }
 
-    /// How many forwards out through a channel failed on a day, and how many of them are kept.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The number of a channel's failed outgoing forwards on a day, and the number that are stored.
     pub fn failed_on(&self, channel: u64, day: i64) -> Result<(i64, i64), HistoryError> {
         let sql = "SELECT count, kept FROM failed_daily WHERE channel = ?1 AND day = ?2";
         let read = |row: &Row<'_>| Ok((row.get(0)?, row.get(1)?));
@@ -76,18 +67,14 @@ impl FeeHistory {
         Ok(self.wrap(found)?.unwrap_or_default())
     }
 
-    /// How many forwards failed from a day on, over all channels. Kept for as long as rules look
-    /// back: the table stays small.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The number of failed forwards on all channels, from day `first` on.
     pub fn failed_from(&self, first: i64) -> Result<i64, HistoryError> {
         let sql = "SELECT coalesce(sum(count), 0) FROM failed_daily WHERE day >= ?1";
         self.wrap(self.connection.query_row(sql, [first], |row| row.get(0)))
     }
 
-    /// Counts the new ones among the failures for lack of balance of a node that keeps them itself.
-    /// Only recent balances show their cause, so counting begins with the first call.
+    /// Adds the new balance failures of a node that stores them itself to the daily counts. Their
+    /// cause shows only in recent balances, so counting begins with the first call.
     pub fn count_kept_failures(
         &self,
         failures: &[debal_fees::state::FailedForward],
@@ -125,10 +112,7 @@ impl FeeHistory {
         self.wrap(all())
     }
 
-    /// Forgets failed forwards, and spans of looking, before a time.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Deletes the failed forwards and the monitored periods before a time.
     pub fn forget_failed(&self, before_s: i64) -> Result<(), HistoryError> {
         let sql = "DELETE FROM failed_forwards WHERE timestamp_ns < ?1";
         self.wrap(self.connection.execute(sql, [ns(before_s)]))?;
@@ -138,21 +122,15 @@ impl FeeHistory {
         self.wrap(self.connection.execute(sql, [before_s.div_euclid(DAY_S)])).map(|_| ())
     }
 
-    /// Somebody looked for failures throughout a span; a span that begins like a kept one extends
-    /// it.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Records a period in which failures were monitored. It extends a stored one with the same
+    /// start.
     pub fn watched(&self, span: Span) -> Result<(), HistoryError> {
         let sql = "INSERT INTO watched VALUES (?1, ?2) \
                    ON CONFLICT (from_s) DO UPDATE SET to_s = max(to_s, ?2)";
         self.wrap(self.connection.execute(sql, [span.from_s, span.to_s])).map(|_| ())
     }
 
-    /// When somebody looked, since a time, ascending.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The monitored periods since a time, oldest first.
     pub fn watched_since(&self, since_s: i64) -> Result<Vec<Span>, HistoryError> {
         let sql = "SELECT max(from_s, ?1), to_s FROM watched WHERE to_s > ?1 ORDER BY from_s";
         let read = |row: &Row<'_>| Ok(Span { from_s: row.get(0)?, to_s: row.get(1)? });
@@ -164,31 +142,33 @@ impl FeeHistory {
     }
 }
 
-fn add(transaction: &Transaction<'_>, one: &FailedForward) -> rusqlite::Result<usize> {
+fn add(transaction: &Transaction<'_>, forward: &FailedForward) -> rusqlite::Result<usize> {
     let known = "SELECT 1 FROM failed_forwards \
                  WHERE channel_in = ?1 AND htlc_in = ?2 AND timestamp_ns = ?3";
-    let key = params![id(one.channel_in), id(one.htlc_in), one.timestamp_ns];
+    let key = params![id(forward.channel_in), id(forward.htlc_in), forward.timestamp_ns];
     if transaction.prepare_cached(known)?.exists(key)? {
         return Ok(0);
     }
-    let day = one.timestamp_ns.div_euclid(SECOND_NS).div_euclid(DAY_S);
+
+    let day = forward.timestamp_ns.div_euclid(SECOND_NS).div_euclid(DAY_S);
     let count = "INSERT INTO failed_daily VALUES (?1, ?2, 1, ?3, 1) \
                  ON CONFLICT (channel, day) DO UPDATE SET count = count + 1, \
                  amount_msat = amount_msat + ?3, kept = min(kept + 1, ?4) RETURNING count";
-    let values = params![id(one.channel_out), day, one.amount_msat, FAILED_PER_DAY];
+    let values = params![id(forward.channel_out), day, forward.amount_msat, FAILED_PER_DAY];
     let count: i64 = transaction.prepare_cached(count)?.query_row(values, |row| row.get(0))?;
     if count > FAILED_PER_DAY {
         return Ok(1);
     }
+
     let sql = "INSERT INTO failed_forwards VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
     transaction.prepare_cached(sql)?.execute(params![
-        one.timestamp_ns,
-        id(one.channel_in),
-        id(one.channel_out),
-        id(one.htlc_in),
-        one.amount_msat,
-        one.offered_msat,
-        one.reason,
+        forward.timestamp_ns,
+        id(forward.channel_in),
+        id(forward.channel_out),
+        id(forward.htlc_in),
+        forward.amount_msat,
+        forward.offered_msat,
+        forward.reason,
     ])?;
     Ok(1)
 }

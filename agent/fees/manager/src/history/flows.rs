@@ -1,6 +1,6 @@
-//! Forwards and balances: taken in once, read by the statistics.
+//! Stores settled forwards and balance samples, and reads them for the statistics.
 //!
-//! A forward that is told twice must never count twice: pages of a node's history overlap.
+//! Pages of a node's history overlap, so a forward that is added twice is stored and counted once.
 
 use crate::history::rows::id;
 use crate::history::{Earning, FeeHistory, ForwardRow, HistoryError, SampleRow};
@@ -22,7 +22,7 @@ const INSERT_CACHE_KIB: i64 = 32 * 1_024;
 pub(crate) const FORWARD_COLUMNS: &str =
     "timestamp_ns, channel_in, channel_out, in_msat, out_msat, fee_msat";
 
-/// Steps from channel to channel by the primary key: a year of samples is not read.
+/// Finds each channel's newest sample by skipping along the primary key, without a table scan.
 pub(crate) const NEWEST_SAMPLES: &str = "WITH RECURSIVE known (channel) AS ( \
     SELECT min(channel) FROM samples UNION ALL \
     SELECT (SELECT min(channel) FROM samples WHERE channel > known.channel) FROM known \
@@ -32,10 +32,7 @@ pub(crate) const NEWEST_SAMPLES: &str = "WITH RECURSIVE known (channel) AS ( \
     (SELECT max(at_s) FROM samples WHERE channel = known.channel)";
 
 impl FeeHistory {
-    /// Takes forwards in, all or none; returns how many were new.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Stores forwards in one transaction. Returns the number of new ones.
     pub fn add_forwards(&mut self, all: &[ForwardRow]) -> Result<usize, HistoryError> {
         let added = (|| {
             self.connection.pragma_update(None, "cache_size", -INSERT_CACHE_KIB)?;
@@ -51,59 +48,44 @@ impl FeeHistory {
         self.wrap(added)
     }
 
-    /// Forgets forwards before a time; their sums by day stay.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Deletes the forwards before a time. Their daily sums stay.
     pub fn forget_forwards(&self, before_s: i64) -> Result<(), HistoryError> {
         let sql = "DELETE FROM forwards WHERE timestamp_ns < ?1";
         self.wrap(self.connection.execute(sql, [ns(before_s)])).map(|_| ())
     }
 
-    /// When the newest forward settled, unix nanoseconds: where the next page begins.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The time of the newest forward, in Unix nanoseconds.
     pub fn newest_forward_ns(&self) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT max(timestamp_ns) FROM forwards";
         self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))
     }
 
     /// [`Self::newest_forward_ns`] among the forwards that settled up to a Unix second.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn newest_forward_until_ns(&self, until_s: i64) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT max(timestamp_ns) FROM forwards WHERE timestamp_ns < ?1";
         let end_ns = until_s.saturating_add(1).saturating_mul(1_000_000_000);
         self.wrap(self.connection.query_row(sql, [end_ns], |row| row.get(0)))
     }
 
-    /// When the oldest forward settled, unix nanoseconds.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The time of the oldest forward, in Unix nanoseconds.
     pub fn oldest_forward_ns(&self) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT min(timestamp_ns) FROM forwards";
         self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))
     }
 
-    /// Takes balances in.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn add_samples(&mut self, all: &[SampleRow]) -> Result<(), HistoryError> {
+    /// Stores balance samples.
+    pub fn add_samples(&mut self, samples: &[SampleRow]) -> Result<(), HistoryError> {
         let sql = "INSERT OR REPLACE INTO samples VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
         let added = (|| {
             let transaction = self.connection.transaction()?;
-            for one in all {
+            for sample in samples {
                 transaction.prepare_cached(sql)?.execute(params![
-                    id(one.channel),
-                    one.at_s,
-                    one.capacity_msat,
-                    one.outbound_msat,
-                    one.inbound_msat,
-                    one.active,
+                    id(sample.channel),
+                    sample.at_s,
+                    sample.capacity_msat,
+                    sample.outbound_msat,
+                    sample.inbound_msat,
+                    sample.active,
                 ])?;
             }
             transaction.commit()
@@ -112,9 +94,6 @@ impl FeeHistory {
     }
 
     /// All forwards since a time, ascending by time.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn forwards_since(&self, since_s: i64) -> Result<Vec<ForwardRow>, HistoryError> {
         let sql = format!(
             "SELECT {FORWARD_COLUMNS} FROM forwards WHERE timestamp_ns >= ?1 ORDER BY timestamp_ns"
@@ -127,9 +106,6 @@ impl FeeHistory {
     }
 
     /// Passes the forwards of a time to `visit`, newest first, without holding them in memory.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn visit_forwards(
         &self,
         time_ns: Range<i64>,
@@ -153,9 +129,6 @@ impl FeeHistory {
     }
 
     /// Forwards out through a channel, ascending by time.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn out_of(&self, channel: u64, span: Span) -> Result<Vec<Forward>, HistoryError> {
         let sql = "SELECT timestamp_ns, out_msat, fee_msat FROM forwards WHERE channel_out = ?1 \
                    AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns";
@@ -163,9 +136,6 @@ impl FeeHistory {
     }
 
     /// Forwards out through each channel, ascending by time, in one pass over the span.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn out_by_channel(&self, span: Span) -> Result<BTreeMap<u64, Vec<Forward>>, HistoryError> {
         let sql = "SELECT channel_out, timestamp_ns, out_msat, fee_msat FROM forwards \
                    WHERE timestamp_ns >= ?1 AND timestamp_ns < ?2 ORDER BY timestamp_ns";
@@ -183,15 +153,16 @@ impl FeeHistory {
         Ok(found)
     }
 
-    /// What came in through a channel: when and how much, ascending by time.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn came_into(&self, channel: u64, span: Span) -> Result<Vec<(i64, u64)>, HistoryError> {
+    /// The times and amounts in msat of a channel's incoming forwards, oldest first.
+    pub fn incoming_forwards(
+        &self,
+        channel: u64,
+        span: Span,
+    ) -> Result<Vec<(i64, u64)>, HistoryError> {
         let sql = "SELECT timestamp_ns, in_msat, 0 FROM forwards WHERE channel_in = ?1 \
                    AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns";
-        let came = self.forwards(sql, params![id(channel), ns(span.from_s), ns(span.to_s)])?;
-        Ok(came.into_iter().map(|forward| (forward.at_s, forward.amount_msat)).collect())
+        let incoming = self.forwards(sql, params![id(channel), ns(span.from_s), ns(span.to_s)])?;
+        Ok(incoming.into_iter().map(|forward| (forward.at_s, forward.amount_msat)).collect())
     }
 
     fn forwards(
@@ -207,11 +178,8 @@ impl FeeHistory {
         self.wrap(all())
     }
 
-    /// What a channel could send, ascending by time; the newest sample before the span is the
-    /// first, because it held until then.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// A channel's balance samples in a span, oldest first. They begin with the last one before the
+    /// span, which is still valid at its start.
     pub fn samples(&self, channel: u64, span: Span) -> Result<Vec<Sample>, HistoryError> {
         let sql = "SELECT at_s, outbound_msat, active FROM samples WHERE channel = ?1 \
                    AND at_s >= coalesce((SELECT max(at_s) FROM samples \
@@ -232,12 +200,9 @@ impl FeeHistory {
         self.wrap(all())
     }
 
-    /// Which rate was in force when, as far as is known, ascending by time; the last one lasts
-    /// until `now_s`. The first begins when the channel was first seen.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn reigns(&self, channel: u64, now_s: i64) -> Result<Vec<Reign>, HistoryError> {
+    /// A channel's known rate periods, oldest first. The first begins when the channel was first
+    /// seen, and the last ends at `now_s`.
+    pub fn periods(&self, channel: u64, now_s: i64) -> Result<Vec<Reign>, HistoryError> {
         let sql = "SELECT at_s, fee_ppm, 0 FROM first_seen WHERE channel = ?1 UNION ALL \
                    SELECT ended_s, new_fee_ppm, change_id FROM changes WHERE channel = ?1 \
                    AND state = 'confirmed' ORDER BY 1, 3";
@@ -246,17 +211,20 @@ impl FeeHistory {
             let mut statement = self.connection.prepare_cached(sql)?;
             statement.query_map([id(channel)], read)?.collect()
         };
-        let made = self.wrap(all())?;
-        let ends = made.iter().skip(1).map(|(at_s, _)| *at_s).chain([now_s]);
-        let reigns = made.iter().zip(ends).map(|((from_s, fee_ppm), to_s)| Reign {
+
+        let starts = self.wrap(all())?;
+        let ends = starts.iter().skip(1).map(|(at_s, _)| *at_s).chain([now_s]);
+        let periods = starts.iter().zip(ends).map(|((from_s, fee_ppm), to_s)| Reign {
             span: Span { from_s: *from_s, to_s },
             fee_ppm: u32::try_from((*fee_ppm).max(0)).unwrap_or(u32::MAX),
         });
-        // A change that kept the rate (a limit, a switch) begins no new reign of it.
-        Ok(reigns.fold(Vec::new(), |mut kept: Vec<Reign>, reign| {
-            match kept.last_mut().filter(|last| last.fee_ppm == reign.fee_ppm) {
-                Some(last) => last.span.to_s = reign.span.to_s,
-                None if reign.span.length_s() > 0 || reign.span.to_s >= now_s => kept.push(reign),
+        // Merge periods with the same rate, as after a change of only a limit or the status.
+        Ok(periods.fold(Vec::new(), |mut kept: Vec<Reign>, period| {
+            match kept.last_mut().filter(|last| last.fee_ppm == period.fee_ppm) {
+                Some(last) => last.span.to_s = period.span.to_s,
+                None if period.span.length_s() > 0 || period.span.to_s >= now_s => {
+                    kept.push(period)
+                }
                 None => {}
             }
             kept
@@ -264,9 +232,6 @@ impl FeeHistory {
     }
 
     /// The newest sample of every channel.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn newest_samples(&self) -> Result<Vec<SampleRow>, HistoryError> {
         let read = |row: &Row<'_>| {
             Ok(SampleRow {

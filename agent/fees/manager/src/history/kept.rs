@@ -1,7 +1,8 @@
-//! What is found out once and holds for good: whose history this is, what openings cost, limits
-//! that the node set itself, and how far its lists were read.
+//! Stores long-lived facts: the node that owns the history, the channels' opening fees, the HTLC
+//! limits that the node has imposed, and named values such as read positions.
 //!
-//! A history must never serve two nodes: a change of one would be judged by the other's forwards.
+//! A history serves only one node, because otherwise one node's changes would be evaluated against
+//! the other's forwards.
 
 use crate::history::rows::id;
 use crate::history::{FeeHistory, HistoryError};
@@ -11,9 +12,9 @@ use std::collections::BTreeMap;
 /// The node that a history belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owner {
-    /// Its key.
+    /// The node's public key.
     pub pubkey: String,
-    /// Its name, as it was last.
+    /// The node's last known alias.
     pub alias: String,
 }
 
@@ -26,31 +27,28 @@ impl std::fmt::Display for Owner {
     }
 }
 
-/// What a transaction cost our wallet.
+/// The cached fee of a funding transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpeningRow {
     /// The transaction.
     pub txid: String,
-    /// What it paid; nothing where our wallet does not know it.
+    /// The fee; `None` if our wallet does not know the transaction.
     pub fee_sat: Option<i64>,
-    /// When the node was asked, unix seconds.
+    /// The time of the query, in Unix seconds.
     pub asked_s: i64,
 }
 
-/// Limits of a channel's policy that the node applied by itself.
+/// The HTLC limits that the node has imposed on a channel's policy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Bounds {
-    /// The smallest HTLC cannot be below.
+    /// The lowest accepted `min_htlc_msat`.
     pub floor_msat: Option<i64>,
-    /// The largest HTLC cannot be above.
+    /// The highest accepted `max_htlc_msat`.
     pub cap_msat: Option<i64>,
 }
 
 impl FeeHistory {
-    /// The node that this history belongs to, if it was ever said.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The node that this history belongs to; `None` before its first use.
     pub fn owner(&self) -> Result<Option<Owner>, HistoryError> {
         let sql = "SELECT pubkey, alias FROM owner";
         let read = |row: &Row<'_>| Ok(Owner { pubkey: row.get(0)?, alias: row.get(1)? });
@@ -77,10 +75,7 @@ impl FeeHistory {
         self.wrap(self.connection.execute(sql, [&asking.pubkey, &asking.alias])).map(|_| ())
     }
 
-    /// What transactions cost our wallet, by transaction.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The cached fees of funding transactions, by transaction id.
     pub fn openings(&self) -> Result<BTreeMap<String, OpeningRow>, HistoryError> {
         let read = |row: &Row<'_>| {
             let txid: String = row.get(0)?;
@@ -94,20 +89,14 @@ impl FeeHistory {
         self.wrap(all())
     }
 
-    /// Keeps what a transaction cost.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn keep_opening(&self, row: &OpeningRow) -> Result<(), HistoryError> {
+    /// Caches the fee of a funding transaction.
+    pub fn store_opening(&self, row: &OpeningRow) -> Result<(), HistoryError> {
         let sql = "INSERT OR REPLACE INTO openings VALUES (?1, ?2, ?3)";
         let values = params![row.txid, row.fee_sat, row.asked_s];
         self.wrap(self.connection.execute(sql, values)).map(|_| ())
     }
 
     /// The limits that the node applied by itself, by channel.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn bounds(&self) -> Result<BTreeMap<u64, Bounds>, HistoryError> {
         let read = |row: &Row<'_>| {
             let bounds = Bounds { floor_msat: row.get(1)?, cap_msat: row.get(2)? };
@@ -122,30 +111,21 @@ impl FeeHistory {
         self.wrap(all())
     }
 
-    /// Keeps limits that the node applied by itself; what is not told stays as it was.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn keep_bounds(&self, channel: u64, found: Bounds) -> Result<(), HistoryError> {
+    /// Stores the limits that the node has imposed. A `None` keeps the stored value.
+    pub fn store_bounds(&self, channel: u64, found: Bounds) -> Result<(), HistoryError> {
         let sql = "INSERT INTO bounds VALUES (?1, ?2, ?3) ON CONFLICT (channel) DO UPDATE SET \
                    floor_msat = coalesce(?2, floor_msat), cap_msat = coalesce(?3, cap_msat)";
         let values = params![id(channel), found.floor_msat, found.cap_msat];
         self.wrap(self.connection.execute(sql, values)).map(|_| ())
     }
 
-    /// How far one of the node's lists was read, by its name here.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Reads a named value, such as the position up to which one of the node's lists was read.
     pub fn mark(&self, name: &str) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT value FROM marks WHERE name = ?1";
         self.wrap(self.connection.query_row(sql, [name], |row| row.get(0)).optional())
     }
 
-    /// Keeps how far one of the node's lists was read.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Stores a named value.
     pub fn set_mark(&self, name: &str, value: i64) -> Result<(), HistoryError> {
         let sql = "INSERT OR REPLACE INTO marks VALUES (?1, ?2)";
         self.wrap(self.connection.execute(sql, params![name, value])).map(|_| ())

@@ -1,4 +1,4 @@
-//! What the fee learner remembers of each channel, and the ids that a channel has had.
+//! Stores the fee learner's state: each channel's start, and its peer.
 //!
 //! Earlier releases ignore these tables, so they need no version of the schema.
 
@@ -42,9 +42,6 @@ const INHERITED_S: i64 = 90 * debal_fees::learn::DAY_S;
 
 impl FeeHistory {
     /// Records the peer of each `open` channel, and the time since which the others are closed.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn note_peers(&self, open: &BTreeMap<u64, &str>, now_s: i64) -> Result<(), HistoryError> {
         let update = || {
             let sql = "SELECT channel FROM learning_peers WHERE closed_s IS NULL";
@@ -71,9 +68,6 @@ impl FeeHistory {
     }
 
     /// The peer of each channel that is open, or has closed recently.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn recent_peers(&self, now_s: i64) -> Result<BTreeMap<u64, String>, HistoryError> {
         let sql =
             "SELECT channel, peer FROM learning_peers WHERE closed_s IS NULL OR closed_s > ?1";
@@ -83,10 +77,7 @@ impl FeeHistory {
         self.wrap(all())
     }
 
-    /// Where each channel's learning began.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Each channel's learning start.
     pub fn learning_starts(&self) -> Result<BTreeMap<u64, Start>, HistoryError> {
         let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s, \
                    market_ppm, market_at_s, resumed_ppm, was_automated \
@@ -114,9 +105,6 @@ impl FeeHistory {
     }
 
     /// Replaces the starts of some channels.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn keep_learning_starts(
         &mut self,
         starts: &BTreeMap<u64, Start>,
@@ -166,9 +154,6 @@ impl FeeHistory {
     }
 
     /// A channel's last rate that was neither learned nor rolled back.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn operator_rate(&self, channel: u64) -> Result<Option<OperatorRate>, HistoryError> {
         let sql = "SELECT new_fee_ppm, ended_s, origin = 'foreign' FROM changes WHERE channel = ?1 \
                    AND state = 'confirmed' AND origin IN ('rules', 'foreign') \
@@ -185,14 +170,15 @@ impl FeeHistory {
         if let Some(rate) = self.wrap(last())? {
             return Ok(Some(rate));
         }
-        Ok(self.seen_first(channel)?.map(|(at_s, policy)| OperatorRate {
+        Ok(self.first_policy(channel)?.map(|(at_s, policy)| OperatorRate {
             fee_ppm: rate(policy.fee_ppm),
             origin: RateOrigin::Initial,
             at_s,
         }))
     }
 
-    /// A start from a clock that was ahead would outrank every later rate of the operator's.
+    /// Backdates the starts that are in the future. They would outrank every later rate of the
+    /// operator's.
     pub(crate) fn limit_start_times(&self, now_s: i64) -> Result<(), HistoryError> {
         let sql = "UPDATE learning_starts SET at_s = ?1 WHERE at_s > ?1";
         self.wrap(self.connection.execute(sql, [now_s]))?;

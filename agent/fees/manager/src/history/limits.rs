@@ -1,7 +1,7 @@
-//! Changes of peers' limits at the companion service: written down before they are sent.
+//! Stores the changes of peers' limits at the circuit breaker.
 //!
-//! A peer has at most one open change; the database itself refuses a second. It must never let a
-//! change end twice.
+//! A change is stored before it is sent, and is completed exactly once. A unique index allows at
+//! most one pending change per peer.
 
 use crate::history::{ChangeId, ChangeState, FeeHistory, HistoryError, RunId};
 use rusqlite::{Row, params};
@@ -12,29 +12,29 @@ use serde::Serialize;
 pub struct PeerLimit {
     /// HTLCs per hour; 0 is no limit.
     pub max_hourly_rate: i64,
-    /// HTLCs under way; 0 is no limit.
+    /// Pending HTLCs; 0 is no limit.
     pub max_pending: i64,
     /// 0 fail, 1 queue, 2 queue what the peer started, 3 block.
     pub mode: i64,
 }
 
-/// A change of a peer's own limit; none of its own means that the default holds.
+/// A change of a peer's own limit. A limit of `None` means that the default applies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LimitChange {
-    /// Its name.
+    /// The change's id.
     pub id: ChangeId,
     /// The peer's key.
     pub peer: String,
-    /// How far it got.
+    /// The change's state.
     pub state: ChangeState,
     /// The limit before.
     pub old: Option<PeerLimit>,
-    /// The limit wanted.
+    /// The intended limit.
     pub new: Option<PeerLimit>,
 }
 
 impl FeeHistory {
-    /// Writes a change of a limit down as being sent. Only then may it be sent.
+    /// Stores a change of a limit in the state `sent`. Only then may it be sent.
     ///
     /// # Errors
     /// [`HistoryError`]; also if another change of the peer's limit is still open.
@@ -64,7 +64,7 @@ impl FeeHistory {
         Ok(ChangeId(self.connection.last_insert_rowid()))
     }
 
-    /// The change of a limit ended: confirmed, refused or abandoned.
+    /// Completes a change of a limit as confirmed, refused or abandoned.
     ///
     /// # Errors
     /// [`HistoryError::NotOpen`] if it had ended before.
@@ -84,22 +84,20 @@ impl FeeHistory {
         }
     }
 
-    /// Changes of limits whose end is not known, oldest first.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// The pending changes of limits, oldest first.
     pub fn open_limit_changes(&self) -> Result<Vec<LimitChange>, HistoryError> {
         self.limit_changes("WHERE state = 'sent' ORDER BY change_id LIMIT ?1", u32::MAX)
     }
 
-    fn limit_changes(&self, clause: &str, most: u32) -> Result<Vec<LimitChange>, HistoryError> {
+    fn limit_changes(&self, clause: &str, max_rows: u32) -> Result<Vec<LimitChange>, HistoryError> {
         let sql = format!(
             "SELECT change_id, peer, state, old_hourly_rate, old_pending, old_mode, \
              new_hourly_rate, new_pending, new_mode FROM limit_changes {clause}"
         );
         let limit = |row: &Row<'_>, first: usize| -> rusqlite::Result<Option<PeerLimit>> {
             let Some(max_hourly_rate) = row.get(first)? else { return Ok(None) };
-            let (max_pending, mode) = (row.get(first + 1)?, row.get(first + 2)?);
+            let max_pending = row.get(first + 1)?;
+            let mode = row.get(first + 2)?;
             Ok(Some(PeerLimit { max_hourly_rate, max_pending, mode }))
         };
         let read = |row: &Row<'_>| {
@@ -111,7 +109,7 @@ impl FeeHistory {
                 new: limit(row, 6)?,
             })
         };
-        let all = || self.connection.prepare_cached(&sql)?.query_map([most], read)?.collect();
+        let all = || self.connection.prepare_cached(&sql)?.query_map([max_rows], read)?.collect();
         self.wrap(all())
     }
 }

@@ -1,10 +1,11 @@
-//! The fee manager's memory in SQLite: every decision with its reasons, every change with the
-//! whole old and new policy, forwards, failed forwards and balances.
+//! The fee manager's SQLite database: decisions with their reasons, changes with the whole old and
+//! new policy, settled and failed forwards, and balances.
 //!
-//! Unlike the agent's history this one is read back: a change is decided here before it is sent,
-//! and after a crash the open ones are asked about. It must never hold a change that was sent
-//! without having been decided first, and never forget the policy that a rollback needs. Amounts
-//! are millisatoshi, times unix seconds, channels LND's 64-bit numbers.
+//! [`FeeHistory`] is also a write-ahead journal. A change is stored before it is sent, pending
+//! changes are checked against the node after a crash, and the old policy is kept for rollbacks.
+//!
+//! Amounts are in msat, times in Unix seconds, and channels are 64-bit short ids. Every method
+//! fails with a [`HistoryError`], which names the file and the reason.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -25,7 +26,7 @@ mod rows;
 mod schema;
 mod seen;
 
-pub use changes::{DecidedLast, Intent, Part};
+pub use changes::{Intent, LastDecision, Part};
 pub use error::HistoryError;
 pub use failed::FAILED_PER_DAY;
 pub use failed::INSUFFICIENT_BALANCE;
@@ -43,9 +44,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How long one process waits for another.
+/// The time for which one process waits for another's lock.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
-/// The file is its owner's alone: it shows balances.
+/// Only the owner may read the file, because it shows balances.
 const FILE_MODE: u32 = 0o600;
 
 /// An open history.
@@ -53,15 +54,12 @@ const FILE_MODE: u32 = 0o600;
 pub struct FeeHistory {
     connection: Connection,
     path: PathBuf,
-    lasts: bool,
+    is_persistent: bool,
 }
 
 impl FeeHistory {
-    /// Opens or makes the history for writing. Every commit is on disk before it returns: what was
-    /// decided must survive a power cut that comes after it was sent.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Opens or creates the history for writing. Every commit is synced to disk, so that a change
+    /// that was sent is still recorded after a power failure.
     pub fn open(path: &Path) -> Result<Self, HistoryError> {
         let mut history = Self::connect_for_writing(path)?;
         // A transaction that reads first would fail without waiting if the books write meanwhile.
@@ -70,6 +68,7 @@ impl FeeHistory {
         history.wrap(pragma("journal_mode", "WAL"))?;
         history.wrap(pragma("synchronous", "FULL"))?;
         history.wrap(history.connection.pragma_update(None, "foreign_keys", true))?;
+
         let found = history.version()?;
         if found > schema::VERSION {
             return Err(history.newer(found));
@@ -79,23 +78,19 @@ impl FeeHistory {
     }
 
     /// Opens an existing history for reading, also while a daemon writes it.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn open_read_only(path: &Path) -> Result<Self, HistoryError> {
         let (history, _) = Self::connect_read_only(path)?;
-        history.readable()?;
+        history.check_readable()?;
         Ok(history)
     }
 
-    /// Whether what is written here lasts; not so in a [`borrow`](Self::borrow)ed one.
+    /// Whether writes are persistent, which is false for a [temporary copy](Self::borrow).
     #[must_use]
-    pub const fn lasts(&self) -> bool {
-        self.lasts
+    pub const fn is_persistent(&self) -> bool {
+        self.is_persistent
     }
 
-    /// How SQLite would answer the questions of every pass, one line a step: for tests, which must
-    /// not find a scan of a table that grows.
+    /// SQLite's query plan, one line per step. Tests use it to rule out scans of growing tables.
     pub fn plan(&self, sql: &str) -> Result<Vec<String>, HistoryError> {
         let read = || {
             let mut statement = self.connection.prepare(&format!("EXPLAIN QUERY PLAN {sql}"))?;
@@ -104,7 +99,7 @@ impl FeeHistory {
         self.wrap(read())
     }
 
-    /// Where it is.
+    /// The path of the file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -114,7 +109,7 @@ impl FeeHistory {
         let flags = access | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(path, flags)
             .map_err(|source| HistoryError::Database { path: path.to_owned(), source })?;
-        let history = Self { connection, path: path.to_owned(), lasts: true };
+        let history = Self { connection, path: path.to_owned(), is_persistent: true };
         history.wrap(history.connection.busy_timeout(BUSY_TIMEOUT))?;
         Ok(history)
     }
@@ -140,32 +135,35 @@ impl FeeHistory {
         Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)
     }
 
-    /// Opens a file for reading; also the name by which SQLite takes it.
+    /// Opens a file read-only. Also returns the URI that worked.
     fn connect_read_only(path: &Path) -> Result<(Self, String), HistoryError> {
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
-        let mut last = None;
+        let mut first_error = None;
         for name in borrowed::read_only_names(path) {
             let opened = Self::connect(Path::new(&name), flags)
                 .map(|history| Self { path: path.to_owned(), ..history })
                 .and_then(|history| history.version().map(|_| history));
             match opened {
                 Ok(history) => return Ok((history, name)),
-                // The first failure says what is wrong.
-                Err(error) => last = last.or(Some(error)),
+                // The first failure is the most informative.
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        Err(last.unwrap_or_else(|| HistoryError::Corrupt {
+        Err(first_error.unwrap_or_else(|| HistoryError::Corrupt {
             path: path.to_owned(),
             reason: "it cannot be opened".to_owned(),
         }))
     }
 
-    /// Whether reports can be read from this schema.
-    fn readable(&self) -> Result<(), HistoryError> {
-        let (path, known) = (self.path.clone(), schema::VERSION);
+    /// Checks that reports can be read from the file's schema.
+    fn check_readable(&self) -> Result<(), HistoryError> {
+        let path = self.path.clone();
+        let known = schema::VERSION;
         match self.version()? {
             found if found > known => Err(self.newer(found)),
-            found if found < schema::LEAST_READ => Err(HistoryError::Older { path, found, known }),
+            found if found < schema::OLDEST_READABLE => {
+                Err(HistoryError::Older { path, found, known })
+            }
             _ => Ok(()),
         }
     }

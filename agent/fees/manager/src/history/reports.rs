@@ -1,35 +1,30 @@
-//! What `status` and `report` show, from the daily sums: a year of forwards is not read again.
-//!
-//! It must never count a day twice, or a forward on two days.
+//! The queries of `status` and `report`. Earnings come from the daily sums, so that they need no
+//! scan of the forwards.
 
 use crate::history::{ChangeId, FeeHistory, HistoryError};
 use rusqlite::params;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// What a channel earned in some days.
+/// A channel's forwards and fees in a period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Earning {
     /// The channel.
     pub channel: u64,
-    /// Forwards out through it.
+    /// The number of outgoing forwards.
     pub out_count: i64,
-    /// What they moved.
+    /// The amount of the outgoing forwards.
     pub out_msat: i64,
-    /// What they earned.
+    /// The fees of the outgoing forwards.
     pub fee_msat: i64,
-    /// Forwards in through it.
+    /// The number of incoming forwards.
     pub in_count: i64,
-    /// What they moved.
+    /// The amount of the incoming forwards.
     pub in_msat: i64,
 }
 
 impl FeeHistory {
-    /// What every channel earned from day `first` up to and without day `end` (days of 86,400
-    /// seconds since 1970), best first.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
+    /// Each channel's earnings in the days `first..end` since 1970, highest first.
     pub fn earnings(&self, first: i64, end: i64) -> Result<Vec<Earning>, HistoryError> {
         let sql = "SELECT channel, sum(out_count), sum(out_msat), sum(fee_msat), sum(in_count), \
                    sum(in_msat) FROM daily WHERE day >= ?1 AND day < ?2 GROUP BY channel \
@@ -52,9 +47,6 @@ impl FeeHistory {
     }
 
     /// The section behind each change that the rules have brought into force since a Unix second.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
     pub fn sections_of_changes(
         &self,
         since_s: i64,

@@ -1,6 +1,4 @@
-//! The nouns of the history.
-//!
-//! Only data; nothing here may decide.
+//! The types of the history's rows, and their conversion from and to columns.
 
 use rusqlite::Row;
 use serde::Serialize;
@@ -47,11 +45,11 @@ pub(crate) fn read_policy(row: &Row<'_>, first: usize) -> rusqlite::Result<Polic
     })
 }
 
-/// Names a run of the rules.
+/// The id of a run of the rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct RunId(pub i64);
 
-/// Names a change.
+/// The id of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ChangeId(pub i64);
 
@@ -59,11 +57,11 @@ pub struct ChangeId(pub i64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RunEnd {
-    /// Every channel was dealt with.
+    /// The run had no failure.
     Finished,
-    /// Some were refused or could not be judged.
+    /// Some channels were rejected by the node, or skipped for an error.
     Partly,
-    /// The node went away, or somebody stopped it.
+    /// The node became unavailable, or a stop was requested.
     Stopped,
 }
 
@@ -77,22 +75,22 @@ impl RunEnd {
     }
 }
 
-/// A decision about one channel and how it came about.
+/// A stored decision for one channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decided {
     /// The channel.
     pub channel: u64,
     /// The section that applied.
     pub section: Option<String>,
-    /// Its strategy.
+    /// The section's strategy.
     pub strategy: Option<String>,
-    /// What the rules saw, as JSON.
+    /// The channel's state, as JSON.
     pub inputs_json: String,
-    /// Why, as JSON.
+    /// The explanation, as JSON.
     pub reason_json: String,
 }
 
-/// Who wanted a change.
+/// The source of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
@@ -100,32 +98,32 @@ pub enum Origin {
     Rules,
     /// The learner.
     Learning,
-    /// The guard, or an operator, took an earlier change back.
+    /// An automatic or manual rollback of an earlier change.
     Rollback,
-    /// Somebody else: it was found, not made.
+    /// The change was made outside DEBAL, and detected later.
     Foreign,
 }
 
-/// How far a change is.
+/// The state of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeState {
-    /// Written down, not sent yet as far as anybody knows.
+    /// Stored, but not yet marked as sent.
     Decided,
-    /// Handed to the node; its answer is not known.
+    /// Sent to the node, with an unknown result.
     Sent,
-    /// In force.
+    /// Applied by the node.
     Confirmed,
     /// The node refused.
     Refused,
-    /// Found not to be in force after a crash or a lost answer.
+    /// Found not to be applied, after a crash or a lost response.
     Abandoned,
 }
 
-macro_rules! words {
+macro_rules! sql_names {
     ($type:ty, $($variant:ident => $word:literal),+ $(,)?) => {
         impl $type {
-            /// Its word in the database.
+            /// The name in the database.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $word),+ }
@@ -144,71 +142,71 @@ macro_rules! words {
     };
 }
 
-words!(Origin, Rules => "rules", Learning => "learning", Rollback => "rollback",
+sql_names!(Origin, Rules => "rules", Learning => "learning", Rollback => "rollback",
     Foreign => "foreign");
-words!(ChangeState, Decided => "decided", Sent => "sent", Confirmed => "confirmed",
+sql_names!(ChangeState, Decided => "decided", Sent => "sent", Confirmed => "confirmed",
     Refused => "refused", Abandoned => "abandoned");
 
-/// A change with both whole policies.
+/// A change of a channel's policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Change {
-    /// Its number.
+    /// The change's id.
     pub id: ChangeId,
     /// The channel.
     pub channel: u64,
-    /// Who wanted it.
+    /// The source of the change.
     pub origin: Origin,
-    /// How far it is.
+    /// The change's state.
     pub state: ChangeState,
-    /// When it was decided, unix seconds.
+    /// The time of the decision, in Unix seconds.
     pub decided_s: i64,
-    /// When it came into force or failed, unix seconds.
+    /// The time at which the change took effect or failed, in Unix seconds.
     pub ended_s: Option<i64>,
-    /// Why it failed, or was made.
+    /// The reason for the change, or for its failure.
     pub reason: Option<String>,
-    /// The change that it takes back.
+    /// The change that this one reverts.
     pub undoes: Option<ChangeId>,
-    /// The rule file at that time.
+    /// The digest of the rule file at that time.
     pub rules_digest: String,
     /// The policy before.
     pub old: Policy,
-    /// The policy it wants.
+    /// The intended policy.
     pub new: Policy,
 }
 
-/// A settled forward as the node told it.
+/// A settled forward.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct ForwardRow {
-    /// When it settled, unix nanoseconds.
+    /// The time of settlement, in Unix nanoseconds.
     pub timestamp_ns: i64,
-    /// Where it came in.
+    /// The incoming channel.
     pub channel_in: u64,
-    /// Where it went out.
+    /// The outgoing channel.
     pub channel_out: u64,
-    /// What came in.
+    /// The incoming amount.
     pub in_msat: i64,
-    /// What went out.
+    /// The outgoing amount.
     pub out_msat: i64,
-    /// What it earned.
+    /// The fee earned.
     pub fee_msat: i64,
 }
 
 /// A forward that failed on our own link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FailedForward {
-    /// When, unix nanoseconds.
+    /// The time of the failure, in Unix nanoseconds.
     pub timestamp_ns: i64,
-    /// Where it came in.
+    /// The incoming channel.
     pub channel_in: u64,
-    /// Where it wanted to go out.
+    /// The requested outgoing channel.
     pub channel_out: u64,
-    /// Its number in the channel it came in by.
+    /// The HTLC's index in the incoming channel.
     pub htlc_in: u64,
-    /// What it wanted to send.
+    /// The requested outgoing amount.
     pub amount_msat: i64,
-    /// The fee it offered.
+    /// The fee that was offered.
     pub offered_msat: i64,
-    /// Why it failed, in the node's word.
+    /// The node's failure detail.
     pub reason: String,
 }
 
@@ -217,19 +215,20 @@ pub struct FailedForward {
 pub struct SampleRow {
     /// The channel.
     pub channel: u64,
-    /// When, unix seconds.
+    /// The time, in Unix seconds.
     pub at_s: i64,
-    /// The whole channel.
+    /// The capacity.
     pub capacity_msat: i64,
-    /// What can be sent.
+    /// The local balance.
     pub outbound_msat: i64,
-    /// What can be received.
+    /// The remote balance.
     pub inbound_msat: i64,
-    /// Whether it is usable.
+    /// Whether the channel is active and enabled.
     pub active: bool,
 }
 
-/// SQLite's integers are signed: the 64 bits are kept, and come back as they were.
+/// Casts a channel id to SQLite's signed integer. The cast keeps all 64 bits, and is reversed on
+/// reading.
 pub(crate) const fn id(channel: u64) -> i64 {
     channel.cast_signed()
 }

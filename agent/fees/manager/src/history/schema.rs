@@ -1,6 +1,6 @@
-//! The tables, and the steps from each older schema to the newest.
+//! The history's tables, as a list of migrations.
 //!
-//! A landed step must never be edited: add the next one.
+//! A released migration must never be edited; add another one instead.
 
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 
@@ -8,7 +8,7 @@ use rusqlite::{Connection, Transaction, TransactionBehavior};
 pub(crate) const VERSION: i64 = STEPS.len() as i64;
 
 /// The oldest schema that reports can be read from.
-pub(crate) const LEAST_READ: i64 = 2;
+pub(crate) const OLDEST_READABLE: i64 = 2;
 
 /// Step n brings a database from version n to n + 1.
 const STEPS: &[&str] = &[

@@ -1,4 +1,4 @@
-//! lnd's types and errors as the fee manager's.
+//! Converts lnd's types and errors into the fee manager's.
 
 use crate::error::NodeError;
 use crate::history::{FailedForward, ForwardRow};
@@ -9,8 +9,8 @@ use debal_lightning::lnd::{Error, HtlcEvent, HtlcEventKind, HtlcKind, HtlcLimits
 /// expiry are not liquidity failures, and have none of these.
 const MISSED: [&str; 3] = ["INSUFFICIENT_BALANCE", "HTLC_ADD_FAILED", "HTLC_EXCEEDS_MAX"];
 
-/// The id by which the graph has a channel. A public channel that was used before it was confirmed
-/// moves to its real id then; a private one keeps its alias.
+/// A channel's id in the graph. A public zero-conf channel moves to its real id when it confirms; a
+/// private one keeps its alias.
 pub(super) fn graph_id(channel: &debal_lightning::lnd::Channel) -> u64 {
     channel.confirmed_id.filter(|_| !channel.private).unwrap_or(channel.channel_id)
 }
@@ -120,9 +120,9 @@ impl From<Error> for NodeError {
     }
 }
 
-/// An error of the stream of failed forwards. Every LND has it: a refusal is one of the moment, as
-/// when the node stops in order.
-pub(super) fn cut(error: Error) -> NodeError {
+/// Converts an error of the HTLC event stream. Every lnd has that stream, so a refusal is
+/// temporary, as during a shutdown.
+pub(super) fn stream_error(error: Error) -> NodeError {
     match NodeError::from(error) {
         NodeError::Refused(why) => NodeError::Unavailable(why),
         error => error,

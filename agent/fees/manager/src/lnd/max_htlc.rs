@@ -1,6 +1,6 @@
 //! The update that changes only a channel's largest HTLC, and the settlements that call for one.
 
-use super::convert::cut;
+use super::convert::stream_error;
 use crate::error::NodeError;
 use crate::node::{Settlements, Target};
 use debal_fees::state::Policy;
@@ -13,8 +13,8 @@ pub(super) async fn settlements(lnd: &Lnd) -> Result<Settlements, NodeError> {
         let is_settled = matches!(event.event, HtlcEventKind::Final { settled: true, .. });
         future::ok(is_settled.then_some(event.channel_in))
     };
-    let events = lnd.subscribe_htlc_events().await.map_err(cut)?;
-    Ok(events.map_err(cut).try_filter_map(settled_channel).boxed())
+    let events = lnd.subscribe_htlc_events().await.map_err(stream_error)?;
+    Ok(events.map_err(stream_error).try_filter_map(settled_channel).boxed())
 }
 
 /// lnd always overwrites the base fee, the rate and the CLTV delta, so `policy` must have just been

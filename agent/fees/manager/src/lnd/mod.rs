@@ -1,18 +1,18 @@
-//! LND as a node whose fees are managed.
+//! The [`FeeNode`] implementation for lnd.
 //!
-//! It must never turn a lost answer into a refusal, never leave out a channel because the graph
-//! does not know it, and never let what is wrong with one channel or one peer end a pass.
+//! A lost response is reported as unknown, never as a rejection. A channel that is missing from the
+//! graph is still listed, and a failed query about one channel or peer does not end the pass.
 
 mod convert;
 mod max_htlc;
 
-use crate::behind::Behind;
+use crate::behind::SyncTracker;
 use crate::error::NodeError;
 use crate::history::ForwardRow;
 use crate::node::{Failures, FeeNode, Page, Place, Settlements, Target};
 use async_trait::async_trait;
 use convert::{
-    constraints, cut, funds, graph_id, is_rejected_forward, missed, policy, row, signed,
+    constraints, funds, graph_id, is_rejected_forward, missed, policy, row, signed, stream_error,
     time_lock_range,
 };
 use debal_fees::scid;
@@ -28,13 +28,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Forwards of one page: as many as LND allows. It walks over all that a page skips.
-const PAGE: u32 = 50_000;
+/// The page size for forwards, which is the most that lnd allows.
+const PAGE_SIZE: u32 = 50_000;
 /// With more public channels than this, one `GetNodeInfo` replaces a `GetChanInfo` for each.
 const FEW_CHANNELS: usize = 4;
-/// Blocks of aliases begin here.
+/// The lowest block height in an alias id.
 const ALIAS_BLOCK: i64 = 16_000_000;
-/// Remarks kept until they are taken.
+/// The maximum number of notes that are queued for [`FeeNode::remarks`].
 const REMARKS_MAX: usize = 100;
 
 /// An LND node.
@@ -42,84 +42,83 @@ const REMARKS_MAX: usize = 100;
 pub struct LndNode {
     lnd: Lnd,
     own: NodeKey,
-    /// The operator says that the node runs with `accept-positive-inbound-fees`: no call tells.
+    /// Whether the operator says that lnd runs with `accept-positive-inbound-fees`. No RPC reports
+    /// it.
     accepts_positive_inbound: bool,
-    behind: Behind,
-    seen: Mutex<Seen>,
+    sync: SyncTracker,
+    cache: Mutex<Cache>,
     rejects_forwards: Arc<AtomicBool>,
 }
 
-/// What the last look at the node told, for calls that name a channel or a peer.
+/// Data from the last reading, for later calls about a channel or a peer.
 #[derive(Debug, Default)]
-struct Seen {
+struct Cache {
     version: Option<Version>,
-    channels: BTreeMap<u64, Listed>,
+    channels: BTreeMap<u64, GraphEntry>,
     names: BTreeMap<String, String>,
     remarks: Vec<String>,
     /// Whether a channel carries Taproot Assets, where that has been checked.
     has_assets: BTreeMap<u64, bool>,
 }
 
-/// How the graph has a channel.
+/// A channel's entry in the graph.
 #[derive(Debug, Clone, Copy)]
-struct Listed {
-    /// By which id.
+struct GraphEntry {
     graph_id: u64,
-    /// Not at all, although it is open.
+    /// Whether the graph lacks the channel although it is open.
     is_lost: bool,
 }
 
 impl LndNode {
-    /// Connects: asks the node who it is.
+    /// Connects, and reads the node's identity.
     ///
     /// # Errors
-    /// [`NodeError`] if it does not say.
+    /// [`NodeError`] if the node does not respond.
     pub async fn connect(lnd: Lnd, accepts_positive_inbound: bool) -> Result<Self, NodeError> {
         let own = lnd.get_info().await?.node;
-        let (behind, seen) = (Behind::default(), Mutex::default());
         Ok(Self {
             lnd,
             own,
             accepts_positive_inbound,
-            behind,
-            seen,
+            sync: SyncTracker::default(),
+            cache: Mutex::default(),
             rejects_forwards: Arc::default(),
         })
     }
 
-    /// For a single pass: where rules look at whether the node follows the chain and it says no, it
-    /// is asked again and again until it says yes or `long` is over. Without this, it counts as cut
-    /// off once [`FeeNode::look_again`] has heard nothing else for five minutes.
+    /// Configures a single pass. If the rules use `synced_to_chain` and the node is not synced, it
+    /// is polled until it is, or until `grace_period` is over. Without this, the node counts as
+    /// unsynced once [`FeeNode::look_again`] has found it so for five minutes.
     #[must_use]
-    pub fn asked_again_for(self, long: Duration) -> Self {
-        let mut node = self;
-        (node.behind.long, node.behind.waits) = (long, true);
-        node
+    pub fn with_sync_timeout(mut self, grace_period: Duration) -> Self {
+        self.sync.grace_period = grace_period;
+        self.sync.polls = true;
+        self
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        // Every change under this lock is complete in itself.
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        // No panic can leave the data inconsistent, so poisoning is ignored.
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn remark(&self, text: String) {
-        let remarks = &mut self.seen().remarks;
+        let remarks = &mut self.cache().remarks;
         if remarks.len() < REMARKS_MAX && !remarks.contains(&text) {
             remarks.push(text);
         }
     }
 
-    /// An answer about one channel or one peer: nothing where the node does not give one. Only a
-    /// node that is away, or lets us do nothing, is an error.
-    async fn of_one<T>(
+    /// Turns the failure of a query about one channel or peer into a note and `None`. It is an
+    /// error only if the node is unavailable or denies access.
+    async fn optional<T>(
         &self,
         what: &str,
-        answer: debal_lightning::lnd::Result<T>,
+        response: debal_lightning::lnd::Result<T>,
     ) -> Result<Option<T>, NodeError> {
-        let error = match answer {
+        let error = match response {
             Ok(found) => return Ok(Some(found)),
             Err(Error::NotFound { .. }) => return Ok(None),
-            Err(error) => self.about_one(error).await,
+            Err(error) => self.classify_error(error).await,
         };
         if error.ends_run() {
             return Err(error);
@@ -128,9 +127,9 @@ impl LndNode {
         Ok(None)
     }
 
-    /// A timeout or an internal error on one question looks like a node that is away. Whether it
-    /// still says who it is tells the two apart.
-    async fn about_one(&self, error: Error) -> NodeError {
+    /// A timeout or an internal error of one query looks like an unavailable node. A `GetInfo` call
+    /// distinguishes the two.
+    async fn classify_error(&self, error: Error) -> NodeError {
         match error {
             Error::Unavailable { reason } if self.lnd.get_info().await.is_ok() => {
                 NodeError::Broken(reason)
@@ -139,15 +138,15 @@ impl LndNode {
         }
     }
 
-    /// Who the node is, and whether it follows the chain.
+    /// The node's identity, and whether the rules see it as synced to the chain.
     async fn identity(&self, needs: &Needs) -> Result<(Identity, bool), NodeError> {
         loop {
             let identity = self.lnd.get_info().await?;
-            let cut_off = self.behind.is_cut_off(identity.synced_to_chain);
-            if cut_off || identity.synced_to_chain || !needs.synced || !self.behind.waits {
+            let cut_off = self.sync.is_cut_off(identity.synced_to_chain);
+            if cut_off || identity.synced_to_chain || !needs.synced || !self.sync.polls {
                 return Ok((identity, !cut_off));
             }
-            tokio::time::sleep(self.behind.pause()).await;
+            tokio::time::sleep(self.sync.poll_interval()).await;
         }
     }
 
@@ -161,17 +160,20 @@ impl LndNode {
         let mut estimates = BTreeMap::new();
         for &target in &needs.fee_targets {
             let what = format!("the fee estimate for {target} blocks");
-            if let Some(found) = self.of_one(&what, self.lnd.estimate_fee(target).await).await? {
+            if let Some(found) = self.optional(&what, self.lnd.estimate_fee(target).await).await? {
                 estimates.insert(target, signed(found.sat_per_kw));
             }
         }
-        // Rules that ask for one block are answered for two by nodes that know no less.
+
+        // A target of one block is listed as two, which older nodes use instead.
         if needs.fee_targets.contains(&2) && version.has(Feature::OneBlockTargets) {
             let found = self.lnd.estimate_next_block().await;
-            if let Some(found) = self.of_one("the fee estimate for the next block", found).await? {
+            if let Some(found) = self.optional("the fee estimate for the next block", found).await?
+            {
                 estimates.insert(1, signed(found.sat_per_kw));
             }
         }
+
         Ok(Node {
             pubkey: identity.node.to_string(),
             alias: identity.alias.clone(),
@@ -204,22 +206,22 @@ impl LndNode {
         edges.unwrap_or_default().into_iter().map(|edge| (edge.channel_id, edge)).collect()
     }
 
-    /// The graph's word on a channel, and whether the graph has lost it.
+    /// A channel's edge in the graph, and whether the graph has lost it.
     async fn edge(
         &self,
         channel: &debal_lightning::lnd::Channel,
     ) -> Result<(Option<Edge>, bool), NodeError> {
-        let answer = self.lnd.get_chan_info(graph_id(channel)).await;
-        // A "zombie" is known, and cannot be put back.
+        let response = self.lnd.get_chan_info(graph_id(channel)).await;
+        // A "zombie" edge still exists, and cannot be added again.
         let is_lost =
-            matches!(&answer, Err(Error::NotFound { reason }) if !reason.contains("zombie"));
+            matches!(&response, Err(Error::NotFound { reason }) if !reason.contains("zombie"));
         let what = format!("the channel {}", scid::show(channel.channel_id));
-        Ok((self.of_one(&what, answer).await?, is_lost))
+        Ok((self.optional(&what, response).await?, is_lost))
     }
 
     async fn peer(&self, key: &NodeKey, needs: &Needs) -> Result<Option<Peer>, NodeError> {
-        let answer = self.lnd.get_node_info(key, needs.alternatives).await;
-        let node = self.of_one(&format!("the peer {key}"), answer).await?;
+        let response = self.lnd.get_node_info(key, needs.alternatives).await;
+        let node = self.optional(&format!("the peer {key}"), response).await?;
         Ok(node.map(|node| Peer {
             alternatives: needs.alternatives.then(|| self.alternatives(key, &node.edges)),
             alias: node.alias,
@@ -228,7 +230,7 @@ impl LndNode {
         }))
     }
 
-    /// What others ask on their channels into a peer; who never announced a policy is no way in.
+    /// The other nodes' channels to a peer. Those without an announced policy cannot be used.
     fn alternatives(&self, peer: &NodeKey, edges: &[Edge]) -> Vec<Alternative> {
         let others = edges.iter().filter(|edge| edge.other(peer) != Some(self.own));
         let of = |edge: &Edge| {
@@ -274,37 +276,53 @@ impl LndNode {
         // Such a sale has a tiny outgoing HTLC, so other nodes are hardly ever queried.
         let suspects = rows.iter().filter(|row| row.fee_msat > row.out_msat / 10);
         let mut unchecked: BTreeSet<u64> = suspects.map(|row| row.channel_out).collect();
-        unchecked.retain(|id| !self.seen().has_assets.contains_key(id));
+        unchecked.retain(|id| !self.cache().has_assets.contains_key(id));
         if !unchecked.is_empty() {
             let assets = self.lnd.asset_channels().await?;
             let checked = unchecked.union(&assets).map(|id| (*id, assets.contains(id)));
-            self.seen().has_assets.extend(checked);
+            self.cache().has_assets.extend(checked);
         }
-        let seen = self.seen();
+        let cache = self.cache();
         for row in &mut rows {
-            if seen.has_assets.get(&row.channel_out) == Some(&true) {
+            if cache.has_assets.get(&row.channel_out) == Some(&true) {
                 row.fee_msat = 0;
             }
         }
         Ok(rows)
     }
 
-    /// How the graph has a channel; the node is asked for its channels if it never was.
-    async fn listed(&self, chan_id: u64) -> Result<Option<Listed>, NodeError> {
+    fn cache_channels(
+        &self,
+        version: Version,
+        entries: BTreeMap<u64, GraphEntry>,
+        listed: &[debal_lightning::lnd::Channel],
+    ) {
+        let alias = |channel: &debal_lightning::lnd::Channel| {
+            Some((channel.peer.to_string(), channel.peer_alias.clone()?))
+        };
+        let mut cache = self.cache();
+        cache.version = Some(version);
+        cache.channels = entries;
+        cache.names = listed.iter().filter_map(alias).collect();
+    }
+
+    /// A channel's entry in the graph. The node's channels are listed first if none is cached.
+    async fn listed(&self, chan_id: u64) -> Result<Option<GraphEntry>, NodeError> {
         let known = {
-            let seen = self.seen();
-            (!seen.channels.is_empty()).then(|| seen.channels.get(&chan_id).copied())
+            let cache = self.cache();
+            (!cache.channels.is_empty()).then(|| cache.channels.get(&chan_id).copied())
         };
         if let Some(known) = known {
             return Ok(known);
         }
+
         let listed = self.lnd.list_channels().await?;
         let of = |channel: &debal_lightning::lnd::Channel| {
-            (channel.channel_id, Listed { graph_id: graph_id(channel), is_lost: false })
+            (channel.channel_id, GraphEntry { graph_id: graph_id(channel), is_lost: false })
         };
-        let mut seen = self.seen();
-        seen.channels = listed.iter().map(of).collect();
-        Ok(seen.channels.get(&chan_id).copied())
+        let mut cache = self.cache();
+        cache.channels = listed.iter().map(of).collect();
+        Ok(cache.channels.get(&chan_id).copied())
     }
 }
 
@@ -314,7 +332,9 @@ impl FeeNode for LndNode {
         let (identity, synced_to_chain) = self.identity(needs).await?;
         let node = self.node(&identity, needs, now_s).await?;
         let mut node = Node { synced_to_chain, ..node };
-        let (mut channels, mut known) = (Vec::new(), BTreeMap::new());
+
+        let mut channels = Vec::new();
+        let mut known = BTreeMap::new();
         let listed = self.lnd.list_channels().await?;
         let announced = self.announced_edges(&listed).await;
         for channel in &listed {
@@ -322,8 +342,9 @@ impl FeeNode for LndNode {
                 Some(edge) => (Some(*edge), false),
                 None => self.edge(channel).await?,
             };
-            known.insert(channel.channel_id, Listed { graph_id: graph_id(channel), is_lost });
+            known.insert(channel.channel_id, GraphEntry { graph_id: graph_id(channel), is_lost });
             channels.push(self.channel(channel, edge.as_ref()));
+
             let key = channel.peer.to_string();
             if (needs.peers || needs.alternatives)
                 && let std::collections::btree_map::Entry::Vacant(slot) = node.peers.entry(key)
@@ -332,14 +353,8 @@ impl FeeNode for LndNode {
                 slot.insert(peer);
             }
         }
-        {
-            let named = |channel: &debal_lightning::lnd::Channel| {
-                Some((channel.peer.to_string(), channel.peer_alias.clone()?))
-            };
-            let mut seen = self.seen();
-            (seen.version, seen.channels) = (Some(identity.version), known);
-            seen.names = listed.iter().filter_map(named).collect();
-        }
+        self.cache_channels(identity.version, known, &listed);
+
         let state = NodeState { node, channels, circuitbreaker: None };
         state.check().map_err(|error| NodeError::Broken(error.to_string()))?;
         Ok(state)
@@ -351,23 +366,24 @@ impl FeeNode for LndNode {
         self.rows(&forwards).await
     }
 
-    /// By time, not by the node's offset: it would walk over all that is skipped. The last second
-    /// of a page is told again.
+    /// Pages by time, because lnd would walk over every record that an offset skips. The last
+    /// second of a page is returned again in the next.
     async fn forwards_page(&self, from: Place, to_s: i64) -> Result<Page, NodeError> {
         let start_s = from.from_s.max(0).unsigned_abs();
         let query = HistoryQuery::between(start_s, to_s.max(0).unsigned_abs());
-        let query = HistoryQuery { page_size: PAGE, ..query };
+        let query = HistoryQuery { page_size: PAGE_SIZE, ..query };
         let page = self.lnd.forwarding_history(query).next_page().await?;
         let page = page.unwrap_or_default();
-        let more = page.len() >= PAGE as usize;
+
+        let more = page.len() >= PAGE_SIZE as usize;
         let last_s = page.last().map_or(start_s, |last| last.settled_ns / 1_000_000_000);
-        // A second that fills a page by itself is passed, or the reading would never end.
+        // Skip a second that fills a whole page, or the reading would never end.
         let next_s = if more && last_s <= start_s { start_s + 1 } else { last_s };
         let next = Place { from_s: signed(next_s), after: None };
         Ok(Page { forwards: self.rows(&page).await?, next, more })
     }
 
-    /// Only the block of the opening is asked for: an old wallet's transactions are many.
+    /// Queries only the block of the opening, because an old wallet has many transactions.
     async fn opening_fee(&self, channel: &Channel) -> Result<Option<i64>, NodeError> {
         let block = channel.opening_block();
         let height = i32::try_from(block).ok().filter(|_| block < ALIAS_BLOCK);
@@ -381,11 +397,11 @@ impl FeeNode for LndNode {
     }
 
     async fn look_again(&self) {
-        // Who is away is noticed by the next pass.
-        if self.behind.is_open()
+        // An unavailable node is noticed by the next pass.
+        if self.sync.is_unsynced()
             && let Ok(identity) = self.lnd.get_info().await
         {
-            self.behind.is_cut_off(identity.synced_to_chain);
+            self.sync.is_cut_off(identity.synced_to_chain);
         }
     }
 
@@ -394,42 +410,43 @@ impl FeeNode for LndNode {
     }
 
     fn name_of(&self, peer: &str) -> Option<String> {
-        self.seen().names.get(peer).cloned()
+        self.cache().names.get(peer).cloned()
     }
 
     fn renews(&self, chan_id: u64) -> bool {
-        let seen = self.seen();
-        seen.version.is_some_and(|version| version.has(Feature::MissingEdges))
-            && seen.channels.get(&chan_id).is_some_and(|listed| listed.is_lost)
+        let cache = self.cache();
+        cache.version.is_some_and(|version| version.has(Feature::MissingEdges))
+            && cache.channels.get(&chan_id).is_some_and(|listed| listed.is_lost)
     }
 
     async fn update(&self, target: Target<'_>, update: &PolicyUpdate) -> Result<(), NodeError> {
-        let range = |what: &str| NodeError::Refused(format!("{what} is out of range"));
+        let out_of_range = |what: &str| NodeError::Refused(format!("{what} is out of range"));
         let inbound = InboundFee {
             base_msat: i32::try_from(update.inbound_base_fee_msat)
-                .map_err(|_| range("inbound_base_fee_msat"))?,
+                .map_err(|_| out_of_range("inbound_base_fee_msat"))?,
             rate_ppm: i32::try_from(update.inbound_fee_ppm)
-                .map_err(|_| range("inbound_fee_ppm"))?,
+                .map_err(|_| out_of_range("inbound_fee_ppm"))?,
         };
         let smallest = update.min_htlc_msat.map(u64::try_from).transpose();
         let update = debal_lightning::lnd::PolicyUpdate {
-            point: target.point.parse().map_err(|_| range("the channel point"))?,
+            point: target.point.parse().map_err(|_| out_of_range("the channel point"))?,
             base_fee_msat: u32::try_from(update.base_fee_msat)
-                .map_err(|_| range("base_fee_msat"))?,
-            fee_rate_ppm: u32::try_from(update.fee_ppm).map_err(|_| range("fee_ppm"))?,
+                .map_err(|_| out_of_range("base_fee_msat"))?,
+            fee_rate_ppm: u32::try_from(update.fee_ppm).map_err(|_| out_of_range("fee_ppm"))?,
             time_lock_delta: u16::try_from(update.time_lock_delta)
-                .map_err(|_| range("time_lock_delta"))?,
-            min_htlc_msat: smallest.map_err(|_| range("min_htlc_msat"))?,
+                .map_err(|_| out_of_range("time_lock_delta"))?,
+            min_htlc_msat: smallest.map_err(|_| out_of_range("min_htlc_msat"))?,
             max_htlc_msat: Some(
-                u64::try_from(update.max_htlc_msat).map_err(|_| range("max_htlc_msat"))?,
+                u64::try_from(update.max_htlc_msat).map_err(|_| out_of_range("max_htlc_msat"))?,
             ),
             inbound: Some(inbound),
         };
+
         if self.renews(target.chan_id) {
             return self.lnd.renew_channel_policy(&update).await.map_err(NodeError::from);
         }
         self.lnd.update_channel_policy(&update).await?;
-        let version = self.seen().version;
+        let version = self.cache().version;
         if version.is_some_and(|version| version < Version::new(0, 14, 0)) {
             return Err(NodeError::Unknown(
                 "before 0.14, lnd does not report rejected updates".to_owned(),
@@ -459,11 +476,11 @@ impl FeeNode for LndNode {
         match self.lnd.update_chan_status(&point, action).await {
             Err(Error::Refused { .. }) if status == Status::Enable => {
                 self.lnd.update_chan_status(&point, StatusAction::Auto).await?;
-                let left =
+                let note =
                     "no action needed: the node enables the channel when the peer reconnects";
-                Err(NodeError::Adjusted(left.to_owned()))
+                Err(NodeError::Adjusted(note.to_owned()))
             }
-            answer => answer.map_err(NodeError::from),
+            response => response.map_err(NodeError::from),
         }
     }
 
@@ -472,19 +489,19 @@ impl FeeNode for LndNode {
         let graph_id = listed.map_or(chan_id, |listed| listed.graph_id);
         match self.lnd.get_chan_info(graph_id).await {
             Ok(edge) => Ok(edge.policy_of(&self.own).map(policy)),
-            // It is open: only the graph does not have it.
+            // The channel is open, but missing from the graph.
             Err(Error::NotFound { .. }) if listed.is_some() => Ok(None),
-            Err(error) => Err(self.about_one(error).await),
+            Err(error) => Err(self.classify_error(error).await),
         }
     }
 
     fn remarks(&self) -> Vec<String> {
         let switches = self.lnd.take_switches().into_iter();
-        let said = |s: debal_lightning::lnd::Switch| {
-            format!("{} failed ({}), now {}", s.from, s.reason, s.to)
+        let describe = |switch: debal_lightning::lnd::Switch| {
+            format!("{} failed ({}), now {}", switch.from, switch.reason, switch.to)
         };
-        let passed_over = std::mem::take(&mut self.seen().remarks);
-        switches.map(said).chain(passed_over).collect()
+        let passed_over = std::mem::take(&mut self.cache().remarks);
+        switches.map(describe).chain(passed_over).collect()
     }
 
     fn rejects_forwards(&self) -> bool {
@@ -496,7 +513,7 @@ impl FeeNode for LndNode {
     }
 
     async fn failures(&self) -> Result<Failures, NodeError> {
-        let events = self.lnd.subscribe_htlc_events().await.map_err(cut)?;
+        let events = self.lnd.subscribe_htlc_events().await.map_err(stream_error)?;
         // The option can only change with a restart of lnd, which ends the stream.
         let rejects_forwards = Arc::clone(&self.rejects_forwards);
         rejects_forwards.store(false, Ordering::Relaxed);
@@ -504,7 +521,7 @@ impl FeeNode for LndNode {
             if event.as_ref().is_ok_and(is_rejected_forward) {
                 rejects_forwards.store(true, Ordering::Relaxed);
             }
-            let failed = event.map(missed).map_err(cut).transpose();
+            let failed = event.map(missed).map_err(stream_error).transpose();
             std::future::ready(failed)
         });
         Ok(failed.boxed())

@@ -1,7 +1,5 @@
-//! Rules applied to a scripted Core Lightning node over its socket: what is read, what is sent,
-//! what is left out because the node does not have it, what is resolved after a loss.
-//!
-//! Time is given, not read; the only waits are for the node.
+//! Applies rules to a fake Core Lightning node over its socket, including unsupported settings and
+//! lost responses.
 
 use crate::{compiled, outcomes};
 use debal_fees::state::{Lack, NodeState};
@@ -51,25 +49,28 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_state_from_msat_holds_what_rules_count_in_sat() {
+async fn the_state_converts_the_nodes_msat_to_sat() {
     let world = World::new().await;
     world.fake.with(|node| {
         node.channel(0).htlcs = vec![
             serde_json::json!({"direction": "out", "amount_msat": 7_000_000, "expiry": 850_010, "payment_hash": "00".repeat(32)}),
             serde_json::json!({"direction": "in", "amount_msat": 1_000_999, "expiry": 850_020, "payment_hash": "00".repeat(32)}),
         ];
-        // Too little here, refused for its fee, failed further on: only the first lacked balance.
+        // Insufficient balance, insufficient fee, and a downstream failure. Only the first counts.
         let failed = [("local_failed", 4_103), ("local_failed", 4_108), ("failed", 0)];
         for (number, (status, code)) in (3..).zip(failed) {
             node.settle(number, 1_719_999_003, 500_000_000, 51_000);
             let forward = node.forwards.get_mut(&number).unwrap();
-            (forward["status"], forward["failcode"]) = (status.into(), code.into());
+            forward["status"] = status.into();
+            forward["failcode"] = code.into();
         }
     });
+
     let needs = Needs::everything();
     let state = world.manager().snapshot(NOW_S, &needs).await.unwrap();
     let funds = &state.channels[0].funds;
-    // 400,000.5 sat of ours with 7,000 under way; of the peer's 599,999.5, 1,000.999 are.
+
+    // We have 400,000.5 sat with 7,000 pending; the peer has 599,999.5 with 1,000.999 pending.
     assert_eq!(
         (funds.capacity, funds.local_balance, funds.remote_balance),
         (1_000_000, 393_000, 598_998)
@@ -77,9 +78,11 @@ async fn a_state_from_msat_holds_what_rules_count_in_sat() {
     assert_eq!((funds.commit_fee, funds.pending_htlcs[1].amount_sat), (0, 1_000));
     assert_eq!(state.channels[0].local_policy.time_lock_delta, 34);
     assert!(!state.channels[2].active && state.channels[1].private);
-    // The peer is away. Before 25.02 the graph says of such a one that it switched its side off.
+
+    // The peer is offline. Before 25.02, the graph reports such a peer's side as disabled.
     assert!(!state.channels[2].remote_policy.as_ref().unwrap().disabled);
     assert_eq!(state.node.fee_estimates_sat_per_kw[&2], 5_000);
+
     let peer = &state.node.peers[PEERS[0]];
     assert_eq!(
         (peer.alias.as_str(), peer.num_channels, peer.total_capacity),
@@ -95,11 +98,13 @@ async fn a_state_from_msat_holds_what_rules_count_in_sat() {
     let opening = &state.node.transactions[0];
     assert_eq!((opening.block_height, opening.total_fees_sat), (800_000, 1_500));
     assert!(state.node.lacks.contains(&Lack::Switch));
-    // What is written is read again, and decides the same.
+
+    // A state that is serialised and read again gives the same decisions.
     let read = NodeState::from_json(&serde_json::to_string(&state).unwrap()).unwrap();
     for rules in [RULES, "[default]\nstrategy = cost\ncost_factor = 2\n"] {
         let decided = |state| debal_fees::evaluate(&compiled(rules), state).decisions;
-        let sent = |state| decided(state).into_iter().map(|d| d.update).collect::<Vec<_>>();
+        let sent =
+            |state| decided(state).into_iter().map(|decision| decision.update).collect::<Vec<_>>();
         assert_eq!(sent(&read), sent(&state));
     }
     let cost = debal_fees::evaluate(&compiled("[default]\nstrategy = cost\n"), &state);
@@ -107,7 +112,7 @@ async fn a_state_from_msat_holds_what_rules_count_in_sat() {
 }
 
 #[tokio::test]
-async fn the_node_is_asked_exactly_what_the_rules_look_at() {
+async fn only_the_data_that_the_rules_need_is_fetched() {
     let world = World::new().await;
     let calls = async |rules: &str, dry_run: bool| {
         world.fake.forget_calls();
@@ -130,19 +135,22 @@ async fn the_node_is_asked_exactly_what_the_rules_look_at() {
 }
 
 #[tokio::test]
-async fn what_the_node_does_not_have_is_left_out_and_told_and_the_rest_is_applied() {
+async fn unsupported_settings_are_reported_and_the_rest_is_applied() {
     let world = World::new().await;
     let text = format!("{RULES}inbound_fee_ppm = -40\ntime_lock_delta = 99\n");
     let applied = world.apply(&text, NOW_S).await;
     assert_eq!((outcomes(&applied), world.rates()), (vec![Outcome::Changed; 3], vec![777; 3]));
     assert_eq!(applied.channels[0].unsupported.len(), 2, "{applied:?}");
+
     let again = world.apply(&text, NOW_S + 60).await;
     assert_eq!(outcomes(&again), [const { Outcome::Unchanged }; 3]);
     assert_eq!((again.channels[0].unsupported.len(), again.foreign.len()), (2, 0));
+
     let off = "[a]\nchan.private = yes\nstrategy = disable\n[default]\nstrategy = ignore\n";
     let applied = world.apply(off, NOW_S + 90).await;
     let Outcome::Error(why) = &applied.channels[1].outcome else { panic!("{applied:?}") };
     assert!(why.contains("this node cannot disable a channel"), "{why}");
+
     let state = world.manager().snapshot(NOW_S, &Needs::default()).await.unwrap();
     let mut none = |name: &str| Err(format!("no file {name}"));
     let found = lint(&text, "rules", &mut none, Options::default(), Some(&state.node));
@@ -151,21 +159,24 @@ async fn what_the_node_does_not_have_is_left_out_and_told_and_the_rest_is_applie
 }
 
 #[tokio::test]
-async fn a_limit_that_the_node_moved_is_told_and_not_taken_for_somebody_elses_change() {
+async fn a_limit_that_the_node_adjusted_is_reported_and_is_not_a_foreign_change() {
     let world = World::new().await;
     let rules = format!("{RULES}min_htlc_msat = 1\nmax_htlc_msat = 999_999_999_999\n");
     let applied = world.apply(&rules, NOW_S).await;
     let Outcome::Refused(why) = &applied.channels[0].outcome else { panic!("{applied:?}") };
     assert!(why.contains("min_htlc_msat 1000 instead of 1"), "{why}");
-    // The largest was within what the state says, so the node did not have to move it.
+
+    // The maximum was already capped by the state's limit, so the node did not change it.
     assert_eq!(world.rates(), [777; 3]);
+
     let history = world.manager();
     let last = history.history().confirmed(chan_id(0), 2).unwrap();
     assert_eq!((last.len(), last[0].origin), (1, Origin::Rules), "one change is one row");
     assert_eq!(last[0].new.min_htlc_msat, 1_000, "what is in force");
     assert_eq!(history.history().open_changes().unwrap(), []);
     drop(history);
-    // It is asked for once: the node's figure is the channel's floor from then on.
+
+    // The node's minimum is remembered, so the lower one is not requested again.
     let again = world.apply(&rules, NOW_S + 60).await;
     assert_eq!((outcomes(&again), again.foreign), (vec![Outcome::Unchanged; 3], vec![]));
     assert_eq!(world.fake.count("setchannel"), 3);
@@ -181,7 +192,7 @@ async fn a_fee_change_after_a_splice_out_leaves_the_limits_alone() {
 }
 
 #[tokio::test]
-async fn lost_answers_are_resolved_by_reading_back_and_never_sent_twice() {
+async fn lost_responses_are_resolved_by_reading_back_and_never_sent_twice() {
     let world = World::new().await;
     world.fake.fail("setchannel", 1, Fault::CutAfter);
     world.fake.fail("setchannel", 2, Fault::CutBefore);
@@ -195,7 +206,7 @@ async fn lost_answers_are_resolved_by_reading_back_and_never_sent_twice() {
 }
 
 #[tokio::test]
-async fn a_refusal_of_one_channel_does_not_end_the_run_and_a_node_that_is_away_does() {
+async fn an_unavailable_node_ends_the_run_but_one_rejected_channel_does_not() {
     let world = World::new().await;
     world.fake.fail("setchannel", 2, Fault::Refuse(-1, "not this one"));
     let applied = world.apply(RULES, NOW_S).await;
@@ -203,11 +214,13 @@ async fn a_refusal_of_one_channel_does_not_end_the_run_and_a_node_that_is_away_d
         matches!(&applied.channels[1].outcome, Outcome::Refused(why) if why.contains("not this"))
     );
     assert_eq!((world.rates(), applied.stopped), (vec![777, 500, 777], None));
+
     for door in [Door::Absent, Door::Stale] {
         world.fake.door(door);
         let error = world.try_apply(RULES, NOW_S + 60).await.unwrap_err().to_string();
         assert!(error.contains("not responding"), "{error}");
     }
+
     world.fake.door(Door::Open);
     for fault in [Fault::Hang, Fault::Garbage, Fault::Slow(Duration::from_secs(60))] {
         world.fake.fail("getinfo", 1, fault);
@@ -231,11 +244,13 @@ async fn a_node_that_restarts_in_the_middle_leaves_the_rest_to_the_next_run() {
         .await;
         world.fake.door(Door::Absent);
     };
+
     let (applied, ()) = tokio::join!(run, restart);
     let applied = applied.unwrap();
     assert!(applied.stopped.is_some(), "{applied:?}");
     assert_eq!(outcomes(&applied), [Outcome::Changed, Outcome::NotReached, Outcome::NotReached]);
     drop(manager);
+
     world.fake.door(Door::Open);
     let next = world.apply(RULES, NOW_S + 60).await;
     assert_eq!((next.resolved, next.is_complete(), world.rates()), (1, true, vec![777; 3]));
@@ -266,16 +281,21 @@ async fn limits_at_the_circuit_breaker_change_as_fees_do() {
         manager.apply(&compiled(rules), "digest", dry_run, now_s).await
     };
     let rules = "[default]\nstrategy = ignore_fees\ncb_max_hourly_rate = 60\ncb_mode = 3\n";
+
     let dry = apply(rules, true, NOW_S).await.unwrap();
     assert_eq!((dry.limits.len(), service.count("UpdateLimits")), (2, 0));
-    // The first peer has two channels: its numbers add up; pending comes from the default.
+
+    // The first peer has two channels, whose rates add up. `max_pending` comes from the default.
     let done = apply(rules, false, NOW_S).await.unwrap();
-    assert!(done.is_complete() && done.limits.iter().all(|it| it.outcome == Outcome::Changed));
+    assert!(
+        done.is_complete() && done.limits.iter().all(|limit| limit.outcome == Outcome::Changed)
+    );
     let wanted = [(PEERS[0].to_owned(), (120, 10, 3)), (PEERS[1].to_owned(), (60, 10, 3))];
     assert_eq!(service.limits(), wanted.into());
     let again = apply(rules, false, NOW_S + 60).await.unwrap();
     assert_eq!((again.limits, service.count("UpdateLimits")), (vec![], 2));
-    // Answers lost before and after the effect, and a refusal.
+
+    // Responses that are lost after and before the update is applied, and a rejection.
     let rules = rules.replace("60", "30");
     service.fail("UpdateLimits", Broken::CutAfter);
     service.fail("UpdateLimits", Broken::CutBefore);
@@ -285,28 +305,32 @@ async fn limits_at_the_circuit_breaker_change_as_fees_do() {
     service.fail("UpdateLimits", Broken::Refuse("no"));
     let refused = apply(&rules, false, NOW_S + 180).await.unwrap();
     assert!(matches!(refused.limits[0].outcome, Outcome::Refused(_)) && !refused.is_complete());
+
     let clear = "[default]\nstrategy = ignore_fees\ncb_clear_limit = true\n";
     assert!(apply(clear, false, NOW_S + 240).await.unwrap().is_complete());
     assert_eq!(service.limits().len(), 0);
-    // A crash between decided and ended is resolved by asking the service.
+
+    // A change that a crash left pending is resolved by querying the service.
     let manager = world.manager();
     let run = manager.history().begin_run(NOW_S, "digest", false).unwrap();
     manager.history().decide_limit(run, PEERS[0], (None, None), NOW_S).unwrap();
     drop(manager);
     assert_eq!(apply(clear, false, NOW_S + 300).await.unwrap().resolved, 1);
     assert_eq!(world.manager().history().open_limit_changes().unwrap(), []);
-    let stranger = Service::start("02ff").await;
-    let other = debal_lightning::breaker::Breaker::new(&stranger.address()).unwrap();
+
+    let other_service = Service::start("02ff").await;
+    let other = debal_lightning::breaker::Breaker::new(&other_service.address()).unwrap();
     let mut manager = world.manager().with_breaker(Some(other));
     let error = manager.apply(&compiled(clear), "digest", false, NOW_S).await.unwrap_err();
     assert!(error.to_string().contains("attached to 02ff, not to this node"), "{error}");
-    assert_eq!(stranger.calls(), ["GetInfo"]);
+    assert_eq!(other_service.calls(), ["GetInfo"]);
 }
 
 #[tokio::test]
-async fn only_what_settled_since_is_read_and_an_opening_is_asked_for_once() {
+async fn only_new_forwards_are_read_and_an_opening_fee_is_fetched_once() {
     let world = World::new().await;
-    // A day of routed payments stands in the bookkeeper's list too.
+
+    // The bookkeeper's list also has many routed payments.
     world.fake.with(|node| {
         let routed = |second: u64| {
             serde_json::json!({"account": "x", "tag": "routed", "credit_msat": 51, "debit_msat": 0,
@@ -314,12 +338,14 @@ async fn only_what_settled_since_is_read_and_an_opening_is_asked_for_once() {
         };
         node.income.extend((0..1_000).map(routed));
     });
+
     let cost = "[default]\nstrategy = cost\n";
     let applied = world.apply(cost, NOW_S).await;
     assert_eq!(applied.channels[0].new.fee_ppm, 1_500);
     assert_eq!(world.manager().history().forwards_since(0).unwrap().len(), 3);
     world.fake.forget_calls();
-    // One that came in before the others and settles only now.
+
+    // A forward that arrived before the others, but settles only now.
     world.fake.with(|node| {
         node.settle(4, 1_719_990_000, 7_000_000, 7_000);
         node.forwards.get_mut(&4).unwrap()["updated_index"] = 9.into();
@@ -329,7 +355,8 @@ async fn only_what_settled_since_is_read_and_an_opening_is_asked_for_once() {
     assert_eq!(world.manager().history().forwards_since(0).unwrap().len(), 4);
     let calls = (world.fake.count("listforwards"), world.fake.count("bkpr-listincome"));
     assert_eq!(calls, (1, 0));
-    // A peer that nobody can tell of, and a bookkeeper that is away, end no pass.
+
+    // A failed query for a peer or for the fee rates does not end the pass.
     world.fake.fail("listnodes", 1, Fault::Refuse(-1, "no such luck"));
     world.fake.fail("feerates", 1, Fault::Refuse(-1, "no estimates yet"));
     let rules =
@@ -347,15 +374,18 @@ async fn failed_forwards_are_read_once_and_leave_with_their_window() {
             for number in numbers {
                 node.settle(number, NOW_S.unsigned_abs() - ago_s, 500_000_000, 0);
                 let forward = node.forwards.get_mut(&number).unwrap();
-                (forward["status"], forward["failcode"]) = ("local_failed".into(), 4_103.into());
+                forward["status"] = "local_failed".into();
+                forward["failcode"] = 4_103.into();
             }
         });
     };
+
     let mut manager = world.manager();
     let mut failed = async |failed_s, now_s| {
         let needs = Needs { failed_s, ..Needs::default() };
         manager.snapshot(now_s, &needs).await.unwrap().node.failed_forwards.len()
     };
+
     refuse(10..20, 5_000);
     refuse(20..2_520, 3_000);
     assert_eq!(failed(3_600, NOW_S).await, 2_500);
@@ -370,6 +400,7 @@ async fn failed_forwards_are_read_once_and_leave_with_their_window() {
 #[tokio::test]
 async fn only_a_failure_for_lack_of_balance_counts() {
     let world = World::new().await;
+
     // Below the smallest HTLC, within the balance, above it, and above the largest HTLC.
     let amounts_msat = [1, 50_000_000, 500_000_000, 995_000_000];
     world.fake.with(|node| {
@@ -380,6 +411,7 @@ async fn only_a_failure_for_lack_of_balance_counts() {
             forward["failcode"] = 4_103.into();
         }
     });
+
     let needs = Needs { failed_s: 3_600, ..Needs::default() };
     let state = world.manager().snapshot(NOW_S, &needs).await.unwrap();
     let failed = state.node.failed_forwards.iter().map(|failure| failure.amt_msat);
@@ -408,6 +440,7 @@ async fn forwards_and_the_start_of_learning_follow_a_splice() {
         assert_eq!(before.notes, after.notes, "no forward has arrived");
         after
     };
+
     let unchanged = second_pass(false).await;
     let spliced = second_pass(true).await;
     assert_ne!(unchanged.chan_id, spliced.chan_id);
@@ -415,9 +448,9 @@ async fn forwards_and_the_start_of_learning_follow_a_splice() {
 }
 
 #[tokio::test]
-async fn no_stream_is_missed_on_a_node_that_lists_its_failed_forwards() {
-    let (world, (tell, mut heard)) = (World::new().await, tokio::sync::mpsc::channel(1));
-    let listening = debal_fees_manager::listen(&world.node, tell, Duration::ZERO);
+async fn a_node_that_stores_its_failures_needs_no_subscription() {
+    let (world, (sender, mut receiver)) = (World::new().await, tokio::sync::mpsc::channel(1));
+    let listening = debal_fees_manager::listen(&world.node, sender, Duration::ZERO);
     assert!(futures::FutureExt::now_or_never(listening).is_none());
-    assert!(heard.try_recv().is_err());
+    assert!(receiver.try_recv().is_err());
 }

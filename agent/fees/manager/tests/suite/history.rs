@@ -1,10 +1,10 @@
-//! Facts about the fee history: what is written down before it is sent, what counts once, what
-//! survives.
+//! The fee history: the journal of changes, deduplication, query plans and migrations.
+
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::span::{Forward, Sample, Span};
 use debal_fees_manager::history::{
     ChangeState, Decided, Earning, FAILED_PER_DAY, FailedForward, FeeHistory, ForwardRow,
-    HistoryError, Intent, Origin, Owner, Part, Policy, RunEnd, RunId, SampleRow,
+    HistoryError, Intent, LastDecision, Origin, Owner, Part, Policy, RunEnd, RunId, SampleRow,
 };
 
 const CHANNEL: u64 = 879_609_302_227_419_137;
@@ -50,10 +50,12 @@ fn a_change_is_open_until_it_ends_once_and_survives_a_restart_in_between() {
     let change = history.decide(&intent(ALIAS, 10, 100, 200)).unwrap();
     history.sent(change).unwrap();
     drop(history);
+
     let history = FeeHistory::open(&directory.path().join("fees.db")).unwrap();
     let open = history.open_changes().unwrap();
     assert_eq!((open.len(), open[0].state, open[0].channel), (1, ChangeState::Sent, ALIAS));
     assert_eq!((open[0].old, open[0].new), (policy(100), policy(200)));
+
     history.ended(change, ChangeState::Confirmed, 12, None).unwrap();
     assert_eq!(history.open_changes().unwrap(), []);
     let again = history.ended(change, ChangeState::Refused, 13, None);
@@ -76,31 +78,33 @@ fn a_channel_has_one_open_change_and_no_more() {
 }
 
 #[test]
-fn a_rollback_names_what_it_takes_back() {
+fn a_rollback_refers_to_the_change_that_it_reverts() {
     let (_directory, history) = history();
     let change = history.decide(&intent(CHANNEL, 10, 100, 200)).unwrap();
     history.ended(change, ChangeState::Confirmed, 10, None).unwrap();
     assert!(!history.is_undone(change).unwrap());
+
     let back =
         Intent { origin: Origin::Rollback, undoes: Some(change), ..intent(CHANNEL, 20, 200, 100) };
     let back = history.decide(&back).unwrap();
     assert!(history.is_undone(change).unwrap());
     history.ended(back, ChangeState::Refused, 21, None).unwrap();
     assert!(!history.is_undone(change).unwrap(), "a refused one may be tried again");
+
     history.found_foreign(CHANNEL, 30, (policy(200), policy(7)), "abc").unwrap();
     let newest = &history.confirmed(CHANNEL, 1).unwrap()[0];
     assert_eq!((newest.origin, newest.new.fee_ppm), (Origin::Foreign, 7));
     let fees: Vec<(i64, i64, u32)> = history
-        .reigns(CHANNEL, 50)
+        .periods(CHANNEL, 50)
         .unwrap()
         .iter()
-        .map(|reign| (reign.span.from_s, reign.span.to_s, reign.fee_ppm))
+        .map(|period| (period.span.from_s, period.span.to_s, period.fee_ppm))
         .collect();
     assert_eq!(fees, [(10, 30, 200), (30, 50, 7)]);
 }
 
 #[test]
-fn a_forward_told_twice_counts_once_and_days_add_up() {
+fn a_duplicate_forward_counts_once_and_daily_sums_add_up() {
     let (_directory, mut history) = history();
     let forward = |at_s: i64, out_msat: i64| ForwardRow {
         timestamp_ns: at_s * 1_000_000_000 + 5,
@@ -110,18 +114,21 @@ fn a_forward_told_twice_counts_once_and_days_add_up() {
         out_msat,
         fee_msat: 50,
     };
+
     let page = [forward(10, 1_000), forward(DAY_S + 1, 2_000)];
     assert_eq!(history.add_forwards(&page).unwrap(), 2);
     let page = [page[1], forward(DAY_S + 1, 3_000), forward(2 * DAY_S, 4_000)];
     assert_eq!(history.add_forwards(&page).unwrap(), 2);
     assert_eq!(history.newest_forward_ns().unwrap(), Some(2 * DAY_S * 1_000_000_000 + 5));
+
     let span = Span { from_s: 0, to_s: 2 * DAY_S };
     let out = history.out_of(CHANNEL, span).unwrap();
     assert_eq!(out.len(), 3);
     assert_eq!(out[0], Forward { at_s: 10, amount_msat: 1_000, fee_msat: 50 });
     let all = history.out_by_channel(span).unwrap();
     assert_eq!(all.into_iter().collect::<Vec<_>>(), [(CHANNEL, out.clone())]);
-    assert_eq!(history.came_into(ALIAS, span).unwrap()[2], (DAY_S + 1, 3_050));
+    assert_eq!(history.incoming_forwards(ALIAS, span).unwrap()[2], (DAY_S + 1, 3_050));
+
     let earned = history.earnings(0, 2).unwrap();
     let first = Earning {
         channel: CHANNEL,
@@ -136,7 +143,7 @@ fn a_forward_told_twice_counts_once_and_days_add_up() {
 }
 
 #[test]
-fn a_sample_holds_from_before_the_span() {
+fn samples_begin_with_the_last_one_before_the_span() {
     let (_directory, mut history) = history();
     let sample = |at_s, outbound_msat| SampleRow {
         channel: CHANNEL,
@@ -146,6 +153,7 @@ fn a_sample_holds_from_before_the_span() {
         inbound_msat: 100 - outbound_msat,
         active: true,
     };
+
     history.add_samples(&[sample(10, 1), sample(20, 2), sample(30, 3), sample(40, 4)]).unwrap();
     let seen = history.samples(CHANNEL, Span { from_s: 25, to_s: 40 }).unwrap();
     let expected = [(20, 2), (30, 3)];
@@ -166,16 +174,18 @@ fn runs_and_decisions_are_kept_with_their_reasons() {
         inputs_json: "{\"ratio\":0.5}".to_owned(),
         reason_json: "[]".to_owned(),
     };
-    history.keep_decisions(run, &[decided("a")]).unwrap();
+
+    history.store_decisions(run, &[decided("a")]).unwrap();
     history.end_run(run, 6, RunEnd::Finished).unwrap();
+
     let run = history.begin_run(7, "abc", false).unwrap();
     let twice = [Decided { channel: ALIAS, ..decided("b") }, decided("b"), decided("c")];
-    assert!(history.keep_decisions(run, &twice).is_err(), "a channel is decided once a run");
+    assert!(history.store_decisions(run, &twice).is_err(), "a channel is decided once a run");
     assert_eq!(history.newest_decision(ALIAS).unwrap(), None, "all or none");
     assert_eq!(history.newest_decision(CHANNEL).unwrap(), Some(decided("a")));
-    let last = (Some("a".to_owned()), None, 5);
-    assert_eq!(history.decided_last(CHANNEL).unwrap(), Some(last));
-    assert_eq!(history.decided_last(ALIAS).unwrap(), None);
+    let last = LastDecision { section: Some("a".to_owned()), strategy: None, decided_s: 5 };
+    assert_eq!(history.last_decision(CHANNEL).unwrap(), Some(last));
+    assert_eq!(history.last_decision(ALIAS).unwrap(), None);
 }
 
 #[test]
@@ -194,9 +204,9 @@ fn a_damaged_or_newer_file_is_refused_by_name() {
 }
 
 #[test]
-fn what_every_pass_asks_never_scans_a_table_that_grows() {
+fn the_queries_of_a_pass_scan_no_growing_table() {
     let (_directory, history) = history();
-    let asked = [
+    let queries = [
         "SELECT max(timestamp_ns) FROM forwards",
         "SELECT timestamp_ns FROM forwards WHERE timestamp_ns >= 7 ORDER BY timestamp_ns",
         "SELECT out_msat FROM forwards WHERE channel_out = 1 AND timestamp_ns >= 7",
@@ -215,10 +225,11 @@ fn what_every_pass_asks_never_scans_a_table_that_grows() {
         "SELECT 1 FROM failed_forwards WHERE channel_in = 1 AND htlc_in = 2 AND timestamp_ns = 3",
         "DELETE FROM failed_forwards WHERE timestamp_ns < 7",
     ];
-    for sql in asked {
+
+    for sql in queries {
         let plan = history.plan(sql).unwrap();
         assert!(!plan.is_empty());
-        // A partial index of what is open is as small as what is open.
+        // The partial index contains only the pending changes, so scanning it is cheap.
         let scans = |step: &&String| step.starts_with("SCAN") && !step.contains("changes_open");
         let scans: Vec<&String> = plan.iter().filter(scans).collect();
         assert!(scans.is_empty(), "{sql}: {plan:?}");
@@ -240,7 +251,7 @@ fn a_channels_forwards_are_read_from_an_index_alone() {
 }
 
 #[test]
-fn a_history_of_the_first_schema_is_brought_up_to_date_and_keeps_what_it_holds() {
+fn the_first_schema_is_migrated_without_losing_data() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("fees.db");
     let mut history = FeeHistory::open(&path).unwrap();
@@ -254,7 +265,8 @@ fn a_history_of_the_first_schema_is_brought_up_to_date_and_keeps_what_it_holds()
     };
     history.add_forwards(&[forward]).unwrap();
     drop(history);
-    // Back to the first schema: what the second added goes.
+
+    // Return to the first schema by dropping what later ones added.
     let database = rusqlite::Connection::open(&path).unwrap();
     database
         .execute_batch(
@@ -268,12 +280,13 @@ fn a_history_of_the_first_schema_is_brought_up_to_date_and_keeps_what_it_holds()
         )
         .unwrap();
     drop(database);
+
     let refused = FeeHistory::open_read_only(&path).unwrap_err();
     assert!(matches!(refused, HistoryError::Older { found: 1, .. }), "{refused}");
     let history = FeeHistory::open(&path).unwrap();
     assert_eq!(history.forwards_since(0).unwrap(), [forward]);
     assert_eq!(history.watched_since(0).unwrap(), []);
-    assert!(history.seen_first(CHANNEL).unwrap().is_none());
+    assert!(history.first_policy(CHANNEL).unwrap().is_none());
 }
 
 #[test]
@@ -288,8 +301,11 @@ fn the_newest_samples_are_found_without_reading_the_others() {
         inbound_msat: 100 - at_s,
         active: at_s % 2 == 0,
     };
-    let all: Vec<SampleRow> =
-        [CHANNEL, ALIAS, 7].iter().flat_map(|c| (0..90).map(|at_s| sample(*c, at_s))).collect();
+
+    let all: Vec<SampleRow> = [CHANNEL, ALIAS, 7]
+        .iter()
+        .flat_map(|channel| (0..90).map(|at_s| sample(*channel, at_s)))
+        .collect();
     history.add_samples(&all).unwrap();
     let mut newest = history.newest_samples().unwrap();
     newest.sort_by_key(|sample| sample.channel);
@@ -308,19 +324,23 @@ fn failed_forwards_are_counted_once_kept_within_a_bound_and_forgotten_in_time() 
         offered_msat: 1,
         reason: "INSUFFICIENT_BALANCE".to_owned(),
     };
+
     let many = FAILED_PER_DAY as u64 + 20;
     let first: Vec<FailedForward> = (0..many).map(|htlc| failed(htlc, 10)).collect();
     assert_eq!(history.add_failed(&first).unwrap(), first.len());
     assert_eq!(history.add_failed(&first[..9]).unwrap(), 0, "told again by the same stream");
     assert_eq!(history.failed_on(CHANNEL, 0).unwrap(), (many as i64, FAILED_PER_DAY));
+
     history.add_failed(&[failed(1, DAY_S + 3), failed(2, DAY_S + 1)]).unwrap();
     let kept = history.failed_since(DAY_S).unwrap();
     assert_eq!(kept, [failed(2, DAY_S + 1), failed(1, DAY_S + 3)]);
+
     history.watched(Span { from_s: 5, to_s: 9 }).unwrap();
     history.watched(Span { from_s: 5, to_s: 70 }).unwrap();
     history.watched(Span { from_s: 2 * DAY_S, to_s: 3 * DAY_S }).unwrap();
-    let looked = history.watched_since(50).unwrap();
-    assert_eq!(looked[0], Span { from_s: 50, to_s: 70 });
+    let monitored = history.watched_since(50).unwrap();
+    assert_eq!(monitored[0], Span { from_s: 50, to_s: 70 });
+
     history.forget_failed(DAY_S).unwrap();
     assert_eq!(history.failed_since(0).unwrap().len(), 2);
     assert_eq!(history.watched_since(0).unwrap().len(), 1);
@@ -332,15 +352,16 @@ fn a_fee_is_known_since_its_channel_was_first_seen() {
     let (_directory, mut history) = history();
     history.first_seen(5, &[(CHANNEL, policy(100))]).unwrap();
     history.first_seen(9, &[(CHANNEL, policy(777)), (ALIAS, policy(1))]).unwrap();
-    assert_eq!(history.seen_first(CHANNEL).unwrap(), Some((5, policy(100))));
+    assert_eq!(history.first_policy(CHANNEL).unwrap(), Some((5, policy(100))));
     let fees = |history: &FeeHistory| {
-        let reigns = history.reigns(CHANNEL, 50).unwrap();
-        let of = |reign: &debal_fees::learn::demand::Reign| {
-            (reign.span.from_s, reign.span.to_s, reign.fee_ppm)
+        let periods = history.periods(CHANNEL, 50).unwrap();
+        let of = |period: &debal_fees::learn::demand::Reign| {
+            (period.span.from_s, period.span.to_s, period.fee_ppm)
         };
-        reigns.iter().map(of).collect::<Vec<_>>()
+        periods.iter().map(of).collect::<Vec<_>>()
     };
     assert_eq!(fees(&history), [(5, 50, 100)]);
+
     let change = |at_s, from, to| {
         let change = history.decide(&intent(CHANNEL, at_s, from, to)).unwrap();
         history.ended(change, ChangeState::Confirmed, at_s, None).unwrap();
@@ -348,14 +369,15 @@ fn a_fee_is_known_since_its_channel_was_first_seen() {
     change(20, 100, 200);
     change(30, 200, 200);
     assert_eq!(fees(&history), [(5, 20, 100), (20, 50, 200)], "the same rate goes on");
-    history.keep_state(7, "{}").unwrap();
-    history.keep_state(8, "{\"x\":1}").unwrap();
+
+    history.store_state(7, "{}").unwrap();
+    history.store_state(8, "{\"x\":1}").unwrap();
     assert_eq!(history.state_kept_s().unwrap(), Some(8));
     assert_eq!(history.newest_state().unwrap().as_deref(), Some("{\"x\":1}"));
 }
 
 #[test]
-fn a_history_of_format_2_opens_and_forgets_forwards_that_lacked_nothing() {
+fn migrating_schema_2_drops_the_failures_that_were_not_about_balance() {
     let (directory, mut history) = history();
     let path = directory.path().join("fees.db");
     let failed = |htlc_in: u64, reason: &str| FailedForward {
@@ -367,10 +389,12 @@ fn a_history_of_format_2_opens_and_forgets_forwards_that_lacked_nothing() {
         offered_msat: 1,
         reason: reason.to_owned(),
     };
+
     let all = [failed(1, "NO_DETAIL"), failed(2, "INSUFFICIENT_BALANCE"), failed(3, "NO_DETAIL")];
     history.add_failed(&all).unwrap();
-    history.keep_state(1, r#"{"node": {"pubkey": "02aa", "alias": "home"}}"#).unwrap();
+    history.store_state(1, r#"{"node": {"pubkey": "02aa", "alias": "home"}}"#).unwrap();
     drop(history);
+
     let database = rusqlite::Connection::open(&path).unwrap();
     database
         .execute_batch(
@@ -379,17 +403,20 @@ fn a_history_of_format_2_opens_and_forgets_forwards_that_lacked_nothing() {
         )
         .unwrap();
     drop(database);
-    // Reports and questions read it as it is.
+
+    // Reports and dry runs read the old schema without migrating it.
     assert_eq!(FeeHistory::open_read_only(&path).unwrap().failed_from(0).unwrap(), 3);
     let borrowed = FeeHistory::borrow(&path, 0).unwrap();
     assert_eq!(borrowed.failed_since(0).unwrap().len(), 3);
     drop(borrowed);
+
     let history = FeeHistory::open(&path).unwrap();
     assert_eq!(history.failed_since(0).unwrap(), [failed(2, "INSUFFICIENT_BALANCE")]);
     assert_eq!(
         (history.failed_from(0).unwrap(), history.failed_on(CHANNEL, 0).unwrap()),
         (1, (1, 1))
     );
+
     let owner = |pubkey: &str, alias: &str| Owner { pubkey: pubkey.into(), alias: alias.into() };
     assert_eq!(history.owner().unwrap(), Some(owner("02aa", "home")));
     history.belongs_to(&owner("02aa", "renamed")).unwrap();
@@ -398,11 +425,12 @@ fn a_history_of_format_2_opens_and_forgets_forwards_that_lacked_nothing() {
 }
 
 #[test]
-fn a_borrowed_history_holds_what_is_asked_for_and_leaves_the_file_as_it_is() {
+fn a_temporary_copy_has_the_requested_period_and_leaves_the_file_unchanged() {
     let (directory, mut history) = history();
     let path = directory.path().join("fees.db");
     let change = history.decide(&intent(CHANNEL, 10, 100, 200)).unwrap();
     history.ended(change, ChangeState::Confirmed, 12, None).unwrap();
+
     let forward = |second: i64| ForwardRow {
         timestamp_ns: second * 1_000_000_000,
         channel_in: ALIAS,
@@ -411,6 +439,7 @@ fn a_borrowed_history_holds_what_is_asked_for_and_leaves_the_file_as_it_is() {
         out_msat: 8,
         fee_msat: 1,
     };
+
     history.add_forwards(&[forward(10), forward(20)]).unwrap();
     let sample = |at_s| SampleRow {
         channel: CHANNEL,
@@ -421,22 +450,25 @@ fn a_borrowed_history_holds_what_is_asked_for_and_leaves_the_file_as_it_is() {
         active: true,
     };
     history.add_samples(&[sample(5), sample(12), sample(18)]).unwrap();
+
     // The file is open for writing meanwhile.
     let mut borrowed = FeeHistory::borrow(&path, 15).unwrap();
     assert_eq!(borrowed.forwards_since(0).unwrap(), [forward(20)]);
     assert_eq!(borrowed.confirmed(CHANNEL, 9).unwrap(), history.confirmed(CHANNEL, 9).unwrap());
     let span = Span { from_s: 15, to_s: 99 };
     assert_eq!(borrowed.samples(CHANNEL, span).unwrap(), history.samples(CHANNEL, span).unwrap());
+
     borrowed.add_forwards(&[forward(30)]).unwrap();
-    assert!(!borrowed.lasts() && history.lasts());
+    assert!(!borrowed.is_persistent() && history.is_persistent());
     assert_eq!(history.forwards_since(0).unwrap().len(), 2);
+
     let none = directory.path().join("none.db");
     assert_eq!(FeeHistory::borrow(&none, 0).unwrap().forwards_since(0).unwrap(), []);
     assert!(!none.exists());
 }
 
 #[test]
-fn fees_and_the_switch_are_counted_apart_and_the_last_run_is_found_again() {
+fn fee_and_status_changes_are_counted_separately_and_the_last_run_is_found() {
     let (_directory, history) = history();
     let make = |channel: u64, at_s: i64, run: Option<RunId>, new: Policy| {
         let intent = Intent { run, new, ..intent(channel, at_s, 100, 0) };
@@ -444,18 +476,23 @@ fn fees_and_the_switch_are_counted_apart_and_the_last_run_is_found_again() {
         history.ended(change, ChangeState::Confirmed, at_s, None).unwrap();
         change
     };
-    let runs: Vec<RunId> = (1..=2).map(|s| history.begin_run(s, "abc", false).unwrap()).collect();
+
+    let runs: Vec<RunId> =
+        (1..=2).map(|at_s| history.begin_run(at_s, "abc", false).unwrap()).collect();
     let off = Policy { disabled: true, ..policy(100) };
     let first = make(CHANNEL, 10, Some(runs[0]), policy(300));
     let switch = make(CHANNEL, 20, Some(runs[1]), off);
     let other = make(ALIAS, 20, Some(runs[1]), policy(400));
-    let last = |part| history.moved_last(CHANNEL, part).unwrap().unwrap().id;
-    assert_eq!((last(Part::Terms), last(Part::Switch)), (first, switch));
-    assert_eq!(history.moved_since(CHANNEL, Part::Terms, 15).unwrap(), 0);
-    assert_eq!(history.moved_since(CHANNEL, Part::Switch, 15).unwrap(), 1);
-    let found = || history.last_run().unwrap().iter().map(|it| it.id).collect::<Vec<_>>();
+
+    let last = |part| history.last_change_of(CHANNEL, part).unwrap().unwrap().id;
+    assert_eq!((last(Part::Fees), last(Part::Status)), (first, switch));
+    assert_eq!(history.changes_since(CHANNEL, Part::Fees, 15).unwrap(), 0);
+    assert_eq!(history.changes_since(CHANNEL, Part::Status, 15).unwrap(), 1);
+
+    let found = || history.last_run().unwrap().iter().map(|change| change.id).collect::<Vec<_>>();
     assert_eq!(found(), [switch, other]);
-    // Somebody changed one of them since.
+
+    // One of the channels has been changed outside DEBAL since.
     history.found_foreign(ALIAS, 30, (policy(400), policy(5)), "").unwrap();
     assert_eq!(found(), [switch]);
 }

@@ -1,7 +1,5 @@
-//! Learned fees over virtual days: a scripted LND whose payers answer to the fee in force, asked by
-//! the manager as the daemon asks it.
-//!
-//! Time is given, not read. Money must only move as the scripted payers move it.
+//! Learned fees over simulated days, on a fake lnd whose payers react to the current rate. The
+//! manager runs as in the daemon.
 
 use crate::{compiled, connected};
 use debal_fees::learn::DAY_S;
@@ -29,7 +27,8 @@ struct World {
     fake: Fake,
     node: LndNode,
     directory: tempfile::TempDir,
-    told: std::cell::Cell<(usize, usize)>,
+    /// The numbers of outgoing and incoming forwards that have been copied to the node.
+    copied: std::cell::Cell<(usize, usize)>,
 }
 
 impl World {
@@ -42,17 +41,18 @@ impl World {
         node.channels[0].channel.capacity = (capacity_msat / 1_000) as i64;
         let fake = Fake::start(node).await;
         let node = connected(&fake).await;
-        Self { fake, node, directory: tempfile::tempdir().unwrap(), told: (0, 0).into() }
+        Self { fake, node, directory: tempfile::tempdir().unwrap(), copied: (0, 0).into() }
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    /// What happened in the market happens at the node.
-    fn tell(&self, view: &View<'_>) {
-        let (out, came) = self.told.get();
-        self.told.set((view.forwards.len(), view.incoming.len()));
+    /// Copies the market's new forwards and its balance to the node.
+    fn copy_market(&self, view: &View<'_>) {
+        let (out, incoming_count) = self.copied.get();
+        self.copied.set((view.forwards.len(), view.incoming.len()));
+
         let event = |at_s: i64, number: usize, (from, to): (u64, u64), msat: u64, fee_msat: u64| {
             let at_s = (START_S + at_s).unsigned_abs();
             ForwardingEvent {
@@ -68,12 +68,17 @@ impl World {
                 timestamp_ns: at_s * 1_000_000_000 + number as u64 % 1_000_000_000,
             }
         };
+
         let sent = view.forwards.iter().enumerate().skip(out);
-        let sent = sent.map(|(n, f)| event(f.at_s, n, (7, CHANNEL), f.amount_msat, f.fee_msat));
-        let back = view.incoming.iter().enumerate().skip(came);
-        let back = back.map(|(n, (at_s, msat))| event(*at_s, n, (CHANNEL, 7), *msat, 0));
-        let mut events: Vec<ForwardingEvent> = sent.chain(back).collect();
+        let sent = sent.map(|(index, forward)| {
+            event(forward.at_s, index, (7, CHANNEL), forward.amount_msat, forward.fee_msat)
+        });
+        let incoming = view.incoming.iter().enumerate().skip(incoming_count);
+        let incoming =
+            incoming.map(|(index, (at_s, msat))| event(*at_s, index, (CHANNEL, 7), *msat, 0));
+        let mut events: Vec<ForwardingEvent> = sent.chain(incoming).collect();
         events.sort_by_key(|event| event.timestamp_ns);
+
         let local_msat = (view.ratio * view.capacity_msat as f64) as i64;
         self.fake.with(|node| {
             node.forwards.extend(events);
@@ -97,13 +102,13 @@ impl World {
         self.fake.with(|node| node.policy(CHANNEL).fee_rate_milli_msat as u32)
     }
 
-    /// Every manager is gone: the database is one file.
+    /// Copies the history. No manager is open, so the database is a single file.
     fn copy_history(&self, name: &str) {
         std::fs::copy(self.path("fees.db"), self.path(name)).unwrap();
     }
 }
 
-/// Plays a market at the scripted node, one pass a day, with `each` after every pass.
+/// Runs a market on the fake node with one pass a day, and calls `each` after every pass.
 async fn play(
     world: &World,
     market: &Market,
@@ -111,7 +116,7 @@ async fn play(
 ) -> Earned {
     let handle = tokio::runtime::Handle::current();
     market.play(200, |view| {
-        world.tell(view);
+        world.copy_market(view);
         let now_s = START_S + view.now_s;
         tokio::task::block_in_place(|| {
             handle.block_on(async {
@@ -130,7 +135,9 @@ fn fixed(market: &Market, fee_ppm: u32) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ticks_move_the_fee_towards_the_revenue_maximum_within_limits_and_pace() {
-    let (mut learned, mut stayed, mut best) = (0, 0, 0);
+    let mut learned = 0;
+    let mut stayed = 0;
+    let mut best = 0;
     for seed in [5, 6] {
         let market = Market::draw(Kind::Elastic, 60, seed);
         let mut capacity_msat = 0;
@@ -139,6 +146,7 @@ async fn ticks_move_the_fee_towards_the_revenue_maximum_within_limits_and_pace()
             200
         });
         let world = World::new(capacity_msat).await;
+
         let mut fees = Vec::new();
         let earned = play(&world, &market, async |world, _, run| {
             assert!((40..=2_500).contains(&world.fee()), "{run:?}");
@@ -146,6 +154,7 @@ async fn ticks_move_the_fee_towards_the_revenue_maximum_within_limits_and_pace()
             fees.push(world.fee());
         })
         .await;
+
         let grid = [40, 60, 90, 130, 190, 280, 400, 600, 900, 1_300, 1_900, 2_500];
         let by_fee = grid.map(|fee| (fixed(&market, fee), fee));
         let top = by_fee.into_iter().max().unwrap();
@@ -154,6 +163,7 @@ async fn ticks_move_the_fee_towards_the_revenue_maximum_within_limits_and_pace()
         learned += earned.revenue_msat;
         stayed += fixed(&market, 200);
         best += top.0;
+
         let history = FeeHistory::open(&world.path("fees.db")).unwrap();
         let changes = history.confirmed(CHANNEL, 500).unwrap();
         assert!(changes.iter().all(|change| change.origin == Origin::Learning));
@@ -161,6 +171,7 @@ async fn ticks_move_the_fee_towards_the_revenue_maximum_within_limits_and_pace()
         for pair in changes.windows(2) {
             assert!(pair[0].ended_s.unwrap() - pair[1].ended_s.unwrap() >= DAY_S, "held a day");
         }
+
         let why = changes[0].reason.as_deref().unwrap();
         assert!(
             why.starts_with("default; learned: ") && why.contains("from your 200 ppm"),
@@ -169,6 +180,7 @@ async fn ticks_move_the_fee_towards_the_revenue_maximum_within_limits_and_pace()
         let kept = history.newest_decision(CHANNEL).unwrap().unwrap();
         assert!(kept.reason_json.contains("learned: "), "{}", kept.reason_json);
     }
+
     println!("learned {learned}, stayed {stayed}, best {best}");
     assert!(learned * 10 > stayed * 11, "a tenth more than the rule's own rate");
     assert!(learned * 10 > best * 7, "seven tenths of what hindsight would have earned");
@@ -205,24 +217,26 @@ async fn time_in_which_the_node_was_not_seen_is_not_usable() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_answer_does_not_change_the_choice() {
+async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_response_keeps_the_choice() {
     let world = World::new(8_000_000_000).await;
     world.fake.with(|node| node.policy(CHANNEL).fee_rate_milli_msat = 999);
     let young = world.pass("fees.db", false, START_S).await;
     assert_eq!((young.outcome.clone(), young.new.fee_ppm), (Outcome::Changed, 200), "{young:?}");
     assert!(!young.learned);
     assert!(young.notes[1].contains("collecting data, 0 of 3 forwards"), "{:?}", young.notes);
-    let event = |n: u64| ForwardingEvent {
-        timestamp: START_S.unsigned_abs() + n * 600,
+
+    let event = |index: u64| ForwardingEvent {
+        timestamp: START_S.unsigned_abs() + index * 600,
         chan_id_in: 7,
         chan_id_out: CHANNEL,
         amt_in_msat: 50_010_000,
         amt_out_msat: 50_000_000,
         fee_msat: 10_000,
-        timestamp_ns: (START_S.unsigned_abs() + n * 600) * 1_000_000_000,
+        timestamp_ns: (START_S.unsigned_abs() + index * 600) * 1_000_000_000,
         ..Default::default()
     };
     world.fake.with(|node| node.forwards.extend((1..400).map(event)));
+
     let mut now_s = START_S + 3 * DAY_S;
     let due = loop {
         let due = world.pass("fees.db", true, now_s).await;
@@ -232,7 +246,8 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_answer_does_not_ch
         now_s += DAY_S;
     };
     assert!(due.learned && due.new.fee_ppm != 200, "{due:?}");
-    // The process dies with the update sent and no answer: the change stays open on disk.
+
+    // The process dies after sending the update, so the change stays pending on disk.
     world.fake.fail(UPDATE, 1, debal_tests::lnd_fake::Fault::Hang);
     let updates = world.fake.count(UPDATE);
     let is_sent = async || world.fake.count(UPDATE) > updates;
@@ -242,12 +257,14 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_answer_does_not_ch
     }
     let open = FeeHistory::open(&world.path("fees.db")).unwrap().open_changes().unwrap();
     assert_eq!((open.len(), open[0].state, open[0].new), (1, ChangeState::Sent, due.new));
+
     let next = world.pass("fees.db", false, now_s + 600).await;
     assert_eq!((next.outcome, next.new), (Outcome::Changed, due.new));
     let history = FeeHistory::open(&world.path("fees.db")).unwrap();
     assert_eq!(history.open_changes().unwrap(), []);
     assert_eq!(history.confirmed(CHANNEL, 1).unwrap()[0].origin, Origin::Learning);
-    // What was taken back is not tried again, not even a little beside it, for two weeks.
+
+    // A reverted rate is not tried again for two weeks, and neither is a similar one.
     let change = history.confirmed(CHANNEL, 1).unwrap().remove(0);
     let manager = FeeManager::new(&world.node, history, Pace::DAEMON);
     manager.undo(&change, &due.point, "revenue fell", now_s + 1_200).await.unwrap();

@@ -1,7 +1,4 @@
-//! Rules applied to a scripted node over real gRPC: what is sent, what is written down, what is
-//! resolved after a loss, what is taken back.
-//!
-//! Time is given, not read; the only waits are for the node.
+//! Applies rules to a fake lnd over gRPC: updates, their records, lost responses and rollbacks.
 
 use crate::{compiled, connected, outcomes};
 use debal_fees::Needs;
@@ -46,22 +43,25 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_second_pass_sends_nothing_and_everything_is_written_down() {
+async fn a_second_pass_sends_nothing_and_everything_is_recorded() {
     let world = World::new().await;
     let dry = world.apply(RULES, true, NOW_S).await;
     assert_eq!((outcomes(&dry), world.updates()), (vec![Outcome::WouldChange; 3], 0));
+
     let first = world.apply(RULES, false, NOW_S).await;
     assert_eq!((outcomes(&first), world.updates()), (vec![Outcome::Changed; 3], 3));
     assert!(first.is_complete() && first.foreign.is_empty());
+
     let second = world.apply(RULES, false, NOW_S + 60).await;
     assert_eq!((outcomes(&second), world.updates()), (vec![Outcome::Unchanged; 3], 3));
+
     let history = world.history();
     let change = &history.confirmed(chan_id(0), 5).unwrap()[0];
     assert_eq!(
         (change.origin, change.new.fee_ppm, change.old.fee_ppm != 777),
         (Origin::Rules, 777, true)
     );
-    assert_eq!(history.reigns(chan_id(0), NOW_S + 60).unwrap()[0].fee_ppm, 777);
+    assert_eq!(history.periods(chan_id(0), NOW_S + 60).unwrap()[0].fee_ppm, 777);
     assert_eq!(history.forwards_since(0).unwrap().len(), 3);
     let kept = history.newest_decision(chan_id(0)).unwrap().unwrap();
     assert_eq!(kept.section.as_deref(), Some("default"));
@@ -69,7 +69,7 @@ async fn a_second_pass_sends_nothing_and_everything_is_written_down() {
 }
 
 #[tokio::test]
-async fn a_lost_answer_is_resolved_by_reading_back_and_never_sent_twice() {
+async fn a_lost_response_is_resolved_by_reading_back_and_never_sent_twice() {
     let world = World::new().await;
     world.fake.fail(UPDATE, 1, Fault::CutAfter);
     world.fake.fail(UPDATE, 2, Fault::CutBefore);
@@ -84,11 +84,12 @@ async fn a_lost_answer_is_resolved_by_reading_back_and_never_sent_twice() {
 #[tokio::test]
 async fn a_refusal_of_one_channel_does_not_end_the_run() {
     let world = World::new().await;
-    // The private channel cannot carry that much.
+
+    // The minimum is above the maximum, so every update is rejected.
     let rules = format!("{RULES}max_htlc_msat = 1\nmin_htlc_msat = 5000\n");
     let refused = world.apply(&rules, false, NOW_S).await;
     assert!(
-        refused.channels.iter().all(|c| matches!(c.outcome, Outcome::Refused(_))),
+        refused.channels.iter().all(|channel| matches!(channel.outcome, Outcome::Refused(_))),
         "{refused:?}"
     );
     assert!(refused.stopped.is_none() && !refused.is_complete());
@@ -97,7 +98,7 @@ async fn a_refusal_of_one_channel_does_not_end_the_run() {
 }
 
 #[tokio::test]
-async fn a_node_that_goes_away_ends_the_run_and_the_next_one_finishes_it() {
+async fn an_unavailable_node_ends_the_run_and_the_next_one_finishes_it() {
     let world = World::new().await;
     let rules = compiled(RULES);
     world.fake.with(|node| node.wallet = Wallet::Locked);
@@ -107,7 +108,7 @@ async fn a_node_that_goes_away_ends_the_run_and_the_next_one_finishes_it() {
 }
 
 #[tokio::test]
-async fn what_a_crash_left_open_is_asked_about_before_anything_is_sent() {
+async fn changes_left_pending_by_a_crash_are_resolved_before_anything_is_sent() {
     let world = World::new().await;
     let state = world.manager().snapshot(NOW_S, &Needs::everything()).await.unwrap();
     let policy = |index: usize| debal_fees_manager::recorded(&state.channels[index].local_policy);
@@ -128,9 +129,11 @@ async fn what_a_crash_left_open_is_asked_about_before_anything_is_sent() {
         history.sent(change).unwrap();
         change
     };
+
     // The first never reached the node; the second is what the node already has.
     let lost = open(0, Policy { fee_ppm: 5, ..policy(0) });
     let kept = open(1, policy(1));
+
     let applied = world.apply(RULES, false, NOW_S + 60).await;
     assert_eq!((applied.resolved, applied.is_complete()), (2, true));
     let history = world.history();
@@ -141,16 +144,18 @@ async fn what_a_crash_left_open_is_asked_about_before_anything_is_sent() {
 }
 
 #[tokio::test]
-async fn somebody_elses_change_is_noticed_and_a_rollback_restores_the_whole_policy_once() {
+async fn a_foreign_change_is_noticed_and_a_rollback_restores_the_whole_policy_once() {
     let world = World::new().await;
     let before = world.manager().snapshot(NOW_S, &Needs::everything()).await.unwrap();
     let old = debal_fees_manager::recorded(&before.channels[0].local_policy);
     let rules = "[default]\nstrategy = static\nbase_fee_msat = 3\nfee_ppm = 900\n\
                  inbound_fee_ppm = -40\ntime_lock_delta = 99\nmin_htlc_msat = 2000\n";
     assert!(world.apply(rules, false, NOW_S).await.is_complete());
+
     let change = world.history().confirmed(chan_id(0), 1).unwrap().remove(0);
     assert_eq!((change.old, change.new.time_lock_delta), (old, 99));
     let point = before.channels[0].channel_point.clone();
+
     let undone = world.manager().undo(&change, &point, "revenue fell", NOW_S + 60).await.unwrap();
     assert_eq!(undone.outcome, Outcome::Changed);
     let after = world.manager().snapshot(NOW_S + 61, &Needs::everything()).await.unwrap();
@@ -158,10 +163,12 @@ async fn somebody_elses_change_is_noticed_and_a_rollback_restores_the_whole_poli
     let history = world.history();
     assert!(history.is_undone(change.id).unwrap());
     assert_eq!(history.confirmed(chan_id(0), 1).unwrap()[0].origin, Origin::Rollback);
-    // The same rules do not make the same change again at once; other rules may.
+
+    // The same rules do not repeat a reverted change at once.
     let held = world.apply(rules, false, NOW_S + 65).await;
     assert!(matches!(held.channels[0].outcome, Outcome::HeldBack(_)), "{held:?}");
-    // An operator changes the fee by hand: the next run says so.
+
+    // The operator changes the fee by hand, and the next run reports that.
     let keep = "[all]\nchan.min_capacity = 0\nstrategy = ignore\n";
     assert_eq!(world.apply(keep, false, NOW_S + 70).await.foreign, Vec::<u64>::new());
     let by_hand = debal_fees::PolicyUpdate {
@@ -181,7 +188,7 @@ async fn somebody_elses_change_is_noticed_and_a_rollback_restores_the_whole_poli
 }
 
 #[tokio::test]
-async fn a_daemon_changes_a_channel_no_oftener_than_its_pace() {
+async fn changes_obey_the_pace() {
     let world = World::new().await;
     let pace = Pace { cool_down_s: 100, per_day: 2, hold_off_s: 0 };
     let fee = |ppm: u32| compiled(&format!("[default]\nstrategy = static\nfee_ppm = {ppm}\n"));
@@ -189,6 +196,7 @@ async fn a_daemon_changes_a_channel_no_oftener_than_its_pace() {
         let mut manager = FeeManager::new(&world.node, world.history(), pace);
         manager.apply(&fee(ppm), "digest", false, now_s).await.unwrap().channels[0].outcome.clone()
     };
+
     assert_eq!(run(600, NOW_S).await, Outcome::Changed);
     assert!(matches!(run(700, NOW_S + 50).await, Outcome::HeldBack(_)));
     assert_eq!(run(700, NOW_S + 100).await, Outcome::Changed);
@@ -197,9 +205,10 @@ async fn a_daemon_changes_a_channel_no_oftener_than_its_pace() {
 }
 
 #[tokio::test]
-async fn the_node_is_asked_exactly_what_the_rules_look_at() {
+async fn only_the_data_that_the_rules_need_is_fetched() {
     let world = World::new().await;
-    // Names without their service, each with how often it was called.
+
+    // Lists the methods that a run calls, with their counts.
     let calls = async |rules: &str, dry_run: bool| {
         world.fake.forget_calls();
         world.apply(rules, dry_run, NOW_S).await;
@@ -211,9 +220,11 @@ async fn the_node_is_asked_exactly_what_the_rules_look_at() {
         let shown = counts.iter().map(|(name, count)| format!("{name} {count}"));
         shown.collect::<Vec<_>>().join(", ")
     };
-    // Three channels with two peers. The first four are what every run needs.
+
+    // The node has three channels with two peers. Every run needs these calls.
     let base = "GetChanInfo 3, GetInfo 1, ListChannels 1";
     assert_eq!(calls(RULES, true).await, base);
+
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
     let example = |name: &str| std::fs::read_to_string(format!("{examples}/{name}")).unwrap();
     let history = "ForwardingHistory 1, GetChanInfo 3, GetInfo 1";
@@ -224,9 +235,11 @@ async fn the_node_is_asked_exactly_what_the_rules_look_at() {
     assert_eq!(charge, paged(", GetNodeInfo 2"));
     let advanced = calls(&example("advanced.conf"), true).await;
     assert_eq!(advanced, paged(", GetNodeInfo 2, GetTransactions 3"));
-    // What an opening cost never changes.
+
+    // Opening fees are cached.
     let again = calls(&example("advanced.conf"), true).await;
     assert_eq!(again, paged(", GetNodeInfo 2"));
+
     let fee = "[default]\nstrategy = onchain_fee\nonchain_fee_numblocks = 12\n";
     assert_eq!(calls(fee, true).await, format!("EstimateFee 1, {base}"));
     let sent = calls(RULES, false).await;
@@ -234,28 +247,33 @@ async fn the_node_is_asked_exactly_what_the_rules_look_at() {
 }
 
 #[tokio::test]
-async fn a_pass_in_which_nothing_happened_leaves_next_to_nothing_behind() {
+async fn an_idle_pass_stores_almost_nothing() {
     let world = World::new().await;
     let kept = || {
         let history = world.history();
         let span = Span { from_s: 0, to_s: i64::MAX / 2_000_000_000 };
         let samples = history.samples(chan_id(0), span).unwrap().len();
-        (samples, history.decided_last(chan_id(0)).unwrap().unwrap().2 - NOW_S)
+        (samples, history.last_decision(chan_id(0)).unwrap().unwrap().decided_s - NOW_S)
     };
+
     world.apply(RULES, false, NOW_S).await;
     assert_eq!(kept(), (1, 0));
     for minutes in 1..5 {
         world.apply(RULES, false, NOW_S + minutes * 600).await;
         assert_eq!(kept(), (1, 0), "the same balance, the same decision");
     }
+
     world.fake.with(|node| node.channels[0].channel.local_balance -= 1_000);
     world.apply(RULES, false, NOW_S + 4_000).await;
     assert_eq!(kept(), (2, 0), "a balance that moved");
+
     world.apply(RULES, false, NOW_S + 86_400).await;
     assert_eq!(kept(), (4, 86_400), "once a day; two samples mark the day without a pass");
+
     let other = RULES.replace("static", "ignore");
     world.apply(&other, false, NOW_S + 86_401).await;
     assert_eq!(kept(), (4, 86_401), "another strategy");
+
     let state = world.history().newest_state().unwrap().unwrap();
     let state = debal_fees::NodeState::from_json(&state).unwrap();
     assert_eq!((state.channels.len(), state.node.forwards.len()), (3, 0));

@@ -1,4 +1,5 @@
-//! The fee manager beside scripted nodes.
+//! Tests of the fee manager against fake nodes. The tests pass in the time, so none waits for a
+//! clock.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

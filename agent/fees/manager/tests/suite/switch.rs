@@ -1,6 +1,6 @@
-//! A node that takes a policy and not the switch: what is written down, what the next run finds.
+//! A node that applies a policy update, but then fails the status change.
 //!
-//! The node here is a few lines of memory; the real protocol is in the other tests.
+//! The node is an in-memory stub; the other tests cover the real protocols.
 
 use async_trait::async_trait;
 use debal_fees::state::{NodeState, Policy};
@@ -9,14 +9,14 @@ use debal_fees_manager::history::{Change, ChangeState, FeeHistory, ForwardRow, I
 use debal_fees_manager::{FeeManager, FeeNode, NodeError, Outcome, Pace, Target, recorded};
 use std::sync::Mutex;
 
-/// Takes every policy; answers the switch as told.
-struct Scripted {
+/// Accepts every policy update, and returns `switch` for a status change.
+struct StubNode {
     policy: Mutex<Policy>,
     switch: Result<(), NodeError>,
 }
 
 #[async_trait]
-impl FeeNode for Scripted {
+impl FeeNode for StubNode {
     async fn state(&self, _: i64, _: &Needs) -> Result<NodeState, NodeError> {
         Err(NodeError::Broken("not asked here".to_owned()))
     }
@@ -39,8 +39,8 @@ impl FeeNode for Scripted {
     }
 }
 
-/// A confirmed change of fee and switch, and the node after it.
-fn made(history: &FeeHistory, switch: Result<(), NodeError>) -> (Scripted, Change) {
+/// Stores a confirmed change of both the fee and the status, and returns the node after it.
+fn confirmed_change(history: &FeeHistory, switch: Result<(), NodeError>) -> (StubNode, Change) {
     let now = Policy { fee_ppm: 900, disabled: true, ..Policy::default() };
     let old = recorded(&Policy { fee_ppm: 100, ..Policy::default() });
     let intent = Intent {
@@ -57,17 +57,18 @@ fn made(history: &FeeHistory, switch: Result<(), NodeError>) -> (Scripted, Chang
     let id = history.decide(&intent).unwrap();
     history.ended(id, ChangeState::Confirmed, 10, None).unwrap();
     let change = history.confirmed(7, 1).unwrap().remove(0);
-    (Scripted { policy: Mutex::new(now), switch }, change)
+    (StubNode { policy: Mutex::new(now), switch }, change)
 }
 
 #[tokio::test]
-async fn a_node_that_goes_away_between_policy_and_switch_leaves_the_change_to_the_next_run() {
+async fn an_outage_between_policy_and_status_leaves_the_change_pending() {
     let directory = tempfile::tempdir().unwrap();
     let open = || FeeHistory::open(&directory.path().join("fees.db")).unwrap();
-    let (node, change) = made(&open(), Err(NodeError::Unavailable("gone".to_owned())));
+    let (node, change) = confirmed_change(&open(), Err(NodeError::Unavailable("gone".to_owned())));
     let manager = FeeManager::new(&node, open(), Pace::MANUAL);
     assert!(manager.undo(&change, "point", "revenue fell", 20).await.is_err());
-    // The fees are in force already: "nothing was sent" would be false.
+
+    // The fees have been applied, so the change must not be recorded as unsent.
     assert_eq!(manager.history().open_changes().unwrap().len(), 1);
     assert_eq!(manager.recover(30).await.unwrap().len(), 1);
     let newest = manager.history().confirmed(7, 1).unwrap().remove(0);
@@ -75,10 +76,11 @@ async fn a_node_that_goes_away_between_policy_and_switch_leaves_the_change_to_th
 }
 
 #[tokio::test]
-async fn a_refused_switch_is_told_and_the_fees_that_were_taken_count() {
+async fn a_rejected_status_is_reported_and_the_applied_fees_are_recorded() {
     let directory = tempfile::tempdir().unwrap();
     let open = || FeeHistory::open(&directory.path().join("fees.db")).unwrap();
-    let (node, change) = made(&open(), Err(NodeError::Refused("the link is down".to_owned())));
+    let (node, change) =
+        confirmed_change(&open(), Err(NodeError::Refused("the link is down".to_owned())));
     let manager = FeeManager::new(&node, open(), Pace::MANUAL);
     let undone = manager.undo(&change, "point", "revenue fell", 20).await.unwrap();
     assert!(matches!(undone.outcome, Outcome::Refused(_)), "{undone:?}");

@@ -1,6 +1,5 @@
-//! What real nodes do and no interface promises: a node that is behind for a moment after a block,
-//! channels that the graph has lost, moved or buried, fees below zero, switches turned by the node.
-//! None of it may set a wrong fee or end a pass.
+//! Quirks of real nodes: being unsynced after a block, channels that the graph has lost or renamed,
+//! negative fees, and status changes by the node itself. None may set a wrong fee or end a pass.
 
 use crate::{compiled, connected, outcomes};
 use debal_fees_manager::history::{FeeHistory, Intent, Origin, Owner, Part, Policy};
@@ -10,7 +9,7 @@ use std::time::Duration;
 
 const NOW_S: i64 = 1_720_000_000;
 const RULES: &str = "[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 777\n";
-/// An alias: its block is made up.
+/// An alias, whose block height is made up.
 const ALIAS: u64 = 16_000_001 << 40 | 5;
 
 struct World {
@@ -43,41 +42,55 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_node_is_cut_off_only_after_it_said_so_for_long() {
+async fn a_node_counts_as_unsynced_only_after_the_grace_period() {
     let lost = "[lost]\nonchain.synced_to_chain = false\nstrategy = static\nfee_ppm = 210000\n\
                 [default]\nstrategy = ignore\n";
     let mut world = World::new(|_| {}).await;
-    // A daemon: the answer right after a block counts for nothing.
+
+    // In a daemon, a single unsynced response is ignored.
     world.fake.with(|node| node.behind_answers = 1);
-    assert!(outcomes(&world.apply(lost, NOW_S).await).iter().all(|it| *it == Outcome::Unchanged));
+    assert!(
+        outcomes(&world.apply(lost, NOW_S).await)
+            .iter()
+            .all(|outcome| *outcome == Outcome::Unchanged)
+    );
     world.node.look_again().await;
-    // A single run asks until the node is there.
-    world.node = connected(&world.fake).await.asked_again_for(Duration::from_secs(30));
+
+    // A single run polls until the node is synced.
+    world.node = connected(&world.fake).await.with_sync_timeout(Duration::from_secs(30));
     world.fake.with(|node| node.behind_answers = 3);
-    assert!(outcomes(&world.apply(lost, NOW_S).await).iter().all(|it| *it == Outcome::Unchanged));
+    assert!(
+        outcomes(&world.apply(lost, NOW_S).await)
+            .iter()
+            .all(|outcome| *outcome == Outcome::Unchanged)
+    );
     assert_eq!(world.fake.with(|node| node.behind_answers), 0);
-    // One that does not look at it asks once.
+
+    // Rules that do not use the flag query the node once.
     world.fake.with(|node| node.behind_answers = 9);
     assert!(world.apply(RULES, NOW_S).await.is_complete());
     assert_eq!(world.fake.with(|node| node.behind_answers), 8);
-    // One that is cut off for good is believed in the end.
-    world.node = connected(&world.fake).await.asked_again_for(Duration::from_millis(300));
+
+    // A node that stays unsynced counts as such after the grace period.
+    world.node = connected(&world.fake).await.with_sync_timeout(Duration::from_millis(300));
     world.fake.with(|node| node.behind_answers = u32::MAX);
     let closed = world.apply(lost, NOW_S + 60).await;
     assert_eq!(outcomes(&closed), vec![Outcome::Changed; 3]);
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_one_channel_or_peer_ends_no_pass() {
+async fn an_error_of_one_channel_or_peer_does_not_end_the_pass() {
     let world = World::new(|node| {
         node.zombies = vec![chan_id(0)];
         node.policy(chan_id(1)).fee_base_msat = -1;
     })
     .await;
-    // Slow for minutes on a busy node, and not needed.
+
+    // `FeeReport` takes minutes on a busy node, and must not be called.
     world.fake.fail("/lnrpc.Lightning/FeeReport", 1, Fault::Hang);
     world.fake.fail("/lnrpc.Lightning/GetNodeInfo", 2, Fault::Refuse("no such luck"));
-    // An open change on the buried channel holds up nothing.
+
+    // A pending change of the zombie channel must not block the run.
     let policy = Policy { fee_ppm: 5, ..Policy::default() };
     let history = world.history();
     let intent = Intent {
@@ -93,6 +106,7 @@ async fn what_is_wrong_with_one_channel_or_peer_ends_no_pass() {
     };
     history.sent(history.decide(&intent).unwrap()).unwrap();
     drop(history);
+
     let rules = format!("[big]\nnode.min_channels = 999\nstrategy = ignore\n{RULES}");
     let applied = world.apply(&rules, NOW_S).await;
     let Outcome::Error(why) = &applied.channels[0].outcome else { panic!("{applied:?}") };
@@ -106,14 +120,16 @@ async fn what_is_wrong_with_one_channel_or_peer_ends_no_pass() {
 }
 
 #[tokio::test]
-async fn a_channel_used_before_its_block_is_found_by_the_id_it_has_since() {
+async fn a_zero_conf_channel_is_found_by_its_confirmed_id() {
     let world = World::new(|node| {
         let channel = &mut node.channel(chan_id(0)).channel;
-        (channel.zero_conf_confirmed_scid, channel.chan_id) = (chan_id(0), ALIAS);
+        channel.zero_conf_confirmed_scid = chan_id(0);
+        channel.chan_id = ALIAS;
     })
     .await;
     world.fake.fail("/lnrpc.Lightning/UpdateChannelPolicy", 1, Fault::CutAfter);
-    // Named by the confirmed id; the opening is found in that block, not in the alias's.
+
+    // The rule uses the confirmed id, and the opening is found in that id's block.
     let rules =
         format!("[a]\nchan.id = {}\nstrategy = cost\n[default]\nstrategy = ignore\n", chan_id(0));
     let applied = world.apply(&rules, NOW_S).await;
@@ -125,36 +141,40 @@ async fn a_channel_used_before_its_block_is_found_by_the_id_it_has_since() {
 }
 
 #[tokio::test]
-async fn a_switch_that_the_node_turned_is_left_to_it_and_uses_up_nothing() {
+async fn a_channel_that_the_node_disabled_is_left_to_it_and_uses_no_fee_budget() {
     let world = World::new(|node| node.policy(chan_id(0)).disabled = true).await;
     let status = "/routerrpc.Router/UpdateChanStatus";
     let off = "[a]\nchan.id = 800000x101x1\nstrategy = disable\n[default]\nstrategy = ignore\n";
     let applied = world.paced(Pace::DAEMON, RULES, NOW_S).await;
     assert_eq!((&applied.channels[0].outcome, world.fake.count(status)), (&Outcome::Changed, 0));
     world.fake.with(|node| node.policy(chan_id(0)).disabled = false);
-    // The fees changed a moment ago; the switch has its own pace.
+
+    // The fees have just changed, but the status has its own rate limit.
     let applied = world.paced(Pace::DAEMON, off, NOW_S + 60).await;
     assert_eq!((&applied.channels[0].outcome, world.fake.count(status)), (&Outcome::Changed, 1));
-    // After a restart the node has forgotten it: the same again, at once.
+
+    // A restart of the node enables the channel, so it is disabled again at once.
     world.fake.with(|node| node.policy(chan_id(0)).disabled = false);
     let applied = world.paced(Pace::DAEMON, off, NOW_S + 120).await;
     assert_eq!((&applied.channels[0].outcome, world.fake.count(status)), (&Outcome::Changed, 2));
-    // What we switched off we switch on, when it may.
+
+    // We enable a channel that we have disabled, once the pace allows it.
     let waits = world.paced(Pace::DAEMON, RULES, NOW_S + 180).await;
     assert!(matches!(waits.channels[0].outcome, Outcome::HeldBack(_)), "{waits:?}");
     let on = world.paced(Pace::MANUAL, RULES, NOW_S + 240).await;
     assert_eq!((&on.channels[0].outcome, world.fake.count(status)), (&Outcome::Changed, 3));
     assert!(!world.fake.with(|node| node.policy(chan_id(0)).disabled));
-    assert_eq!(world.history().moved_since(chan_id(0), Part::Terms, 0).unwrap(), 1);
+    assert_eq!(world.history().changes_since(chan_id(0), Part::Fees, 0).unwrap(), 1);
 }
 
 #[tokio::test]
-async fn what_no_rule_asks_for_is_never_why_a_fee_is_refused() {
+async fn a_field_that_no_rule_sets_never_causes_a_rejection() {
     let world = World::new(|node| {
         node.version = "0.21.2-beta".to_owned();
-        // Taken by older versions: a short time lock, and the capacity as the largest HTLC.
+        // Older versions accepted a short time lock delta, and the capacity as the maximum HTLC.
         let policy = node.policy(chan_id(0));
-        (policy.time_lock_delta, policy.max_htlc_msat) = (18, 5_000_000_000);
+        policy.time_lock_delta = 18;
+        policy.max_htlc_msat = 5_000_000_000;
     })
     .await;
     let applied = world.apply(RULES, NOW_S).await;
@@ -163,10 +183,12 @@ async fn what_no_rule_asks_for_is_never_why_a_fee_is_refused() {
     assert_eq!((new.time_lock_delta, new.max_htlc_msat), (24, 4_950_000_000));
     let again = world.apply(RULES, NOW_S + 60).await;
     assert_eq!((outcomes(&again), again.foreign.len()), (vec![Outcome::Unchanged; 3], 0));
-    // 0 is "as it is" to a node: sent, it would be sent for ever.
+
+    // The node reads 0 as "unchanged", so sending it would repeat on every run.
     let zero = format!("{RULES}max_htlc_msat = 0\n");
     assert_eq!(outcomes(&world.apply(&zero, NOW_S + 90).await), vec![Outcome::Unchanged; 3]);
-    // The way back must be open too.
+
+    // The rollback must be accepted too.
     let change = world.history().confirmed(chan_id(0), 1).unwrap().remove(0);
     let mut manager = FeeManager::new(&world.node, world.history(), Pace::MANUAL);
     manager.snapshot(NOW_S + 99, &debal_fees::Needs::default()).await.unwrap();
@@ -184,6 +206,7 @@ async fn a_channel_that_the_graph_has_lost_is_put_back_where_the_node_can() {
     assert_eq!(world.fake.with(|node| node.policy(chan_id(0)).fee_rate_milli_msat), 777);
     let again = world.apply(RULES, NOW_S + 60).await;
     assert_eq!((outcomes(&again), again.foreign.len()), (vec![Outcome::Unchanged; 3], 0));
+
     let old = World::new(|node| {
         lose(node);
         node.version = "0.17.5-beta".to_owned();
@@ -216,6 +239,7 @@ async fn one_history_serves_one_node() {
         ..sample(&Sample::default())
     })
     .await;
+
     let node = connected(&other).await;
     let mut manager = FeeManager::new(&node, world.history(), Pace::MANUAL);
     let refused = manager.snapshot(NOW_S, &debal_fees::Needs::default()).await.unwrap_err();
@@ -238,7 +262,7 @@ async fn an_internal_error_about_one_channel_ends_no_pass() {
 }
 
 #[tokio::test]
-async fn a_channel_that_the_graph_hides_for_a_while_was_changed_by_nobody() {
+async fn a_temporary_absence_from_the_graph_is_not_a_foreign_change() {
     let world = World::new(|_| {}).await;
     world.apply(RULES, NOW_S).await;
     for (zombies, at_s) in [(vec![chan_id(0)], NOW_S + 600), (Vec::new(), NOW_S + 1_200)] {
@@ -265,6 +289,7 @@ async fn another_node_resolves_nothing_that_was_left_open() {
         new: Policy { fee_ppm: 6, ..Policy::default() },
     };
     history.sent(history.decide(&intent).unwrap()).unwrap();
+
     let mut manager = FeeManager::new(&world.node, history, Pace::MANUAL);
     let refused = manager.apply(&compiled(RULES), "digest", false, NOW_S).await.unwrap_err();
     assert!(refused.to_string().contains("other (0202"), "{refused}");
@@ -272,7 +297,7 @@ async fn another_node_resolves_nothing_that_was_left_open() {
 }
 
 #[tokio::test]
-async fn what_is_sent_is_what_was_approved_while_it_stands() {
+async fn approved_values_are_sent_while_the_proposal_is_valid() {
     let world = World::new(|_| {}).await;
     let run = async |ppm: &str, approved: Vec<Proposal>| {
         let mut manager = FeeManager::new(&world.node, world.history(), Pace::DAEMON);
@@ -280,15 +305,18 @@ async fn what_is_sent_is_what_was_approved_while_it_stands() {
         manager.apply(&compiled(&RULES.replace("777", ppm)), "digest", false, NOW_S).await.unwrap()
     };
     let rates =
-        || [0, 1, 2].map(|at| world.fake.with(|it| it.policy(chan_id(at)).fee_rate_milli_msat));
+        || [0, 1, 2].map(|at| world.fake.with(|node| node.policy(chan_id(at)).fee_rate_milli_msat));
     let before = rates();
-    let asked = run("3000", Vec::new()).await;
-    assert!(asked.channels.iter().all(|channel| channel.waits_for_approval()));
-    let approved: Vec<Proposal> = asked.channels[..2].iter().map(Proposal::from).collect();
-    // The rules have turned round.
+
+    let proposed = run("3000", Vec::new()).await;
+    assert!(proposed.channels.iter().all(|channel| channel.waits_for_approval()));
+    let approved: Vec<Proposal> = proposed.channels[..2].iter().map(Proposal::from).collect();
+
+    // The rules now move the rate in the other direction.
     run("0", approved.clone()).await;
     assert_eq!(rates(), before);
-    // They want a little more by now, and somebody has set the second channel by hand.
+
+    // The rules now ask for a little more, and the second channel has been changed by hand.
     world.fake.with(|node| node.policy(chan_id(1)).fee_rate_milli_msat = 42);
     run("3100", approved).await;
     assert_eq!(rates(), [3_000, 42, before[2]]);
@@ -311,7 +339,9 @@ async fn the_policies_of_many_channels_come_from_one_call() {
         node.nodes.insert(key, own);
     })
     .await;
-    let (together, single) = ("/lnrpc.Lightning/GetNodeInfo", "/lnrpc.Lightning/GetChanInfo");
+
+    let together = "/lnrpc.Lightning/GetNodeInfo";
+    let single = "/lnrpc.Lightning/GetChanInfo";
     let read = async || {
         world.fake.forget_calls();
         let state = world.node.state(NOW_S, &debal_fees::Needs::default()).await.unwrap();
@@ -319,6 +349,7 @@ async fn the_policies_of_many_channels_come_from_one_call() {
         assert!(state.channels[4].switches.absent_from_graph);
         (format!("{:?}", state.channels), world.fake.count(together), world.fake.count(single))
     };
+
     let (channels, node_calls, channel_calls) = read().await;
     assert!(node_calls == 1 && channel_calls <= 2, "{node_calls} {channel_calls}");
     world.fake.fail(together, 1, Fault::Internal);

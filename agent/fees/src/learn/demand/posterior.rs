@@ -1,6 +1,6 @@
 //! The posterior over the grid of demand curves, with the priors that the learner uses.
 
-use super::{CURVES, HALF_RANGE_PPM, HALVES, STEEPNESS, half_ppm, share};
+use super::{CURVES, HALF_RANGE_PPM, HALVES, STEEPNESS, half_ppm, remaining_share};
 use crate::learn::traffic::{RATE_CLASSES, RateTrial, class_ppm};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -15,27 +15,27 @@ const HALF_PER_ANCHOR: f64 = 0.5;
 const HALF_PPM: f64 = 800.0;
 /// The standard deviation of the logarithm of that rate.
 const HALF_SPREAD: f64 = 3.0;
-/// Curves that are less likely than this, relative to the best, are left out.
+/// Curves whose probability relative to the best is below this are dropped.
 const NEGLIGIBLE: f64 = 0.003;
 
-/// What is left of demand at one class of rates, under each curve.
+/// The share of demand that remains at one class of rates under each curve, and its logarithm.
 struct Shares {
-    left: [f64; CURVES],
+    remaining: [f64; CURVES],
     logs: [f64; CURVES],
 }
 
 static SHARES: LazyLock<Vec<Shares>> = LazyLock::new(|| {
     let shares = |class: usize| {
-        let left: [f64; CURVES] = std::array::from_fn(|curve| {
+        let remaining: [f64; CURVES] = std::array::from_fn(|curve| {
             let steepness = STEEPNESS[curve % STEEPNESS.len()];
-            share(class_ppm(class), half_ppm(curve / STEEPNESS.len()), steepness)
+            remaining_share(class_ppm(class), half_ppm(curve / STEEPNESS.len()), steepness)
         });
-        Shares { left, logs: left.map(f64::ln) }
+        Shares { remaining, logs: remaining.map(f64::ln) }
     };
     (0..RATE_CLASSES).map(shares).collect()
 });
 
-/// A rate's place on the grid of half-demand rates, as a real number.
+/// A rate's fractional index in the grid of half-demand rates.
 fn half_position(ppm: f64) -> f64 {
     let (low, high) = HALF_RANGE_PPM;
     (ppm / low).ln() / (high / low).ln() * (HALVES - 1) as f64
@@ -50,7 +50,8 @@ pub(crate) fn half_index(ppm: f64) -> usize {
 pub(crate) struct Posterior {
     /// The log-likelihoods.
     logs: Vec<f64>,
-    /// The same from the differences between the rates alone, whatever the amount of demand.
+    /// The log-likelihoods of only the differences between rates, independent of the level of
+    /// demand.
     response_logs: Vec<f64>,
     /// The bursts a day at a rate of zero.
     free_bursts: Vec<f64>,
@@ -66,7 +67,7 @@ struct Belief {
 pub(crate) struct Beliefs(Vec<Belief>);
 
 impl Posterior {
-    /// `trials` count bursts, by class of rates.
+    /// `trials` has the bursts and days at each class of rates.
     pub(crate) fn new(trials: &BTreeMap<usize, RateTrial>, typical_bursts: f64) -> Self {
         let mut days = [0.0; CURVES];
         let mut fits = [0.0; CURVES];
@@ -74,11 +75,14 @@ impl Posterior {
         for (class, trial) in trials {
             let Some(shares) = SHARES.get(*class) else { continue };
             bursts += trial.payments;
-            // A rate that has sold was in force for some time, whatever the balances say.
+            // A rate with sales was usable for some time, even if the recorded balances deny that.
             let trial_days = trial.days.max(trial.payments / 100.0);
-            days.iter_mut().zip(shares.left).for_each(|(days, left)| *days += left * trial_days);
+            days.iter_mut()
+                .zip(shares.remaining)
+                .for_each(|(days, remaining)| *days += remaining * trial_days);
             fits.iter_mut().zip(shares.logs).for_each(|(fit, log)| *fit += trial.payments * log);
         }
+
         let prior_days = FREE_DEMAND_BURSTS / (FREE_DEMAND * typical_bursts);
         let all_bursts = bursts + FREE_DEMAND_BURSTS;
         let curves = || fits.iter().zip(days);
@@ -100,8 +104,8 @@ impl Posterior {
         self.response_logs.get(curve).copied().unwrap_or(0.0)
     }
 
-    /// The posterior for an operator's rate, with further log-likelihoods by curve. `None` if one
-    /// of them is not finite.
+    /// Applies the prior for an operator's rate, and adds the log-likelihoods `borrowed` from other
+    /// peers. Returns `None` if a result is not finite.
     pub(crate) fn beliefs(
         &self,
         anchor_ppm: f64,
@@ -117,6 +121,7 @@ impl Posterior {
         if !logs.iter().all(|log| log.is_finite()) {
             return None;
         }
+
         let highest = logs.iter().copied().fold(f64::MIN, f64::max);
         let mut beliefs = Vec::new();
         for (curve, (log, free_bursts)) in logs.iter().zip(&self.free_bursts).enumerate() {
@@ -125,6 +130,7 @@ impl Posterior {
                 beliefs.push(Belief { curve, probability, free_bursts: *free_bursts });
             }
         }
+
         let total: f64 = beliefs.iter().map(|belief| belief.probability).sum();
         beliefs.iter_mut().for_each(|belief| belief.probability /= total);
         Some(Beliefs(beliefs))
@@ -132,12 +138,12 @@ impl Posterior {
 }
 
 impl Beliefs {
-    /// The mean of a function of the bursts a day at one class of rates.
+    /// The posterior mean of a function of the bursts per day, at one class of rates.
     pub(crate) fn mean(&self, class: usize, of: impl Fn(f64) -> f64) -> f64 {
         let Some(shares) = SHARES.get(class) else { return 0.0 };
         let term = |belief: &Belief| {
-            let left = shares.left.get(belief.curve).copied().unwrap_or(0.0);
-            belief.probability * of(belief.free_bursts * left)
+            let remaining = shares.remaining.get(belief.curve).copied().unwrap_or(0.0);
+            belief.probability * of(belief.free_bursts * remaining)
         };
         self.0.iter().map(term).sum()
     }

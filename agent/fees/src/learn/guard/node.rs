@@ -1,32 +1,34 @@
-//! The rest of the node: how far its revenue has moved, or may have moved, without a fee change.
+//! The node's revenue trend, which shows how a channel's revenue would have moved without a fee
+//! change.
 
 use super::{Total, days};
 use crate::learn::span::{Forward, Span};
 use crate::learn::{DAY_S, WEEK_S};
 use std::collections::BTreeMap;
 
-/// Unchanged channels make a trend only if the period would have had this many equal bursts.
-/// With fewer, chance alone moves it by more than a quarter.
+/// The unchanged channels give a trend only with the equivalent of this many equal bursts per
+/// window. With fewer, chance alone moves it by more than a quarter.
 const TREND_BURSTS: f64 = 16.0;
-/// A trend beyond this, either way, is cut: it is more likely an accident of few large forwards.
+/// The trend is clamped to this factor in both directions. A larger one is probably due to a few
+/// large forwards.
 const TREND_MAX: f64 = 5.0;
-/// Bounds the work for a forward with a wrong time.
+/// Limits the work if a forward has a wrong timestamp.
 const DAYS_MAX: usize = 4_000;
 
 /// One channel's sales, and the events that affected them.
 #[derive(Debug, Clone, Default)]
 pub struct ChannelPast {
-    /// Its outgoing forwards, ascending by time.
+    /// The outgoing forwards, ascending by time.
     pub forwards: Vec<Forward>,
-    /// When it opened, closed or changed its policy, in Unix seconds.
+    /// The times at which the channel opened, closed or changed its policy, in Unix seconds.
     pub changes_s: Vec<i64>,
 }
 
-/// The sales of all channels. One reading serves every change.
+/// The sales of all channels, which are read once for all monitored changes.
 #[derive(Debug, Clone)]
 pub struct NodePast {
     channels: BTreeMap<u64, ChannelPast>,
-    /// The first forward.
+    /// The time of the first forward.
     first_s: Option<i64>,
     /// The totals of each 24 hours from then on.
     daily: Vec<Total>,
@@ -36,12 +38,12 @@ pub struct NodePast {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Trend {
     pub(super) factor: f64,
-    /// Its variance, relative to its square.
+    /// The factor's variance, relative to its square.
     pub(super) variance: f64,
 }
 
 impl NodePast {
-    /// Sums the channels' days.
+    /// Indexes the channels' forwards, and computes the node's daily totals.
     #[must_use]
     pub fn new(channels: BTreeMap<u64, ChannelPast>) -> Self {
         let firsts = channels.values().filter_map(|channel| channel.forwards.first());

@@ -61,13 +61,13 @@ fn node(traffic: Traffic, rate: NewRate, seed: u64) -> NodePast {
     NodePast::new((0..CHANNELS).map(|id| (id, channel())).collect())
 }
 
-/// Of 100.
+/// Percentages.
 #[derive(Debug)]
 struct Reverted {
     channels: u64,
     /// The seeds in which every channel was reverted.
     all: u64,
-    /// Those in which at least one was.
+    /// The seeds in which at least one channel was reverted.
     any: u64,
 }
 

@@ -1,6 +1,4 @@
-//! Facts about the guard on histories a reader can check by hand.
-//!
-//! It must never need a generator with an unknown seed.
+//! The guard's verdicts on simple, regular histories.
 
 use super::*;
 
@@ -24,8 +22,8 @@ fn history(after: Vec<Forward>) -> Vec<Forward> {
 fn verdict(own: &[Forward], others: &[Forward], samples: &[Sample], now: i64) -> Verdict {
     let mut all = [own, others].concat();
     all.sort_by_key(|forward| forward.at_s);
-    let known = Known { own, all: &all, samples, old_since_s: 0 };
-    judge(&Watch::default(), &known, 40 * DAY_S, now * DAY_S)
+    let input = GuardInput { own, all: &all, samples, old_since_s: 0 };
+    judge(&Watch::default(), &input, 40 * DAY_S, now * DAY_S)
 }
 
 #[test]
@@ -34,6 +32,7 @@ fn a_channel_that_lost_most_of_its_revenue_is_rolled_back() {
     let Verdict::RollBack(figures) = verdict(&own, &[], &[], 44) else { panic!() };
     assert!((figures.drop - 0.5).abs() < 1e-9, "{figures:?}");
     assert_eq!(figures.before_msat_per_day, 24_000.0);
+
     // Four windows of four days, each on the same weekdays, against four days after.
     assert_eq!((figures.usable_days, figures.forwards), ((16.0, 4.0), (384, 48)));
 }
@@ -41,8 +40,10 @@ fn a_channel_that_lost_most_of_its_revenue_is_rolled_back() {
 #[test]
 fn a_small_loss_is_watched_and_then_kept() {
     let own = history(steady(days_of(40, 60), 4_000, 1_000));
-    assert!(matches!(verdict(&own, &[], &[], 47), Verdict::Watching(f) if f.drop < 0.3));
-    assert!(matches!(verdict(&own, &[], &[], 60), Verdict::Keep(f) if f.drop > 0.05));
+    assert!(
+        matches!(verdict(&own, &[], &[], 47), Verdict::Watching(figures) if figures.drop < 0.3)
+    );
+    assert!(matches!(verdict(&own, &[], &[], 60), Verdict::Keep(figures) if figures.drop > 0.05));
 }
 
 #[test]
@@ -67,7 +68,7 @@ fn an_empty_channel_is_not_blamed() {
 }
 
 #[test]
-fn chance_alone_takes_nothing_back() {
+fn a_drop_within_chance_is_not_reverted() {
     // Five forwards a day of very different size: a missing large one is no evidence.
     let mut own = steady(days_of(0, 40), DAY_S / 5, 100);
     own.extend((0..40).map(|day| {
@@ -81,18 +82,19 @@ fn chance_alone_takes_nothing_back() {
 }
 
 #[test]
-fn too_little_time_and_too_little_past_are_said() {
+fn too_little_time_or_history_gives_no_verdict() {
     let own = history(Vec::new());
     let wait = Verdict::Wait { usable_s: DAY_S, wanted_s: 2 * DAY_S };
     assert_eq!(verdict(&own, &[], &[], 41), wait);
-    let known = Known { own: &own, all: &own, samples: &[], old_since_s: 39 * DAY_S };
-    let judged = judge(&Watch::default(), &known, 40 * DAY_S, 44 * DAY_S);
+    let input = GuardInput { own: &own, all: &own, samples: &[], old_since_s: 39 * DAY_S };
+    let judged = judge(&Watch::default(), &input, 40 * DAY_S, 44 * DAY_S);
     assert_eq!(judged, Verdict::NoBaseline { forwards: 0 });
-    // A weekly rhythm is compared with itself: no forwards on these weekdays, no judgement.
+
+    // The baseline has the same weekdays, so there is no verdict if those had no forwards.
     let weekdays: Vec<Forward> =
         own.iter().copied().filter(|forward| (forward.at_s / DAY_S) % 7 < 5).collect();
-    let known = Known { own: &weekdays, all: &weekdays, samples: &[], old_since_s: 0 };
-    let judged = judge(&Watch::default(), &known, 33 * DAY_S, 35 * DAY_S);
+    let input = GuardInput { own: &weekdays, all: &weekdays, samples: &[], old_since_s: 0 };
+    let judged = judge(&Watch::default(), &input, 33 * DAY_S, 35 * DAY_S);
     assert_eq!(judged, Verdict::NoBaseline { forwards: 0 });
 }
 
@@ -103,8 +105,8 @@ fn a_quiet_week_after_a_few_bursts_is_no_evidence() {
         (0..30).map(move |second| Forward { at_s: at_s + second, amount_msat: 1, fee_msat: 9_000 })
     };
     let own: Vec<Forward> = (0..8).flat_map(burst).collect();
-    let known = Known { own: &own, all: &own, samples: &[], old_since_s: 0 };
-    let verdict = judge(&Watch::default(), &known, 8 * WEEK_S, 9 * WEEK_S - 1);
+    let input = GuardInput { own: &own, all: &own, samples: &[], old_since_s: 0 };
+    let verdict = judge(&Watch::default(), &input, 8 * WEEK_S, 9 * WEEK_S - 1);
     assert!(matches!(verdict, Verdict::Watching(figures) if figures.drop == 1.0), "{verdict:?}");
 }
 

@@ -3,11 +3,13 @@
 use super::{Tuning, USUAL_PPM};
 use std::ops::RangeInclusive;
 
-/// The rate rises further near the end, with this power of the balance plus [`SCARCE_SAT`].
+/// The exponent of the additional rise near depletion, which depends on the balance plus
+/// [`SCARCE_SAT`].
 const SCARCITY: f64 = 0.2;
 const SCARCE_SAT: f64 = 200_000.0;
-/// A rise is measured against a rate between the operator's and [`USUAL_PPM`], which has this
-/// weight. Twice 5 ppm would protect nothing, and twice 2,000 ppm would end all sales.
+/// A rise is scaled by a weighted geometric mean of the operator's rate and [`USUAL_PPM`], which
+/// has this weight. Doubling 5 ppm would protect nothing, and doubling 2,000 ppm would end all
+/// sales.
 const USUAL_WEIGHT: f64 = 0.7;
 /// A smaller change, in the logarithm of the rate, is not worth a gossip message.
 const LEAST_CHANGE: f64 = 0.15;
@@ -20,24 +22,24 @@ const FULL_SHARE: f64 = 0.9;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Markdown {
     pub(super) halvings: f64,
-    /// It ends at this share of the rate that the balance alone would give.
+    /// The markdown's floor, as a share of the rate that the balance alone would give.
     pub(super) lowest_share: f64,
 }
 
-/// A peer's rate at each balance, and its parts. It is not yet within the rules' limits.
+/// A peer's rate at each balance, before the limits of the rules.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RateCurve {
     /// The rate at which the curve began.
     pub anchor_ppm: f64,
-    /// The factor for what other rates have earned.
+    /// The correction for the revenue observed at other rates.
     pub learned_factor: f64,
     /// The present local balance of all the peer's channels.
     pub local_sat: f64,
     /// The balance at which the curve began.
     pub anchor_sat: f64,
-    /// Their capacity.
+    /// The capacity of all the peer's channels.
     pub capacity_sat: f64,
-    /// Their settled forwards in the window.
+    /// The peer's settled forwards in the demand model's window.
     pub forwards: u32,
     /// The rate that rebalancing into them has recently cost, or zero.
     pub replacement_ppm: u32,
@@ -97,8 +99,8 @@ impl RateCurve {
         self.scaled_ppm(self.balance_factor(local_sat))
     }
 
-    /// The same with the recent outflow. Outflow that returns does not sell a channel out, unless
-    /// it stays low because it sells whatever arrives.
+    /// [`Self::balance_ppm`], raised for the recent outflow. Outflow that has returned counts only
+    /// while the balance is low, because a channel that sells whatever arrives is sold out too.
     #[must_use]
     pub fn sales_ppm(&self, local_sat: f64) -> f64 {
         let stock = (2.0 * local_sat / self.capacity_sat).clamp(0.0, 1.0);
@@ -106,7 +108,7 @@ impl RateCurve {
         self.scaled_ppm(sell_out.exp() * self.balance_factor(local_sat))
     }
 
-    /// The same with the evidence of other rates.
+    /// [`Self::sales_ppm`], corrected for the revenue observed at other rates.
     #[must_use]
     pub fn evidence_ppm(&self, local_sat: f64) -> f64 {
         self.learned_factor * self.sales_ppm(local_sat)
@@ -122,20 +124,20 @@ impl RateCurve {
         ppm * (-halvings).exp2().max(lowest_factor).powf(fullness)
     }
 
-    /// The curve is monotone, so its ends stand for all balances.
+    /// The curve is monotone, so checking its ends is enough.
     pub(super) fn is_finite(&self) -> bool {
         [self.ppm_at(0.0), self.ppm_at(self.capacity_sat), self.markdown.halvings]
             .into_iter()
             .all(f64::is_finite)
     }
 
-    /// The rate that replaces a node's default, which must not stay in force for further steps.
+    /// The curve's rate without the limit on one step, to replace a node's default rate at once.
     #[must_use]
     pub fn first_ppm(&self, limits: &RangeInclusive<u32>) -> u32 {
-        within(self.ppm_at(self.local_sat).round() as u32, limits)
+        clamp_to(self.ppm_at(self.local_sat).round() as u32, limits)
     }
 
-    /// The rate to set after `present_ppm`. It does not fall below what a rebalance has just cost.
+    /// The rate to set after `present_ppm`. It does not fall below the cost of a recent rebalance.
     /// The operator's limits apply at once.
     #[must_use]
     pub fn next_ppm(&self, present_ppm: u32, limits: &RangeInclusive<u32>) -> u32 {
@@ -143,13 +145,13 @@ impl RateCurve {
         let lowest = (present / LARGEST_STEP).max(present.min(self.replacement_ppm.into()));
         let highest = LARGEST_STEP * present.max(1.0);
         let wanted_ppm =
-            within(self.ppm_at(self.local_sat).max(lowest).min(highest).round() as u32, limits);
+            clamp_to(self.ppm_at(self.local_sat).max(lowest).min(highest).round() as u32, limits);
         let change = (f64::from(wanted_ppm.max(1)) / present.max(1.0)).ln().abs();
-        if change > LEAST_CHANGE { wanted_ppm } else { within(present_ppm, limits) }
+        if change > LEAST_CHANGE { wanted_ppm } else { clamp_to(present_ppm, limits) }
     }
 }
 
 /// The limits of parallel channels may conflict, and `clamp` would then panic.
-fn within(ppm: u32, limits: &RangeInclusive<u32>) -> u32 {
+fn clamp_to(ppm: u32, limits: &RangeInclusive<u32>) -> u32 {
     ppm.min(*limits.end()).max(*limits.start())
 }

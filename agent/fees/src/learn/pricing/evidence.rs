@@ -1,21 +1,21 @@
-//! Moves a peer's curve towards the rate that its forwards, and those of the other peers, show to
-//! earn most.
+//! Shifts a peer's curve towards the rate with the highest expected revenue, given its own forwards
+//! and those of the other peers.
 
 use super::{NotFinite, Peer, RateCurve, Tuning};
-use crate::learn::demand::{CURVES, HALVES, Posterior, half_index};
+use crate::learn::demand::{Beliefs, CURVES, HALVES, Posterior, half_index};
 use crate::learn::traffic::{NodeDemand, RATE_CLASSES, RateTrial, class_ppm};
 use std::collections::BTreeMap;
 
-/// With this many bursts, the posterior has half of its full pull.
+/// With this many bursts, the posterior has half of its full weight.
 const HALF_TRUST_BURSTS: f64 = 1.5;
-/// With less evidence than this many bursts, it has none.
+/// With fewer bursts, the posterior is not used.
 const LEAST_BURSTS: f64 = 1.5;
 /// A silence is evidence once a typical channel of the node would have had this many bursts.
 const SILENT_BURSTS: f64 = 4.0;
-/// The posterior's pull ends at this multiple of the highest rate that has sold, and at this part
-/// of the lowest that has been tried.
+/// The posterior can raise a rate to this multiple of the highest that has sold, and lower it to
+/// the lowest that was tried divided by this.
 const REACH: f64 = 2.0;
-/// A rate has sold if it, or a higher one, has this many faded bursts.
+/// A rate counts as sold if it and the higher rates together have this many age-weighted bursts.
 const SOLD_BURSTS: f64 = 0.3;
 /// The balance counts as supply over this many days.
 const STOCK_DAYS: f64 = 45.0;
@@ -27,18 +27,18 @@ const POOLED_PEER_BURSTS: f64 = 10.0;
 /// Payments of one burst are not independent, but at most this many count as one.
 const BURST_PAYMENTS_MAX: f64 = 1.6;
 
-/// What a peer's own forwards say.
+/// The evidence from a peer's own forwards.
 pub(super) struct Evidence<'a> {
     peer: &'a Peer<'a>,
     curve: RateCurve,
     posterior: Posterior,
-    /// Faded, as are the trials.
+    /// The number of bursts, weighted by age.
     bursts: f64,
     /// The bursts that a typical channel of the node would have had in the same time.
     typical_bursts: f64,
     /// See [`Peer::bursts_for_cut`].
     bursts_for_cut: f64,
-    /// Its weight in the [`Pool`].
+    /// The peer's weight in the [`Pool`].
     pooled_weight: f64,
     highest_sold_ppm: f64,
     /// The lowest rate that has been in force long enough to show what it sells.
@@ -47,8 +47,8 @@ pub(super) struct Evidence<'a> {
     supply_sat_per_day: f64,
 }
 
-/// The rate at which the trials, in the given order, add up to `least`.
-fn first_with<'a>(
+/// The rate at which the running sum of `of` over the trials first reaches `least`.
+fn first_rate_reaching<'a>(
     mut trials: impl Iterator<Item = (&'a usize, &'a RateTrial)>,
     least: f64,
     of: impl Fn(&RateTrial) -> f64,
@@ -84,8 +84,8 @@ impl Pool {
     }
 }
 
-/// The weight with which `bursts` count as at most `limit`. It never divides by them: the sum of no
-/// floats is -0.0.
+/// The weight with which `bursts` count as at most `limit`. Dividing by `bursts` itself would be
+/// unsafe, because the sum of no floats is -0.0.
 fn weight_within(bursts: f64, limit: f64) -> f64 {
     limit / bursts.max(limit)
 }
@@ -99,19 +99,23 @@ impl<'a> Evidence<'a> {
         if !peer.channels.iter().all(|channel| channel.demand.is_finite()) {
             return Err(NotFinite);
         }
+
         let count = peer.channels.len().max(1) as f64;
         let payments_per_burst = peer.sum(|demand| demand.payments_per_burst) / count;
-        let grain = payments_per_burst.min(BURST_PAYMENTS_MAX);
+        let payments_per_unit = payments_per_burst.min(BURST_PAYMENTS_MAX);
         let mut trials: BTreeMap<usize, RateTrial> = BTreeMap::new();
         for (class, trial) in peer.channels.iter().flat_map(|channel| &channel.demand.trials) {
             let sum = trials.entry(*class).or_default();
             sum.days += trial.days / count;
-            sum.payments += trial.payments / grain;
+            sum.payments += trial.payments / payments_per_unit;
         }
-        let highest_sold_ppm = first_with(trials.iter().rev(), SOLD_BURSTS, |trial| trial.payments);
-        let lowest_tried_ppm = first_with(trials.iter(), 1.0, |trial| {
+
+        let highest_sold_ppm =
+            first_rate_reaching(trials.iter().rev(), SOLD_BURSTS, |trial| trial.payments);
+        let lowest_tried_ppm = first_rate_reaching(trials.iter(), 1.0, |trial| {
             trial.payments / LEAST_BURSTS + node.typical_bursts * trial.days / SILENT_BURSTS
         });
+
         let curve = peer.curve(node, tuning);
         let stock_sat = peer
             .sum(|demand| demand.state.local_sat.saturating_sub(demand.state.reserve_sat) as f64);
@@ -127,29 +131,34 @@ impl<'a> Evidence<'a> {
                 * trials.values().map(|trial| trial.days).sum::<f64>(),
             highest_sold_ppm: highest_sold_ppm.unwrap_or(0.0),
             lowest_tried_ppm,
-            burst_sat: peer.sum(|demand| demand.outgoing.burst_sat) / count * grain
+            burst_sat: peer.sum(|demand| demand.outgoing.burst_sat) / count * payments_per_unit
                 / payments_per_burst,
             supply_sat_per_day: peer.sum(|demand| demand.incoming.sat_per_day())
                 + stock_sat / STOCK_DAYS,
         };
+
         let is_finite = curve.is_finite()
             && evidence.posterior.is_finite()
             && evidence.pooled_weight.is_finite();
         is_finite.then_some(evidence).ok_or(NotFinite)
     }
 
-    /// The place of this peer's first curve in a [`Pool`].
+    /// The index of this peer's first curve in a [`Pool`].
     fn pool_offset(&self) -> usize {
         (HALVES - 1 - half_index(self.curve.anchor_ppm)) * (CURVES / HALVES)
     }
 
-    /// Its part of each entry of a pool. Beyond its own curves, the nearest one stands in.
+    /// This peer's contribution to an entry of the pool. Outside its own grid, the nearest curve is
+    /// used.
     fn pooled_log(&self, entry: usize) -> f64 {
         let shapes = CURVES / HALVES;
         let half = (entry.saturating_sub(self.pool_offset()) / shapes).min(HALVES - 1);
         self.pooled_weight * self.posterior.response_log(half * shapes + entry % shapes)
     }
 
+    /// Searches the classes of rates for the best gain in log revenue, less a penalty for the
+    /// distance from the curve. `credit_ppm` is the value of the inflow that a sale gives another
+    /// channel.
     pub(super) fn learn(
         &self,
         pool: &Pool,
@@ -157,32 +166,22 @@ impl<'a> Evidence<'a> {
         tuning: &Tuning,
     ) -> Result<RateCurve, NotFinite> {
         let peer = self.peer;
-        let others = (pool.bursts - self.pooled_weight * self.bursts).max(0.0);
-        let share = weight_within(others, POOLED_BURSTS);
+        let other_bursts = (pool.bursts - self.pooled_weight * self.bursts).max(0.0);
+        let share = weight_within(other_bursts, POOLED_BURSTS);
         let beliefs = self.posterior.beliefs(self.curve.anchor_ppm, |index| {
             let entry = index + self.pool_offset();
             share * (pool.logs.get(entry).copied().unwrap_or(0.0) - self.pooled_log(entry))
         });
         let beliefs = beliefs.ok_or(NotFinite)?;
-        let log_revenue = |class: usize| {
-            let ppm = class_ppm(class) + credit_ppm;
-            let margin_ppm = peer.replacement_ppm.map_or(0.0, |cost| ppm - f64::from(cost));
-            let revenue = beliefs.mean(class, |bursts_per_day| {
-                let wanted_sat = bursts_per_day * self.burst_sat;
-                // Bursts make a channel run out before its mean demand reaches its supply.
-                let supply_sat = self.supply_sat_per_day;
-                let sold_sat = wanted_sat * supply_sat
-                    / (wanted_sat * wanted_sat + supply_sat * supply_sat + 1.0).sqrt();
-                ppm * sold_sat + REPLACED_SHARE * margin_ppm.max(0.0) * (wanted_sat - sold_sat)
-            });
-            revenue.is_finite().then(|| revenue.max(f64::MIN_POSITIVE).ln()).ok_or(NotFinite)
-        };
+        let log_revenue = |class: usize| self.log_revenue(&beliefs, class, credit_ppm);
+
         let start_ppm = self.curve.sales_ppm(self.curve.local_sat);
         let trust = |bursts: f64| bursts / (bursts + HALF_TRUST_BURSTS);
-        // Silence, and what others have lost, can lower a rate. Only its own sales raise it.
+        // A silence or other peers' losses can lower a rate, but only its own sales raise it.
         let is_raised = start_ppm > self.curve.anchor_ppm;
         let missed = if self.typical_bursts < SILENT_BURSTS { 0.0 } else { self.typical_bursts };
-        let doubts = self.bursts.max(missed);
+        let lowering_evidence = self.bursts.max(missed);
+
         let highest_ppm = start_ppm.max(REACH * self.highest_sold_ppm);
         let tried_ppm = self.lowest_tried_ppm.map_or(f64::MAX, |ppm| ppm / REACH);
         let lowest_ppm =
@@ -191,9 +190,10 @@ impl<'a> Evidence<'a> {
             .max(self.typical_bursts - self.bursts_for_cut.max(SILENT_BURSTS));
         let deepest_cut_ppm =
             start_ppm.min(self.curve.anchor_ppm) * tuning.deepest_cut(spare_bursts);
+
         let start = (0..RATE_CLASSES).rfind(|class| class_ppm(*class) <= start_ppm).unwrap_or(0);
         let start_log = log_revenue(start)?;
-        let mut best = Move { factor: 1.0, gain: 0.0 };
+        let mut best = Candidate { factor: 1.0, gain: 0.0 };
         for class in (0..RATE_CLASSES).filter(|class| *class != start) {
             let factor = class_ppm(class) / class_ppm(start);
             let ppm = start_ppm * factor;
@@ -202,25 +202,49 @@ impl<'a> Evidence<'a> {
             }
             let bursts = match factor > 1.0 {
                 true => self.bursts,
-                false if is_raised && ppm >= self.curve.anchor_ppm => doubts + share * others,
-                false => doubts,
+                false if is_raised && ppm >= self.curve.anchor_ppm => {
+                    lowering_evidence + share * other_bursts
+                }
+                false => lowering_evidence,
             };
             if bursts < LEAST_BURSTS {
                 continue;
             }
+
             let gain = trust(bursts) * (log_revenue(class)? - start_log);
             let stiffness =
                 if factor > 1.0 { tuning.raising_stiffness } else { tuning.lowering_stiffness };
             let gain = gain - stiffness * factor.ln().powi(2);
             if gain > best.gain {
-                best = Move { factor, gain };
+                best = Candidate { factor, gain };
             }
         }
         Ok(RateCurve { learned_factor: best.factor, ..self.curve })
     }
+
+    /// The logarithm of the expected daily revenue at one class of rates, including the margin
+    /// on sales that rebalancing makes possible.
+    fn log_revenue(
+        &self,
+        beliefs: &Beliefs,
+        class: usize,
+        credit_ppm: f64,
+    ) -> Result<f64, NotFinite> {
+        let ppm = class_ppm(class) + credit_ppm;
+        let margin_ppm = self.peer.replacement_ppm.map_or(0.0, |cost| ppm - f64::from(cost));
+        let revenue = beliefs.mean(class, |bursts_per_day| {
+            let wanted_sat = bursts_per_day * self.burst_sat;
+            // A soft minimum: bursts empty a channel before its mean demand reaches its supply.
+            let supply_sat = self.supply_sat_per_day;
+            let sold_sat = wanted_sat * supply_sat
+                / (wanted_sat * wanted_sat + supply_sat * supply_sat + 1.0).sqrt();
+            ppm * sold_sat + REPLACED_SHARE * margin_ppm.max(0.0) * (wanted_sat - sold_sat)
+        });
+        revenue.is_finite().then(|| revenue.max(f64::MIN_POSITIVE).ln()).ok_or(NotFinite)
+    }
 }
 
-struct Move {
+struct Candidate {
     factor: f64,
     gain: f64,
 }

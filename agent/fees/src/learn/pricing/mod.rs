@@ -1,9 +1,9 @@
-//! The learned rate of a peer's channels: a curve over their balance, and how far evidence has
-//! moved it.
+//! Learns the fee rate for a peer's channels, as a curve over their balance.
 //!
-//! The curve begins at the operator's rate or at a market rate. Selling out raises it. The
-//! posterior over demand curves then pulls it towards the rate that earns most, as far as there are
-//! forwards. Failed forwards are free to cause, so they are no input.
+//! The curve starts at an *anchor*, which is the operator's rate or a market rate. Recent outflow
+//! raises it. The posterior over demand curves then shifts it towards the rate that earns most, as
+//! far as the forwards support that. Failed forwards are not used, because anyone can cause them
+//! for free.
 
 mod curve;
 mod evidence;
@@ -20,12 +20,12 @@ use evidence::{Evidence, Pool};
 
 /// The share of the inflow that offsets the recent outflow at any balance.
 const INFLOW_SHARE: f64 = 0.65;
-/// The start of a channel that has its node's default rate, at half of its capacity.
+/// The anchor of a channel that still has its node's default rate, at half of its capacity.
 const USUAL_PPM: f64 = 330.0;
 /// The exponent with which the competitors' rate moves an estimated start.
 const COMPETITORS_WEIGHT: f64 = 0.3;
-/// A quiet weekend starts no markdown. After it, each halving takes this long again, and this many
-/// more missed bursts.
+/// A markdown starts after this many silent days, so that a quiet weekend causes none. Each halving
+/// then takes as long again, and this many more missed bursts.
 const MARKDOWN_DAYS: f64 = 2.0;
 const MARKDOWN_BURSTS: f64 = 4.0;
 
@@ -52,14 +52,14 @@ impl Anchor {
         Self { fee_ppm, local_share_ppm: 500_000 }
     }
 
-    /// For a channel whose rate nobody has chosen.
+    /// The anchor for a channel that still has its node's default rate.
     #[must_use]
     pub fn for_default_rate(competitors_ppm: Option<u32>) -> Self {
         Self::estimated(USUAL_PPM, competitors_ppm)
     }
 
-    /// `competitors_ppm` is the typical rate of other nodes towards the peer. Anyone can announce
-    /// such rates, so their effect is small.
+    /// An anchor that is estimated from `usual_ppm` and from `competitors_ppm`, the typical rate of
+    /// other nodes towards the peer. Anyone can announce such rates, so their effect is small.
     #[must_use]
     pub fn estimated(usual_ppm: f64, competitors_ppm: Option<u32>) -> Self {
         let ratio = competitors_ppm.map_or(1.0, |ppm| (f64::from(ppm.min(5_000)) + 100.0) / 400.0);
@@ -78,16 +78,16 @@ pub enum AnchorKind {
     Market,
 }
 
-/// A peer has no curve, because one of its figures is infinite or not a number.
+/// The error that one of a peer's figures is infinite or NaN, so that it has no curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotFinite;
 
 /// One of a peer's channels.
 #[derive(Clone, Copy, Debug)]
 pub struct AnchoredChannel<'a> {
-    /// Its demand.
+    /// The channel's demand.
     pub demand: &'a ChannelDemand,
-    /// Where its curve began.
+    /// The channel's anchor.
     pub anchor: Anchor,
 }
 
@@ -95,7 +95,7 @@ pub struct AnchoredChannel<'a> {
 /// rate.
 #[derive(Clone, Debug)]
 pub struct Peer<'a> {
-    /// At least one.
+    /// The channels, of which there is at least one.
     pub channels: Vec<AnchoredChannel<'a>>,
     /// The source of their anchors.
     pub anchor_kind: AnchorKind,
@@ -110,8 +110,8 @@ impl Peer<'_> {
         self.channels.iter().map(|channel| of(channel.demand)).sum()
     }
 
-    /// The evidence that takes a rate below the operator's. On a quiet node a wrong cut stays for
-    /// months, and on a busy one the next days correct it.
+    /// The number of bursts required for a rate below the operator's. It is higher on a quiet node,
+    /// where a wrong cut would stay for months, than on a busy one, which corrects it in days.
     fn bursts_for_cut(&self, node: &NodeDemand, tuning: &Tuning) -> f64 {
         if self.anchor_kind != AnchorKind::Operator {
             return 0.0;
@@ -119,8 +119,8 @@ impl Peer<'_> {
         tuning.cut_bursts * (tuning.quiet_bursts_per_day / node.typical_bursts).min(1.0).powi(2)
     }
 
-    /// The posterior assumes steady demand, so old sales at a high rate would keep that rate for
-    /// months after their customers have left.
+    /// The markdown for lost customers. The posterior assumes steady demand, so without this, old
+    /// sales at a high rate would keep that rate for months after their customers have left.
     fn markdown(&self, node: &NodeDemand, tuning: &Tuning) -> Markdown {
         let missed_bursts = self.sum(|demand| demand.silence.missed_bursts);
         // Customers that have moved to a parallel channel are not lost.
@@ -145,6 +145,7 @@ impl Peer<'_> {
         let outflow_sat =
             self.sum(|demand| demand.recent.scarce_out_sat) - INFLOW_SHARE * inflow_sat;
         let is_market = self.anchor_kind == AnchorKind::Market;
+
         RateCurve {
             anchor_ppm: f64::from(anchor_ppm.unwrap_or(0).max(self.min_ppm).max(1)),
             learned_factor: 1.0,
@@ -165,7 +166,7 @@ impl Peer<'_> {
     }
 }
 
-/// The curves of a node's peers, in their order. A peer without one does not affect the others.
+/// Computes the curve of each peer, in the same order. One peer's error does not affect the others.
 #[must_use]
 pub fn rate_curves(
     peers: &[Peer<'_>],
@@ -174,6 +175,7 @@ pub fn rate_curves(
 ) -> Vec<Result<RateCurve, NotFinite>> {
     let evidence: Vec<_> = peers.iter().map(|peer| Evidence::new(peer, node, tuning)).collect();
     let pool = Pool::new(evidence.iter().flatten());
+
     let sum = |of: fn(&ChannelDemand) -> f64| peers.iter().map(|peer| peer.sum(of)).sum::<f64>();
     let fees = sum(|demand| demand.sold_sat as f64 * demand.paid_ppm.unwrap_or(0) as f64);
     let credit_ppm = tuning.inflow_credit * fees / sum(|demand| demand.sold_sat as f64).max(1.0);

@@ -159,6 +159,7 @@ fn an_idle_channel_hardly_changes_the_rates_of_the_others() {
     }
     changes.sort_by(f64::total_cmp);
     assert!(changes[changes.len() * 99 / 100] < 0.01);
+
     // A near tie may tip to the next class of rates, which is less than the smallest change sent.
     assert!(changes[changes.len() - 1] < 0.15);
 }

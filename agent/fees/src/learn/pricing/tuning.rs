@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The agent always uses the defaults. `debal-lab bench --tune` tries other values.
+/// The tunable constants of the learner. The agent always uses the defaults, and `debal-lab bench
+/// --tune` tries other values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tuning {
     /// The logarithm of the rate rises by this much from a full to an empty channel.
@@ -11,15 +12,16 @@ pub struct Tuning {
     pub falling_share: f64,
     /// The slope after a start at market rates, on both sides.
     pub market_slope: f64,
-    /// That start at half of the capacity, before the competitors' rates move it.
+    /// The market rate at half of the capacity, before the competitors' rates adjust it.
     pub market_ppm: f64,
     /// The rise of the logarithm for a recent outflow of one capacity.
     pub sell_out_gain: f64,
     /// The limit of that rise.
     pub sell_out_max: f64,
-    /// The cost, in the logarithm of revenue, of the squared logarithm of a rise above the curve.
+    /// The penalty for a rate above the curve: this times its squared log distance is subtracted
+    /// from the log revenue.
     pub raising_stiffness: f64,
-    /// The same for a fall below it.
+    /// The penalty for a rate below the curve.
     pub lowering_stiffness: f64,
     /// A quiet node goes below the operator's rate only after this many bursts, seen or expected.
     pub cut_bursts: f64,
@@ -37,8 +39,8 @@ pub struct Tuning {
 }
 
 impl Tuning {
-    /// The lowest factor that evidence beyond the required amount allows. With a plain threshold,
-    /// one more or one faded forward would halve or double a rate.
+    /// The lowest factor that the bursts beyond the required number allow. It falls gradually,
+    /// because with a threshold, one forward more or less would halve or double a rate.
     pub(super) fn deepest_cut(&self, spare_bursts: f64) -> f64 {
         if spare_bursts > 0.0 { (-spare_bursts / self.halving_bursts).exp2() } else { 1.0 }
     }

@@ -1,7 +1,7 @@
-//! When a channel will be depleted or full, from simulated weeks of its expected bursts.
+//! Forecasts when a channel will be depleted or full, by simulating weeks of its expected bursts.
 //!
-//! A diffusion would not do. On a quiet channel one burst decides the week, and a payment that
-//! exceeds the balance fails instead of emptying the channel.
+//! A diffusion approximation would be wrong here. On a quiet channel one burst decides the week,
+//! and a payment that exceeds the balance fails instead of emptying the channel.
 
 use super::estimate::{ChannelDemand, Expectation, NodeDemand};
 use super::flow::Burst;
@@ -14,13 +14,13 @@ use rand_chacha::ChaCha8Rng;
 const DAYS: f64 = (WEEK_S / DAY_S) as f64;
 /// A side that can send less is depleted. Most payments exceed this.
 const DEPLETED_SAT: f64 = 20_000.0;
-/// The same as a share of the capacity, for small channels.
+/// For small channels, the threshold is this share of the capacity instead.
 const DEPLETED_SHARE: f64 = 0.02;
 /// The standard deviation of the logarithm of a week's burst rate, beyond its uncertainty.
 const WEEKLY_SPREAD: f64 = 0.4;
 /// The payments of a burst differ from their mean by up to this share.
 const PAYMENT_SPREAD: f64 = 0.7;
-/// Of a burst that does not fit, at most this many payments are tried one by one.
+/// The number of a burst's payments that are simulated individually. The others move together.
 const SINGLE_PAYMENTS: u32 = 4;
 /// The simulated bursts of one channel, and the limits of the weeks that they are spread over.
 const SIMULATED_BURSTS: f64 = 4_000.0;
@@ -31,23 +31,23 @@ const SAFE_DEVIATIONS: f64 = 6.0;
 /// The node's own payments are simulated in at most this many parts a day.
 const OWN_BURSTS_MAX: f64 = 48.0;
 
-/// The times at which one side of a channel runs out, within a week.
+/// The distribution of the time at which one side of a channel runs out, within a week.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Passage {
-    /// Ascending, with one entry for each simulated week in which it happened.
+    /// Ascending, with one entry for each simulated week in which the side ran out.
     times_s: Vec<u32>,
     weeks: usize,
 }
 
 impl Passage {
-    /// The probability that it happens within some time of at most a week.
+    /// The probability that the side runs out within `within_s`, which is at most a week.
     #[must_use]
     pub fn probability(&self, within_s: u64) -> f64 {
         let count = self.times_s.partition_point(|time_s| u64::from(*time_s) <= within_s);
         count as f64 / self.weeks.max(1) as f64
     }
 
-    /// The time by which it has happened with a probability; `None` if that exceeds a week.
+    /// The time by which the side has run out with a probability; `None` if that exceeds a week.
     #[must_use]
     pub fn quantile_s(&self, probability: f64) -> Option<u64> {
         self.times_s.get((probability * self.weeks as f64) as usize).map(|time_s| (*time_s).into())
@@ -84,16 +84,17 @@ impl<'a> Side<'a> {
         spendable_sat: u64,
         capacity_sat: u64,
     ) -> Self {
-        // Where all payments are large, a larger rest is useless too.
+        // If all payments are large, a balance below the smallest of them is useless too.
         let smallest = |bursts: &[Burst]| {
             let amounts = bursts.iter().map(|burst| burst.sat / f64::from(burst.payments));
             amounts.reduce(f64::min).unwrap_or(0.0)
         };
         let own_sat = smallest(&payments.latest);
-        // That takes less evidence if no other channel has smaller payments.
+        // That needs less evidence if no other channel has smaller payments.
         let smallest_sat = (own_sat * payments.own_share.powi(4))
             .max(own_sat.min(smallest(pooled)) * payments.own_share);
         let depleted_sat = DEPLETED_SAT.min(DEPLETED_SHARE * capacity_sat as f64).max(smallest_sat);
+
         let spendable_sat = spendable_sat as f64;
         let own_bursts_per_day = (own.sat_per_day / own.payment_sat.max(1.0)).min(OWN_BURSTS_MAX);
         Self {
@@ -129,11 +130,12 @@ impl<'a> Side<'a> {
         let before_sat = self.spendable_sat;
         let own_share = self.own_bursts_per_day / self.bursts_per_day;
         if own_share > 0.0 && rng.random::<f64>() < own_share {
-            // One that does not fit is split, and takes the rest.
+            // An own payment that does not fit is split, and uses up the balance.
             self.spendable_sat -= (self.own.sat_per_day / self.own_bursts_per_day).min(before_sat);
         } else {
             self.forward(pooled, rng);
         }
+
         if self.spendable_sat < self.depleted_sat {
             self.depleted_after_s.get_or_insert((day * DAY_S as f64) as u32);
         }
@@ -145,6 +147,7 @@ impl<'a> Side<'a> {
         let sizes = if is_own { self.payments.latest.as_slice() } else { pooled };
         let usual = Burst { sat: self.payments.burst_sat, payments: 1 };
         let burst = sizes.get(rng.random_range(0..sizes.len().max(1))).unwrap_or(&usual);
+
         let mean_sat = burst.sat / f64::from(burst.payments);
         let single = burst.payments.min(SINGLE_PAYMENTS);
         let together =
@@ -177,11 +180,13 @@ impl NodeDemand {
         if local.is_safe(&remote) && remote.is_safe(&local) {
             return Outlook::default();
         }
+
         let bursts = DAYS * (local.bursts_per_day + remote.bursts_per_day);
         let weeks = (SIMULATED_BURSTS / bursts).clamp(MIN_WEEKS, MAX_WEEKS) as usize;
         let passage = Passage { times_s: Vec::new(), weeks };
         let mut outlook = Outlook { depletion: passage.clone(), saturation: passage };
         let rng = &mut ChaCha8Rng::seed_from_u64(channel.state.id);
+
         for _ in 0..weeks {
             let mut local = local.with_drawn_rate(rng);
             let mut remote = remote.with_drawn_rate(rng);
@@ -201,6 +206,7 @@ impl NodeDemand {
             outlook.depletion.times_s.extend(local.depleted_after_s);
             outlook.saturation.times_s.extend(remote.depleted_after_s);
         }
+
         outlook.depletion.times_s.sort_unstable();
         outlook.saturation.times_s.sort_unstable();
         outlook

@@ -1,4 +1,6 @@
-//! From the tallies of all channels to the expected demand of each.
+//! Estimates each channel's expected demand from the tallies of all channels.
+//!
+//! The node's channels together give a prior, which each channel's own bursts then update.
 
 use super::ChannelState;
 use super::flow::{Burst, Flow};
@@ -39,12 +41,12 @@ pub struct Expectation {
     pub burst_sat: f64,
     /// The mean of its square.
     pub burst_squares: f64,
-    /// The mean amount a day, as far as the channel's own payments bear it out. One burst is no
-    /// rate: it counts once a week at most, and each further burst allows as much again.
+    /// The mean amount a day that the channel's own payments support. A single burst is assumed to
+    /// recur at most once a week, and each further burst allows as much again.
     pub proven_sat_per_day: f64,
-    /// The amount of the payment that a random sat was part of.
+    /// The size-weighted mean amount of a payment.
     pub payment_sat: f64,
-    /// The share of the sizes that is the channel's own, and not the node's.
+    /// The weight of the channel's own burst sizes, as opposed to the node's.
     pub(super) own_share: f64,
     pub(super) latest: Vec<Burst>,
 }
@@ -69,29 +71,31 @@ impl Expectation {
 pub struct ChannelDemand {
     /// The channel, when the estimate was made.
     pub state: ChannelState,
-    /// Forwards that leave through it.
+    /// The outgoing forwards.
     pub outgoing: Expectation,
-    /// Forwards that arrive through it.
+    /// The incoming forwards.
     pub incoming: Expectation,
     /// The node's own payments and receipts.
     pub own: OwnDemand,
     /// The number of settled outgoing forwards in the window.
     pub forwards: u32,
-    /// Their amount.
+    /// The total amount of those forwards.
     pub sold_sat: u64,
-    /// Their fees.
+    /// The total fees of those forwards.
     pub fees_msat: u64,
     /// The amount that has failed for lack of balance, without retries.
     pub failed_sat: u64,
-    /// The payments that a lowered limit has kept away in about a week, by its sales in stock.
+    /// The payments that a lowered limit has kept away in about a week, estimated from the sales in
+    /// stock.
     pub deterred_payments: u32,
-    /// The number of equal payments that would say as much as the settled and failed ones.
+    /// The effective sample size of the settled and failed payments, which is lower if their
+    /// amounts differ.
     pub effective_payments: f64,
     /// The days in stock in the window.
     pub stocked_days: f64,
-    /// The mean rate that its latest customers have paid, after inbound discounts.
+    /// The mean rate that the latest customers have paid, after inbound discounts.
     pub paid_ppm: Option<u64>,
-    /// Whether all its sales fell on one day, at least two weeks ago.
+    /// Whether all sales fell on one day, at least two weeks ago.
     pub sold_once_long_ago: bool,
     /// Whether an estimate that was not finite has been replaced by this empty one.
     was_discarded: bool,
@@ -102,7 +106,7 @@ pub struct ChannelDemand {
 }
 
 impl ChannelDemand {
-    /// Whether the estimate is usable. If not, no fee or bid may follow from it.
+    /// Whether the estimate is usable. If not, no fee or bid may be based on it.
     #[must_use]
     pub fn is_finite(&self) -> bool {
         let forwards = [&self.outgoing, &self.incoming]
@@ -111,6 +115,7 @@ impl ChannelDemand {
         let RecentFlow { in_sat, out_sat, scarce_out_sat } = self.recent;
         let Silence { days, missed_bursts } = self.silence;
         let counts = [self.effective_payments, self.stocked_days, self.payments_per_burst];
+
         let mut figures = forwards
             .into_iter()
             .chain(own)
@@ -120,14 +125,15 @@ impl ChannelDemand {
         !self.was_discarded && figures.all(f64::is_finite)
     }
 
-    /// Forecasts and reports then see a channel without traffic.
+    /// Replaces an estimate that is not finite, so that forecasts and reports see a channel without
+    /// traffic.
     fn discard_unless_finite(&mut self) {
         if !self.is_finite() {
             *self = Self { state: self.state, was_discarded: true, ..Self::default() };
         }
     }
 
-    /// The number of rates, about 15 % or more apart, at which it has sold.
+    /// The number of rates, about 15 % or more apart, at which the channel has sold.
     #[must_use]
     pub fn rates_with_sales(&self) -> usize {
         self.trials.values().filter(|trial| trial.payments > 0.0).count()
@@ -162,7 +168,7 @@ struct Count {
 
 /// A channel's own payments in one direction, settled or failed.
 #[derive(Clone, Copy)]
-struct Seen {
+struct ObservedAmounts {
     sat: f64,
     squares: f64,
     /// The least time over which one burst is spread.
@@ -175,14 +181,14 @@ struct Posterior {
     uncertainty: f64,
 }
 
-/// What the node's channels say about any one of them, in one direction.
+/// The prior for one channel in one direction, which is fitted to all of the node's channels.
 struct Prior {
     median_bursts: f64,
     burst_sat: f64,
     burst_squares: f64,
 }
 
-/// A geometric mean of the bursts a day, so that one busy channel does not speak for the others.
+/// A weighted geometric mean of the bursts a day, so that one busy channel does not dominate.
 fn median_bursts(counts: impl Iterator<Item = Count> + Clone) -> f64 {
     let bursts: f64 = counts.clone().map(|count| count.bursts).sum();
     let days: f64 = counts.clone().map(|count| count.days).sum();
@@ -211,7 +217,8 @@ impl Prior {
         }
     }
 
-    /// The prior is log-normal. Its long tail lets a day of heavy traffic overrule a quiet node.
+    /// The posterior of a channel's burst rate. The prior is log-normal, and its long tail lets a
+    /// day of heavy traffic outweigh a quiet node.
     fn posterior(&self, Count { bursts, days }: Count) -> Posterior {
         let log_median = self.median_bursts.ln();
         let log_rate = |index: usize| LOWEST_RATE.ln() + index as f64 * RATE_FACTOR.ln();
@@ -224,6 +231,7 @@ impl Prior {
             rate *= RATE_FACTOR;
             log
         });
+
         let highest = logs.into_iter().fold(f64::MIN, f64::max);
         let weights = logs.map(|log| (log - highest).exp());
         let moment = |power: i32| {
@@ -234,19 +242,25 @@ impl Prior {
         Posterior { mean, uncertainty: (moment(2) / total / (mean * mean) - 1.0).max(0.0).sqrt() }
     }
 
-    fn expect(&self, flow: &Flow, count: Count, seen: Seen, capacity_sat: u64) -> Expectation {
+    fn expect(
+        &self,
+        flow: &Flow,
+        count: Count,
+        observed: ObservedAmounts,
+        capacity_sat: u64,
+    ) -> Expectation {
         let Posterior { mean, uncertainty } = self.posterior(count);
         let sizes = flow.bursts + BORROWED_BURSTS;
         // A small channel cannot have the bursts of a large one.
         let scale = (capacity_sat as f64 / 2.0 / self.burst_sat).min(1.0);
         let burst_sat = (flow.sat + BORROWED_BURSTS * scale * self.burst_sat) / sizes;
-        let proven_sat_per_day = seen.sat * flow.total_bursts.max(1.0) / seen.spread_days;
+        let proven_sat_per_day = observed.sat * flow.total_bursts.max(1.0) / observed.spread_days;
         Expectation {
             bursts_per_day: mean,
             uncertainty,
             burst_sat,
             proven_sat_per_day: proven_sat_per_day.min(mean * burst_sat),
-            payment_sat: seen.squares / seen.sat.max(1.0),
+            payment_sat: observed.squares / observed.sat.max(1.0),
             burst_squares: (flow.squares + BORROWED_BURSTS * scale * scale * self.burst_squares)
                 / sizes,
             own_share: flow.bursts / sizes,
@@ -259,11 +273,11 @@ const fn settled(flow: &Flow) -> Count {
     Count { bursts: flow.bursts, days: flow.days }
 }
 
-/// The failed bursts that stand for one lost sale.
+/// The number of failed bursts that count as one lost sale.
 ///
-/// Nobody can tell a probe from a payment. But the sales in stock say how much the node loses out
-/// of stock, and its failures can stand for no more than that. They only show *where* it is lost,
-/// so causing failures, which is free, cannot create demand.
+/// A failed probe looks like a failed payment. But the sales in stock show how much the node loses
+/// while out of stock, and all its failures together count for no more than that. They only show
+/// *where* sales are lost, so causing failures, which is free, cannot create demand.
 fn failures_per_sale(tallies: &[(ChannelState, Tally)], prior: &Prior) -> f64 {
     let mut failures = FAILURES_PER_SALE;
     let mut lost = 1.0;
@@ -274,61 +288,83 @@ fn failures_per_sale(tallies: &[(ChannelState, Tally)], prior: &Prior) -> f64 {
     failures / lost
 }
 
+/// The node-wide parameters with which each channel's demand is estimated.
+struct Estimator {
+    outgoing: Prior,
+    incoming: Prior,
+    failures_per_sale: f64,
+    /// See [`ObservedAmounts::spread_days`].
+    spread_days: f64,
+}
+
+impl Estimator {
+    fn channel_demand(&self, state: &ChannelState, tally: &Tally) -> ChannelDemand {
+        let Tally { outgoing: sales, incoming: arrivals, shortage, totals, .. } = tally;
+        // Senders avoid a channel after a failure, so a low count is weak evidence.
+        let mut missed = shortage.bursts / self.failures_per_sale.max(1.0);
+        if missed > 1.0 {
+            let lost = shortage.days * self.outgoing.posterior(settled(sales)).mean;
+            missed = missed.min(1.0 + MISSED_PER_LOST * lost);
+        }
+        let count = Count {
+            bursts: sales.bursts + missed,
+            days: sales.days + shortage.days * self.failures_per_sale.min(1.0),
+        };
+
+        let requested = ObservedAmounts {
+            sat: sales.total_sat + totals.failed_sat,
+            squares: sales.total_squares + totals.failed_squares,
+            spread_days: self.spread_days,
+        };
+        let received = ObservedAmounts {
+            sat: arrivals.total_sat,
+            squares: arrivals.total_squares,
+            spread_days: self.spread_days,
+        };
+        let paid_ppm = 1e6 * tally.paid_fees_sat / tally.paid_sat;
+        let sales_per_day = sales.weighted_bursts / (sales.days + 1.0);
+
+        let mut demand = ChannelDemand {
+            state: *state,
+            outgoing: self.outgoing.expect(sales, count, requested, state.capacity_sat),
+            incoming: self.incoming.expect(
+                arrivals,
+                settled(arrivals),
+                received,
+                state.capacity_sat,
+            ),
+            own: OwnDemand::default(),
+            forwards: totals.forwards,
+            sold_sat: sales.total_sat as u64,
+            fees_msat: (1e3 * totals.fees_sat) as u64,
+            failed_sat: totals.failed_sat as u64,
+            deterred_payments: (shortage.unobserved_days * sales_per_day) as u32,
+            effective_payments: requested.sat * requested.sat / requested.squares.max(1.0),
+            stocked_days: totals.stocked_days,
+            paid_ppm: (tally.paid_sat > 0.0).then_some(paid_ppm.round() as u64),
+            sold_once_long_ago: tally.sold_once_long_ago(),
+            was_discarded: false,
+            recent: tally.recent,
+            silence: tally.silence,
+            payments_per_burst: (sales.payments + 2.0) / (sales.bursts + 1.0),
+            trials: tally.trials(),
+        };
+        demand.discard_unless_finite();
+        demand
+    }
+}
+
 impl NodeDemand {
     pub(super) fn new(tallies: &[(ChannelState, Tally)], window_days: u32) -> Self {
         let outgoing = Prior::new(tallies.iter().map(|(_, tally)| &tally.outgoing));
         let incoming = Prior::new(tallies.iter().map(|(_, tally)| &tally.incoming));
         let failures_per_sale = failures_per_sale(tallies, &outgoing);
         let spread_days = f64::from(window_days.clamp(1, 7));
+        let estimator = Estimator { outgoing, incoming, failures_per_sale, spread_days };
         let demand = |(state, tally): &(ChannelState, Tally)| {
-            let Tally { outgoing: sales, incoming: arrivals, shortage, totals, .. } = tally;
-            // Senders avoid a channel that has failed them, so few failures say little.
-            let mut missed = shortage.bursts / failures_per_sale.max(1.0);
-            if missed > 1.0 {
-                let lost = shortage.days * outgoing.posterior(settled(sales)).mean;
-                missed = missed.min(1.0 + MISSED_PER_LOST * lost);
-            }
-            let count = Count {
-                bursts: sales.bursts + missed,
-                days: sales.days + shortage.days * failures_per_sale.min(1.0),
-            };
-            let asked = Seen {
-                sat: sales.total_sat + totals.failed_sat,
-                squares: sales.total_squares + totals.failed_squares,
-                spread_days,
-            };
-            let received =
-                Seen { sat: arrivals.total_sat, squares: arrivals.total_squares, spread_days };
-            let paid_ppm = 1e6 * tally.paid_fees_sat / tally.paid_sat;
-            let sales_per_day = sales.telling_bursts / (sales.days + 1.0);
-            let mut demand = ChannelDemand {
-                state: *state,
-                outgoing: outgoing.expect(sales, count, asked, state.capacity_sat),
-                incoming: incoming.expect(
-                    arrivals,
-                    settled(arrivals),
-                    received,
-                    state.capacity_sat,
-                ),
-                own: OwnDemand::default(),
-                forwards: totals.forwards,
-                sold_sat: sales.total_sat as u64,
-                fees_msat: (1e3 * totals.fees_sat) as u64,
-                failed_sat: totals.failed_sat as u64,
-                deterred_payments: (shortage.unobserved_days * sales_per_day) as u32,
-                effective_payments: asked.sat * asked.sat / asked.squares.max(1.0),
-                stocked_days: totals.stocked_days,
-                paid_ppm: (tally.paid_sat > 0.0).then_some(paid_ppm.round() as u64),
-                sold_once_long_ago: tally.sold_once_long_ago(),
-                was_discarded: false,
-                recent: tally.recent,
-                silence: tally.silence,
-                payments_per_burst: (sales.payments + 2.0) / (sales.bursts + 1.0),
-                trials: tally.trials(),
-            };
-            demand.discard_unless_finite();
-            (state.id, demand)
+            (state.id, estimator.channel_demand(state, tally))
         };
+
         let kept = (POOLED_BURSTS / tallies.len().max(1)).max(1);
         let latest = tallies.iter().map(|(_, tally)| tally.outgoing.latest.iter().rev().take(kept));
         Self {
@@ -340,7 +376,7 @@ impl NodeDemand {
             window_days,
             own: OwnDemand::default(),
             typical_bursts: median_bursts(tallies.iter().map(|(_, tally)| Count {
-                bursts: tally.outgoing.telling_bursts,
+                bursts: tally.outgoing.weighted_bursts,
                 days: tally.outgoing.days,
             })),
             pooled: latest.flatten().copied().collect(),
@@ -357,7 +393,7 @@ impl NodeDemand {
         }
     }
 
-    /// The period that the estimate rests on.
+    /// The period of history that the estimate is based on.
     #[must_use]
     pub const fn window_days(&self) -> u32 {
         self.window_days

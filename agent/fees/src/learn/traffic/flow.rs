@@ -1,10 +1,10 @@
-//! The payments in one direction of a channel, as sums that fade with time.
+//! Sums up the payments in one direction of a channel, with exponential decay.
 
 use std::collections::VecDeque;
 
 /// Payments within this time of a burst's first one belong to it.
 const BURST_S: f64 = 1_800.0;
-/// The past of a quiet channel counts half after this many days.
+/// The half-life of a quiet channel's history.
 const HALF_LIFE_DAYS: f64 = 30.0;
 /// A busy channel forgets faster: it remembers about this many bursts.
 const MEMORY_BURSTS: f64 = 30.0;
@@ -12,14 +12,17 @@ const MEMORY_BURSTS: f64 = 30.0;
 const KEPT_BURSTS: usize = 24;
 /// A balance of this share of the mean payment serves half of all payments.
 const MEDIAN_SHARE: f64 = 0.6;
-/// Assumed for one payment before the first. Published books have a mean of 87,000 sat.
+/// The assumed size of a payment before the first is seen. Published books have a mean of 87,000
+/// sat.
 const USUAL_PAYMENT_SAT: f64 = 60_000.0;
-/// A smaller balance is no stock, unless the channel's payments are as small.
+/// A smaller balance counts as out of stock, unless the channel's payments are as small.
 const LEAST_STOCK_SAT: f64 = 10_000.0;
 
-/// A smaller amount is evidence only by its share of this. Dust costs its sender next to nothing.
-pub(super) const TELLING_SAT: f64 = 20_000.0;
-const TELLING_SHARE: f64 = 0.15;
+/// A smaller amount counts as evidence only in proportion, because tiny payments cost their sender
+/// almost nothing.
+pub(super) const FULL_WEIGHT_SAT: f64 = 20_000.0;
+/// A sale below this share of the channel's typical payment also counts only in proportion.
+const FULL_WEIGHT_SHARE: f64 = 0.15;
 
 /// Payments that followed each other closely.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -28,23 +31,24 @@ pub(super) struct Burst {
     pub(super) payments: u32,
 }
 
+/// The sums of one direction. All but the `total_*` fields decay.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Flow {
     /// The time in which the balance allowed a payment.
     pub(super) days: f64,
     pub(super) bursts: f64,
-    /// The same, with small ones counted by their share of [`TELLING_SAT`].
-    pub(super) telling_bursts: f64,
+    /// The bursts, with small ones counted by their share of [`FULL_WEIGHT_SAT`].
+    pub(super) weighted_bursts: f64,
     pub(super) payments: f64,
     pub(super) sat: f64,
     /// The sum of the squares of the bursts' amounts.
     pub(super) squares: f64,
-    /// The amount and the number of the bursts in the whole window, which do not fade.
+    /// The amount and the number of the bursts in the whole window.
     pub(super) total_sat: f64,
     pub(super) total_bursts: f64,
     /// The sum of the squares of all payments' amounts.
     pub(super) total_squares: f64,
-    /// Oldest first.
+    /// The latest bursts, oldest first.
     pub(super) latest: VecDeque<Burst>,
     burst_began_s: i64,
 }
@@ -66,23 +70,23 @@ impl Flow {
         odds / (1.0 + odds)
     }
 
-    /// Lets at most a day pass, in which the balance served a share of the payments.
-    pub(super) fn wait(&mut self, days: f64, served_share: f64) {
+    /// Advances by at most a day, in which the balance could serve `served_share` of the payments.
+    pub(super) fn advance(&mut self, days: f64, served_share: f64) {
         let expected = served_share * self.bursts / (self.days + 1.0);
         let fading = std::f64::consts::LN_2 / HALF_LIFE_DAYS + expected / MEMORY_BURSTS;
         let kept = (-fading * days).exp();
         self.days = self.days * kept + served_share * (1.0 - kept) / fading;
         self.bursts *= kept;
-        self.telling_bursts *= kept;
+        self.weighted_bursts *= kept;
         self.payments *= kept;
         self.sat *= kept;
         self.squares *= kept;
     }
 
-    /// The weight of a sale as evidence for its rate: less if it is small beside the others.
+    /// The weight of a sale as evidence for its rate, which is lower for a relatively small one.
     pub(super) fn evidence(&self, sat: f64) -> f64 {
         let usual_sat = self.total_squares / self.total_sat.max(1.0);
-        (sat / TELLING_SAT.max(TELLING_SHARE * usual_sat)).min(1.0)
+        (sat / FULL_WEIGHT_SAT.max(FULL_WEIGHT_SHARE * usual_sat)).min(1.0)
     }
 
     pub(super) fn add(&mut self, at_s: i64, sat: f64) {
@@ -90,17 +94,20 @@ impl Flow {
         self.sat += sat;
         self.total_sat += sat;
         self.total_squares += sat * sat;
+
         if let Some(burst) = self.latest.back_mut()
             && is_same_burst(self.burst_began_s, at_s)
         {
             self.squares += sat * (2.0 * burst.sat + sat);
-            self.telling_bursts += sat.min((TELLING_SAT - burst.sat).max(0.0)) / TELLING_SAT;
+            self.weighted_bursts +=
+                sat.min((FULL_WEIGHT_SAT - burst.sat).max(0.0)) / FULL_WEIGHT_SAT;
             burst.sat += sat;
             burst.payments = burst.payments.saturating_add(1);
             return;
         }
+
         self.bursts += 1.0;
-        self.telling_bursts += (sat / TELLING_SAT).min(1.0);
+        self.weighted_bursts += (sat / FULL_WEIGHT_SAT).min(1.0);
         self.total_bursts += 1.0;
         self.squares += sat * sat;
         self.burst_began_s = at_s;

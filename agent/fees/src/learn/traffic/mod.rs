@@ -1,8 +1,8 @@
-//! The one model of a channel's demand. Fees, valuations, requests and forecasts all use it.
+//! The model of a channel's demand, which fees, valuations, requests and forecasts all use.
 //!
 //! Payments come in bursts. The model counts bursts per day *in stock*, so a channel that has sold
-//! out keeps its demand, and time in which it could not forward says nothing. Where a channel has
-//! little data, the node's other channels fill in. `docs/guide/prices.md` has an example.
+//! out keeps its demand, and time in which it could not forward is ignored. Where a channel has
+//! little data, the node's other channels supply a prior. `docs/guide/prices.md` has an example.
 
 mod depletion;
 mod estimate;
@@ -33,18 +33,18 @@ const SETTLED_AFTER_S: i64 = 3_600;
 /// An open channel, as it is now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChannelState {
-    /// The id under which a [`History`] knows it.
+    /// The channel's id in the [`History`].
     pub id: u64,
-    /// Another id by which its demand can be looked up.
+    /// Another id by which the channel's demand can be looked up.
     pub alias: Option<u64>,
-    /// Its capacity.
+    /// The capacity.
     pub capacity_sat: u64,
     /// The local balance, with the reserve.
     pub local_sat: u64,
     /// The part of the local balance that cannot be sent.
     pub reserve_sat: u64,
-    /// The Unix second from which it was open and its node's forwards are known. A silence before
-    /// that says nothing.
+    /// The Unix second from which the channel was open and its node's forwards are known. A lack of
+    /// forwards before that is ignored.
     pub opened_s: Option<i64>,
 }
 
@@ -65,20 +65,20 @@ pub struct Transfer {
     pub amount_msat: u64,
 }
 
-/// A channel's records of some period, each oldest first.
+/// A channel's records of some period. Each list is sorted by time.
 #[derive(Clone, Debug, Default)]
 pub struct Records {
-    /// Settled forwards that left through it.
+    /// The settled outgoing forwards.
     pub outgoing: Vec<Forward>,
-    /// Settled forwards that arrived through it.
+    /// The settled incoming forwards.
     pub incoming: Vec<Transfer>,
-    /// Forwards that the node refused to send through it.
+    /// The outgoing forwards that the node refused.
     pub failed: Vec<Transfer>,
-    /// Its observed balances, beginning with the last one before the period.
+    /// The observed balances, beginning with the last one before the period.
     pub samples: Vec<Sample>,
-    /// Its fee rates, beginning with the last one before the period.
+    /// The fee rates, beginning with the last one before the period.
     pub rates: Vec<Reign>,
-    /// The periods in which it announced a lowered limit.
+    /// The periods in which the channel announced a lowered limit.
     pub lowered: Vec<Span>,
 }
 
@@ -103,7 +103,7 @@ impl Records {
 
 /// A source of [`Records`].
 pub trait History {
-    /// Why records cannot be read.
+    /// The error when records cannot be read.
     type Error;
 
     /// The records of a channel in a period. Earlier and later ones may be included.
@@ -138,7 +138,7 @@ impl History for RecordedHistory {
     }
 }
 
-/// Estimates demand. It remembers what it has read, so that a pass reads only the last hours.
+/// Estimates demand. The model caches its tallies, so that a pass reads only the last hours.
 #[derive(Clone, Debug)]
 pub struct DemandModel {
     window_days: u32,
@@ -158,7 +158,7 @@ impl DemandModel {
         Self { window_days, tallies: BTreeMap::new() }
     }
 
-    /// Changes the period that it reads.
+    /// Changes the period of history that is used.
     pub fn set_window(&mut self, days: u32) {
         if self.window_days != days {
             *self = Self::new(days);
@@ -173,7 +173,7 @@ impl DemandModel {
     /// Estimates the demand of all open channels.
     ///
     /// # Errors
-    /// That of the history.
+    /// The history cannot be read.
     pub fn estimate<H: History>(
         &mut self,
         channels: &[ChannelState],
@@ -185,6 +185,7 @@ impl DemandModel {
         let end_s = now_s.saturating_add(1);
         let oldest_s = now_s.saturating_sub(i64::from(self.window_days) * DAY_S);
         let failures_from_s = history.failures_from_s();
+
         for channel in channels {
             // A tally is rebuilt daily, so that records leave the window.
             let kept = earlier.remove(&channel.id).filter(|tally| {
@@ -194,7 +195,9 @@ impl DemandModel {
             let period = Span { from_s, to_s: end_s };
             let mut records = history.records(channel.id, period)?;
             tally::infer_balances(&mut records, channel, period);
+
             let mut tally = kept.unwrap_or_else(|| Tally::new(channel, &records, oldest_s, now_s));
+            // Cache the tally before the latest records are added, because these may still change.
             let settled_s = now_s.saturating_sub(SETTLED_AFTER_S);
             tally.extend(channel, &records, failures_from_s, settled_s);
             self.tallies.insert(channel.id, tally.clone());

@@ -1,7 +1,7 @@
-//! The node's own payments and receipts.
+//! Estimates the node's own payments and receipts.
 //!
-//! They use liquidity as forwards do, but earn nothing. They therefore stand beside a channel's
-//! forwards, where no price reads them.
+//! These use liquidity as forwards do, but earn nothing. They are therefore kept separate from the
+//! forwards, and do not affect fee rates.
 
 use super::flow::is_same_burst;
 use crate::learn::DAY_S;
@@ -20,14 +20,14 @@ const BURST_DAYS: f64 = 7.0;
 pub struct OwnPayment {
     /// Unix seconds.
     pub at_s: i64,
-    /// Whether the node has received it.
+    /// Whether the node received the payment.
     pub is_receipt: bool,
-    /// Its amount in each channel.
+    /// The amount in each channel.
     pub parts_msat: BTreeMap<u64, u64>,
 }
 
 impl OwnPayment {
-    /// The sum of its parts.
+    /// The total amount.
     #[must_use]
     pub fn amount_msat(&self) -> u64 {
         self.parts_msat.values().copied().fold(0, u64::saturating_add)
@@ -39,18 +39,18 @@ impl OwnPayment {
 pub struct OwnFlow {
     /// The mean amount.
     pub sat_per_day: f64,
-    /// The same over the long half-life alone, which one payment changes little.
+    /// The mean over the long half-life alone, which one payment changes little.
     pub steady_sat_per_day: f64,
-    /// The amount of the payment that a random sat was part of.
+    /// The size-weighted mean amount of a payment.
     pub payment_sat: f64,
     /// The past amount, with a half-life of 30 days.
     pub volume_sat: f64,
-    /// The number of payments that it rests on.
+    /// The number of payments behind the estimate.
     pub payments: u64,
 }
 
 impl OwnFlow {
-    /// The amount of some days, plus one standard deviation.
+    /// The expected amount in `days`, plus one standard deviation.
     #[must_use]
     pub fn needed_sat(&self, days: f64) -> f64 {
         let mean_sat = self.sat_per_day * days;
@@ -68,7 +68,7 @@ pub struct OwnDemand {
 }
 
 impl OwnDemand {
-    /// Whether any are expected.
+    /// Whether any payments or receipts are expected.
     #[must_use]
     pub fn has_traffic(&self) -> bool {
         self.sent.sat_per_day > 0.0 || self.received.sat_per_day > 0.0
@@ -80,7 +80,7 @@ fn days(from_s: i64, to_s: i64) -> f64 {
 }
 
 /// The sums of one direction. The largest payment counts only as much as the second largest, so
-/// that a single swap or transfer is no demand.
+/// that a single swap or transfer does not count as demand.
 #[derive(Clone, Copy, Debug, Default)]
 struct Stream {
     until_s: i64,
@@ -106,12 +106,14 @@ impl Stream {
 
     fn add(&mut self, at_s: i64, amount_msat: u64) {
         self.fade(at_s);
+
         let amount_sat = amount_msat as f64 / 1e3;
         let counted_sat = amount_sat.min(self.largest_sat);
-        // The part of the largest payment that this one bears out.
+        // Also add the part of the largest payment that this one confirms.
         let added_sat = counted_sat + (counted_sat - self.second_sat).max(0.0);
         self.second_sat = self.second_sat.max(counted_sat);
         self.largest_sat = self.largest_sat.max(amount_sat);
+
         self.long_sat += added_sat;
         self.long_squares += added_sat * counted_sat;
         self.short_sat += added_sat;
@@ -128,6 +130,7 @@ impl Stream {
         let mean = |sum_sat: f64, half_life_days: f64| {
             sum_sat * LN_2 / half_life_days / (1.0 - (-observed_days / half_life_days).exp2())
         };
+
         let long = mean(self.long_sat, LONG_HALF_LIFE_DAYS);
         let short = mean(self.short_sat, SHORT_HALF_LIFE_DAYS);
         let most = self.long_sat * self.bursts / BURST_DAYS;
@@ -154,7 +157,7 @@ impl Streams {
     }
 }
 
-/// The sums of a node's own payments. Their size does not depend on the number of payments.
+/// The sums of a node's own payments, in a space that does not grow with their number.
 #[derive(Clone, Debug, Default)]
 pub struct OwnTally {
     first_s: Option<i64>,
@@ -163,7 +166,7 @@ pub struct OwnTally {
 }
 
 impl OwnTally {
-    /// Adds the next payment in the order of time.
+    /// Adds a payment. Payments must be added in chronological order.
     pub fn add(&mut self, payment: &OwnPayment) {
         self.first_s.get_or_insert(payment.at_s);
         self.node.add(payment, payment.amount_msat());
@@ -180,7 +183,7 @@ impl OwnTally {
         }
     }
 
-    /// Leaves only the receipts.
+    /// Removes the sent payments, and keeps the receipts.
     pub fn forget_sent(&mut self) {
         for streams in self.channels.values_mut().chain([&mut self.node]) {
             streams.sent = Stream::default();

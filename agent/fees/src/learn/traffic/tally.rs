@@ -1,6 +1,7 @@
-//! Replays a channel's records in the order of time, and sums up what the model needs of them.
+//! Replays a channel's records in chronological order, and accumulates the sums that the demand
+//! model needs.
 
-use super::flow::{Flow, TELLING_SAT, is_same_burst};
+use super::flow::{FULL_WEIGHT_SAT, Flow, is_same_burst};
 use super::{ChannelState, Records};
 use crate::learn::DAY_S;
 use crate::learn::span::{Sample, Span};
@@ -14,14 +15,15 @@ pub(crate) const RATE_CLASSES: usize = 76;
 const TRIAL_HALF_LIFE_DAYS: f64 = 28.0;
 /// The half-life of failed forwards.
 const FAILURE_HALF_LIFE_DAYS: f64 = 5.0;
-/// In the rate that customers have paid, a sale fades with later sales of this share of the
-/// capacity. If it faded with time, one tiny payment could set that rate after a pause.
+/// In the mean rate that customers have paid, a sale decays with later sales of this share of the
+/// capacity. If it decayed with time, one tiny payment could set that rate after a pause.
 const PAID_MEMORY_SHARE: f64 = 0.5;
 /// The half-life of a sale in the net outflow, in days in stock.
 const OUTFLOW_HALF_LIFE_DAYS: f64 = 6.0;
+/// The balance that the commitment's fee and anchors may hold back, beyond the reserve.
 const COMMITMENT_SAT: f64 = 10_000.0;
-/// In that outflow, a sale counts more the less there was to sell: by this power of the capacity
-/// over the stock plus [`SCANT_SAT`]. A channel that sells whatever arrives is sold out too.
+/// In the net outflow, a sale is weighted by this power of the capacity over the stock plus
+/// [`SCANT_SAT`]. A channel that sells whatever arrives then counts as sold out too.
 const SCARCE_SALE_POWER: f64 = 0.6;
 const SCANT_SAT: f64 = 300_000.0;
 const LONG_AGO_S: i64 = 14 * DAY_S;
@@ -37,11 +39,11 @@ fn rate_class(fee_ppm: u32) -> usize {
     (class.round() as usize).min(RATE_CLASSES - 1)
 }
 
-fn kept_after(days: f64, half_life_days: f64) -> f64 {
+fn decay_factor(days: f64, half_life_days: f64) -> f64 {
     (-days * LN_2 / half_life_days).exp()
 }
 
-/// What one class of fee rates has sold.
+/// The sales at one class of fee rates.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct RateTrial {
     /// Days in stock.
@@ -49,7 +51,7 @@ pub(crate) struct RateTrial {
     pub(crate) payments: f64,
 }
 
-/// The faded amounts of a channel's last days in stock.
+/// The amounts of a channel's last days in stock, weighted by age.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct RecentFlow {
     pub(crate) in_sat: f64,
@@ -79,7 +81,7 @@ pub(super) struct Shortage {
     last_s: Option<i64>,
 }
 
-/// Sums over the whole window, which do not fade.
+/// Sums over the whole window, which do not decay.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Totals {
     pub(super) forwards: u32,
@@ -91,21 +93,24 @@ pub(super) struct Totals {
     pub(super) sales: Option<Span>,
 }
 
+/// The running sums of one channel.
 #[derive(Clone, Debug)]
 pub(super) struct Tally {
     window_from_s: i64,
-    /// Earlier records are included.
+    /// The records before this time are included.
     until_s: i64,
     local_sat: f64,
     is_usable: bool,
     rate_class: Option<usize>,
-    /// Until the first observed rate, fees show what the rate was, up to this class.
+    /// Before the first recorded rate, the rate is inferred from the fees paid, and limited to this
+    /// class.
     unobserved_class: Option<usize>,
     pub(super) outgoing: Flow,
     pub(super) incoming: Flow,
     pub(super) shortage: Shortage,
     pub(super) totals: Totals,
-    /// By class. They are weighted by `trial_weight`, which grows, so that none has to fade.
+    /// By class of rates. New entries are multiplied by `trial_weight`, which grows with time, so
+    /// that old ones need not be decayed one by one.
     trials: BTreeMap<usize, RateTrial>,
     trial_weight: f64,
     pub(super) paid_sat: f64,
@@ -127,7 +132,7 @@ enum Event {
         amount_msat: u64,
         fee_msat: u64,
     },
-    /// With the next observed balance, if there is one.
+    /// A failed forward, with the next observed balance if there is one.
     Failed {
         amount_msat: u64,
         later_local_msat: Option<u64>,
@@ -193,6 +198,7 @@ pub(super) fn infer_balances(records: &mut Records, channel: &ChannelState, peri
     if first.at_s <= period.from_s {
         return;
     }
+
     let capacity_msat = channel.capacity_sat.saturating_mul(1_000);
     let mut local_msat = first.outbound_msat;
     let mut inferred = Vec::new();
@@ -210,6 +216,7 @@ pub(super) fn infer_balances(records: &mut Records, channel: &ChannelState, peri
             .min(capacity_msat);
         }
     }
+
     let at_s = period.from_s.saturating_sub(1);
     inferred.push(Sample { at_s, outbound_msat: local_msat, active: true });
     inferred.reverse();
@@ -279,7 +286,7 @@ impl Tally {
         self.trials.iter().map(|(class, trial)| (*class, faded(trial))).collect()
     }
 
-    /// Includes the records before `to_s`.
+    /// Adds the records before `to_s`.
     pub(super) fn extend(
         &mut self,
         channel: &ChannelState,
@@ -288,17 +295,18 @@ impl Tally {
         to_s: i64,
     ) {
         for TimedEvent { at_s, event } in events(records, Span { from_s: self.until_s, to_s }) {
-            self.wait_until(channel, &records.lowered, failures_from_s, at_s);
+            self.advance_to(channel, &records.lowered, failures_from_s, at_s);
             self.apply(channel, event);
         }
-        self.wait_until(channel, &records.lowered, failures_from_s, to_s);
+        self.advance_to(channel, &records.lowered, failures_from_s, to_s);
     }
 
     fn spendable_sat(&self, channel: &ChannelState) -> f64 {
         self.local_sat - channel.reserve_sat as f64
     }
 
-    fn wait_until(
+    /// Advances the time, in steps of at most a day.
+    fn advance_to(
         &mut self,
         channel: &ChannelState,
         lowered: &[Span],
@@ -312,14 +320,15 @@ impl Tally {
             let served = usable * self.outgoing.served_share(self.spendable_sat(channel));
             let room_sat =
                 (channel.capacity_sat as f64 - channel.reserve_sat as f64) - self.local_sat;
-            self.outgoing.wait(days, served);
-            self.incoming.wait(days, usable * self.incoming.served_share(room_sat));
+
+            self.outgoing.advance(days, served);
+            self.incoming.advance(days, usable * self.incoming.served_share(room_sat));
             self.totals.stocked_days += served * days;
             self.silence.days += served * days;
             self.silence.missed_bursts +=
-                served * days * self.outgoing.telling_bursts / (self.outgoing.days + 1.0);
+                served * days * self.outgoing.weighted_bursts / (self.outgoing.days + 1.0);
 
-            let kept = kept_after(days, FAILURE_HALF_LIFE_DAYS);
+            let kept = decay_factor(days, FAILURE_HALF_LIFE_DAYS);
             self.shortage.bursts *= kept;
             self.shortage.days *= kept;
             self.shortage.unobserved_days *= kept;
@@ -330,14 +339,14 @@ impl Tally {
                 self.shortage.days += (usable - served) * (days - lowered_days);
             }
 
-            let weight = self.trial_weight / kept_after(days, TRIAL_HALF_LIFE_DAYS);
+            let weight = self.trial_weight / decay_factor(days, TRIAL_HALF_LIFE_DAYS);
             if let Some(class) = self.rate_class.filter(|_| served > 0.0) {
                 let weighted_days = (weight - self.trial_weight) * TRIAL_HALF_LIFE_DAYS / LN_2;
                 self.trials.entry(class).or_default().days += served * weighted_days;
             }
             self.trial_weight = weight;
 
-            let kept = kept_after(served * days, OUTFLOW_HALF_LIFE_DAYS);
+            let kept = decay_factor(served * days, OUTFLOW_HALF_LIFE_DAYS);
             self.recent.in_sat *= kept;
             self.recent.out_sat *= kept;
             self.recent.scarce_out_sat *= kept;
@@ -359,7 +368,7 @@ impl Tally {
                 self.is_usable = true;
             }
             Event::Outgoing { amount_msat, fee_msat } => {
-                self.sell(channel, sat(amount_msat), sat(fee_msat));
+                self.add_sale(channel, sat(amount_msat), sat(fee_msat));
             }
             // A node also refuses HTLCs when its slots are taken. Its own payments may have lowered
             // the balance since the last sample.
@@ -371,7 +380,7 @@ impl Tally {
                 // Fees and anchors of the commitment hold back more than the reserve.
                 let is_lacking = amount_sat + COMMITMENT_SAT > lowest_sat;
                 if self.is_usable && could_fit && is_lacking {
-                    self.miss(amount_sat);
+                    self.add_failure(amount_sat);
                 }
             }
             Event::Balance { local_msat, is_usable } => {
@@ -381,27 +390,31 @@ impl Tally {
         }
     }
 
-    fn sell(&mut self, channel: &ChannelState, amount_sat: f64, fee_sat: f64) {
-        let bursts_before = self.outgoing.telling_bursts;
+    fn add_sale(&mut self, channel: &ChannelState, amount_sat: f64, fee_sat: f64) {
+        let bursts_before = self.outgoing.weighted_bursts;
         self.outgoing.add(self.until_s, amount_sat);
-        let kept = (bursts_before - self.outgoing.telling_bursts).exp2();
+        let kept = (bursts_before - self.outgoing.weighted_bursts).exp2();
         self.silence.days *= kept;
         self.silence.missed_bursts *= kept;
+
         self.totals.forwards = self.totals.forwards.saturating_add(1);
         self.totals.fees_sat += fee_sat;
-        if amount_sat >= TELLING_SAT {
+        if amount_sat >= FULL_WEIGHT_SAT {
             let now = Span { from_s: self.until_s, to_s: self.until_s };
             self.totals.sales.get_or_insert(now).to_s = self.until_s;
         }
+
         let kept = (-amount_sat / (PAID_MEMORY_SHARE * channel.capacity_sat.max(1) as f64)).exp();
         self.paid_sat = kept * self.paid_sat + amount_sat;
         self.paid_fees_sat = kept * self.paid_fees_sat + fee_sat;
+
         let stock_sat = self.spendable_sat(channel).max(amount_sat) + SCANT_SAT;
         let scarcity = (channel.capacity_sat as f64 / stock_sat).max(1.0);
         self.recent.out_sat += amount_sat;
         self.recent.scarce_out_sat += amount_sat * scarcity.powf(SCARCE_SALE_POWER);
+
         // The fee of a smaller forward is mostly its base fee.
-        if let Some(highest) = self.unobserved_class.filter(|_| amount_sat >= TELLING_SAT) {
+        if let Some(highest) = self.unobserved_class.filter(|_| amount_sat >= FULL_WEIGHT_SAT) {
             self.rate_class = Some(rate_class((1e6 * fee_sat / amount_sat) as u32).min(highest));
         }
         if let Some(class) = self.rate_class {
@@ -409,7 +422,7 @@ impl Tally {
             self.trials.entry(class).or_default().payments += weight;
         }
         // A forward proves that the channel works. One above the known balance also proves a
-        // rebalance, after which the channel is taken to have stock for another such payment.
+        // rebalance, after which the channel is assumed to have stock for another such payment.
         self.is_usable = true;
         self.local_sat = if amount_sat <= self.local_sat {
             self.local_sat - amount_sat
@@ -418,7 +431,7 @@ impl Tally {
         };
     }
 
-    fn miss(&mut self, amount_sat: f64) {
+    fn add_failure(&mut self, amount_sat: f64) {
         let at_s = self.until_s;
         let Shortage { bursts, burst_began_s, last_s, .. } = &mut self.shortage;
         if !burst_began_s.is_some_and(|began_s| is_same_burst(began_s, at_s)) {

@@ -34,14 +34,14 @@ pub(super) const ADD_LABEL: &str = "INSERT OR IGNORE INTO book_labels VALUES (?1
 /// One of lnd's numbered lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum List {
-    /// The payments that it has sent.
+    /// The payments that lnd has sent.
     Payments,
-    /// Its invoices.
+    /// The invoices.
     Invoices,
 }
 
 impl List {
-    /// Its stored name.
+    /// The list's name in the database.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -54,24 +54,24 @@ impl List {
 /// Identifies a record of a list. The index alone does not: lnd may reuse that of a deleted one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
-    /// Its place in the list.
+    /// The position in the list.
     pub index: u64,
-    /// Its payment hash, in hex.
+    /// The payment hash, in hex.
     pub hash: String,
-    /// When it was created, in Unix seconds.
+    /// The creation time, in Unix seconds.
     pub created_s: u64,
 }
 
 /// A payment or an invoice, as it was just read.
 #[derive(Clone, Debug, Default)]
 pub struct ListedRecord {
-    /// Its identity.
+    /// The record's identity.
     pub cursor: Cursor,
     /// Whether more HTLCs may settle, so that it has to be read again.
     pub is_unfinished: bool,
-    /// Its settled HTLCs.
+    /// The settled HTLCs.
     pub entries: Vec<Entry>,
-    /// Its memo, if that is one of DEBAL's.
+    /// The memo, if it is one of DEBAL's.
     pub label: Option<String>,
     /// Set for a payment to a swap provider.
     pub to_provider: Option<ProviderPayment>,

@@ -35,11 +35,11 @@ const SWAP_LABEL: &str = "part of a swap";
 /// The state of a [`ProviderPayment`]. The numbers are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PaymentState {
-    /// It is in flight.
+    /// The payment is in flight.
     Pending = 0,
-    /// It has succeeded.
+    /// The payment has succeeded.
     Settled = 1,
-    /// It has failed.
+    /// The payment has failed.
     Failed = 2,
     /// The node deleted it before its outcome was read.
     Deleted = 3,
@@ -52,11 +52,11 @@ pub struct ProviderPayment {
     pub hash: String,
     /// The payee's key, in hex.
     pub provider: String,
-    /// Its state.
+    /// The last known state.
     pub state: PaymentState,
     /// Unix seconds.
     pub created_s: u64,
-    /// When it reached that state, in Unix seconds.
+    /// The time at which the payment reached that state, in Unix seconds.
     pub ended_s: u64,
     /// The amount for the payee.
     pub amount_msat: u64,
@@ -67,32 +67,32 @@ pub struct ProviderPayment {
 /// The purpose of a [`SwapTransaction`]. The numbers are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SwapStep {
-    /// It claims the on-chain funds of one swap out for each input.
+    /// Claims the on-chain funds of one swap out for each input.
     Sweep = 0,
-    /// It pays the on-chain HTLC of a swap in.
+    /// Pays the on-chain HTLC of a swap in.
     Funding = 1,
-    /// It takes that back after its expiry.
+    /// Reclaims that HTLC after its expiry.
     Refund = 2,
 }
 
 /// A transaction of a swap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SwapTransaction {
-    /// Its id.
+    /// The transaction id.
     pub txid: String,
-    /// Its purpose.
+    /// The transaction's purpose.
     pub step: SwapStep,
     /// The first hex digits of the swap's payment hash; empty if its label has none.
     pub hash_prefix: String,
     /// Unix seconds.
     pub at_s: u64,
-    /// Whether it is in a block.
+    /// Whether the transaction is in a block.
     pub is_confirmed: bool,
     /// The amount that the wallet has gained or, including the fee, spent.
     pub amount_msat: u64,
     /// The fee, if the wallet has paid it.
     pub fee_msat: u64,
-    /// The number of its inputs.
+    /// The number of inputs.
     pub inputs: u16,
 }
 
@@ -104,7 +104,7 @@ impl Tables<'_> {
         Ok(())
     }
 
-    /// False in the books of an earlier release that are only read.
+    /// Whether the tables exist. They do not in the read-only books of an earlier release.
     pub fn has_swap_tables(self) -> Result<bool> {
         self.has_table("book_swap_transactions")
     }
@@ -116,7 +116,8 @@ impl Tables<'_> {
         Ok(rows.first().map(|keys| keys.split_whitespace().map(str::to_owned).collect()))
     }
 
-    /// Replaces them. Entries have no payee, so a new key has the payments read again.
+    /// Replaces the providers. Entries do not record their payee, so a new key causes all payments
+    /// to be read again.
     pub fn set_swap_providers(self, providers: &BTreeSet<String>) -> Result<()> {
         let before = self.swap_providers()?;
         if before.as_ref() == Some(providers) {
@@ -190,7 +191,8 @@ impl Tables<'_> {
     }
 }
 
-/// The first reading of a state stands, so that the time of a failure never changes.
+/// Stores a payment. A row is updated only when its state changes, so that the time of a failure
+/// stays fixed.
 pub(super) fn store_payment(
     transaction: &Transaction<'_>,
     payment: &ProviderPayment,

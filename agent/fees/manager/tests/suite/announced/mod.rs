@@ -1,4 +1,4 @@
-//! Announced limits on scripted nodes, beside fee rules and other tools. Time is given, not read.
+//! Announced limits on fake nodes, beside fee rules and other tools. The tests pass in the time.
 
 mod sequences;
 
@@ -177,7 +177,7 @@ async fn fee_changes_and_their_rollback_neither_see_nor_undo_a_limit() {
 }
 
 #[tokio::test]
-async fn a_tool_that_keeps_rewriting_the_limit_has_its_way_for_a_day() {
+async fn a_limit_that_another_tool_keeps_rewriting_is_left_alone_for_a_day() {
     let world = World::lnd().await;
     for round in 0..3 {
         assert_eq!(world.announce(FOLLOW, 600 * round).await.announced_msat / 1_000, 80_000);
@@ -272,7 +272,7 @@ async fn without_a_record_a_rollback_to_a_marked_limit_sets_the_maximum() {
 }
 
 #[tokio::test]
-async fn a_restore_mends_the_field_that_a_newer_lnd_refuses() {
+async fn a_restore_corrects_the_field_that_a_newer_lnd_refuses() {
     let world = World::lnd().await;
     let Node::Lnd(fake) = &world.node else { unreachable!() };
     fake.with(|node| node.version = "0.20.1-beta".to_owned());

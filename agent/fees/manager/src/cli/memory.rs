@@ -71,6 +71,7 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
     };
     let sums = [earned(1)?, earned(7)?, earned(30)?];
     let (failed_forwards, monitored) = failures(&history, now_s).map_err(|error| failed(&error))?;
+    let read_s = history.last_read_s().map_err(|error| failed(&error))?;
 
     if as_json {
         let [day, week, month] = sums;
@@ -82,7 +83,7 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
             "refused_7d": refused,
             "earned": earned,
             "failed": failed_forwards,
-            "read_unix_s": history.state_kept_s().map_err(|error| failed(&error))?,
+            "read_unix_s": read_s,
         });
         return Ok(Output { text: format!("{value}\n"), notes: String::new(), code: 0 });
     }
@@ -90,7 +91,9 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
     let [day, week, month] = sums.map(|msat| msat / 1_000);
     let mut text =
         format!("earned        {day} sat today, {week} sat in 7 days, {month} sat in 30 days\n");
-    text += &age(&history, now_s)?;
+    if let Some(read_s) = read_s {
+        text += &format!("as of         {}\n", age(read_s, now_s));
+    }
     for change in &refused {
         let channel = scid::show(change.channel);
         text += &format!("refused       {} ppm for {channel}\n", change.new.fee_ppm);
@@ -128,16 +131,10 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
     Ok(Output { text, notes: String::new(), code: 0 })
 }
 
-/// A line on the age of the figures, because they come from the last run's copy of the forwards.
-fn age(history: &FeeHistory, now_s: i64) -> Result<String, Failure> {
-    let read_s = history.state_kept_s().map_err(|error| failed(&error))?;
-    let line = |read_s: i64| {
-        let minutes = now_s.saturating_sub(read_s) / 60;
-        format!(
-            "as of         the last run, {minutes} min ago; `debal profit` reads the node now\n"
-        )
-    };
-    Ok(read_s.map(line).unwrap_or_default())
+/// The age of the figures, which come from the last run's copy of the forwards.
+fn age(read_s: i64, now_s: i64) -> String {
+    let minutes = now_s.saturating_sub(read_s).max(0) / 60;
+    format!("the last run, {minutes} min ago; `debal profit` reads the node now")
 }
 
 /// The number of failed forwards in the last seven days, and the percentage of that time in which
@@ -157,23 +154,42 @@ pub fn report(
     output: Option<&Path>,
 ) -> Result<Output, Failure> {
     let history = open(memory)?;
-    let end = now_s().div_euclid(DAY_S) + 1;
+    let now_s = now_s();
+    let end = now_s.div_euclid(DAY_S) + 1;
     let earned = history.earnings(end - i64::from(days), end).map_err(|error| failed(&error))?;
     let since_s = (end - i64::from(days)) * DAY_S;
     let sections = || section_reports(&history, since_s).map_err(|error| failed(&error));
 
-    let text = match form {
-        Form::Json => {
-            format!("{}\n", json!({"days": days, "channels": earned, "sections": sections()?}))
-        }
-        Form::Csv => csv(&earned),
-        Form::Table => earnings_table(&earned, days) + &crate::cli::sections::text(&sections()?),
+    let read_s = history.last_read_s().map_err(|error| failed(&error))?;
+    let as_of = match read_s {
+        Some(read_s) => format!("as of {}\n", age(read_s, now_s)),
+        None => "no run has read the node yet; `debal profit` reads it now\n".to_owned(),
     };
 
-    let Some(path) = output else { return Ok(Output { text, notes: String::new(), code: 0 }) };
+    let text = match form {
+        Form::Json => {
+            let value = json!({
+                "days": days,
+                "channels": earned,
+                "sections": sections()?,
+                "read_unix_s": read_s,
+            });
+            format!("{value}\n")
+        }
+        Form::Csv => csv(&earned),
+        Form::Table => {
+            earnings_table(&earned, days) + &as_of + &crate::cli::sections::text(&sections()?)
+        }
+    };
+
+    let Some(path) = output else {
+        // CSV has no place for the age, so it goes to the error stream.
+        let notes = if form == Form::Csv { as_of } else { String::new() };
+        return Ok(Output { text, notes, code: 0 });
+    };
     std::fs::write(path, text)
         .map_err(|error| Failure::of(1, "failed", format!("{}: {error}", path.display())))?;
-    let text = format!("{} channels reported in {}\n", earned.len(), path.display());
+    let text = format!("{} channels reported in {}\n{as_of}", earned.len(), path.display());
     Ok(Output { text, notes: String::new(), code: 0 })
 }
 

@@ -2,7 +2,7 @@
 //! scan of the forwards.
 
 use crate::history::{ChangeId, FeeHistory, HistoryError};
-use rusqlite::params;
+use rusqlite::{OptionalExtension, params};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -44,6 +44,16 @@ impl FeeHistory {
             rows.collect()
         };
         self.wrap(all())
+    }
+
+    /// The time at which a run last read the node, in Unix seconds; `None` before the first run.
+    ///
+    /// The snapshot is stored only once an hour, and the agent also reads the node without a run of
+    /// the rules, so the later of the two counts.
+    pub fn last_read_s(&self) -> Result<Option<i64>, HistoryError> {
+        let sql = "SELECT began_s FROM runs WHERE NOT dry_run ORDER BY run_id DESC LIMIT 1";
+        let run_s = self.wrap(self.connection.query_row(sql, [], |row| row.get(0)).optional())?;
+        Ok(self.state_kept_s()?.max(run_s))
     }
 
     /// The section behind each change that the rules have brought into force since a Unix second.

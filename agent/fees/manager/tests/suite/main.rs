@@ -9,6 +9,7 @@ mod failures;
 mod history;
 mod learned;
 mod lnd;
+mod report;
 mod switch;
 mod upsets;
 

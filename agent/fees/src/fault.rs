@@ -1,6 +1,4 @@
 //! Errors in rule files. Each has the file, line and column at which it was found.
-//!
-//! A fault must never lose its place: file, line and column travel with it to whoever reads it.
 
 use std::fmt;
 use std::sync::Arc;

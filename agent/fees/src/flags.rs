@@ -1,6 +1,4 @@
 //! Parses charge-lnd's command-line flags, as they appear in a test vector or a crontab line.
-//!
-//! It must never act on a flag: what each one means is the caller's.
 
 /// The parsed flags. Their `Debug` form leaves out the two that can contain a macaroon.
 #[derive(Clone, Default, PartialEq, Eq)]

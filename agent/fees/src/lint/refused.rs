@@ -1,6 +1,4 @@
 //! Finds the updates that a recorded node would reject.
-//!
-//! It must never repeat a finding that is already at its place.
 
 use std::collections::BTreeMap;
 

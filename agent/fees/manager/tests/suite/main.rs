@@ -1,5 +1,4 @@
-//! Tests of the fee manager against fake nodes. The tests pass in the time, so none waits for a
-//! clock.
+//! Tests of the fee manager against fake nodes. Most supply their own clock.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

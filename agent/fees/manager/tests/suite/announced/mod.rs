@@ -1,4 +1,4 @@
-//! Announced limits on fake nodes, beside fee rules and other tools. The tests pass in the time.
+//! Announced limits on fake nodes, beside fee rules and other tools, with a simulated clock.
 
 mod sequences;
 

@@ -14,7 +14,7 @@ pub(crate) fn plan_json(plan: &Plan, network: &Network) -> Value {
     let after = plan.after.iter().map(|list| Value::List(list.iter().map(Value::number).collect()));
     let steps = plan.steps.iter().map(|step| step_json(step, network));
     let duration = plan.duration_sec.map_or(Value::Null, Value::number);
-    let fees = fees(plan, network);
+    let fees = fees(&plan.steps, network);
     Value::table([
         ("mode", Value::text(plan.mode.name())),
         ("objective", Value::number(plan.objective)),
@@ -88,7 +88,7 @@ pub(crate) fn plan_text(plan: &Plan, network: &Network, explain: bool) -> String
             text += &explain_step(step, network, (first < number).then_some(first));
         }
     }
-    text += &summary(plan, &fees(plan, network));
+    text += &summary(plan, &fees(&plan.steps, network));
     text
 }
 
@@ -98,9 +98,9 @@ struct Fees {
     automatic: Decimal,
 }
 
-fn fees(plan: &Plan, network: &Network) -> Fees {
+fn fees(steps: &[Step], network: &Network) -> Fees {
     let mut flows: BTreeMap<u32, i128> = BTreeMap::new();
-    for step in &plan.steps {
+    for step in steps {
         *flows.entry(step.edge).or_default() += i128::from(step.amount);
     }
     let mut fees = Fees { defined: Decimal::ZERO, automatic: Decimal::ZERO };
@@ -143,30 +143,55 @@ fn explain_step(step: &Step, network: &Network, first: Option<usize>) -> String 
     text + "\n"
 }
 
-fn summary(plan: &Plan, fees: &Fees) -> String {
-    let by_cost = matches!(plan.mode, Mode::Cheapest | Mode::CheapestThenFastest);
-    let added = fees.automatic > Decimal::ZERO;
-    let (objective, figure) = match plan.mode {
-        _ if by_cost && added => (fees.defined, "fees"),
-        Mode::Cheapest | Mode::CheapestThenFastest => (plan.objective, "fees"),
-        Mode::Fastest | Mode::FastestThenCheapest => (plan.objective, "seconds in total"),
-        Mode::Earliest => (plan.objective, "seconds on the longest chain"),
+/// Whether the objective of `mode` includes fees on automatic links.
+fn counts_automatic_fees(mode: Mode, fees: &Fees) -> bool {
+    matches!(mode, Mode::Cheapest | Mode::CheapestThenFastest) && fees.automatic > Decimal::ZERO
+}
+
+/// The mode and its objective with a unit, such as `cheapest: 12 fees`. Fees on automatic links
+/// are left out, because they are placeholders that nobody pays.
+fn headline(mode: Mode, objective: Decimal, fees: &Fees) -> String {
+    let value = if counts_automatic_fees(mode, fees) { fees.defined } else { objective };
+    let unit = match mode {
+        Mode::Cheapest | Mode::CheapestThenFastest => "fees",
+        Mode::Fastest | Mode::FastestThenCheapest => "seconds in total",
+        Mode::Earliest => "seconds on the longest chain",
     };
+    format!("{}: {value} {unit}", mode.name())
+}
+
+/// The objective of a verified plan, in the words of `solve`. The total follows if it differs,
+/// because a certificate's bound refers to it.
+pub(crate) fn verified_objective(problem: &Problem, steps: &[Step], objective: Decimal) -> String {
+    let fees = fees(steps, &problem.network);
+    let headline = headline(problem.mode, objective, &fees);
+    if counts_automatic_fees(problem.mode, &fees) {
+        format!("{headline}, and automatic links add {} ({objective} in total)", fees.automatic)
+    } else {
+        headline
+    }
+}
+
+fn summary(plan: &Plan, fees: &Fees) -> String {
     let proof = if plan.proven_optimal {
         format!("proven optimal ({} branches, {} pivots)", plan.nodes, plan.pivots)
     } else {
         let (bound, gap) = (plan.bound, gap(plan));
-        let of = if by_cost && added { plan.objective.to_string() } else { "it".to_owned() };
+        let of = if counts_automatic_fees(plan.mode, fees) {
+            plan.objective.to_string()
+        } else {
+            "it".to_owned()
+        };
         format!("not proven optimal: no plan is below {bound}, so the gap is at most {gap} of {of}")
     };
     let duration = plan.duration_sec.map_or_else(String::new, |d| format!(", done after {d} s"));
     let mut text = format!(
-        "{}: {objective} {figure}; {proof}\nfees {}, times {} s{duration}\n",
-        plan.mode.name(),
+        "{}; {proof}\nfees {}, times {} s{duration}\n",
+        headline(plan.mode, plan.objective, fees),
         fees.defined,
         plan.time_sec
     );
-    if added {
+    if fees.automatic > Decimal::ZERO {
         text += &format!(
             "automatic links between leaves and hubs add {}, at 1 per unit ({} in total); define \
              them in the file to set their real fees\n",

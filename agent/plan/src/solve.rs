@@ -79,7 +79,7 @@ pub fn verify(
             Value::table([valid, ("objective_exact", objective), ("bound_exact", bound)])
         )
     } else {
-        let mode = problem.mode.name();
+        let result = show::verified_objective(&problem, &steps, objective);
         let proof = match bound {
             Some(bound) if bound == objective => {
                 "its certificate proves that it is optimal".to_owned()
@@ -87,7 +87,7 @@ pub fn verify(
             Some(bound) => format!("its certificate proves a lower bound of {bound}"),
             None => "it has no certificate".to_owned(),
         };
-        format!("valid: {} steps reach the targets; {mode}: {objective}; {proof}\n", steps.len())
+        format!("valid: {} steps reach the targets; {result}; {proof}\n", steps.len())
     })
 }
 
@@ -156,4 +156,46 @@ pub(crate) fn read_after(plan: &Value) -> Result<Option<Vec<Vec<u32>>>, InputErr
     let list = |value: &Value| value.as_list()?.iter().map(number).collect::<Option<Vec<u32>>>();
     let found: Option<Vec<Vec<u32>>> = lists.iter().map(list).collect();
     found.map(Some).ok_or_else(|| InputError::network("after", "expected lists of step numbers"))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    /// Moves 30 between leaves of two hubs: over two automatic links, and one that costs 3.
+    const PROBLEM: &str = r#"{"network": {
+        "nodes": [{"id": "@A"}, {"id": "@B"}, {"id": "a", "hub": "@A"}, {"id": "b", "hub": "@B"}],
+        "edges": [{"src": "@A", "dest": "@B", "variable_fee": 0.1, "time_sec": 5}]},
+        "current": {"a": "30"}, "target": {"a": "0", "b": "30"}}"#;
+
+    fn output(words: &[&str]) -> String {
+        let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+        let mut out = Vec::new();
+        let mut err = Vec::new();
+        let code = crate::run(&words, &mut out, &mut err);
+        assert_eq!(code, 0, "{}", String::from_utf8_lossy(&err));
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn verify_states_the_objective_as_solve_does() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            let path = directory.path().join(name);
+            std::fs::write(&path, text).unwrap();
+            path.display().to_string()
+        };
+        let problem = write("problem.json", PROBLEM);
+
+        for (mode, headline, rest) in [
+            ("cheapest", "cheapest: 3 fees", ", and automatic links add 60 (63 in total);"),
+            ("fastest", "fastest: 7 seconds in total", ";"),
+        ] {
+            let solved = output(&["solve", &problem, "--mode", mode]);
+            assert!(solved.contains(&format!("{headline};")), "{solved}");
+
+            let plan = write("plan.json", &output(&["solve", &problem, "--mode", mode, "--json"]));
+            let verified = output(&["verify", &plan, &problem]);
+            assert!(verified.contains(&format!("{headline}{rest}")), "{verified}");
+        }
+    }
 }

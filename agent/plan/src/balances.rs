@@ -85,6 +85,7 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
     let name = path.display().to_string();
     let refused = |error: TextError| Failure::from(InputError::of_text(&name, error));
     let text = debal_text::read(path, BALANCES_MAX_BYTES).map_err(refused)?;
+    debal_text::check_no_code_fence(&text).map_err(refused)?;
     if text.trim_start().starts_with('{') {
         let fix = "use a table with the columns channel and local_balance_sat";
         return Err(refused(TextError::whole("expected a table of balances, found JSON", fix)));

@@ -43,6 +43,8 @@ pub fn whole(path: &Path) -> Result<Value, Failure> {
     if text.trim().is_empty() {
         return Err(refused("invalid_document", "the file is empty".to_owned()));
     }
+    debal_text::check_no_code_fence(&text)
+        .map_err(|error| refused("invalid_document", error.to_string()))?;
     if is_toml(path, &text) {
         return parse_toml(&text).map_err(|error| {
             let line = text.lines().nth(error.line.saturating_sub(1)).unwrap_or_default();

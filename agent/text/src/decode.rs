@@ -7,16 +7,25 @@ use std::path::Path;
 use encoding_rs::{Encoding, UTF_8};
 use flate2::read::MultiGzDecoder;
 
-use crate::{LineIndex, TextError};
+use crate::TextError;
+
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Reads a file as text. One whose name ends in `.gz` is decompressed first.
 ///
 /// # Errors
 /// The file is missing, unreadable or no text, or has more than `max_bytes` in either form.
 pub fn read(path: &Path, max_bytes: u64) -> Result<String, TextError> {
-    let bytes = bytes(path, max_bytes)?;
-    let is_gzip = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("gz"));
-    decode(&if is_gzip { gunzip(&bytes, max_bytes)? } else { bytes })
+    let mut content = bytes(path, max_bytes)?;
+    if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("gz")) {
+        if !content.starts_with(&GZIP_MAGIC) {
+            let problem = "its name ends in .gz, but it is not gzip data";
+            return Err(TextError::whole(problem, "remove .gz from its name"));
+        }
+        content = gunzip(&content, max_bytes)?;
+    }
+    decode(&content)
 }
 
 /// The bytes of a file of at most `max_bytes`.
@@ -63,16 +72,31 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
         return Err(TextError::whole(format!("it is not {} text", encoding.name()), fix));
     };
 
-    // A mark within joined files would become an invisible part of the next line's first word.
-    if let Some(offset) = text.find("\n\u{feff}") {
-        let line = LineIndex::new(&text).line(offset + 1);
-        return Err(TextError::at(line, "a second byte-order mark", "delete that character"));
-    }
-    Ok(if text.contains('\r') {
+    let text = if text.contains('\r') {
         text.replace("\r\n", "\n").replace('\r', "\n")
     } else {
         text.into_owned()
-    })
+    };
+
+    // A mark within joined files would become an invisible part of its line's first word.
+    if let Some(index) = text.lines().position(|line| line.starts_with(BYTE_ORDER_MARK)) {
+        return Err(TextError::at(index + 1, "a second byte-order mark", "delete that character"));
+    }
+    Ok(text)
+}
+
+/// Refuses a text that was copied from a chat or a README together with its Markdown code fence.
+///
+/// # Errors
+/// The first line that is not empty opens a fence.
+pub fn check_no_code_fence(text: &str) -> Result<(), TextError> {
+    match (1..).zip(text.lines()).find(|(_, line)| !line.trim().is_empty()) {
+        Some((number, line)) if line.trim_start().starts_with("```") => {
+            let problem = "the content is inside a Markdown code fence";
+            Err(TextError::at(number, problem, "delete the lines that begin with ```"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Decompresses gzip data to at most `max_bytes`.
@@ -110,6 +134,12 @@ mod tests {
         decode(bytes).map_err(|error| error.to_string())
     }
 
+    fn gzip(content: &[u8]) -> Vec<u8> {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        std::io::Write::write_all(&mut encoder, content).unwrap();
+        encoder.finish().unwrap()
+    }
+
     fn utf16(text: &str, mark: bool, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
         let marked = format!("{}{text}", if mark { "\u{feff}" } else { "" });
         marked.encode_utf16().flat_map(unit).collect()
@@ -140,11 +170,33 @@ mod tests {
             (b"\xff\xfea", "it is not UTF-16LE text"),
             (b"\xff\xfe\x00\xd8a\0", "it is not UTF-16LE text"),
             (b"a\n\xef\xbb\xbfb", "line 2: a second byte-order mark"),
+            (b"a\r\xef\xbb\xbfb", "line 2: a second byte-order mark"),
+            (b"\xef\xbb\xbf\xef\xbb\xbfa", "line 1: a second byte-order mark"),
             (b"\x1f\x8b\x08", "must end in .gz"),
         ] {
             let error = read(bytes).unwrap_err();
             assert!(error.contains(words), "{error}");
         }
+    }
+
+    #[test]
+    fn a_name_that_contradicts_the_content_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let read_as = |name: &str, content: &[u8]| {
+            let path = directory.path().join(name);
+            std::fs::write(&path, content).unwrap();
+            super::read(&path, 1024).map_err(|error| error.to_string())
+        };
+
+        assert_eq!(read_as("a.csv.GZ", &gzip(b"a,b")).as_deref(), Ok("a,b"));
+        assert!(read_as("a.csv", &gzip(b"a,b")).unwrap_err().contains("must end in .gz"));
+        assert!(read_as("a.csv.gz", b"a,b").unwrap_err().contains("it is not gzip data"));
+    }
+
+    #[test]
+    fn a_code_fence_is_refused_with_its_line() {
+        assert_eq!(check_no_code_fence("\n```csv\na,b\n```\n").unwrap_err().line, Some(2));
+        assert_eq!(check_no_code_fence("a,b\n"), Ok(()));
     }
 
     #[test]
@@ -156,9 +208,7 @@ mod tests {
         assert!(long.contains("larger than 2 KiB"), "{long}");
         let gone = super::read(&directory, 2048).unwrap_err().to_string();
         assert!(gone.contains("cannot be read (No such file"), "{gone}");
-        let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        std::io::Write::write_all(&mut packer, &[b'x'; 3000]).unwrap();
-        let packed = packer.finish().unwrap();
+        let packed = gzip(&[b'x'; 3000]);
         let long = gunzip(&packed, 2048).unwrap_err().to_string();
         assert!(long.contains("decompresses to more than 2 KiB"), "{long}");
         assert_eq!(gunzip(&packed, 4096).map(|text| text.len()), Ok(3000));

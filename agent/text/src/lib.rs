@@ -23,7 +23,7 @@ mod table;
 pub use command::Parsed;
 #[cfg(feature = "commands")]
 pub use command::command;
-pub use decode::{bytes, decode, gunzip, read};
+pub use decode::{bytes, check_no_code_fence, decode, gunzip, read};
 pub use json::check_json_size;
 pub use lines::{LineIndex, stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};

@@ -93,6 +93,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_path_is_not_broken_at_a_slash_or_a_hyphen() {
+        let path = "/var/lib/debal-agent".repeat(5);
+        assert_eq!(wrapped(&format!("see {path} now"), 2), format!("see\n  {path}\n  now\n"));
+    }
+
+    #[test]
     fn a_line_that_comes_in_pieces_is_broken_between_words_and_nothing_is_lost() {
         let (mut shown, key) = (Vec::new(), "02".repeat(33));
         let mut err = Wrapping { to: &mut shown, line: Vec::new() };

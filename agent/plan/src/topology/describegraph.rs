@@ -265,7 +265,7 @@ mod tests {
             (EDGE.replace("KEY2", "02ab"), "edges[0].node2_pub"),
             (EDGE.replace("KEY2", "KEY1"), "connects node 0 to itself"),
             (EDGE.replace("\"500000\"", "\"1.52E+06\""), "field edges[0].capacity"),
-            (EDGE.replace("\"500000\"", "many"), "many is not quoted"),
+            (EDGE.replace("\"500000\"", "many"), "field edges[0].capacity: expected value"),
             (EDGE.replace("\"500000\"", "-1"), "field edges[0].capacity"),
             (format!("{EDGE},{EDGE}"), "used twice"),
             (EDGE.replace("\"capacity\"", "\"kapacity\""), "missing field `capacity`"),

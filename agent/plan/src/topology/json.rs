@@ -133,12 +133,21 @@ pub(crate) fn deserialize<T: DeserializeOwned>(
 ) -> Result<T, InputError> {
     let refused = |path: String, error: &serde_json::Error| {
         let field = if path == "." { String::new() } else { format!(", field {path}") };
-        let problem = if error.is_eof() {
-            format!("the file is truncated ({error})")
-        } else {
-            error.to_string()
-        };
-        InputError::new(file, format!("line {}{field}", error.line()), problem, fix)
+        let place = format!("line {}{field}", error.line());
+        if error.is_eof() {
+            return InputError::new(file, place, format!("the file is truncated ({error})"), fix);
+        }
+
+        let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
+        let unparsed = line.get(error.column().saturating_sub(1)..).filter(|_| error.is_syntax());
+        let unparsed = unparsed.unwrap_or_default();
+        if unparsed.starts_with("//") || unparsed.starts_with("/*") {
+            return InputError::new(file, place, "JSON does not allow comments", "delete them");
+        }
+
+        let first_character: String = unparsed.chars().take(1).collect();
+        let problem = debal_text::odd_letter(&first_character).unwrap_or_else(|| error.to_string());
+        InputError::new(file, place, problem, fix)
     };
 
     let mut json = serde_json::Deserializer::from_str(text);

@@ -61,6 +61,8 @@ pub fn unpack(name: &str, bytes: &[u8]) -> Result<String, InputError> {
 
 /// Tells the format by the content and parses it.
 fn parse(name: &str, text: &str) -> Result<Topology, InputError> {
+    debal_text::check_no_code_fence(text).map_err(|error| InputError::of_text(name, error))?;
+
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     if lngraph::recognises(first) {
         return lngraph::parse(name, text).map(Topology::from);
@@ -129,8 +131,16 @@ fn what_else(text: &str) -> &'static str {
 mod tests {
     use super::*;
 
+    /// The message with which a file of this name and content is refused.
+    fn refused_as(name: &str, bytes: &[u8]) -> String {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(name);
+        std::fs::write(&path, bytes).unwrap();
+        InputError { file: "file".to_owned(), ..load(&path).unwrap_err() }.to_string()
+    }
+
     fn refused(bytes: &[u8]) -> String {
-        unpack("file", bytes).and_then(|text| parse("file", &text)).unwrap_err().to_string()
+        refused_as("graph", bytes)
     }
 
     #[test]
@@ -145,26 +155,47 @@ mod tests {
     fn a_plain_file_may_be_as_large_as_a_packed_one_unpacks_to() {
         let name = format!("debal-topology-{}.json", std::process::id());
         let path = std::env::temp_dir().join(name);
-        // Sparse, and refused by its first bytes: only the size limit is exercised.
+        // The file is sparse, and refused for its zeros: only the size limit is exercised.
         std::fs::write(&path, "%PDF").unwrap();
         std::fs::File::options().write(true).open(&path).unwrap().set_len(129 << 20).unwrap();
         let refused = load(&path).unwrap_err().to_string();
         std::fs::remove_file(&path).unwrap();
-        assert!(refused.contains("a PDF"), "{refused}");
+        assert!(refused.contains("it is not UTF-8 text"), "{refused}");
     }
 
     #[test]
     fn truncated_and_damaged_gzip_are_named() {
         let half = &EMBEDDED[..EMBEDDED.len() / 2];
         assert_eq!(
-            refused(half),
+            refused_as("graph.gz", half),
             "file, the file: the gzip data is truncated; copy the file again"
         );
         let mut damaged = EMBEDDED.to_vec();
         let middle = damaged.len() / 2;
         damaged[middle] ^= 0xff;
-        let message = refused(&damaged);
+        let message = refused_as("graph.gz", &damaged);
         assert!(message.contains("gzip data is") || message.contains("UTF-8"), "{message}");
+    }
+
+    #[test]
+    fn a_form_of_file_that_earlier_releases_repaired_is_refused_with_its_cause() {
+        let table = "node1,node2,capacity_sat\n0,1,9\n";
+        let utf16: Vec<u8> = table.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert!(refused(&utf16).contains("save it as UTF-8"));
+        assert!(refused(EMBEDDED).contains("must end in .gz"));
+
+        for (text, cause) in [
+            (format!("```csv\n{table}```").as_str(), "Markdown code fence"),
+            (format!("{table}\u{feff}{table}").as_str(), "line 3: a second byte-order mark"),
+            ("// mine\n{\"edges\": []}", "line 1: JSON does not allow comments"),
+            ("{\"edges\": [], /* mine */\n\"nodes\": []}", "JSON does not allow comments"),
+            ("{\"edges\": [] // mine\n}", "JSON does not allow comments"),
+            ("{\"edges\": [],}", "trailing comma"),
+            ("{\"edges\":\u{a0}[]}", "invisible character (U+00A0)"),
+        ] {
+            let message = refused(text.as_bytes());
+            assert!(message.contains(cause), "{text}: {message}");
+        }
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Amounts and fee rates as operators type them: `500k`, `1.5M`, `250,000`, `0.01btc`.
+//! Parses amounts and fee rates as operators type them: `500k`, `1.5M`, `250,000`, `0.01btc`.
 //!
-//! Every command reads them here. Text with two readings, such as `2,50` or `1.500`, is refused.
+//! Every command uses these functions. Ambiguous text, such as `2,50` or `1.500`, is refused.
 
-use crate::number::{ascii_digits, is_space, quoted};
+use crate::number::{all_digits, ascii_digits, is_group_separator, is_space, quoted};
 use std::fmt;
 
 /// 21 million bitcoin.
@@ -24,30 +24,31 @@ const SAT_UNITS: [(&str, i32); 8] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AmountError {
     text: String,
-    kind: Kind,
+    kind: ErrorKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum ErrorKind {
     Malformed,
     Ambiguous,
     Fraction,
     TooLarge,
-    NoShare,
+    NotAShare,
 }
 
 impl AmountError {
-    /// Both readings of an ambiguous text, each in a form that has only one.
+    /// For an ambiguous text, both of its meanings in an unambiguous form, such as `1000 or 1`.
     #[must_use]
     pub fn readings(&self) -> Option<String> {
         let text = Some(self.text.trim()).filter(|text| text.len() <= 40)?;
         let (number, suffix) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-        if self.kind != Kind::Ambiguous {
+        if self.kind != ErrorKind::Ambiguous {
             return None;
         }
         if suffix.starts_with("Msat") {
             return Some(format!("{0} msat or {0}M sat", number.trim()));
         }
+
         let digits =
             |part: &str| part.chars().filter(|digit| digit.is_numeric()).collect::<String>();
         let (whole, fraction) = number.rsplit_once(['.', ','])?;
@@ -60,14 +61,14 @@ impl AmountError {
 impl fmt::Display for AmountError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let problem = match self.kind {
-            Kind::Malformed => "is not a number such as 250000, 250,000 or 250k",
-            Kind::Ambiguous => &match self.readings() {
+            ErrorKind::Malformed => "is not a number such as 250000, 250,000 or 250k",
+            ErrorKind::Ambiguous => &match self.readings() {
                 Some(readings) => format!("is ambiguous: it can mean {readings}"),
                 None => "is ambiguous; use digits only".to_owned(),
             },
-            Kind::NoShare => "is not a share such as 0.3 or 30%",
-            Kind::Fraction => "is not a whole number",
-            Kind::TooLarge => "is too large",
+            ErrorKind::NotAShare => "is not a share such as 0.3 or 30%",
+            ErrorKind::Fraction => "is not a whole number",
+            ErrorKind::TooLarge => "is too large",
         };
         write!(f, "{} {problem}", quoted(&self.text))
     }
@@ -75,7 +76,7 @@ impl fmt::Display for AmountError {
 
 impl std::error::Error for AmountError {}
 
-/// Parses an amount into sat. Zero is an amount.
+/// Parses an amount into sat. Zero is accepted.
 ///
 /// ```
 /// assert_eq!(debal_text::amount::sat("1.5M"), Ok(1_500_000));
@@ -127,21 +128,26 @@ pub fn in_unit(text: &str, unit: &str) -> Result<u64, AmountError> {
             _ => parse(text, &[(unit, 0), (unit.trim_end_matches('s'), 0)], u64::MAX),
         };
     };
-    let lower = ascii_digits(text).to_lowercase();
+
+    let lowercase = ascii_digits(text).to_lowercase();
     let duration = || {
         let (number, suffix) =
-            lower.split_at(lower.find(char::is_alphabetic).unwrap_or(lower.len()));
+            lowercase.split_at(lowercase.find(char::is_alphabetic).unwrap_or(lowercase.len()));
         let number = number.trim_matches(is_space);
         let written_ms = match suffix.trim_matches(is_space) {
             "" => unit_ms,
-            name => length_ms(name).ok_or(Kind::Malformed)?,
+            name => length_ms(name).ok_or(ErrorKind::Malformed)?,
         };
         if written_ms == unit_ms {
-            return scaled(number, 0);
+            return parse_scaled(number, 0);
         }
-        let micros = scaled(number, 3)?.checked_mul(written_ms).ok_or(Kind::TooLarge)?;
+
+        let micros = parse_scaled(number, 3)?.checked_mul(written_ms).ok_or(ErrorKind::TooLarge)?;
         let unit_micros = unit_ms * 1_000;
-        micros.is_multiple_of(unit_micros).then_some(micros / unit_micros).ok_or(Kind::Fraction)
+        micros
+            .is_multiple_of(unit_micros)
+            .then_some(micros / unit_micros)
+            .ok_or(ErrorKind::Fraction)
     };
     duration().map_err(|kind| AmountError { text: text.to_owned(), kind })
 }
@@ -152,12 +158,12 @@ pub fn in_unit(text: &str, unit: &str) -> Result<u64, AmountError> {
 /// The text is malformed, or finer than 1 ppm.
 pub fn share_ppm(text: &str) -> Result<u64, AmountError> {
     // No share reaches a thousand, so a separator can only be the decimal mark.
-    let lower = ascii_digits(text).to_lowercase().replacen(',', ".", 1);
+    let lowercase = ascii_digits(text).to_lowercase().replacen(',', ".", 1);
     let units = [("%", -2), ("share", 0), ("times", 0), ("x", 0)];
-    let (number, power) = strip(lower.trim_matches(is_space), &units);
+    let (number, power) = strip_unit(lowercase.trim_matches(is_space), &units);
     let is_decimal = all_digits(&number.replacen('.', "", 1));
-    let ppm = scaled(&format!("0{number}"), 6 + power).ok().filter(|_| is_decimal);
-    ppm.ok_or_else(|| AmountError { text: text.to_owned(), kind: Kind::NoShare })
+    let ppm = parse_scaled(&format!("0{number}"), 6 + power).ok().filter(|_| is_decimal);
+    ppm.ok_or_else(|| AmountError { text: text.to_owned(), kind: ErrorKind::NotAShare })
 }
 
 /// Whether a new value is so far below the old one that it may be a typing error.
@@ -166,75 +172,85 @@ pub const fn is_large_cut(old: u64, new: u64) -> bool {
     new.saturating_mul(2) < old
 }
 
+/// Parses a number with an optional multiplier (`k`, `m`) and one of `units`.
 fn parse(text: &str, units: &[(&str, i32)], max: u64) -> Result<u64, AmountError> {
-    let lower = ascii_digits(text).to_lowercase();
-    let (number, unit) = strip(lower.trim_matches(is_space), units);
-    // `5m sat` and `5 msat` differ by a space, and by nine orders of magnitude.
+    let lowercase = ascii_digits(text).to_lowercase();
+    let (number, unit) = strip_unit(lowercase.trim_matches(is_space), units);
+
+    // A multiplier is allowed only before the base unit. `Msat` is refused, because `5M sat` and `5
+    // msat` differ by nine orders of magnitude.
     let prefixes: &[(&str, i32)] = if unit == 0 { &[("k", 3), ("m", 6)] } else { &[] };
-    let (number, prefix) = strip(number, prefixes);
+    let (number, prefix) = strip_unit(number, prefixes);
+    let value = if text.contains("Msat") {
+        Err(ErrorKind::Ambiguous)
+    } else {
+        parse_scaled(number, unit + prefix)
+    };
     let value =
-        if text.contains("Msat") { Err(Kind::Ambiguous) } else { scaled(number, unit + prefix) };
-    let value = value.and_then(|value| if value > max { Err(Kind::TooLarge) } else { Ok(value) });
+        value.and_then(|value| if value > max { Err(ErrorKind::TooLarge) } else { Ok(value) });
     value.map_err(|kind| AmountError { text: text.to_owned(), kind })
 }
 
-fn strip<'a>(text: &'a str, suffixes: &[(&str, i32)]) -> (&'a str, i32) {
+/// Splits off the first matching suffix, and returns the rest with that suffix's power of ten.
+fn strip_unit<'a>(text: &'a str, suffixes: &[(&str, i32)]) -> (&'a str, i32) {
     let found = suffixes.iter().find_map(|(name, power)| Some((text.strip_suffix(name)?, *power)));
     found.map_or((text, 0), |(rest, power)| (rest.trim_end_matches(is_space), power))
 }
 
-/// `number` times ten to the `power`.
-fn scaled(number: &str, power: i32) -> Result<u64, Kind> {
+/// Parses a decimal number, and multiplies it by ten to the `power`. The result must be whole.
+fn parse_scaled(number: &str, power: i32) -> Result<u64, ErrorKind> {
     let (whole, fraction) = match number.split_once('.') {
         Some((whole, fraction)) if !fraction.contains('.') => (whole, Some(fraction)),
         _ => (number, None),
     };
     let digits =
-        if whole.is_empty() && fraction.is_some() { "0".into() } else { ungrouped(whole)? };
+        if whole.is_empty() && fraction.is_some() { "0".into() } else { remove_separators(whole)? };
     if fraction.is_some_and(|fraction| !all_digits(fraction)) {
-        return Err(Kind::Malformed);
+        return Err(ErrorKind::Malformed);
     }
+
     // One separator before three digits is a decimal mark in some countries and a group separator
     // in others. A comma without a multiplier can only be the latter: there is no 1.5 sat.
     let may_group = whole.len() <= 3 && !digits.starts_with('0');
-    let point = may_group && fraction.is_some_and(|fraction| fraction.len() == 3);
-    let comma = power > 0 && fraction.is_none() && whole.matches(',').count() == 1;
-    if point || comma {
-        return Err(Kind::Ambiguous);
+    let is_ambiguous_point = may_group && fraction.is_some_and(|fraction| fraction.len() == 3);
+    let is_ambiguous_comma = power > 0 && fraction.is_none() && whole.matches(',').count() == 1;
+    if is_ambiguous_point || is_ambiguous_comma {
+        return Err(ErrorKind::Ambiguous);
     }
+
     let fraction = fraction.unwrap_or_default();
-    let shift = i64::from(power) - i64::try_from(fraction.len()).map_err(|_| Kind::Malformed)?;
-    let factor = u32::try_from(shift.unsigned_abs()).ok().and_then(|by| 10_u128.checked_pow(by));
-    let value: u128 = format!("{digits}{fraction}").parse().map_err(|_| Kind::TooLarge)?;
-    let value = match factor.ok_or(Kind::Fraction)? {
-        factor if shift >= 0 => value.checked_mul(factor).ok_or(Kind::TooLarge)?,
+    let shift =
+        i64::from(power) - i64::try_from(fraction.len()).map_err(|_| ErrorKind::Malformed)?;
+    let factor =
+        u32::try_from(shift.unsigned_abs()).ok().and_then(|exponent| 10_u128.checked_pow(exponent));
+    let value: u128 = format!("{digits}{fraction}").parse().map_err(|_| ErrorKind::TooLarge)?;
+    let value = match factor.ok_or(ErrorKind::Fraction)? {
+        factor if shift >= 0 => value.checked_mul(factor).ok_or(ErrorKind::TooLarge)?,
         factor if value.is_multiple_of(factor) => value / factor,
-        _ => return Err(Kind::Fraction),
+        _ => return Err(ErrorKind::Fraction),
     };
-    u64::try_from(value).map_err(|_| Kind::TooLarge)
+    u64::try_from(value).map_err(|_| ErrorKind::TooLarge)
 }
 
-fn all_digits(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// The digits of a number whose groups of three may be separated.
-fn ungrouped(number: &str) -> Result<String, Kind> {
+/// Returns the digits of a number whose groups of three may be separated.
+fn remove_separators(number: &str) -> Result<String, ErrorKind> {
     // An underscore is never a decimal mark, so it may stand anywhere.
     let plain = number.replace('_', "");
     if all_digits(&plain) {
         return Ok(plain);
     }
-    let separator = |c: char| matches!(c, ',' | '.' | '_' | '\'' | '\u{2019}') || is_space(c);
-    let groups: Vec<&str> = number.split(separator).collect();
-    let Some((first, rest)) = groups.split_first().filter(|_| groups.iter().all(|g| all_digits(g)))
+
+    let groups: Vec<&str> = number.split(is_group_separator).collect();
+    let Some((first, rest)) =
+        groups.split_first().filter(|_| groups.iter().all(|group| all_digits(group)))
     else {
-        return Err(Kind::Malformed);
+        return Err(ErrorKind::Malformed);
     };
-    let sized = first.len() <= 3 && rest.iter().all(|group| group.len() == 3);
-    let mixed = number.contains('.') && number.contains(',');
-    if !sized || mixed || first.starts_with('0') {
-        return Err(Kind::Ambiguous);
+
+    let has_valid_groups = first.len() <= 3 && rest.iter().all(|group| group.len() == 3);
+    let has_both_marks = number.contains('.') && number.contains(',');
+    if !has_valid_groups || has_both_marks || first.starts_with('0') {
+        return Err(ErrorKind::Ambiguous);
     }
     Ok(groups.concat())
 }
@@ -314,14 +330,17 @@ mod tests {
     #[test]
     fn text_with_two_readings_or_none_is_refused() {
         for (texts, kind) in [
-            (&["2,50", "2,5", "1,5k", "0,500", "1.500", "1.500k", "1,500k"][..], Kind::Ambiguous),
-            (&["1,00,000", "1000,000", "1.000.000,000", "5000Msat", "10 00"], Kind::Ambiguous),
-            (&["2.5", "1500msat", "0.000000001btc", "1.0005k"], Kind::Fraction),
+            (
+                &["2,50", "2,5", "1,5k", "0,500", "1.500", "1.500k", "1,500k"][..],
+                ErrorKind::Ambiguous,
+            ),
+            (&["1,00,000", "1000,000", "1.000.000,000", "5000Msat", "10 00"], ErrorKind::Ambiguous),
+            (&["2.5", "1500msat", "0.000000001btc", "1.0005k"], ErrorKind::Fraction),
             (
                 &["", "k", "-1", "+1", "1e6", "1,", ",100", "1.", "5kk", "50%", "NaN"],
-                Kind::Malformed,
+                ErrorKind::Malformed,
             ),
-            (&["21000001btc", "99999999999999999999"], Kind::TooLarge),
+            (&["21000001btc", "99999999999999999999"], ErrorKind::TooLarge),
         ] {
             for text in texts {
                 assert_eq!(sat(text).map_err(|error| error.kind), Err(kind), "{text}");

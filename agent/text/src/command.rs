@@ -1,10 +1,9 @@
-//! Command lines that one program takes for another: `debal fees`, `debal plan` and their like.
+//! Parses the command line of a subcommand that is a library, such as `debal fees` or `debal plan`.
 
 use clap::Parser;
 use std::io::Write;
 
-/// Reads the words after `program`. What is wrong with them, or the help they ask for, is written
-/// where it belongs, and the error is the exit code.
+/// Parses the words that follow `program`. Prints help to `out`, and a usage error to `err`.
 ///
 /// # Errors
 /// The exit code: 0 for help, 2 for a wrong command line.
@@ -18,17 +17,17 @@ pub fn command<T: Parser>(
     T::try_parse_from(line).map_err(|error| print_usage(&error, out, err))
 }
 
-/// A parsed command line. Its matches have the source of each value, and any further arguments.
+/// A parsed command line, together with clap's matches.
 #[derive(Debug)]
 pub struct Parsed<T> {
     /// The typed arguments.
     pub args: T,
-    /// The same before typing, which shows the options that were given.
+    /// The untyped arguments. They show which options were given, and include those that `T` lacks.
     pub matches: clap::ArgMatches,
 }
 
 impl<T: clap::FromArgMatches> Parsed<T> {
-    /// As [`command`], by a definition that may extend that of `T`.
+    /// Parses like [`command`], with a definition that may have more arguments than `T`.
     pub fn new(
         definition: clap::Command,
         words: &[String],
@@ -45,10 +44,10 @@ impl<T: clap::FromArgMatches> Parsed<T> {
 
 fn print_usage(error: &clap::Error, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let text = error.render().to_string();
-    // Help is an answer, not an error; clap knows which is which.
-    let to: &mut dyn Write = if error.use_stderr() { err } else { out };
+    // Help goes to standard output, and usage errors to standard error.
+    let stream: &mut dyn Write = if error.use_stderr() { err } else { out };
     // If the text cannot be written, neither can a message about it.
-    drop(to.write_all(text.as_bytes()));
+    drop(stream.write_all(text.as_bytes()));
     u8::try_from(error.exit_code()).unwrap_or(2)
 }
 
@@ -64,14 +63,15 @@ mod tests {
 
     fn read(words: &[&str]) -> (Result<u64, u8>, String, String) {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let line = command::<Line>("debal test", &words, &mut out, &mut err);
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         (line.map(|line| line.sat), text(out), text(err))
     }
 
     #[test]
-    fn help_is_an_answer_and_a_slip_is_an_error() {
+    fn help_succeeds_and_a_wrong_value_is_a_usage_error() {
         assert_eq!(read(&["--sat", "7"]), (Ok(7), String::new(), String::new()));
         let (code, out, err) = read(&["--help"]);
         assert!(code == Err(0) && out.contains("debal test") && err.is_empty(), "{out}{err}");

@@ -3,9 +3,9 @@
 /// One value of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Field {
-    /// Written as it is, also with a minus sign.
+    /// A number, which is not escaped even if it begins with a minus sign.
     Number(String),
-    /// Never becomes a formula in a spreadsheet.
+    /// A text, which is escaped so that a spreadsheet does not run it as a formula.
     Text(String),
 }
 
@@ -25,7 +25,7 @@ fn escaped_cell(cell: &str) -> String {
     if is_formula { format!("'{cell}") } else { cell.to_owned() }
 }
 
-/// A header and its rows.
+/// Formats a header and its rows as CSV.
 pub fn write(header: &[&str], rows: impl Iterator<Item = Vec<Field>>) -> String {
     let mut writer = csv::WriterBuilder::new().flexible(true).from_writer(Vec::new());
     let header = header.iter().map(|name| Field::Text((*name).to_owned())).collect();

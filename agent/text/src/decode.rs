@@ -15,7 +15,8 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Reads a file as text. One whose name ends in `.gz` is decompressed first.
 ///
 /// # Errors
-/// The file is missing, unreadable or no text, or has more than `max_bytes` in either form.
+/// The file is missing, unreadable or not text, or exceeds `max_bytes` before or after
+/// decompression.
 pub fn read(path: &Path, max_bytes: u64) -> Result<String, TextError> {
     let mut content = bytes(path, max_bytes)?;
     if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("gz")) {
@@ -28,23 +29,25 @@ pub fn read(path: &Path, max_bytes: u64) -> Result<String, TextError> {
     decode(&content)
 }
 
-/// The bytes of a file of at most `max_bytes`.
+/// Reads a file of at most `max_bytes`.
 ///
 /// # Errors
-/// A file that is missing, unreadable or longer.
+/// The file is missing, unreadable or too large.
 pub fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, TextError> {
-    let failed = |error: io::Error| {
+    let unreadable = |error: io::Error| {
         let fix = "check the path and its permissions";
         let error = TextError::whole(format!("cannot be read ({error})"), fix);
         TextError { unreadable: true, ..error }
     };
-    let file = File::open(path).map_err(failed)?;
+
+    let file = File::open(path).map_err(unreadable)?;
     // Growing by doubling would need twice the file's size.
     let length = file.metadata().map_or(0, |metadata| metadata.len()).min(max_bytes);
     let mut bytes = Vec::with_capacity(usize::try_from(length.saturating_add(1)).unwrap_or(0));
-    file.take(max_bytes.saturating_add(1)).read_to_end(&mut bytes).map_err(failed)?;
+    file.take(max_bytes.saturating_add(1)).read_to_end(&mut bytes).map_err(unreadable)?;
+
     if exceeds(&bytes, max_bytes) {
-        let problem = format!("it is larger than {}", size(max_bytes));
+        let problem = format!("it is larger than {}", format_size(max_bytes));
         return Err(TextError::whole(problem, "use a smaller file"));
     }
     Ok(bytes)
@@ -54,14 +57,15 @@ fn exceeds(bytes: &[u8], max_bytes: u64) -> bool {
     u64::try_from(bytes.len()).unwrap_or(u64::MAX) > max_bytes
 }
 
-fn size(bytes: u64) -> String {
+fn format_size(bytes: u64) -> String {
     if bytes >= 1 << 20 { format!("{} MiB", bytes >> 20) } else { format!("{} KiB", bytes >> 10) }
 }
 
 /// Decodes UTF-8, or the encoding that a byte-order mark names. Every line then ends in `\n`.
 ///
 /// # Errors
-/// The bytes are invalid in that encoding. None is ever replaced, as an alias would silently miss.
+/// The bytes are invalid in that encoding. They are never replaced, because a rule that names an
+/// alias would then silently match nothing.
 pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
     let (encoding, mark_length) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
     let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark_length..]);
@@ -113,10 +117,10 @@ pub fn gunzip(bytes: &[u8], max_bytes: u64) -> Result<Vec<u8>, TextError> {
     };
 
     // The size is measured first, so that an oversized file takes no memory.
-    let mut unpacked = MultiGzDecoder::new(bytes).take(max_bytes.saturating_add(1));
-    let length = io::copy(&mut unpacked, &mut io::sink()).map_err(damaged)?;
+    let mut decoder = MultiGzDecoder::new(bytes).take(max_bytes.saturating_add(1));
+    let length = io::copy(&mut decoder, &mut io::sink()).map_err(damaged)?;
     if length > max_bytes {
-        let problem = format!("it decompresses to more than {}", size(max_bytes));
+        let problem = format!("it decompresses to more than {}", format_size(max_bytes));
         return Err(TextError::whole(problem, "use a smaller file"));
     }
 
@@ -162,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_cause() {
+    fn invalid_text_is_refused_with_its_cause() {
         for (bytes, words) in [
             (&b"a\nb\xe9\n"[..], "it is not UTF-8 text"),
             (b"PK\x03\x04\0", "a workbook as CSV"),
@@ -200,13 +204,13 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_not_read_past_its_bound_packed_or_not() {
-        let directory = std::env::temp_dir().join(format!("debal-text-{}", std::process::id()));
-        std::fs::write(&directory, vec![b'x'; 3000]).unwrap();
-        let long = super::read(&directory, 2048).unwrap_err().to_string();
-        std::fs::remove_file(&directory).unwrap();
+    fn a_file_is_not_read_past_its_limit_compressed_or_not() {
+        let path = std::env::temp_dir().join(format!("debal-text-{}", std::process::id()));
+        std::fs::write(&path, vec![b'x'; 3000]).unwrap();
+        let long = super::read(&path, 2048).unwrap_err().to_string();
+        std::fs::remove_file(&path).unwrap();
         assert!(long.contains("larger than 2 KiB"), "{long}");
-        let gone = super::read(&directory, 2048).unwrap_err().to_string();
+        let gone = super::read(&path, 2048).unwrap_err().to_string();
         assert!(gone.contains("cannot be read (No such file"), "{gone}");
         let packed = gzip(&[b'x'; 3000]);
         let long = gunzip(&packed, 2048).unwrap_err().to_string();

@@ -1,11 +1,11 @@
-//! Reads the text files that users bring, and their tables, numbers and amounts.
+//! Reads the text files that users supply, with their tables, numbers and amounts.
 //!
-//! Start with [`read`], which returns a file's text within a size limit. [`Table`] and [`amount`]
-//! then read it as people write it. Input with two readings is refused, and a [`TextError`] names
-//! the line, the cause and the remedy.
+//! Start with [`read`], which returns a file's text within a size limit. [`Table`] then splits it
+//! into rows, and [`whole`] and [`amount`] parse numbers as people write them. Ambiguous input is
+//! refused and never guessed. A [`TextError`] names the line, the cause and the remedy.
 //!
-//! The crate also has the writers that the programs share: [`csv`], [`printable`] for other
-//! people's text, and [`replace`] for state files.
+//! The crate also has the output helpers that the programs share: [`csv`], [`wrapped`] for
+//! terminals, [`printable`] for untrusted text, and [`replace()`] for state files.
 
 pub mod amount;
 #[cfg(feature = "commands")]
@@ -16,46 +16,44 @@ mod json;
 mod lines;
 mod number;
 mod replace;
-mod shown;
+mod sanitize;
 mod table;
 
 #[cfg(feature = "commands")]
-pub use command::Parsed;
-#[cfg(feature = "commands")]
-pub use command::command;
+pub use command::{Parsed, command};
 pub use decode::{bytes, check_no_code_fence, decode, gunzip, read};
 pub use json::check_json_size;
 pub use lines::{LineIndex, stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
 pub use replace::replace;
-pub use shown::{is_hidden, odd_letter, printable, shell_word, visible};
+pub use sanitize::{is_hidden, odd_letter, printable, shell_word, visible};
 pub use table::{
-    CheckedRow, DigitGrouping, Header, RowNotes, Table, ambiguous_mark, column_key, stream_rows,
+    CheckedRow, Columns, DigitGrouping, Header, Row, RowNotes, Table, ambiguous_mark, column_key,
+    rows, stream_rows,
 };
-pub use table::{Columns, Row, rows};
 
 use std::fmt;
 
-/// Why a text is not read: where, what is wrong, and what to do.
+/// An error in a text, with its line and a remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextError {
-    /// The line, from 1; nothing where it is the file as a whole.
+    /// The line, counted from 1. `None` if the error concerns the whole file.
     pub line: Option<usize>,
-    /// What is wrong.
+    /// The cause of the error.
     pub problem: String,
-    /// What would make it right.
+    /// The remedy.
     pub fix: String,
-    /// Whether the file could not even be opened or read.
+    /// Whether the file could not be opened or read at all.
     pub unreadable: bool,
 }
 
 impl TextError {
-    /// About the file as a whole.
+    /// An error that concerns the whole file.
     pub fn whole(problem: impl Into<String>, fix: impl Into<String>) -> TextError {
         TextError { line: None, problem: problem.into(), fix: fix.into(), unreadable: false }
     }
 
-    /// About a line.
+    /// An error in one line.
     pub fn at(line: usize, problem: impl Into<String>, fix: impl Into<String>) -> TextError {
         TextError { line: Some(line), ..TextError::whole(problem, fix) }
     }

@@ -1,12 +1,12 @@
-//! Sentences in lines that fit a terminal. A word is never cut: it may be a key or a path.
+//! Wraps text for a terminal, and finds the line of an offset.
+//!
+//! Wrapping never breaks a word, which may be a key or a path.
 
 use std::io::{self, IsTerminal, Write};
 
-/// Columns of a terminal.
 const WIDTH: usize = 80;
 
-/// A text in lines of at most 80 columns. Lines that it has stay; those that are new begin with
-/// `indent` spaces.
+/// Wraps each line of a text at 80 columns. Continuation lines begin with `indent` spaces.
 ///
 /// ```
 /// let text = debal_text::wrapped(&format!("{} and more", "x".repeat(76)), 2);
@@ -23,40 +23,44 @@ pub fn wrapped(text: &str, indent: usize) -> String {
     text.lines().map(|line| textwrap::fill(line, &options) + "\n").collect()
 }
 
-/// Standard error. A terminal gets its lines [`wrapped`]; a log or a script gets them whole, to
-/// be searched.
+/// Standard error, with its lines [`wrapped`] if it is a terminal. Logs and scripts get whole
+/// lines, which are easier to search.
 #[must_use]
 pub fn stderr() -> Box<dyn Write> {
-    let to = io::stderr();
-    if to.is_terminal() { Box::new(Wrapping { to, line: Vec::new() }) } else { Box::new(to) }
+    let inner = io::stderr();
+    if inner.is_terminal() {
+        Box::new(WrappingWriter { inner, line: Vec::new() })
+    } else {
+        Box::new(inner)
+    }
 }
 
-struct Wrapping<W: Write> {
-    to: W,
+struct WrappingWriter<W: Write> {
+    inner: W,
     line: Vec<u8>,
 }
 
-impl<W: Write> Write for Wrapping<W> {
+impl<W: Write> Write for WrappingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
             self.line.extend_from_slice(part);
             if part.ends_with(b"\n") {
                 let line = std::mem::take(&mut self.line);
-                self.to.write_all(wrapped(&String::from_utf8_lossy(&line), 2).as_bytes())?;
+                self.inner.write_all(wrapped(&String::from_utf8_lossy(&line), 2).as_bytes())?;
             }
         }
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.to.write_all(&std::mem::take(&mut self.line))?;
-        self.to.flush()
+        self.inner.write_all(&std::mem::take(&mut self.line))?;
+        self.inner.flush()
     }
 }
 
-impl<W: Write> Drop for Wrapping<W> {
+impl<W: Write> Drop for WrappingWriter<W> {
     fn drop(&mut self) {
-        // There is nowhere else to say that it failed.
+        // A failure to write to standard error cannot be reported.
         let _ = self.flush();
     }
 }
@@ -100,11 +104,12 @@ mod tests {
 
     #[test]
     fn a_line_that_comes_in_pieces_is_broken_between_words_and_nothing_is_lost() {
-        let (mut shown, key) = (Vec::new(), "02".repeat(33));
-        let mut err = Wrapping { to: &mut shown, line: Vec::new() };
+        let mut output = Vec::new();
+        let key = "02".repeat(33);
+        let mut err = WrappingWriter { inner: &mut output, line: Vec::new() };
         assert!(write!(err, "debal: no channel with {key}; see `debal status`\n\nrest").is_ok());
         drop(err);
-        let right = format!("debal: no channel with\n  {key}; see `debal\n  status`\n\nrest");
-        assert_eq!(String::from_utf8_lossy(&shown), right);
+        let expected = format!("debal: no channel with\n  {key}; see `debal\n  status`\n\nrest");
+        assert_eq!(String::from_utf8_lossy(&output), expected);
     }
 }

@@ -1,11 +1,11 @@
-//! Whole numbers as people and spreadsheets write them.
+//! Parses whole numbers as people and spreadsheets write them.
 //!
-//! It must never choose between two readings: `1.500` may be one thousand five hundred or one and a
-//! half, and `1.52E+06` what a spreadsheet left of 1523456.
+//! Ambiguous numbers are refused: `1.500` may be 1500 or 1.5, and `1.52E+06` may be what a
+//! spreadsheet shows for 1523456.
 
 use std::borrow::Cow;
 
-/// Where the decimal digits of each script begin; each is ten characters long.
+/// The code point of each script's digit zero, in ascending order. The digits 1 to 9 follow it.
 #[rustfmt::skip]
 const ZEROS: &[u32] = &[
     0x0660, 0x06f0, 0x07c0, 0x0966, 0x09e6, 0x0a66, 0x0ae6, 0x0b66, 0x0be6, 0x0c66, 0x0ce6, 0x0d66,
@@ -14,10 +14,11 @@ const ZEROS: &[u32] = &[
     0x1d7ce, 0x1d7d8, 0x1d7e2, 0x1d7ec, 0x1d7f6,
 ];
 
-/// Decimals that a spreadsheet shows when it has rounded: `1.52E+06`, `1.52346E+11`.
+/// The numbers of decimals that spreadsheets show when they round, as in `1.52E+06` and
+/// `1.52346E+11`.
 const ROUNDED_PLACES: [usize; 2] = [2, 5];
 
-/// White space, no-break and narrow ones included.
+/// Whether a character is white space, including no-break and zero-width spaces.
 #[must_use]
 pub fn is_space(character: char) -> bool {
     character.is_whitespace() || matches!(character, '\u{1c}'..='\u{1f}' | '\u{200b}' | '\u{feff}')
@@ -29,7 +30,7 @@ fn ascii_digit(character: char) -> Option<char> {
     char::from_digit(code.checked_sub(*zero)?, 10)
 }
 
-/// The text with the decimal digits of all scripts as 0 to 9.
+/// Replaces the decimal digits of all scripts by ASCII digits.
 ///
 /// ```
 /// assert_eq!(debal_text::ascii_digits("\u{ff11}\u{ff12} \u{661}"), "12 1");
@@ -42,74 +43,94 @@ pub fn ascii_digits(text: &str) -> Cow<'_, str> {
     Cow::Owned(text.chars().map(|c| ascii_digit(c).unwrap_or(c)).collect())
 }
 
-/// A whole number: digits of any script, groups of three (`1,500,000`, `1 500 000`, `1'500'000`), a
-/// fraction of zeros (`12.0`), an exponent that leaves nothing out (`1.5E+06`).
+/// Parses a whole number. It may have digits of any script, groups of three (`1,500,000`,
+/// `1 500 000`, `1'500'000`), a fraction of zeros (`12.0`), or an exponent (`1.5E+06`).
 ///
 /// # Errors
-/// What the text is instead, and what to write where it has two readings.
+/// The text is not a whole number, is ambiguous, or may have been rounded.
 pub fn whole(text: &str) -> Result<u64, String> {
     let text = text.trim_matches(is_space);
-    let plain = ascii_digits(text);
-    let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    if digits(&plain) {
-        return plain.parse().map_err(|_| format!("{} does not fit in 64 bits", quoted(text)));
+    let ascii = ascii_digits(text);
+    if all_digits(&ascii) {
+        return ascii.parse().map_err(|_| format!("{} does not fit in 64 bits", quoted(text)));
     }
-    let none = || match text {
-        "" => "a number is missing".to_owned(),
-        _ => format!("{} is not a whole number", quoted(text)),
+
+    let result = match ascii.split_once(['e', 'E']) {
+        Some((mantissa, exponent)) => parse_scientific(mantissa, exponent),
+        None => parse_grouped(&ascii),
     };
-    if let Some((mantissa, exponent)) = plain.split_once(['e', 'E']) {
-        let value = scientific(mantissa, exponent, digits).ok_or_else(none)?;
-        return value.map_err(|()| {
+    result.map_err(|problem| match problem {
+        Problem::Invalid if text.is_empty() => "a number is missing".to_owned(),
+        Problem::Invalid => format!("{} is not a whole number", quoted(text)),
+        Problem::Rounded => {
             format!("{} may be rounded: show the column as plain numbers", quoted(text))
-        });
-    }
-    let (body, fraction) = match plain.rsplit_once(['.', ',']) {
-        Some((body, zeros)) if !zeros.is_empty() && zeros.bytes().all(|byte| byte == b'0') => {
-            // Three zeros are as likely a group.
-            if zeros.len() == 3 { (&*plain, "") } else { (body, zeros) }
         }
-        _ => (&*plain, ""),
-    };
-    let Some(separator) = body.chars().find(|c| !c.is_ascii_digit()) else {
-        return body.parse().map_err(|_| none());
-    };
-    let groups: Vec<&str> = body.split(separator).collect();
-    let known = is_space(separator) || matches!(separator, ',' | '.' | '\'' | '\u{2019}' | '_');
-    let sized = |(at, group): (usize, &&str)| {
-        digits(group) && if at == 0 { group.len() <= 3 } else { group.len() == 3 }
-    };
-    if !known || !groups.iter().enumerate().all(sized) {
-        return Err(none());
-    }
-    if groups.len() == 2 && fraction.is_empty() && matches!(separator, ',' | '.') {
-        let joined = groups.concat();
-        return Err(format!("{} may be {joined} or a fraction: write {joined}", quoted(text)));
-    }
-    groups.concat().parse().map_err(|_| none())
+        Problem::Ambiguous { digits } => {
+            format!("{} may be {digits} or a fraction: write {digits}", quoted(text))
+        }
+    })
 }
 
-/// `None` if it is no such number, an error inside if it may be rounded.
-fn scientific(
-    mantissa: &str,
-    exponent: &str,
-    digits: impl Fn(&str) -> bool,
-) -> Option<Result<u64, ()>> {
-    let exponent: usize = exponent.strip_prefix('+').unwrap_or(exponent).parse().ok()?;
-    let (whole, fraction) = mantissa.split_once(['.', ',']).unwrap_or((mantissa, ""));
-    if !digits(whole) || !(fraction.is_empty() || digits(fraction)) || exponent > 19 {
-        return None;
+enum Problem {
+    Invalid,
+    Rounded,
+    /// The only separator may be a decimal mark. `digits` is the number without it.
+    Ambiguous {
+        digits: String,
+    },
+}
+
+fn parse_grouped(text: &str) -> Result<u64, Problem> {
+    // Exactly three zeros are as likely to be a group as a fraction.
+    let is_zero_fraction =
+        |part: &str| !part.is_empty() && part.len() != 3 && part.bytes().all(|byte| byte == b'0');
+    let with_fraction = text.rsplit_once(['.', ',']).filter(|(_, last)| is_zero_fraction(last));
+    let integer = with_fraction.map_or(text, |(integer, _)| integer);
+
+    let Some(separator) = integer.chars().find(|c| !c.is_ascii_digit()) else {
+        return integer.parse().map_err(|_| Problem::Invalid);
+    };
+    let groups: Vec<&str> = integer.split(separator).collect();
+    let is_valid_group = |(index, group): (usize, &&str)| {
+        all_digits(group) && if index == 0 { group.len() <= 3 } else { group.len() == 3 }
+    };
+    if !is_group_separator(separator) || !groups.iter().enumerate().all(is_valid_group) {
+        return Err(Problem::Invalid);
+    }
+
+    let digits = groups.concat();
+    if groups.len() == 2 && with_fraction.is_none() && matches!(separator, ',' | '.') {
+        return Err(Problem::Ambiguous { digits });
+    }
+    digits.parse().map_err(|_| Problem::Invalid)
+}
+
+fn parse_scientific(mantissa: &str, exponent: &str) -> Result<u64, Problem> {
+    let exponent = exponent.strip_prefix('+').unwrap_or(exponent);
+    let exponent: usize = exponent.parse().map_err(|_| Problem::Invalid)?;
+    let (integer, fraction) = mantissa.split_once(['.', ',']).unwrap_or((mantissa, ""));
+    if !all_digits(integer) || !(fraction.is_empty() || all_digits(fraction)) || exponent > 19 {
+        return Err(Problem::Invalid);
     }
     if ROUNDED_PLACES.contains(&fraction.len()) {
-        return Some(Err(()));
+        return Err(Problem::Rounded);
     }
+
     // NumPy pads every number to 18 decimals.
     let fraction = fraction.trim_end_matches('0');
-    let zeros = exponent.checked_sub(fraction.len())?;
-    format!("{whole}{fraction}{}", "0".repeat(zeros)).parse().ok().map(Ok)
+    let zeros = exponent.checked_sub(fraction.len()).ok_or(Problem::Invalid)?;
+    format!("{integer}{fraction}{}", "0".repeat(zeros)).parse().map_err(|_| Problem::Invalid)
 }
 
-/// The start of a text in quotes.
+pub(crate) fn all_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+pub(crate) fn is_group_separator(character: char) -> bool {
+    matches!(character, ',' | '.' | '_' | '\'' | '\u{2019}') || is_space(character)
+}
+
+/// Quotes a text for a message, and shortens it if it is long.
 pub(crate) fn quoted(text: &str) -> String {
     let start: String = text.chars().take(40).collect();
     let dots = if start.len() < text.len() { "..." } else { "" };
@@ -122,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_one_reading_is_read() {
+    fn unambiguous_numbers_are_parsed() {
         for (text, value) in [
             ("1500000", 1_500_000),
             (" 1500000\u{a0}", 1_500_000),
@@ -147,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_two_readings_or_none_is_refused_with_the_cause() {
+    fn ambiguous_and_invalid_numbers_are_refused_with_the_cause() {
         for (text, words) in [
             ("1.500", "may be 1500 or a fraction"),
             ("1,000", "may be 1000 or a fraction"),

@@ -1,6 +1,7 @@
-//! Tables of text: rows and cells whatever separates them, and the header among the first rows.
+//! Splits a text into rows and cells with any common separator, and finds its header.
 //!
-//! It must never shift a cell: a row keeps its line, an empty cell its place.
+//! Empty cells keep their position, and every row keeps its line number. [`Table`] streams the rows
+//! below a header. [`rows`] and [`Columns`] suit smaller tables, whose header is optional.
 
 mod grouping;
 mod notes;
@@ -15,23 +16,23 @@ use crate::TextError;
 use records::{Record, Records};
 use std::borrow::Cow;
 
-/// Rows that are looked at for the separator and for the header.
-const SAMPLE: usize = 40;
+/// The number of leading rows that are searched for the separator and the header.
+const SAMPLE_ROWS: usize = 40;
 
-/// A row that holds something.
+/// A row that is not empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row<'a> {
-    /// Its line, from 1.
+    /// The line number, counted from 1.
     pub line: usize,
-    /// Its cells, without quotes and without white space around them.
+    /// The cells, without quotes or surrounding white space.
     pub cells: Vec<Cow<'a, str>>,
 }
 
 impl Row<'_> {
-    /// A cell; an empty text where the row is too short.
+    /// The cell at a position, which is empty if the row is too short.
     #[must_use]
-    pub fn cell(&self, at: usize) -> &str {
-        self.cells.get(at).map_or("", |cell| cell.as_ref())
+    pub fn cell(&self, column: usize) -> &str {
+        self.cells.get(column).map_or("", |cell| cell.as_ref())
     }
 }
 
@@ -44,7 +45,7 @@ pub fn rows(text: &str) -> Result<Vec<Row<'_>>, TextError> {
     stream_rows(text).collect()
 }
 
-/// The same rows, one at a time.
+/// Yields the result of [`rows`] one row at a time.
 pub fn stream_rows(text: &str) -> impl Iterator<Item = Result<Row<'_>, TextError>> {
     Records::new(text).filter_map(|record| match record {
         Ok(Record { unclosed_quote: Some(error), .. }) | Err(error) => Some(Err(error)),
@@ -52,20 +53,20 @@ pub fn stream_rows(text: &str) -> impl Iterator<Item = Result<Row<'_>, TextError
     })
 }
 
-/// Where a table has its columns.
+/// The positions of a table's header and columns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Columns {
     /// The position of each column that was asked for.
     pub at: Vec<usize>,
-    /// The position of the header among the rows; what stands above it is a title.
+    /// The index of the header among the rows. Any rows above it are a title.
     pub header: usize,
-    /// How many columns the header names.
+    /// The number of columns in the header.
     pub width: usize,
 }
 
 impl Columns {
-    /// The header: the first row that has all `wanted` columns, each by one of its names. Names are
-    /// small letters and digits; case, spaces and signs of the row do not count.
+    /// Finds the first row that has all `wanted` columns, each under one of its names. The names
+    /// must be in the form of [`column_key`].
     ///
     /// ```
     /// let rows = debal_text::rows("A title;;\nNode 2;Node 1;Note\n7;8;\n").unwrap();
@@ -74,17 +75,18 @@ impl Columns {
     /// ```
     #[must_use]
     pub fn find(rows: &[Row<'_>], wanted: &[&[&str]]) -> Option<Columns> {
-        rows.iter().take(SAMPLE).enumerate().find_map(|(header, row)| {
+        rows.iter().take(SAMPLE_ROWS).enumerate().find_map(|(header, row)| {
             let names: Vec<String> = row.cells.iter().map(|cell| column_key(cell)).collect();
-            let place = |wanted: &&[&str]| {
+            let position_of = |wanted: &&[&str]| {
                 wanted.iter().find_map(|wanted| names.iter().position(|name| name == wanted))
             };
-            let at = wanted.iter().map(place).collect::<Option<Vec<usize>>>()?;
+            let at = wanted.iter().map(position_of).collect::<Option<Vec<usize>>>()?;
             Some(Columns { at, header, width: names.len() })
         })
     }
 
-    /// Checks that no cell of a row stands beyond the header: a number with commas falls apart.
+    /// Checks that a row is no wider than the header, as it would be if a number had unquoted
+    /// commas.
     ///
     /// # Errors
     /// A row with more cells than there are columns.
@@ -92,14 +94,18 @@ impl Columns {
         check_width(row, self.width)
     }
 
-    /// The rows below the header, without a row of units under it and without the header again.
+    /// The rows below the header. A row of units directly under it is skipped, and so are
+    /// repetitions of the header.
     pub fn below<'r, 'a>(&self, rows: &'r [Row<'a>]) -> impl Iterator<Item = &'r Row<'a>> {
         let header = rows.get(self.header).map(|row| &row.cells);
-        let units = |row: &&Row<'_>| !row.cells.iter().any(|cell| cell.contains(char::is_numeric));
+        let is_units =
+            |row: &&Row<'_>| !row.cells.iter().any(|cell| cell.contains(char::is_numeric));
         let rest = rows.get(self.header + 1..).unwrap_or_default();
         rest.iter()
             .enumerate()
-            .filter(move |(at, row)| Some(&row.cells) != header && !(*at == 0 && units(row)))
+            .filter(move |(index, row)| {
+                Some(&row.cells) != header && !(*index == 0 && is_units(row))
+            })
             .map(|(_, row)| row)
     }
 }
@@ -113,7 +119,7 @@ fn check_width(row: &Row<'_>, width: usize) -> Result<(), TextError> {
     Err(TextError::at(row.line, problem, "put numbers and text that contain a separator in quotes"))
 }
 
-/// The start of a column's name without case, spaces and signs.
+/// Normalizes a column's name for comparison: keeps only letters and digits, in lower case.
 #[must_use]
 pub fn column_key(name: &str) -> String {
     let letters = name.chars().take(100).filter(|letter| letter.is_alphanumeric());

@@ -1,7 +1,7 @@
-//! A table with a header, whose rows are read one at a time so that its size costs no memory.
+//! Reads a table with a header. Rows are parsed one at a time, and are never all in memory.
 
 use super::records::{Record, Records, SEPARATORS};
-use super::{Row, SAMPLE, column_key};
+use super::{Row, SAMPLE_ROWS, column_key};
 use crate::TextError;
 use std::borrow::Cow;
 
@@ -29,7 +29,7 @@ pub struct Header<'a> {
 }
 
 impl<'a> Header<'a> {
-    /// A header none of whose columns is used yet.
+    /// Creates a header in which no column is used yet.
     #[must_use]
     pub fn new(row: Row<'a>) -> Self {
         let key = |column| match row.cell(column) {
@@ -40,7 +40,7 @@ impl<'a> Header<'a> {
         Self { keys: (0..width).map(key).collect(), usages: vec![Usage::Unused; width], row }
     }
 
-    /// Its line, from 1.
+    /// The header's line number, counted from 1.
     #[must_use]
     pub const fn line(&self) -> usize {
         self.row.line
@@ -53,7 +53,8 @@ impl<'a> Header<'a> {
         crate::visible(&start).into_owned()
     }
 
-    /// The position of the first of `names` that it has. Case, spaces and signs do not count.
+    /// The position of the first of `names` that the header has. Names are compared by
+    /// [`column_key`].
     #[must_use]
     pub fn find(&self, names: &[&str]) -> Option<usize> {
         let mut wanted = names.iter().map(|name| column_key(name));
@@ -65,7 +66,7 @@ impl<'a> Header<'a> {
         self.find(names).inspect(|column| self.usages[*column] = Usage::Value)
     }
 
-    /// The same for a column of names or ids.
+    /// Like [`Self::take`], for a column of names or ids, which may begin with `#`.
     pub fn take_names(&mut self, names: &[&str]) -> Option<usize> {
         self.find(names).inspect(|column| self.usages[*column] = Usage::Name)
     }
@@ -79,8 +80,8 @@ impl<'a> Header<'a> {
         self.used().last().map_or(0, |last| last + 1)
     }
 
-    /// Whether all unused columns after `column` follow the used ones, and there is one. Only then
-    /// does a separator in a later remark shift no used cell.
+    /// Whether the header ends in unused columns, and has none between `column` and the last used
+    /// one. Only then does an unquoted separator in a later remark leave the used cells in place.
     #[must_use]
     pub fn ends_with_remarks(&self, column: usize) -> bool {
         let used_width = self.used_width();
@@ -88,7 +89,7 @@ impl<'a> Header<'a> {
         used_width < self.keys.len() && !has_gap
     }
 
-    /// Whether a cell that begins with `#` belongs to its row, and is no comment.
+    /// Whether a cell that begins with `#` is data, and not the start of a comment.
     fn is_cell(&self, row: &Row<'_>, column: usize, strictness: Strictness) -> bool {
         let width = row.cells.len();
         let cell = row.cell(column);
@@ -169,7 +170,7 @@ pub struct CheckedRow<'a> {
 
 /// A header and the unread text below it.
 pub struct Table<'a> {
-    /// Take the columns before reading the rows.
+    /// The header, whose columns must be taken before the rows are read.
     pub header: Header<'a>,
     body: Records<'a>,
 }
@@ -201,7 +202,8 @@ impl<'a> Table<'a> {
     ) -> Option<Self> {
         let splits_words = body.splits_words;
         let records = body.by_ref().map_while(Result::ok);
-        let mut sample = records.filter(|record| in_comment || !record.is_comment()).take(SAMPLE);
+        let mut sample =
+            records.filter(|record| in_comment || !record.is_comment()).take(SAMPLE_ROWS);
         let header = sample.find_map(|Record { mut row, .. }| {
             if splits_words && row.cell(0) == "#" {
                 row.cells.remove(0);
@@ -214,7 +216,7 @@ impl<'a> Table<'a> {
         Some(Self { header, body })
     }
 
-    /// The separator of its cells.
+    /// The separator between cells.
     #[must_use]
     pub const fn separator(&self) -> char {
         self.body.separator
@@ -228,7 +230,7 @@ impl<'a> Table<'a> {
         })
     }
 
-    /// The same, including the rows that have an unclosed quote or too many cells.
+    /// Like [`Self::rows`], but includes the rows that have an unclosed quote or too many cells.
     pub fn lenient_rows(&self) -> impl Iterator<Item = Result<CheckedRow<'a>, TextError>> {
         self.checked_rows(Strictness::Lenient)
     }

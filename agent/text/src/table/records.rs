@@ -1,12 +1,12 @@
 //! Splits a text into rows and cells, one row at a time. Every table is read through this.
 
-use super::{Row, SAMPLE};
+use super::{Row, SAMPLE_ROWS};
 use crate::{TextError, is_space};
 use std::borrow::Cow;
 
-/// The likelier first: a comma may also stand inside a number.
+/// In order of preference. The comma comes late, because it also occurs inside numbers.
 pub(super) const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
-/// The width of a spreadsheet.
+/// The number of columns in a spreadsheet.
 const MAX_CELLS: usize = 16_384;
 
 /// A row that still has its comment.
@@ -14,7 +14,7 @@ pub(super) struct Record<'a> {
     pub(super) row: Row<'a>,
     /// The positions of the cells that begin with an unquoted `#`.
     pub(super) comments: Vec<usize>,
-    /// Such a quote is read as an ordinary character.
+    /// Set if a quote never closes. That quote is read as an ordinary character.
     pub(super) unclosed_quote: Option<TextError>,
 }
 
@@ -23,7 +23,8 @@ impl<'a> Record<'a> {
         self.comments.first() == Some(&0)
     }
 
-    /// The row up to the first `#` that is not in a column for which `is_cell` holds.
+    /// Cuts the row at the first cell that begins with `#`, except where `is_cell` holds. `None` if
+    /// nothing remains.
     pub(super) fn without_comment(
         mut self,
         is_cell: impl Fn(&Row<'_>, usize) -> bool,
@@ -158,7 +159,8 @@ fn quoted_cell(text: &str, ends: [char; 2]) -> Option<&str> {
     (ends_cell || !quoted.contains('\n')).then_some(quoted)
 }
 
-/// Two quotes inside of quotes stand for one.
+/// The text before the closing quote. A doubled quote is an escaped one, and does not close the
+/// cell.
 fn until_closing_quote(text: &str) -> Option<&str> {
     let mut end = text.find('"')?;
     while let Some(rest) = text[end..].strip_prefix("\"\"") {
@@ -167,13 +169,13 @@ fn until_closing_quote(text: &str) -> Option<&str> {
     Some(&text[..end])
 }
 
-/// A spreadsheet's errors begin like comments, and stand where a value is missing.
+/// Spreadsheet errors such as `#REF!` also begin with `#`, but are values.
 fn is_comment(text: &str) -> bool {
     let errors = ["#REF!", "#N/A", "#VALUE!", "#DIV/0!", "#NAME?", "#NUM!", "#NULL!"];
     text.starts_with('#') && !errors.iter().any(|error| text.starts_with(error))
 }
 
-/// The separator that a first line such as `sep=;` names, as spreadsheets have it.
+/// The separator in a first line such as `sep=;`, which spreadsheets understand.
 fn named_separator(line: &str) -> Option<char> {
     let mut named = line.strip_prefix("sep=")?.chars();
     let separator = named.next().unwrap_or('\t');
@@ -182,7 +184,7 @@ fn named_separator(line: &str) -> Option<char> {
 
 fn likely_separator(text: &str) -> char {
     let rows = text.split('\n').filter(|row| !row.trim().is_empty() && !row.starts_with('#'));
-    let sample: Vec<&str> = rows.take(SAMPLE).collect();
+    let sample: Vec<&str> = rows.take(SAMPLE_ROWS).collect();
 
     // Text in quotes separates nothing.
     let has = |row: &str, wanted: char| row.split('"').step_by(2).any(|part| part.contains(wanted));

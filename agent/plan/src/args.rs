@@ -1,6 +1,4 @@
-//! The command line as it is typed.
-//!
-//! Only words: what they do is in the neighbouring modules.
+//! The arguments of `debal plan`. The doc comments of fields and variants are its help.
 
 use std::path::PathBuf;
 
@@ -12,7 +10,7 @@ use clap::{Args, Parser, Subcommand};
 #[command(
     after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid or infeasible input."
 )]
-pub struct Line {
+pub struct Cli {
     /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
@@ -21,12 +19,12 @@ pub struct Line {
     pub json: bool,
 }
 
-/// What is solved, and how it is shown.
+/// Options of `solve`.
 #[derive(Debug, Args)]
 #[command(after_help = "Links between a leaf and its hub that the file does not define are added \
                         automatically, with a fee of 1 per unit (100 %) and a time of 1 s. Define \
                         them to set their real fee, which may be 0, or set \"auto_intra\": false.")]
-pub struct Solve {
+pub struct SolveArgs {
     /// The problem, JSON or TOML (by its extension).
     pub file: PathBuf,
     /// cheapest, fastest, cheapest-then-fastest, fastest-then-cheapest or earliest; overrides the
@@ -52,7 +50,7 @@ pub struct Solve {
 
 /// Options of `circulate`.
 #[derive(Debug, Args)]
-pub struct Circulate {
+pub struct CirculateArgs {
     /// The graph: lngraph, the output of `lncli describegraph` or `lightning-cli listchannels`, or
     /// a table with the columns node1, node2 and capacity_sat; plain or gzip.
     pub graph: PathBuf,
@@ -83,10 +81,10 @@ pub struct Circulate {
     pub effort: u64,
     /// Require cycles to be disjoint in channels or nodes.
     #[arg(long, value_name = "WHAT", default_value = "nothing")]
-    pub disjoint: Share,
+    pub disjoint: Disjointness,
     /// Objective: skew (all channels weigh the same) or coins (all sats weigh the same).
     #[arg(long, value_name = "WHAT", default_value = "skew")]
-    pub weigh: Weigh,
+    pub weigh: Objective,
     /// Target balance of a channel's first node, as a share of the capacity.
     #[arg(long, value_name = "PPM", default_value_t = 500_000)]
     pub target_ppm: u32,
@@ -101,9 +99,9 @@ pub struct Circulate {
     pub reserve_ppm: u32,
 }
 
-/// What is paid, and within which limits.
+/// Options of `paths`.
 #[derive(Debug, Args)]
-pub struct Paths {
+pub struct PathsArgs {
     /// The graph: lngraph, the output of `lncli describegraph` or `lightning-cli listchannels`, or
     /// a table with the columns node1, node2 and capacity_sat; plain or gzip.
     pub graph: PathBuf,
@@ -148,7 +146,7 @@ pub struct Paths {
 
 /// Require cycles to be disjoint in channels or nodes.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
-pub enum Share {
+pub enum Disjointness {
     /// Cycles may overlap.
     Nothing,
     /// No two cycles share a channel.
@@ -157,9 +155,9 @@ pub enum Share {
     Nodes,
 }
 
-/// What counts.
+/// The measure of imbalance that a circulation reduces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Weigh {
+pub enum Objective {
     /// Every channel's distance from its target relative to its capacity.
     Skew,
     /// Every sat of distance from a target counts the same.
@@ -170,7 +168,7 @@ pub enum Weigh {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Find the best plan for a problem.
-    Solve(Solve),
+    Solve(SolveArgs),
     /// Order a list of moves so that each is funded when it starts.
     Schedule {
         /// The moves: nodes, supply and moves, as in the `order` test vectors.
@@ -187,9 +185,9 @@ pub enum Command {
         mode: Option<String>,
     },
     /// Find the optimal circulation of a channel graph, prove it, and split it into cycles.
-    Circulate(Circulate),
+    Circulate(CirculateArgs),
     /// Find the best payment paths between two nodes of a channel graph.
-    Paths(Paths),
+    Paths(PathsArgs),
     /// Export a problem as a minimum-cost flow, with fixed charges in comments.
     Export {
         /// The problem.

@@ -1,11 +1,10 @@
-//! Plans as drawings.
-//!
-//! It must never put a name into a drawing unescaped: names come from outside.
+//! Draws a plan for Graphviz or as SVG. Names come from the problem file, so they are always
+//! escaped.
 
 use std::collections::BTreeMap;
 
 use crate::solver::network::Network;
-use crate::solver::plan::Plan;
+use crate::solver::plan::{Plan, Step};
 
 /// The plan in the language of Graphviz.
 pub fn dot(plan: &Plan, network: &Network) -> String {
@@ -13,25 +12,33 @@ pub fn dot(plan: &Plan, network: &Network) -> String {
         let inner: String = text.chars().flat_map(char::escape_default).collect();
         format!("\"{inner}\"")
     };
+
     let mut text = "digraph plan {\n  rankdir=LR;\n  node [shape=box];\n".to_owned();
     for (number, step) in plan.steps.iter().enumerate() {
-        let (src, dest) = (network.name(step.src), network.name(step.dest));
+        let src = network.name(step.src);
+        let dest = network.name(step.dest);
         let label = format!("{}: {} (e{})", number + 1, step.amount, step.edge);
         text += &format!("  {} -> {} [label={}];\n", quote(src), quote(dest), quote(&label));
     }
     text + "}\n"
 }
 
-/// Width of a column, pixels.
-const CELL: usize = 300;
-/// Width of a box.
-const BOX: usize = 130;
-/// Height of a row.
-const ROW: usize = 70;
-/// The room above the first row, pixels: curves rise into it.
-const TOP: usize = 60;
-/// How many letters of a name fit a box.
-const NAME_MAX: usize = 18;
+// Sizes in pixels.
+const COLUMN_WIDTH: usize = 300;
+const ROW_HEIGHT: usize = 70;
+const BOX_WIDTH: usize = 130;
+/// Leaves room for the curves above the first row.
+const TOP_MARGIN: usize = 60;
+
+/// The number of characters that fit into a box.
+const MAX_NAME_LENGTH: usize = 18;
+
+/// The top left corner of a place's box.
+#[derive(Clone, Copy)]
+struct Point {
+    x: usize,
+    y: usize,
+}
 
 /// All steps over one edge.
 struct Arrow {
@@ -40,43 +47,50 @@ struct Arrow {
     label: String,
 }
 
-/// The plan as SVG: places in columns by how many edges it takes to reach them, edges as arrows.
+/// Draws places as boxes in columns, from the sources on the left, and edges as arrows.
 pub fn svg(plan: &Plan, network: &Network) -> String {
     let arrows = arrows(plan);
     let columns = columns(&arrows);
-    let mut rows: BTreeMap<usize, usize> = BTreeMap::new();
-    let mut spots = BTreeMap::new();
+    let mut rows_by_column: BTreeMap<usize, usize> = BTreeMap::new();
+    let mut positions = BTreeMap::new();
     for (&place, &column) in &columns {
-        let row = rows.entry(column).or_insert(0);
-        spots.insert(place, (column * CELL + 20, *row * ROW + TOP));
+        let row = rows_by_column.entry(column).or_insert(0);
+        positions.insert(
+            place,
+            Point { x: column * COLUMN_WIDTH + 20, y: *row * ROW_HEIGHT + TOP_MARGIN },
+        );
         *row += 1;
     }
-    let width = rows.keys().max().map_or(0, |last| last * CELL) + BOX + 40;
-    let height = rows.values().max().copied().unwrap_or(0) * ROW + TOP;
+
+    let width = rows_by_column.keys().max().map_or(0, |last| last * COLUMN_WIDTH) + BOX_WIDTH + 40;
+    let height = rows_by_column.values().max().copied().unwrap_or(0) * ROW_HEIGHT + TOP_MARGIN;
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" \
          font-family=\"sans-serif\" font-size=\"11\">\n<defs><marker id=\"a\" orient=\"auto\" \
          markerWidth=\"8\" markerHeight=\"8\" refX=\"7\" refY=\"4\"><path d=\"M0,0 L8,4 L0,8 z\"/>\
          </marker></defs>\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n"
     );
-    let mut beside: BTreeMap<(u32, u32), usize> = BTreeMap::new();
+
+    let mut parallel_counts: BTreeMap<(u32, u32), usize> = BTreeMap::new();
     for arrow in &arrows {
-        let (Some(&from), Some(&to)) = (spots.get(&arrow.src), spots.get(&arrow.dest)) else {
+        let (Some(&from), Some(&to)) = (positions.get(&arrow.src), positions.get(&arrow.dest))
+        else {
             continue;
         };
-        // Parallel edges lie above each other; one that passes a column bends around its boxes.
-        let same = beside.entry((arrow.src, arrow.dest)).or_insert(0);
-        let far = columns[&arrow.dest] > columns[&arrow.src] + 1;
-        text += &curve(from, to, *same * 44 + usize::from(far) * 70, &arrow.label);
-        *same += 1;
+        // Parallel edges are stacked, and an edge that skips a column bends over its boxes.
+        let earlier = parallel_counts.entry((arrow.src, arrow.dest)).or_insert(0);
+        let skips_column = columns[&arrow.dest] > columns[&arrow.src] + 1;
+        text += &curve(from, to, *earlier * 44 + usize::from(skips_column) * 70, &arrow.label);
+        *earlier += 1;
     }
-    for (&place, &(x, y)) in &spots {
+
+    for (&place, &Point { x, y }) in &positions {
         let name = network.name(place);
-        let more = if name.chars().count() > NAME_MAX { "\u{2026}" } else { "" };
-        let short: String = name.chars().take(NAME_MAX).collect();
+        let ellipsis = if name.chars().count() > MAX_NAME_LENGTH { "\u{2026}" } else { "" };
+        let short: String = name.chars().take(MAX_NAME_LENGTH).collect();
         text += &format!(
-            "<g><title>{}</title><rect x=\"{x}\" y=\"{y}\" width=\"{BOX}\" height=\"24\" \
-             fill=\"#eef\" stroke=\"#557\"/><text x=\"{}\" y=\"{}\">{}{more}</text></g>\n",
+            "<g><title>{}</title><rect x=\"{x}\" y=\"{y}\" width=\"{BOX_WIDTH}\" height=\"24\" \
+             fill=\"#eef\" stroke=\"#557\"/><text x=\"{}\" y=\"{}\">{}{ellipsis}</text></g>\n",
             escape(name),
             x + 6,
             y + 16,
@@ -88,45 +102,44 @@ pub fn svg(plan: &Plan, network: &Network) -> String {
 
 /// One arrow per edge, in the order of first use.
 fn arrows(plan: &Plan) -> Vec<Arrow> {
-    let mut found: Vec<(u32, Vec<usize>)> = Vec::new();
-    let mut place: BTreeMap<u32, usize> = BTreeMap::new();
-    for (number, step) in plan.steps.iter().enumerate() {
-        let at = *place.entry(step.edge).or_insert(found.len());
-        if at == found.len() {
-            found.push((step.edge, Vec::new()));
-        }
-        found[at].1.push(number);
+    let mut steps_by_edge: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+    for (index, step) in plan.steps.iter().enumerate() {
+        steps_by_edge.entry(step.edge).or_default().push(index);
     }
-    let arrow = |(edge, steps): (u32, Vec<usize>)| {
-        let first = &plan.steps[steps[0]];
+    let mut groups: Vec<Vec<usize>> = steps_by_edge.into_values().collect();
+    groups.sort_by_key(|steps| steps[0]);
+
+    let arrow = |steps: Vec<usize>| {
+        let Step { edge, src, dest, .. } = plan.steps[steps[0]];
         let amount: u128 = steps.iter().map(|&step| u128::from(plan.steps[step].amount)).sum();
         let label = match steps.len() {
             1 => format!("{}: {amount} (e{edge})", steps[0] + 1),
             count => format!("{}...: {amount} in {count} steps (e{edge})", steps[0] + 1),
         };
-        Arrow { src: first.src, dest: first.dest, label }
+        Arrow { src, dest, label }
     };
-    found.into_iter().map(arrow).collect()
+    groups.into_iter().map(arrow).collect()
 }
 
-/// Per place, the most edges that lead to it one after the other. A plan has no circle, so going
-/// over the edges as often as there are places is enough.
+/// Each place's column, which is the length of the longest path to it. A plan is acyclic, so one
+/// pass over the edges for each place is enough.
 fn columns(arrows: &[Arrow]) -> BTreeMap<u32, usize> {
     let mut column: BTreeMap<u32, usize> = BTreeMap::new();
     for arrow in arrows {
         column.insert(arrow.src, 0);
         column.insert(arrow.dest, 0);
     }
+
     for _ in 0..column.len() {
-        let mut moved = false;
+        let mut changed = false;
         for arrow in arrows {
-            let least = column[&arrow.src] + 1;
-            if column[&arrow.dest] < least {
-                column.insert(arrow.dest, least);
-                moved = true;
+            let minimum = column[&arrow.src] + 1;
+            if column[&arrow.dest] < minimum {
+                column.insert(arrow.dest, minimum);
+                changed = true;
             }
         }
-        if !moved {
+        if !changed {
             break;
         }
     }
@@ -134,16 +147,20 @@ fn columns(arrows: &[Arrow]) -> BTreeMap<u32, usize> {
 }
 
 /// An arrow between two boxes that rises by half of `bend`, with its label on top.
-fn curve(from: (usize, usize), to: (usize, usize), bend: usize, label: &str) -> String {
-    let (x, y, p, q) = (from.0 + BOX, from.1 + 12, to.0, to.1 + 12);
-    let (middle, level) = ((x + p) / 2, (y + q) / 2);
-    let top = level as i64 - bend as i64;
+fn curve(from: Point, to: Point, bend: usize, label: &str) -> String {
+    let start = Point { x: from.x + BOX_WIDTH, y: from.y + 12 };
+    let end = Point { x: to.x, y: to.y + 12 };
+    let middle_x = (start.x + end.x) / 2;
+    let middle_y = ((start.y + end.y) / 2) as i64;
+    let control_y = middle_y - bend as i64;
+    let label_y = middle_y - bend as i64 / 2 - 4;
+
     format!(
-        "<path d=\"M{x},{y} Q{middle},{top} {p},{q}\" fill=\"none\" stroke=\"#557\" \
-         marker-end=\"url(#a)\"/>\n<text x=\"{middle}\" y=\"{}\" fill=\"#335\" \
+        "<path d=\"M{},{} Q{middle_x},{control_y} {},{}\" fill=\"none\" stroke=\"#557\" \
+         marker-end=\"url(#a)\"/>\n<text x=\"{middle_x}\" y=\"{label_y}\" fill=\"#335\" \
          text-anchor=\"middle\" stroke=\"#fff\" stroke-width=\"3\" \
          paint-order=\"stroke\">{label}</text>\n",
-        level as i64 - bend as i64 / 2 - 4
+        start.x, start.y, end.x, end.y
     )
 }
 

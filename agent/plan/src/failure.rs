@@ -1,47 +1,58 @@
-//! Why a command did not do it: for people, and as data.
-//!
-//! It must never lose what is to blame.
+//! The failure of a subcommand, as a message and as JSON.
 
 use crate::solver::document::Value;
 use crate::solver::network::{InputError, Network};
 use crate::solver::plan::{Diagnosis, PlanError};
 
-/// A failure with its exit code.
+/// The exit code of a run that failed although its input is valid.
+const EXIT_FAILED: u8 = 1;
+/// The exit code for invalid or infeasible input.
+pub const EXIT_INVALID: u8 = 3;
+
 #[derive(Debug)]
 pub struct Failure {
-    /// Exit code.
+    /// The exit code.
     pub code: u8,
-    /// Stable name.
+    /// A stable name that scripts can match.
     pub kind: &'static str,
-    /// In plain words.
     pub message: String,
-    /// What is to blame: tables with a `field`, `place` or `edge`.
+    /// The parts of the input that caused the failure: tables with a `field`, `place` or `edge`.
     pub blame: Vec<Value>,
-    /// More, for an infeasible problem.
+    /// The diagnosis of an infeasible problem.
     pub detail: Option<Value>,
 }
 
 impl Failure {
-    /// It was tried and failed.
+    /// A failure that the input did not cause.
     pub fn failed(message: impl Into<String>) -> Failure {
-        Failure::of(1, "failed", message)
+        Failure { code: EXIT_FAILED, ..Failure::invalid("failed", message) }
     }
 
-    /// A failure with nothing to blame.
-    pub fn of(code: u8, kind: &'static str, message: impl Into<String>) -> Failure {
-        Failure { code, kind, message: message.into(), blame: Vec::new(), detail: None }
+    /// A failure that is caused by invalid or infeasible input.
+    pub fn invalid(kind: &'static str, message: impl Into<String>) -> Failure {
+        let message = message.into();
+        Failure { code: EXIT_INVALID, kind, message, blame: Vec::new(), detail: None }
     }
 
-    /// From the planner's answer.
-    pub(crate) fn from_plan(error: &PlanError, network: &Network) -> Failure {
+    pub fn blaming(mut self, cause: Value) -> Failure {
+        self.blame.push(cause);
+        self
+    }
+
+    /// Names the field of a file, or the option, that caused the failure.
+    pub fn blaming_field(self, field: &str) -> Failure {
+        self.blaming(Value::table([("field", Value::text(field))]))
+    }
+
+    pub fn from_plan(error: &PlanError, network: &Network) -> Failure {
         match error {
             PlanError::Input(input) => Failure::from(input.clone()),
-            PlanError::Stopped => Failure::of(1, "stopped", error.to_string()),
+            PlanError::Stopped => Failure { kind: "stopped", ..Failure::failed(error.to_string()) },
             PlanError::Infeasible(diagnosis) => infeasible(diagnosis, network),
         }
     }
 
-    /// The contract: `{"error":{"kind":...,"message":...,"blame":[...]}}`.
+    /// The documented form: `{"error":{"kind":...,"message":...,"blame":[...]}}`.
     pub fn to_json(&self) -> Value {
         let mut entries = vec![
             ("kind".to_owned(), Value::text(self.kind)),
@@ -57,23 +68,24 @@ impl Failure {
 
 impl From<InputError> for Failure {
     fn from(error: InputError) -> Failure {
-        let blame = error.field().map(|field| Value::table([("field", Value::text(field))]));
-        let mut failure = Failure::of(3, error.kind(), error.to_string());
-        failure.blame = blame.into_iter().collect();
-        failure
+        let failure = Failure::invalid(error.kind(), error.to_string());
+        match error.field() {
+            Some(field) => failure.blaming_field(field),
+            None => failure,
+        }
     }
 }
 
 impl From<crate::topology::InputError> for Failure {
     fn from(error: crate::topology::InputError) -> Failure {
-        let mut failure = Failure::of(3, "invalid_graph", error.to_string());
-        let (file, place) = (Value::text(&error.file), Value::text(&error.place));
-        failure.blame = vec![Value::table([("file", file), ("field", place)])];
-        failure
+        Failure::invalid("invalid_graph", error.to_string()).blaming(Value::table([
+            ("file", Value::text(&error.file)),
+            ("field", Value::text(&error.place)),
+        ]))
     }
 }
 
-/// `{stranded_sources, unreachable_sinks, shortfall}`, as the vectors have it.
+/// The part of a diagnosis that the test vectors specify.
 pub fn detail(diagnosis: &Diagnosis, network: &Network) -> Value {
     let names = |places: &[u32]| {
         Value::List(places.iter().map(|&place| Value::text(network.name(place))).collect())
@@ -86,8 +98,8 @@ pub fn detail(diagnosis: &Diagnosis, network: &Network) -> Value {
 }
 
 fn infeasible(diagnosis: &Diagnosis, network: &Network) -> Failure {
-    let mut failure = Failure::of(3, "infeasible", diagnosis.message.clone());
-    let edge = |number: u32| {
+    let mut failure = Failure::invalid("infeasible", diagnosis.message.clone());
+    let edge_entries = |number: u32| {
         let link = &network.edges()[number as usize].link;
         let id = Value::text(format!("e{number}"));
         vec![
@@ -96,8 +108,9 @@ fn infeasible(diagnosis: &Diagnosis, network: &Network) -> Failure {
             ("dest".to_owned(), Value::text(&link.dest)),
         ]
     };
+
     for raise in &diagnosis.raises {
-        let mut entry = edge(raise.edge);
+        let mut entry = edge_entries(raise.edge);
         if raise.by > 0 {
             entry.push(("raise_by".to_owned(), Value::text(raise.by)));
         }
@@ -107,17 +120,19 @@ fn infeasible(diagnosis: &Diagnosis, network: &Network) -> Failure {
         failure.blame.push(Value::Table(entry));
     }
     for &number in &diagnosis.minimums {
-        let mut entry = edge(number);
+        let mut entry = edge_entries(number);
         let minimum = network.edges()[number as usize].link.min_amount;
         entry.push(("min_amount".to_owned(), Value::text(minimum)));
         failure.blame.push(Value::Table(entry));
     }
-    let places = diagnosis.stranded_sources.iter().map(|&place| (place, "reaches no deficit"));
+
+    let sources = diagnosis.stranded_sources.iter().map(|&place| (place, "reaches no deficit"));
     let sinks = diagnosis.unreachable_sinks.iter().map(|&place| (place, "no surplus reaches it"));
-    for (place, why) in places.chain(sinks) {
+    for (place, reason) in sources.chain(sinks) {
         let name = Value::text(network.name(place));
-        failure.blame.push(Value::table([("place", name), ("why", Value::text(why))]));
+        failure.blame.push(Value::table([("place", name), ("why", Value::text(reason))]));
     }
+
     let mut entries = match detail(diagnosis, network) {
         Value::Table(entries) => entries,
         _ => Vec::new(),

@@ -4,8 +4,9 @@
 //! and the schedules. It does no IO, and decides by integers only, so its plans are exact. A
 //! group's leader uses it too. [`topology`] reads graph files and generates networks.
 //!
-//! The other modules are the command `debal plan`. They read problems, keep the time limit and
-//! print plans, but contain no planning logic. `DESIGN.md` explains the algorithms.
+//! The other modules are the command `debal plan`, which begins at [`run`]. Each subcommand has a
+//! module that returns its output or a `Failure`. They read problems, enforce the time limit and
+//! format plans, but contain no planning logic. `DESIGN.md` explains the algorithms.
 
 mod args;
 mod balances;
@@ -14,6 +15,7 @@ mod drawing;
 mod export;
 mod failure;
 mod paths;
+mod progress;
 mod read;
 mod schedule;
 mod show;
@@ -26,39 +28,40 @@ use std::io::Write;
 
 use clap::CommandFactory;
 
-use args::{Command, Line};
-use failure::Failure;
+use args::{Cli, Command};
+use solver::document::Value;
 
 /// The command line's definition, for manual pages and completions.
 #[must_use]
 pub fn command() -> clap::Command {
-    Line::command()
+    Cli::command()
 }
 
-/// Runs one command line (without the program's name and the word `plan`), prints to `out` what it
-/// answers and to `err` what went wrong, and returns the exit code.
-pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let line = match debal_text::command::<Line>("debal plan", args, out, err) {
-        Ok(line) => line,
+/// Runs a command line without the program's name and the word `plan`. Prints the result to `out`
+/// and any error to `err`, and returns the exit code.
+pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let Cli { command, json } = match debal_text::command("debal plan", words, out, err) {
+        Ok(cli) => cli,
         Err(code) => return code,
     };
-    let json = line.json;
-    let done = match &line.command {
-        Command::Solve(given) => solve::solve(given, json, err),
+
+    let result = match &command {
+        Command::Solve(args) => solve::solve(args, json, err),
         Command::Schedule { file } => schedule::schedule(file, json),
         Command::Verify { plan, network, mode } => {
             solve::verify(plan, network, mode.as_deref(), json)
         }
-        Command::Circulate(given) => circulate::circulate(given, json, err),
-        Command::Paths(given) => paths::paths(given, json, err),
+        Command::Circulate(args) => circulate::circulate(args, json, err),
+        Command::Paths(args) => paths::paths(args, json, err),
         Command::Export { file, mode, .. } => export::dimacs(file, mode.as_deref()),
         Command::Vectors { directory, seconds } => vectors::run(directory, *seconds, json),
     };
-    match done {
-        Ok(shown) => {
-            // A reader that went away (`| head`) is no failure.
-            let _ = out.write_all(shown.text.as_bytes());
-            shown.code
+
+    // Write errors are ignored, because a closed pipe (`| head`) is not a failure.
+    match result {
+        Ok(output) => {
+            let _ = out.write_all(output.text.as_bytes());
+            output.code
         }
         Err(failure) => {
             if json {
@@ -70,21 +73,25 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     }
 }
 
-/// Says once what was read of a graph otherwise than it stands in its file.
-pub(crate) fn tell_notes(graph: &crate::topology::Graph, err: &mut dyn Write) {
+/// Prints the warnings about entries of a graph file that were skipped or changed.
+fn print_notes(graph: &topology::Graph, err: &mut dyn Write) {
     for note in &graph.notes {
         let _ = writeln!(err, "{note}");
     }
 }
 
-/// What a command prints, and its exit code.
-pub(crate) struct Shown {
+/// A subcommand's standard output and exit code.
+struct Output {
     text: String,
     code: u8,
 }
 
-impl Shown {
-    fn done(text: String) -> Result<Shown, Failure> {
-        Ok(Shown { text, code: 0 })
+impl Output {
+    fn text(text: String) -> Self {
+        Self { text, code: 0 }
+    }
+
+    fn json(value: &Value) -> Self {
+        Self::text(format!("{value}\n"))
     }
 }

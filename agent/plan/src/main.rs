@@ -1,6 +1,4 @@
-//! `debal-plan`: the planner's command line on its own, for whoever needs no agent.
-//!
-//! It must never do anything but call [`debal_plan::run`].
+//! The program `debal-plan`, which offers `debal plan` without the rest of the agent.
 
 use std::io::{stderr, stdout};
 use std::process::ExitCode;

@@ -1,6 +1,4 @@
-//! Plans as JSON and as text.
-//!
-//! It must never round a figure.
+//! Formats plans as JSON and as text. Amounts, fees and times are printed exactly.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +7,7 @@ use crate::solver::exact::Decimal;
 use crate::solver::network::Network;
 use crate::solver::plan::{Certificate, Mode, Plan, Problem, Step};
 
-/// A plan as `solve --json` prints it, but for its certificate.
+/// A plan as `solve --json` prints it, without its certificate.
 pub(crate) fn plan_json(plan: &Plan, network: &Network) -> Value {
     let after = plan.after.iter().map(|list| Value::List(list.iter().map(Value::number).collect()));
     let steps = plan.steps.iter().map(|step| step_json(step, network));
@@ -35,13 +33,13 @@ pub(crate) fn plan_json(plan: &Plan, network: &Network) -> Value {
     ])
 }
 
-/// Prices by place and the bound that they prove, or null.
+/// The potential of each place and the lower bound that they prove; null if there is no such proof.
 pub(crate) fn certificate_json(problem: &Problem) -> Value {
     let Some(certificate) = Certificate::of(problem) else { return Value::Null };
     let Some(bound) = certificate.bound(problem) else { return Value::Null };
     let names = problem.network.places().iter().map(|place| place.id.clone());
-    let prices = names.zip(certificate.potentials.iter().map(Value::text)).collect();
-    Value::table([("bound_exact", Value::text(bound)), ("potentials", Value::Table(prices))])
+    let potentials = names.zip(certificate.potentials.iter().map(Value::text)).collect();
+    Value::table([("bound_exact", Value::text(bound)), ("potentials", Value::Table(potentials))])
 }
 
 /// The relative gap as a decimal, rounded up to six places.
@@ -59,40 +57,52 @@ fn step_json(step: &Step, network: &Network) -> Value {
     ])
 }
 
-/// A plan for people.
+/// A plan as a table of steps with a summary. `explain` adds the cost of each step.
 pub(crate) fn plan_text(plan: &Plan, network: &Network, explain: bool) -> String {
     if plan.steps.is_empty() {
         return "Nothing to do: every place is at its target.\n".to_owned();
     }
-    let name = |place: u32| network.name(place).chars().count();
-    let width = |place: &dyn Fn(&Step) -> u32| {
-        plan.steps.iter().map(|step| name(place(step))).max().unwrap_or(0)
-    };
-    let (from, to) = (width(&|step| step.src), width(&|step| step.dest));
-    let digits = plan.steps.iter().map(|s| s.amount.to_string().len()).max().unwrap_or(0);
+
+    let mut src_width = 0;
+    let mut dest_width = 0;
+    let mut amount_width = 0;
+    for step in &plan.steps {
+        src_width = src_width.max(network.name(step.src).chars().count());
+        dest_width = dest_width.max(network.name(step.dest).chars().count());
+        amount_width = amount_width.max(step.amount.to_string().len());
+    }
+
     let mut text = String::new();
-    let mut first_steps = std::collections::BTreeMap::new();
-    for (number, (step, after)) in plan.steps.iter().zip(&plan.after).enumerate() {
-        let (src, dest) = (network.name(step.src), network.name(step.dest));
-        let waits: Vec<String> = after.iter().map(|a| (a + 1).to_string()).collect();
-        let waits =
-            if waits.is_empty() { String::new() } else { format!("  after {}", waits.join(", ")) };
+    let mut first_step_by_edge = BTreeMap::new();
+    for (index, (step, after)) in plan.steps.iter().zip(&plan.after).enumerate() {
         text += &format!(
-            "{:>4}  {:>digits$}  {src:<from$} -> {dest:<to$}  e{}{waits}\n",
-            number + 1,
+            "{:>4}  {:>amount_width$}  {:<src_width$} -> {:<dest_width$}  e{}",
+            index + 1,
             step.amount,
+            network.name(step.src),
+            network.name(step.dest),
             step.edge
         );
+        if !after.is_empty() {
+            text += &format!("  after {}", step_numbers(after));
+        }
+        text.push('\n');
+
         if explain {
-            let first = *first_steps.entry(step.edge).or_insert(number);
-            text += &explain_step(step, network, (first < number).then_some(first));
+            let first = *first_step_by_edge.entry(step.edge).or_insert(index);
+            text += &explain_step(step, network, (first < index).then_some(first));
         }
     }
-    text += &summary(plan, &fees(&plan.steps, network));
-    text
+    text + &summary(plan, &fees(&plan.steps, network))
 }
 
-/// What a plan costs: on the links that the file defines, and on those that were added.
+/// Lists steps by the numbers that a user sees, which count from 1.
+pub(crate) fn step_numbers(indices: &[u32]) -> String {
+    let numbers: Vec<String> = indices.iter().map(|index| (index + 1).to_string()).collect();
+    numbers.join(", ")
+}
+
+/// A plan's fees on the links that the file defines, and on those that were added automatically.
 struct Fees {
     defined: Decimal,
     automatic: Decimal,
@@ -103,18 +113,20 @@ fn fees(steps: &[Step], network: &Network) -> Fees {
     for step in steps {
         *flows.entry(step.edge).or_default() += i128::from(step.amount);
     }
+
     let mut fees = Fees { defined: Decimal::ZERO, automatic: Decimal::ZERO };
     for (number, amount) in flows {
         let edge = &network.edges()[number as usize];
         let variable = edge.link.variable_fee.times(amount).unwrap_or_default();
-        let all = variable.plus(&edge.link.fixed_fee).unwrap_or_default();
+        let fee = variable.plus(&edge.link.fixed_fee).unwrap_or_default();
         let sum = if edge.auto { &mut fees.automatic } else { &mut fees.defined };
-        *sum = sum.plus(&all).unwrap_or_default();
+        *sum = sum.plus(&fee).unwrap_or_default();
     }
     fees
 }
 
-/// What a step costs; `first` is an earlier step over the same edge, which paid the edge's charges.
+/// Describes a step's cost. `first` is the index of an earlier step over the same edge, if there is
+/// one: the edge's fixed fee and time count only there.
 fn explain_step(step: &Step, network: &Network, first: Option<usize>) -> String {
     let link = &network.edges()[step.edge as usize].link;
     let variable = link.variable_fee.times(i128::from(step.amount)).unwrap_or_default();
@@ -134,6 +146,7 @@ fn explain_step(step: &Step, network: &Network, first: Option<usize>) -> String 
             first + 1
         ),
     };
+
     if let Some(capacity) = link.capacity {
         text += &format!(", {} of {capacity} used", step.amount);
     }
@@ -176,15 +189,20 @@ fn summary(plan: &Plan, fees: &Fees) -> String {
     let proof = if plan.proven_optimal {
         format!("proven optimal ({} branches, {} pivots)", plan.nodes, plan.pivots)
     } else {
-        let (bound, gap) = (plan.bound, gap(plan));
-        let of = if counts_automatic_fees(plan.mode, fees) {
+        let bound = plan.bound;
+        let gap = gap(plan);
+        let total = if counts_automatic_fees(plan.mode, fees) {
             plan.objective.to_string()
         } else {
             "it".to_owned()
         };
-        format!("not proven optimal: no plan is below {bound}, so the gap is at most {gap} of {of}")
+        format!(
+            "not proven optimal: no plan is below {bound}, so the gap is at most {gap} of {total}"
+        )
     };
-    let duration = plan.duration_sec.map_or_else(String::new, |d| format!(", done after {d} s"));
+
+    let duration =
+        plan.duration_sec.map_or_else(String::new, |seconds| format!(", done after {seconds} s"));
     let mut text = format!(
         "{}; {proof}\nfees {}, times {} s{duration}\n",
         headline(plan.mode, plan.objective, fees),

@@ -1,161 +1,176 @@
 //! `debal plan solve` and `debal plan verify`.
 //!
-//! It must never print a plan that the checker refuses.
+//! `solve` verifies its own plan too, so it never prints one that `verify` would refuse.
 
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 
+use crate::args::SolveArgs;
+use crate::failure::Failure;
+use crate::progress::SearchMonitor;
 use crate::solver::document::Value;
 use crate::solver::exact::Decimal;
-use crate::solver::network::{InputError, Place, amount};
-use crate::solver::plan::verify::verify as check;
+use crate::solver::network::{InputError, Network, Place, amount};
 use crate::solver::plan::{self, Certificate, Problem, Step, read_problem};
+use crate::{Output, drawing, read, show};
 
-use crate::args::Solve;
-use crate::failure::Failure;
-use crate::read::{self, Watch};
-use crate::{Shown, drawing, show};
-
-/// Finds the best plan of a file.
-pub fn solve(given: &Solve, json: bool, err: &mut dyn Write) -> Result<Shown, Failure> {
-    let value = read::document(&given.file)?;
-    let mut problem = read_problem(&value, given.mode.as_deref())?;
-    for edge in &given.off {
-        let number = edge.strip_prefix('e').and_then(|digits| digits.parse().ok());
-        let number = number
-            .ok_or_else(|| InputError::network(edge.as_str(), "expected an edge id such as e7"))?;
+/// Finds the best plan for a problem file.
+pub fn solve(args: &SolveArgs, json: bool, err: &mut dyn Write) -> Result<Output, Failure> {
+    let mut problem = read_problem(&read::single_case(&args.file)?, args.mode.as_deref())?;
+    for id in &args.off {
+        let number = edge_number(id)
+            .ok_or_else(|| InputError::network(id.as_str(), "expected an edge id such as e7"))?;
         problem.network.switch_off(number)?;
     }
-    let tells = std::io::stderr().is_terminal();
-    let mut watch = Watch::new(given.seconds, tells.then_some(err));
-    let found = plan::solve(&problem, &mut |progress| watch.goes_on(progress));
-    let took = watch.elapsed();
-    let plan = found.map_err(|error| Failure::from_plan(&error, &problem.network))?;
-    check(&problem, &plan.steps, Some(&plan.after), Some(plan.objective))
-        .map_err(|refusal| Failure::failed(format!("internal error in the planner: {refusal}")))?;
     let network = &problem.network;
-    Shown::done(if json {
+
+    let shows_progress = std::io::stderr().is_terminal();
+    let mut monitor = SearchMonitor::new(args.seconds, shows_progress.then_some(err));
+    let result = plan::solve(&problem, &mut |progress| monitor.on_progress(progress));
+    let elapsed = monitor.elapsed();
+
+    let plan = result.map_err(|error| Failure::from_plan(&error, network))?;
+    plan::verify::verify(&problem, &plan.steps, Some(&plan.after), Some(plan.objective))
+        .map_err(|refusal| Failure::failed(format!("internal error in the planner: {refusal}")))?;
+
+    Ok(if json {
         let mut entries = show::plan_json(&plan, network).as_table().unwrap_or_default().to_vec();
         entries.push(("certificate".to_owned(), show::certificate_json(&problem)));
-        format!("{}\n", Value::Table(entries))
-    } else if given.dot {
-        drawing::dot(&plan, network)
-    } else if given.svg {
-        drawing::svg(&plan, network)
+        Output::json(&Value::Table(entries))
+    } else if args.dot {
+        Output::text(drawing::dot(&plan, network))
+    } else if args.svg {
+        Output::text(drawing::svg(&plan, network))
     } else {
-        let mut text = show::plan_text(&plan, network, given.explain);
-        if given.explain {
-            text += &format!("found in {} ms\n", took.as_millis());
+        let mut text = show::plan_text(&plan, network, args.explain);
+        if args.explain {
+            text += &format!("found in {} ms\n", elapsed.as_millis());
         }
-        text
+        Output::text(text)
     })
 }
 
 /// Checks a plan file against its problem.
 pub fn verify(
-    plan: &Path,
-    network: &Path,
+    plan_file: &Path,
+    problem_file: &Path,
     mode: Option<&str>,
     json: bool,
-) -> Result<Shown, Failure> {
-    let plan = read::document(plan)?;
+) -> Result<Output, Failure> {
+    let plan = read::single_case(plan_file)?;
     let mode = mode.or_else(|| plan.get("mode").and_then(Value::as_text));
-    let problem = read_problem(&read::document(network)?, mode)?;
-    let steps = read_steps(&plan, &problem)?;
-    let after = read_after(&plan)?;
-    let said = plan.get("objective_exact").and_then(Value::as_text);
-    let said = said.map(|text| {
-        Decimal::parse(text).ok_or_else(|| InputError::amount("objective_exact", "not a number"))
-    });
-    let found = check(&problem, &steps, after.as_deref(), said.transpose()?);
-    let objective = found.map_err(|refusal| Failure::of(3, "refused", refusal.to_string()))?;
+    let problem = read_problem(&read::single_case(problem_file)?, mode)?;
+    let steps = read_steps(&plan, &problem.network)?;
+    let dependencies = read_dependencies(&plan)?;
+    let stated_objective = read_objective(&plan)?;
+
+    let objective =
+        plan::verify::verify(&problem, &steps, dependencies.as_deref(), stated_objective)
+            .map_err(|refusal| Failure::invalid("refused", refusal.to_string()))?;
     let bound = proven_bound(&plan, &problem, objective)?;
-    Shown::done(if json {
-        let bound = bound.map_or(Value::Null, Value::text);
-        let objective = Value::text(objective);
-        let valid = ("valid", Value::Bool(true));
-        format!(
-            "{}\n",
-            Value::table([valid, ("objective_exact", objective), ("bound_exact", bound)])
-        )
-    } else {
-        let result = show::verified_objective(&problem, &steps, objective);
-        let proof = match bound {
-            Some(bound) if bound == objective => {
-                "its certificate proves that it is optimal".to_owned()
-            }
-            Some(bound) => format!("its certificate proves a lower bound of {bound}"),
-            None => "it has no certificate".to_owned(),
-        };
-        format!("valid: {} steps reach the targets; {result}; {proof}\n", steps.len())
-    })
+
+    if json {
+        return Ok(Output::json(&Value::table([
+            ("valid", Value::Bool(true)),
+            ("objective_exact", Value::text(objective)),
+            ("bound_exact", bound.map_or(Value::Null, Value::text)),
+        ])));
+    }
+
+    let count = steps.len();
+    let result = show::verified_objective(&problem, &steps, objective);
+    let proof = match bound {
+        Some(bound) if bound == objective => "its certificate proves that it is optimal".to_owned(),
+        Some(bound) => format!("its certificate proves a lower bound of {bound}"),
+        None => "it has no certificate".to_owned(),
+    };
+    Ok(Output::text(format!("valid: {count} steps reach the targets; {result}; {proof}\n")))
 }
 
-/// What the plan's certificate proves about this problem, if it has one.
+/// The lower bound that the plan's certificate proves for this problem, if there is one.
 fn proven_bound(
     plan: &Value,
     problem: &Problem,
     objective: Decimal,
 ) -> Result<Option<Decimal>, Failure> {
-    let Some(prices) = plan.get("certificate").and_then(|found| found.get("potentials")) else {
-        return Ok(None);
+    let Some(certificate) = plan.get("certificate") else { return Ok(None) };
+    let Some(by_place) = certificate.get("potentials") else { return Ok(None) };
+
+    let potential = |place: &Place| by_place.get(&place.id)?.as_text().and_then(Decimal::parse);
+    let Some(potentials) = problem.network.places().iter().map(potential).collect() else {
+        let message = "certificate.potentials: expected one number per place";
+        return Err(Failure::invalid("refused", message));
     };
-    let price = |place: &Place| prices.get(&place.id)?.as_text().and_then(Decimal::parse);
-    let potentials: Option<Vec<Decimal>> = problem.network.places().iter().map(price).collect();
-    let wrong =
-        || Failure::of(3, "refused", "certificate.potentials: expected one number per place");
-    let certificate = Certificate { potentials: potentials.ok_or_else(wrong)? };
-    let Some(bound) = certificate.bound(problem) else { return Ok(None) };
-    // No prices prove a bound above a plan that is there: that would be a fault of ours.
+    let Some(bound) = Certificate { potentials }.bound(problem) else { return Ok(None) };
+
+    // By weak duality, no potentials can prove a bound above a feasible plan.
     if bound > objective {
-        return Err(Failure::failed(format!(
-            "internal error in the checker: {bound} above {objective}"
-        )));
+        let message = format!("internal error in the checker: {bound} above {objective}");
+        return Err(Failure::failed(message));
     }
-    let said = plan.get("certificate").and_then(|found| found.get("bound_exact"));
-    if said.and_then(Value::as_text).and_then(Decimal::parse).is_some_and(|said| said != bound) {
+
+    let stated = certificate.get("bound_exact").and_then(Value::as_text).and_then(Decimal::parse);
+    if stated.is_some_and(|stated| stated != bound) {
         let message =
             format!("the certificate proves {bound} for this problem, not the stated bound");
-        return Err(Failure::of(3, "refused", message));
+        return Err(Failure::invalid("refused", message));
     }
     Ok(Some(bound))
 }
 
-/// The steps of a plan.
-pub(crate) fn read_steps(plan: &Value, problem: &Problem) -> Result<Vec<Step>, InputError> {
-    let list = plan.get("steps").and_then(Value::as_list);
-    let list = list.ok_or_else(|| InputError::network("steps", "expected a list"))?;
-    let mut steps = Vec::with_capacity(list.len());
-    for (number, entry) in list.iter().enumerate() {
-        let at = |key: &str| format!("steps[{number}].{key}");
-        let text = |key: &str| entry.get(key).and_then(Value::as_text).unwrap_or_default();
-        let place = |key: &str| {
-            problem.network.place(text(key)).ok_or_else(|| InputError::UnknownPlace {
-                field: at(key),
-                place: text(key).to_owned(),
-                hint: String::new(),
-            })
-        };
-        let edge = text("edge").strip_prefix('e').and_then(|digits| digits.parse().ok());
-        let reason = "an edge id is e followed by its number";
-        let edge = edge.ok_or_else(|| InputError::network(at("edge"), reason))?;
-        let given = entry.get("amount").unwrap_or(&Value::Null);
-        let amount = amount(given, &at("amount"))?;
-        steps.push(Step { edge, src: place("src")?, dest: place("dest")?, amount });
-    }
-    Ok(steps)
+/// The number in an edge id such as `e7`.
+pub(crate) fn edge_number(id: &str) -> Option<u32> {
+    id.strip_prefix('e')?.parse().ok()
 }
 
-/// The dependency lists of a plan, if it has them.
-pub(crate) fn read_after(plan: &Value) -> Result<Option<Vec<Vec<u32>>>, InputError> {
+/// The number of the place that `field` of a file names.
+pub(crate) fn find_place(network: &Network, name: &str, field: String) -> Result<u32, InputError> {
+    let unknown =
+        || InputError::UnknownPlace { field, place: name.to_owned(), hint: String::new() };
+    network.place(name).ok_or_else(unknown)
+}
+
+pub(crate) fn read_steps(plan: &Value, network: &Network) -> Result<Vec<Step>, InputError> {
+    let Some(entries) = plan.get("steps").and_then(Value::as_list) else {
+        return Err(InputError::network("steps", "expected a list"));
+    };
+
+    let read_step = |(index, entry): (usize, &Value)| {
+        let field = |key: &str| format!("steps[{index}].{key}");
+        let text = |key: &str| entry.get(key).and_then(Value::as_text).unwrap_or_default();
+        let Some(edge) = edge_number(text("edge")) else {
+            let reason = "an edge id is e followed by its number";
+            return Err(InputError::network(field("edge"), reason));
+        };
+        Ok(Step {
+            edge,
+            amount: amount(entry.get("amount").unwrap_or(&Value::Null), &field("amount"))?,
+            src: find_place(network, text("src"), field("src"))?,
+            dest: find_place(network, text("dest"), field("dest"))?,
+        })
+    };
+    entries.iter().enumerate().map(read_step).collect()
+}
+
+/// For each step, the steps that must end before it starts. `None` if the plan does not list them.
+pub(crate) fn read_dependencies(plan: &Value) -> Result<Option<Vec<Vec<u32>>>, InputError> {
     let Some(lists) = plan.get("after").and_then(Value::as_list) else { return Ok(None) };
-    let number = |value: &Value| match value {
+    let step_number = |value: &Value| match value {
         Value::Number(digits) => digits.parse::<u32>().ok(),
         _ => None,
     };
-    let list = |value: &Value| value.as_list()?.iter().map(number).collect::<Option<Vec<u32>>>();
-    let found: Option<Vec<Vec<u32>>> = lists.iter().map(list).collect();
-    found.map(Some).ok_or_else(|| InputError::network("after", "expected lists of step numbers"))
+    let step_numbers = |list: &Value| list.as_list()?.iter().map(step_number).collect();
+
+    match lists.iter().map(step_numbers).collect() {
+        Some(dependencies) => Ok(Some(dependencies)),
+        None => Err(InputError::network("after", "expected lists of step numbers")),
+    }
+}
+
+fn read_objective(plan: &Value) -> Result<Option<Decimal>, InputError> {
+    let Some(text) = plan.get("objective_exact").and_then(Value::as_text) else { return Ok(None) };
+    let invalid = || InputError::amount("objective_exact", "not a number");
+    Decimal::parse(text).map(Some).ok_or_else(invalid)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
-//! `debal plan vectors`: runs a folder of cases and counts which pass.
+//! `debal plan vectors`: runs a directory of test vectors, and counts the cases that pass.
 //!
-//! It must never look at an expectation before the answer is there.
+//! The solver never sees a case's expected result, which is only compared with its answer.
 
 use std::path::{Path, PathBuf};
 
@@ -11,90 +11,91 @@ use crate::solver::plan::verify::verify;
 use crate::solver::plan::{self, PlanError, read_problem};
 
 use crate::failure::{self, Failure};
-use crate::read::{self, Watch};
-use crate::{Shown, schedule, solve};
+use crate::progress::SearchMonitor;
+use crate::read;
+use crate::{Output, schedule, solve};
 
-/// How one file went.
-struct Tally {
+struct FileResult {
     file: String,
     passed: usize,
     total: usize,
     failures: Vec<String>,
-    /// Why the file could not be run at all.
-    broken: Option<String>,
+    /// Set if the file could not be read, so that no case was run.
+    error: Option<String>,
 }
 
-/// Runs every `.json` file of a folder.
-pub fn run(directory: &Path, seconds: u64, json: bool) -> Result<Shown, Failure> {
+/// Runs every `.json` file in a directory, with a time limit for each case.
+pub fn run(directory: &Path, seconds: u64, json: bool) -> Result<Output, Failure> {
     let listing = std::fs::read_dir(directory).map_err(|error| {
-        Failure::of(3, "unreadable", format!("{}: {error}", directory.display()))
+        Failure::invalid("unreadable", format!("{}: {error}", directory.display()))
     })?;
     let mut files: Vec<PathBuf> = listing.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    files.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     files.sort();
     if files.is_empty() {
         let message = format!("no .json files found in {}", directory.display());
-        return Err(Failure::of(3, "unreadable", message));
+        return Err(Failure::invalid("unreadable", message));
     }
-    let mut tallies = Vec::new();
-    for file in files {
-        tallies.push(run_file(&file, seconds));
-    }
-    let broken = tallies.iter().any(|tally| tally.broken.is_some());
-    let (passed, total) =
-        tallies.iter().fold((0, 0), |(p, t), tally| (p + tally.passed, t + tally.total));
-    let text = if json {
-        format!("{}\n", to_json(&tallies, passed, total))
+
+    let results: Vec<FileResult> = files.iter().map(|file| run_file(file, seconds)).collect();
+    let passed = results.iter().map(|result| result.passed).sum();
+    let total = results.iter().map(|result| result.total).sum();
+
+    let output = if json {
+        Output::json(&to_json(&results, passed, total))
     } else {
-        to_text(&tallies, passed, total)
+        Output::text(to_text(&results, passed, total))
     };
-    Ok(Shown { text, code: if broken { 3 } else { u8::from(passed < total) } })
+    let has_error = results.iter().any(|result| result.error.is_some());
+    let code = if has_error { failure::EXIT_INVALID } else { u8::from(passed < total) };
+    Ok(Output { code, ..output })
 }
 
-fn to_text(tallies: &[Tally], passed: usize, total: usize) -> String {
+fn to_text(results: &[FileResult], passed: usize, total: usize) -> String {
     let mut text = String::new();
-    for tally in tallies {
-        text += &match &tally.broken {
-            Some(reason) => format!("{:<24} not run: {reason}\n", tally.file),
-            None => format!("{:<24} {:>4} of {} pass\n", tally.file, tally.passed, tally.total),
+    for result in results {
+        text += &match &result.error {
+            Some(reason) => format!("{:<24} not run: {reason}\n", result.file),
+            None => format!("{:<24} {:>4} of {} pass\n", result.file, result.passed, result.total),
         };
-        for failure in &tally.failures {
+        for failure in &result.failures {
             text += &format!("  {failure}\n");
         }
     }
-    let broken = tallies.iter().filter(|tally| tally.broken.is_some()).count();
+    let not_run = results.iter().filter(|result| result.error.is_some()).count();
     text += &format!("{passed} passed, {} failed", total - passed);
-    if broken > 0 { text + &format!(", {broken} files not run\n") } else { text + "\n" }
+    if not_run > 0 { text + &format!(", {not_run} files not run\n") } else { text + "\n" }
 }
 
-fn to_json(tallies: &[Tally], passed: usize, total: usize) -> Value {
-    let file = |tally: &Tally| {
+fn to_json(results: &[FileResult], passed: usize, total: usize) -> Value {
+    let file = |result: &FileResult| {
         Value::table([
-            ("file", Value::text(&tally.file)),
-            ("passed", Value::number(tally.passed)),
-            ("total", Value::number(tally.total)),
-            ("failures", Value::List(tally.failures.iter().map(Value::text).collect())),
-            ("error", tally.broken.as_ref().map_or(Value::Null, Value::text)),
+            ("file", Value::text(&result.file)),
+            ("passed", Value::number(result.passed)),
+            ("total", Value::number(result.total)),
+            ("failures", Value::List(result.failures.iter().map(Value::text).collect())),
+            ("error", result.error.as_ref().map_or(Value::Null, Value::text)),
         ])
     };
     Value::table([
         ("passed", Value::number(passed)),
         ("failed", Value::number(total - passed)),
-        ("files", Value::List(tallies.iter().map(file).collect())),
+        ("files", Value::List(results.iter().map(file).collect())),
     ])
 }
 
-/// Runs one file; a file that is broken does not keep the others from being run.
-fn run_file(path: &Path, seconds: u64) -> Tally {
+/// An unreadable file is reported in its result, so that the other files still run.
+fn run_file(path: &Path, seconds: u64) -> FileResult {
     let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
     let file = name.unwrap_or_default();
-    let cases = match cases_of(path) {
+    let cases = match read_cases(path) {
         Ok(cases) => cases,
         Err(failure) => {
-            let broken = Some(failure.message);
-            return Tally { file, passed: 0, total: 0, failures: Vec::new(), broken };
+            let error = Some(failure.message);
+            return FileResult { file, passed: 0, total: 0, failures: Vec::new(), error };
         }
     };
+
     let mut failures = Vec::new();
     for case in &cases {
         if let Err(reason) = run_case(case, seconds) {
@@ -103,51 +104,56 @@ fn run_file(path: &Path, seconds: u64) -> Tally {
         }
     }
     let total = cases.len();
-    Tally { file, passed: total - failures.len(), total, failures, broken: None }
+    FileResult { file, passed: total - failures.len(), total, failures, error: None }
 }
 
-fn cases_of(path: &Path) -> Result<Vec<Value>, Failure> {
-    let value = read::whole(path)?;
+fn read_cases(path: &Path) -> Result<Vec<Value>, Failure> {
+    let value = read::document(path)?;
     let cases = value.get("cases").and_then(Value::as_list).map(<[Value]>::to_vec);
     cases.ok_or_else(|| {
         let message = format!("{}: the list of cases is missing", path.display());
-        Failure::of(3, "invalid_document", message)
+        Failure::invalid("invalid_document", message)
     })
 }
 
-/// One case; what differs, if anything does.
+/// Runs a case. The error describes how its result differs from the expected one.
 fn run_case(case: &Value, seconds: u64) -> Result<(), String> {
     let expect = case.get("expect").ok_or("the case has no expected result")?;
     if case.get("moves").is_some() {
-        return order_case(case, expect);
+        return run_order_case(case, expect);
     }
     if let Some(edges) = expect.get("edges") {
-        return graph_case(case, edges);
+        return run_graph_case(case, edges);
     }
-    plan_case(case, expect, seconds)
+    run_plan_case(case, expect, seconds)
 }
 
-fn order_case(case: &Value, expect: &Value) -> Result<(), String> {
-    let (found, ids) = schedule::ordered(case).map_err(|error| error.to_string())?;
-    let found = schedule::to_json(&found, &ids);
+fn run_order_case(case: &Value, expect: &Value) -> Result<(), String> {
+    let (actual, ids) = schedule::order_moves(case).map_err(|error| error.to_string())?;
+    let actual = schedule::to_json(&actual, &ids);
     for key in ["order", "deadlock", "after"] {
-        if let Some(wanted) = expect.get(key)
-            && found.get(key) != Some(wanted)
+        if let Some(expected) = expect.get(key)
+            && actual.get(key) != Some(expected)
         {
-            let found = found.get(key).unwrap_or(&Value::Null);
-            return Err(format!("{key} is {found}, expected {wanted}"));
+            let actual = actual.get(key).unwrap_or(&Value::Null);
+            return Err(format!("{key} is {actual}, expected {expected}"));
         }
     }
     Ok(())
 }
 
-fn graph_case(case: &Value, wanted: &Value) -> Result<(), String> {
+fn run_graph_case(case: &Value, expected: &Value) -> Result<(), String> {
     let network = case.get("network").ok_or("no network")?;
     let network = read_network(network).and_then(|definition| definition.build());
     let network = network.map_err(|error| error.to_string())?;
+
     let edges = (0u32..).zip(network.edges()).map(|(number, edge)| edge_json(number, edge));
-    let found = Value::List(edges.collect());
-    if same(&found, wanted) { Ok(()) } else { Err(format!("edges are {found}, expected {wanted}")) }
+    let actual = Value::List(edges.collect());
+    if is_match(&actual, expected) {
+        Ok(())
+    } else {
+        Err(format!("edges are {actual}, expected {expected}"))
+    }
 }
 
 fn edge_json(number: u32, edge: &Edge) -> Value {
@@ -164,72 +170,73 @@ fn edge_json(number: u32, edge: &Edge) -> Value {
     ])
 }
 
-/// Equal up to the spelling of numbers and the order of keys; keys that are not wanted are ignored.
-fn same(found: &Value, wanted: &Value) -> bool {
-    match (found, wanted) {
-        (Value::Number(one), Value::Number(other)) => Decimal::parse(one) == Decimal::parse(other),
-        (Value::List(one), Value::List(other)) => {
-            one.len() == other.len() && one.iter().zip(other).all(|(a, b)| same(a, b))
+/// Compares numbers by value. Ignores the order of keys, and the keys that `expected` lacks.
+fn is_match(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (Value::Number(actual), Value::Number(expected)) => {
+            Decimal::parse(actual) == Decimal::parse(expected)
         }
-        (Value::Table(_), Value::Table(other)) => {
-            other.iter().all(|(key, b)| found.get(key).is_some_and(|a| same(a, b)))
+        (Value::List(actual), Value::List(expected)) => {
+            actual.len() == expected.len()
+                && actual.iter().zip(expected).all(|(actual, expected)| is_match(actual, expected))
         }
-        _ => found == wanted,
+        (Value::Table(_), Value::Table(entries)) => entries.iter().all(|(key, expected)| {
+            actual.get(key).is_some_and(|actual| is_match(actual, expected))
+        }),
+        _ => actual == expected,
     }
 }
 
-fn plan_case(case: &Value, expect: &Value, seconds: u64) -> Result<(), String> {
-    let wanted = expect.get("error").and_then(Value::as_text);
+fn run_plan_case(case: &Value, expect: &Value, seconds: u64) -> Result<(), String> {
+    let expected_error = expect.get("error").and_then(Value::as_text);
     let problem = match read_problem(case, None) {
         Ok(problem) => problem,
-        Err(error) => return refused(error.kind(), &error.to_string(), wanted),
+        Err(error) => return check_error(error.kind(), &error.to_string(), expected_error),
     };
-    let mut watch = Watch::new(seconds, None);
-    let found = plan::solve(&problem, &mut |progress| watch.goes_on(progress));
-    let plan = match found {
+
+    let mut monitor = SearchMonitor::new(seconds, None);
+    let plan = match plan::solve(&problem, &mut |progress| monitor.on_progress(progress)) {
         Ok(plan) => plan,
-        Err(PlanError::Input(error)) => return refused(error.kind(), &error.to_string(), wanted),
+        Err(PlanError::Input(error)) => {
+            return check_error(error.kind(), &error.to_string(), expected_error);
+        }
         Err(PlanError::Stopped) => return Err(format!("no plan within {seconds} s")),
         Err(PlanError::Infeasible(diagnosis)) => {
-            refused("infeasible", &diagnosis.message, wanted)?;
-            let found = failure::detail(&diagnosis, &problem.network);
+            check_error("infeasible", &diagnosis.message, expected_error)?;
+            let actual = failure::detail(&diagnosis, &problem.network);
             return match expect.get("detail") {
-                Some(wanted) if !same(&found, wanted) => {
-                    Err(format!("detail is {found}, expected {wanted}"))
+                Some(expected) if !is_match(&actual, expected) => {
+                    Err(format!("detail is {actual}, expected {expected}"))
                 }
                 _ => Ok(()),
             };
         }
     };
-    if let Some(kind) = wanted {
+    if let Some(kind) = expected_error {
         return Err(format!("found a plan, expected {kind}"));
     }
+
     verify(&problem, &plan.steps, Some(&plan.after), Some(plan.objective))
         .map_err(|refusal| refusal.to_string())?;
-    let exact = expect.get("objective_exact").and_then(Value::as_text).and_then(Decimal::parse);
-    if exact.is_some_and(|exact| exact != plan.objective) {
-        let exact = exact.unwrap_or_default();
-        return Err(format!("objective is {}, expected {exact}", plan.objective));
+    let objective = expect.get("objective_exact").and_then(Value::as_text).and_then(Decimal::parse);
+    if let Some(objective) = objective.filter(|objective| *objective != plan.objective) {
+        return Err(format!("objective is {}, expected {objective}", plan.objective));
     }
     if !plan.proven_optimal {
         return Err(format!("correct, but not proven within {seconds} s"));
     }
-    expected_steps(expect, &problem.network, &problem, &plan)
+    check_steps(expect, &problem.network, &plan)
 }
 
-fn expected_steps(
-    expect: &Value,
-    network: &Network,
-    problem: &plan::Problem,
-    plan: &plan::Plan,
-) -> Result<(), String> {
+fn check_steps(expect: &Value, network: &Network, plan: &plan::Plan) -> Result<(), String> {
     if expect.get("steps").is_none() {
         return Ok(());
     }
-    let steps = solve::read_steps(expect, problem).map_err(|error| error.to_string())?;
-    let after = solve::read_after(expect).map_err(|error| error.to_string())?;
-    let found = crate::show::plan_json(plan, network);
-    let shown = |key: &str| found.get(key).map(Value::to_string).unwrap_or_default();
+
+    let steps = solve::read_steps(expect, network).map_err(|error| error.to_string())?;
+    let after = solve::read_dependencies(expect).map_err(|error| error.to_string())?;
+    let actual = crate::show::plan_json(plan, network);
+    let shown = |key: &str| actual.get(key).map(Value::to_string).unwrap_or_default();
     if steps != plan.steps {
         return Err(format!("steps are {}", shown("steps")));
     }
@@ -239,10 +246,11 @@ fn expected_steps(
     Ok(())
 }
 
-fn refused(kind: &str, message: &str, wanted: Option<&str>) -> Result<(), String> {
-    match wanted {
-        Some(wanted) if wanted == kind => Ok(()),
-        Some(wanted) => Err(format!("rejected as {kind}, expected {wanted}: {message}")),
+/// Checks that the case expects an error of this `kind`.
+fn check_error(kind: &str, message: &str, expected: Option<&str>) -> Result<(), String> {
+    match expected {
+        Some(expected) if expected == kind => Ok(()),
+        Some(expected) => Err(format!("rejected as {kind}, expected {expected}: {message}")),
         None => Err(format!("rejected as {kind}: {message}")),
     }
 }

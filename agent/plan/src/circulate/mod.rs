@@ -1,10 +1,10 @@
-//! `debal plan circulate`: the most valuable circulation of a whole channel graph, its proof, and
-//! the cycles that carry it.
+//! `debal plan circulate`: finds the most valuable circulation of a channel graph, and splits it
+//! into cycles.
 //!
-//! It must never print a figure that it has not checked: the optimum is certified, and the cycles
-//! are checked against the arcs as a member would check a leader's plan, before anything is shown.
+//! Nothing is printed before two checks have passed: the optimum's certificate, and the check of
+//! the cycles that a group member applies to its leader's plan.
 
-mod market;
+mod input;
 mod show;
 
 use std::io::Write;
@@ -14,135 +14,142 @@ use crate::solver::circulation::{
     Circulation, Claim, ClaimedCycle, Move, ResidualArc, certify, check_claim, dual_bound,
     solve_watched,
 };
-use crate::solver::cycles::{Capped, Caps, Disjoint, plan_capped_from};
+use crate::solver::cycles::{Capped, Caps, Disjoint, PlannedCycle, plan_capped_from};
 use crate::solver::score::Score;
 
-use crate::Shown;
-use crate::args::{Circulate, Share};
+use crate::Output;
+use crate::args::{CirculateArgs, Disjointness};
 use crate::failure::Failure;
-use market::Market;
+use crate::progress::REPORT_INTERVAL_S;
+use input::Input;
 
-/// Everything that was found, checked.
-struct Found {
-    best: Circulation,
+struct Solution {
+    optimum: Circulation,
     plan: Capped,
-    /// What the potentials prove that no plan exceeds, and how far the plan is from it.
+    /// The upper bound that the optimum's potentials prove for any plan.
     bound: i128,
+    /// The difference between the bound and the plan's value.
     gap: i128,
-    /// What each stage took, in order.
     stages: Vec<Stage>,
 }
 
-/// What one stage took.
+/// The duration of one stage of the computation.
 struct Stage {
     name: &'static str,
-    /// By the clock.
     wall: Duration,
-    /// On the core, where the system says so: what other programs do beside does not count.
-    core: Option<Duration>,
+    /// `None` if the system does not report CPU time.
+    cpu: Option<Duration>,
 }
 
-/// Runs the command.
-pub fn circulate(given: &Circulate, json: bool, err: &mut dyn Write) -> Result<Shown, Failure> {
-    let mut clock = Stages::new();
-    let market = Market::read(given, err)?;
-    clock.ended("read");
-    if clock.stages.iter().any(|stage| stage.wall.as_secs() >= 2) {
-        let _ = writeln!(err, "read {} channels", market.channels.len());
+pub fn circulate(args: &CirculateArgs, json: bool, err: &mut dyn Write) -> Result<Output, Failure> {
+    let mut timer = StageTimer::new();
+    let input = Input::read(args, err)?;
+    timer.end_stage("read");
+    if timer.stages.iter().any(|stage| stage.wall.as_secs() >= REPORT_INTERVAL_S) {
+        let _ = writeln!(err, "read {} channels", input.channels.len());
     }
-    let found = find(&market, given, clock, err)?;
-    let text = if json {
-        format!("{}\n", show::json(&market, given, &found))
+
+    let solution = solve_and_check(&input, args, timer, err)?;
+    Ok(if json {
+        Output::json(&show::json(&input, args, &solution))
     } else {
-        show::text(&market, given, &found)
-    };
-    Shown::done(text)
+        Output::text(show::text(&input, args, &solution))
+    })
 }
 
-fn find(
-    market: &Market,
-    given: &Circulate,
-    mut clock: Stages,
+fn solve_and_check(
+    input: &Input,
+    args: &CirculateArgs,
+    mut timer: StageTimer,
     err: &mut dyn Write,
-) -> Result<Found, Failure> {
-    let arcs = market.arcs();
+) -> Result<Solution, Failure> {
+    let arcs = input.arcs();
     let scores = vec![Score::ZERO; arcs.len()];
-    clock.ended("arcs");
-    let (start, mut told) = (Instant::now(), 0);
-    let best = solve_watched(market.nodes, &arcs, &scores, &mut |pivots| {
+    timer.end_stage("arcs");
+
+    let start = Instant::now();
+    let mut last_report_s = 0;
+    let optimum = solve_watched(input.nodes, &arcs, &scores, &mut |pivots| {
         let seconds = start.elapsed().as_secs();
-        if seconds >= told + 2 {
-            told = seconds;
+        if seconds >= last_report_s + REPORT_INTERVAL_S {
+            last_report_s = seconds;
             let _ = writeln!(err, "solving for {seconds} s: {pivots} pivots");
         }
     });
-    let best = best.map_err(|error| Failure::of(3, "invalid_graph", error.to_string()))?;
-    clock.ended("optimum");
+    let optimum = optimum.map_err(|error| Failure::invalid("invalid_graph", error.to_string()))?;
+    timer.end_stage("optimum");
+
     let unproven = |error: &dyn std::fmt::Display| Failure::failed(format!("not proven: {error}"));
-    certify(market.nodes, &arcs, &scores, &best.flows_msat, &best.potentials)
+    certify(input.nodes, &arcs, &scores, &optimum.flows_msat, &optimum.potentials)
         .map_err(|error| unproven(&error))?;
-    clock.ended("certificate");
+    timer.end_stage("certificate");
+
     let caps = Caps {
-        max_hops: given.max_hops,
-        min_amount_msat: given.min_amount,
-        max_cycles: given.max_cycles,
-        disjoint: match given.disjoint {
-            Share::Nothing => Disjoint::Nothing,
-            Share::Channels => Disjoint::Channels,
-            Share::Nodes => Disjoint::Nodes,
+        max_hops: args.max_hops,
+        min_amount_msat: args.min_amount,
+        max_cycles: args.max_cycles,
+        disjoint: match args.disjoint {
+            Disjointness::Nothing => Disjoint::Nothing,
+            Disjointness::Channels => Disjoint::Channels,
+            Disjointness::Nodes => Disjoint::Nodes,
         },
-        effort: given.effort.saturating_mul(1_000_000),
+        effort: args.effort.saturating_mul(1_000_000),
     };
-    let least = |arc: &ResidualArc| market.least_msat(arc);
-    let fewest = if given.back_and_forth { 2 } else { 3 };
-    let plan = plan_capped_from(fewest, market.nodes, &arcs, &scores, &best, &caps, least)
+    let htlc_min_msat = |arc: &ResidualArc| input.htlc_min_msat(arc);
+    let min_hops = if args.back_and_forth { 2 } else { 3 };
+    let plan =
+        plan_capped_from(min_hops, input.nodes, &arcs, &scores, &optimum, &caps, htlc_min_msat)
+            .map_err(|error| unproven(&error))?;
+    timer.end_stage("cycles");
+
+    let bound = dual_bound(input.nodes, &arcs, &scores, &optimum.potentials)
         .map_err(|error| unproven(&error))?;
-    clock.ended("cycles");
-    let bound = dual_bound(market.nodes, &arcs, &scores, &best.potentials)
+    let claim = Claim { potentials: optimum.potentials.clone(), value: plan.value, bound };
+    let cycles = claimed_cycles(&arcs, &plan);
+    let gap = check_claim(input.nodes, &arcs, &scores, &cycles, &claim)
         .map_err(|error| unproven(&error))?;
-    let claim = Claim { potentials: best.potentials.clone(), value: plan.value, bound };
-    let cycles = claimed(&arcs, &plan);
-    let gap = check_claim(market.nodes, &arcs, &scores, &cycles, &claim)
-        .map_err(|error| unproven(&error))?;
-    clock.ended("check of the plan");
-    Ok(Found { best, plan, bound, gap, stages: clock.stages })
+    timer.end_stage("check of the plan");
+    Ok(Solution { optimum, plan, bound, gap, stages: timer.stages })
 }
 
-/// The cycles as a checker takes them.
-fn claimed(arcs: &[ResidualArc], plan: &Capped) -> Vec<ClaimedCycle> {
+/// Converts the plan's cycles to the form that `check_claim` takes.
+fn claimed_cycles(arcs: &[ResidualArc], plan: &Capped) -> Vec<ClaimedCycle> {
     let hop = |&direction: &u32| {
         let arc = arcs[plan.directions.arcs(direction)[0] as usize];
         Move { label: arc.label, tail: arc.tail, head: arc.head }
     };
-    let claim = |cycle: &crate::solver::cycles::PlannedCycle| ClaimedCycle {
+    let claim = |cycle: &PlannedCycle| ClaimedCycle {
         moves: cycle.directions.iter().map(hop).collect(),
         amount_msat: cycle.amount_msat,
     };
     plan.cycles.iter().map(claim).collect()
 }
 
-/// What took how long.
-struct Stages {
-    wall: Instant,
-    core: Option<Duration>,
+/// Measures consecutive stages.
+struct StageTimer {
+    started_at: Instant,
+    cpu_at_start: Option<Duration>,
     stages: Vec<Stage>,
 }
 
-impl Stages {
-    fn new() -> Stages {
-        Stages { wall: Instant::now(), core: on_core(), stages: Vec::new() }
+impl StageTimer {
+    fn new() -> Self {
+        Self { started_at: Instant::now(), cpu_at_start: thread_cpu_time(), stages: Vec::new() }
     }
 
-    fn ended(&mut self, name: &'static str) {
-        let now = on_core();
-        let core = now.zip(self.core).map(|(now, before)| now.saturating_sub(before));
-        self.stages.push(Stage { name, wall: self.wall.elapsed(), core });
-        (self.wall, self.core) = (Instant::now(), now);
+    /// Records the current stage under `name`, and starts the next.
+    fn end_stage(&mut self, name: &'static str) {
+        let cpu_now = thread_cpu_time();
+        let cpu = cpu_now.zip(self.cpu_at_start).map(|(now, start)| now.saturating_sub(start));
+        self.stages.push(Stage { name, wall: self.started_at.elapsed(), cpu });
+
+        self.started_at = Instant::now();
+        self.cpu_at_start = cpu_now;
     }
 }
 
-/// How long this thread has run on a core, where the system says so.
-fn on_core() -> Option<Duration> {
+/// The CPU time that this thread has used. Only Linux reports it.
+fn thread_cpu_time() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     text.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
 }

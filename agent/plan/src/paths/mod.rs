@@ -1,174 +1,183 @@
-//! `debal plan paths`: the best payment paths between two nodes of a channel graph.
+//! `debal plan paths`: finds the best payment paths between two nodes of a channel graph.
 //!
-//! It must never show a path that the graph's own limits refuse, and never leave "no path" without
-//! its reason.
+//! The result is either the cheapest paths, or the Pareto front of fee, timelock and success
+//! probability. If there is no path, [`diagnosis`] finds the limit that prevents one.
 
+mod diagnosis;
 mod names;
 mod show;
-mod why;
 
 use std::io::Write;
 
-use crate::solver::document::Value;
-use crate::solver::paths::{Graph, InboundFee, MAX_LABELS, Path, PathArc, PathError, Query};
+use crate::solver::paths::{
+    Graph, InboundFee, MAX_LABELS, Path, PathArc, PathError, PathHop, Query,
+};
 use crate::solver::score::uniform_prior_micronats;
 
-use crate::args::Paths;
+use crate::args::PathsArgs;
 use crate::failure::Failure;
-use crate::{Shown, balances};
+use crate::topology::{self, Channel};
+use crate::{Output, balances};
 
-/// A graph with the arcs that paths are made of: arc `2 * c` leads from the first end of channel
-/// `c` to the second, arc `2 * c + 1` back.
-struct Roads {
-    topology: crate::topology::Graph,
+/// A channel graph and the endpoints of the search. Arc `2 * c` leads from the first end of channel
+/// `c` to the second, and arc `2 * c + 1` is its reverse.
+struct PathFinder {
+    topology: topology::Graph,
     graph: Graph,
-    /// What each arc can send, where it is known, msat.
+    /// The arcs whose balance is known, in ascending order, each with that balance.
     known_msat: Vec<(u32, u64)>,
-    /// The ends of every path, and the arcs that it must leave and arrive by.
     from: u32,
     to: u32,
+    /// The arcs with which every path must begin and end, if the user has named them.
     first: Option<u32>,
     last: Option<u32>,
 }
 
-/// The fee that a front stops at where none is named: one of so many parts of the amount,
-/// or so many msat.
-const FRONT_FEE: (u64, u64) = (20, 10_000);
+/// Without `--max-fee-msat`, a front includes fees up to the amount divided by this.
+const FRONT_FEE_DIVISOR: u64 = 20;
+const MIN_FRONT_FEE_MSAT: u64 = 10_000;
 
-/// A path with the figures that are shown.
-struct Ranked {
+struct ScoredPath {
     path: Path,
-    /// Blocks of lock time that its forwarding nodes ask for.
+    /// The sum of the forwarding nodes' CLTV deltas.
     blocks: u64,
     /// `-ln` of the probability that all its balances suffice, in millionths.
     micronats: u64,
 }
 
-/// What was found.
-struct Found {
-    paths: Vec<Ranked>,
-    /// Whether there may be more.
+#[derive(Default)]
+struct SearchResult {
+    paths: Vec<ScoredPath>,
+    /// Whether there may be more paths than `--max-paths` allows.
     cut_short: bool,
-    /// Whether the front ran out of room, so that better paths may be missing.
+    /// Whether the search for a front reached its label limit, so that better paths may be missing.
     incomplete: bool,
-    /// Ways that the front looked at.
+    /// The number of partial paths that the search for a front created.
     labels: usize,
-    /// The most that a path could cost to be looked at, msat.
+    /// The fee limit that was applied.
     max_fee_msat: u64,
 }
 
-/// Runs the command.
-pub fn paths(given: &Paths, json: bool, err: &mut dyn Write) -> Result<Shown, Failure> {
-    let roads = Roads::read(given, err)?;
-    crate::tell_notes(&roads.topology, err);
+pub fn paths(args: &PathsArgs, json: bool, err: &mut dyn Write) -> Result<Output, Failure> {
+    let finder = PathFinder::read(args, err)?;
+    crate::print_notes(&finder.topology, err);
+
     let mut query = Query {
-        k: given.max_paths,
-        max_hops: given.max_hops,
-        max_fee_msat: given.max_fee_msat.unwrap_or(u64::MAX),
-        first_arc: roads.first,
-        last_arc: roads.last,
-        known_msat: &roads.known_msat,
-        ..Query::payment(roads.from, roads.to, given.amount_msat)
+        k: args.max_paths,
+        max_hops: args.max_hops,
+        max_fee_msat: args.max_fee_msat.unwrap_or(u64::MAX),
+        first_arc: finder.first,
+        last_arc: finder.last,
+        known_msat: &finder.known_msat,
+        ..Query::payment(finder.from, finder.to, args.amount_msat)
     };
-    if given.front && given.max_fee_msat.is_none() {
-        query.max_fee_msat = roads.front_fee_msat(&query);
+    if args.front && args.max_fee_msat.is_none() {
+        query.max_fee_msat = finder.default_front_fee_msat(&query);
     }
-    let found = roads.find(&query, given.front)?;
-    if found.paths.is_empty() {
-        return Err(if found.incomplete {
+
+    let result = if args.front { finder.find_front(&query) } else { finder.find_cheapest(&query) };
+    let result = result.map_err(invalid_query)?;
+    if result.paths.is_empty() {
+        return Err(if result.incomplete {
             Failure::failed(
                 "the search limit was reached before any path was found; lower --max-hops",
             )
         } else {
-            why::no_path(&roads, &query)
+            diagnosis::no_path(&finder, &query)
         });
     }
-    Shown::done(if json {
-        format!("{}\n", show::json(&roads, given, &found))
+
+    Ok(if json {
+        Output::json(&show::json(&finder, args, &result))
     } else {
-        show::text(&roads, given, &found)
+        Output::text(show::text(&finder, args, &result))
     })
 }
 
-impl Roads {
-    fn read(given: &Paths, err: &mut dyn std::io::Write) -> Result<Roads, Failure> {
-        let topology = crate::topology::load(&given.graph)?;
-        let from = names::node(&topology, "--from", &given.from)?;
-        let to = names::node(&topology, "--to", &given.to)?;
+impl PathFinder {
+    fn read(args: &PathsArgs, err: &mut dyn Write) -> Result<PathFinder, Failure> {
+        let topology = topology::load(&args.graph)?;
+        let from = names::find_node(&topology, "--from", &args.from)?;
+        let to = names::find_node(&topology, "--to", &args.to)?;
+
         let mut known_msat = Vec::new();
-        if let Some(name) = &given.balances {
-            let held = balances::of(name, given.seed, &topology, err)?;
-            for (number, (channel, held)) in (0u32..).zip(topology.channels.iter().zip(held)) {
-                let Some(held) = held else { continue };
-                known_msat.push((2 * number, held));
-                known_msat.push((2 * number + 1, channel.capacity_msat().saturating_sub(held)));
+        if let Some(name) = &args.balances {
+            let balances_msat = balances::load(name, args.seed, &topology, err)?;
+            for (number, (channel, msat)) in
+                (0u32..).zip(topology.channels.iter().zip(balances_msat))
+            {
+                let Some(msat) = msat else { continue };
+                known_msat.push((2 * number, msat));
+                known_msat.push((2 * number + 1, channel.capacity_msat().saturating_sub(msat)));
             }
         }
-        let arcs = topology.channels.iter().flat_map(|channel| [0, 1].map(|end| arc(channel, end)));
+
+        let arcs =
+            topology.channels.iter().flat_map(|channel| [0, 1].map(|end| to_arc(channel, end)));
         let nodes = u32::try_from(topology.nodes.len()).unwrap_or(u32::MAX);
         let graph = Graph::new(nodes, arcs.collect());
-        let graph = graph.map_err(|error| Failure::of(3, "invalid_graph", error.to_string()))?;
+        let graph = graph.map_err(|error| Failure::invalid("invalid_graph", error.to_string()))?;
         let inbound = topology.channels.iter().flat_map(|channel| {
-            // The node at the far end asks for what comes in.
+            // An arc's inbound fee is charged by its head.
             [1, 0].map(|end| {
-                let crate::topology::InboundFee { base_msat, ppm } = channel.inbound[end];
+                let topology::InboundFee { base_msat, ppm } = channel.inbound[end];
                 InboundFee { base_msat, ppm }
             })
         });
         let graph = graph.with_inbound(inbound.collect());
-        let leave = |arc: &PathArc| arc.tail == from;
-        let arrive = |arc: &PathArc| arc.head == to;
-        let first = outer(&topology, &graph, "--first", given.first.as_deref(), leave)?;
-        let last = outer(&topology, &graph, "--last", given.last.as_deref(), arrive)?;
-        Ok(Roads { topology, graph, known_msat, from, to, first, last })
+
+        let leaves_sender = |arc: &PathArc| arc.tail == from;
+        let reaches_recipient = |arc: &PathArc| arc.head == to;
+        let first = named_arc(&topology, &graph, "--first", args.first.as_deref(), leaves_sender)?;
+        let last = named_arc(&topology, &graph, "--last", args.last.as_deref(), reaches_recipient)?;
+        Ok(PathFinder { topology, graph, known_msat, from, to, first, last })
     }
 
-    /// Whether a path leaves a node and comes straight back to it. That node's neighbour may send
-    /// the payment back over the channel that it came by: then only the fee moves.
-    fn comes_straight_back(&self, path: &Path) -> bool {
+    /// Whether a path returns to a node directly from its neighbour. That neighbour may forward
+    /// over the incoming channel instead, so that the fee is paid and no balance moves.
+    fn has_two_hop_loop(&self, path: &Path) -> bool {
         let arcs = self.graph.arcs();
-        let ends = |hop: &crate::solver::paths::PathHop| {
-            let arc = &arcs[hop.arc as usize];
-            (arc.tail, arc.head)
-        };
-        path.hops.windows(2).any(|pair| ends(&pair[0]).0 == ends(&pair[1]).1)
+        path.hops
+            .windows(2)
+            .any(|pair| arcs[pair[0].arc as usize].tail == arcs[pair[1].arc as usize].head)
     }
 
-    fn channel(&self, arc: u32) -> &crate::topology::Channel {
+    fn channel(&self, arc: u32) -> &Channel {
         &self.topology.channels[arc as usize / 2]
     }
 
-    /// The blocks of lock time that the tail of an arc asks for; the payer asks itself for none.
+    /// The CLTV delta of an arc's tail. The sender needs none for its own hop.
     fn blocks(&self, arc: u32) -> u32 {
-        let own = self.graph.arcs()[arc as usize].tail == self.from;
-        if own { 0 } else { u32::from(self.channel(arc).policies[arc as usize % 2].cltv) }
+        let is_first_hop = self.graph.arcs()[arc as usize].tail == self.from;
+        if is_first_hop { 0 } else { u32::from(self.channel(arc).policies[arc as usize % 2].cltv) }
     }
 
-    /// The query itself, or, for a circular payment with one end left open, one query for each
-    /// other channel of the node.
-    fn completed<'a>(&self, query: &Query<'a>) -> Vec<Query<'a>> {
-        let (named, leaves) = match (query.first_arc, query.last_arc) {
-            (Some(arc), None) if self.from == self.to => (arc, true),
-            (None, Some(arc)) if self.from == self.to => (arc, false),
+    /// For a circular payment that names only its first or its last channel, returns one query for
+    /// each other channel of the node. Any other query is returned as it is.
+    fn expand_circular<'a>(&self, query: &Query<'a>) -> Vec<Query<'a>> {
+        let named_arc = match query.first_arc.xor(query.last_arc) {
+            Some(arc) if self.from == self.to => arc,
             _ => return vec![query.clone()],
         };
-        let leaving = (0u32..).zip(self.graph.arcs()).filter(|(_, arc)| arc.tail == self.from);
-        let complete = |(out, _): (u32, _)| match leaves {
-            true => Query { last_arc: Some(out ^ 1), ..query.clone() },
-            false => Query { first_arc: Some(out), ..query.clone() },
+
+        let outgoing = (0u32..).zip(self.graph.arcs()).filter(|(_, arc)| arc.tail == self.from);
+        let others = outgoing.map(|(number, _)| number).filter(|arc| arc / 2 != named_arc / 2);
+        let complete = |arc: u32| match query.first_arc {
+            Some(_) => Query { last_arc: Some(arc ^ 1), ..query.clone() },
+            None => Query { first_arc: Some(arc), ..query.clone() },
         };
-        leaving.filter(|(out, _)| out / 2 != named / 2).map(complete).collect()
+        others.map(complete).collect()
     }
 
     fn cheapest(&self, query: &Query<'_>) -> Result<Vec<Path>, PathError> {
         let mut paths: Vec<Path> = Vec::new();
-        for (number, mut one) in self.completed(query).into_iter().enumerate() {
+        for (index, mut subquery) in self.expand_circular(query).into_iter().enumerate() {
             // Once there are enough paths, only cheaper ones are worth a search.
             if let Some(last) = paths.last().filter(|_| paths.len() == query.k) {
-                one.max_fee_msat = last.total_fee_msat;
+                subquery.max_fee_msat = last.total_fee_msat;
             }
-            paths.extend(self.graph.paths(&one)?);
-            if number > 0 {
+            paths.extend(self.graph.paths(&subquery)?);
+            if index > 0 {
                 paths.sort_by_key(|path| (path.total_fee_msat, path.hops.len()));
                 paths.truncate(query.k);
             }
@@ -176,81 +185,82 @@ impl Roads {
         Ok(paths)
     }
 
-    fn find(&self, query: &Query<'_>, front: bool) -> Result<Found, Failure> {
-        let refused = |error: PathError| {
-            let text = match error {
-                PathError::CircularNeedsArcs => {
-                    "a circular payment needs --first, --last or both".to_owned()
-                }
-                _ => error.to_string(),
-            };
-            let mut failure = Failure::of(3, "invalid_query", text);
-            failure.blame = vec![Value::table([("field", Value::text(option(&error)))])];
-            failure
-        };
-        let (paths, max_fee_msat) = (Vec::new(), query.max_fee_msat);
-        let mut all = Found { paths, cut_short: false, incomplete: false, labels: 0, max_fee_msat };
-        if !front {
-            let paths = self.cheapest(query).map_err(refused)?;
-            all.cut_short = paths.len() == query.k;
-            all.paths = paths.into_iter().map(|path| self.ranked(path)).collect();
-            return Ok(all);
-        }
-        let arcs = self.graph.arcs().len() as u32;
-        let times: Vec<u32> = (0..arcs).map(|arc| self.blocks(arc)).collect();
-        let queries = self.completed(query);
-        for one in &queries {
-            let found = self.graph.front(one, &times, MAX_LABELS).map_err(refused)?;
-            all.cut_short |= found.cut_short;
-            all.incomplete |= found.label_cap_hit;
-            all.labels += found.labels;
-            all.paths.extend(found.paths.into_iter().map(|found| self.ranked(found.path)));
-        }
-        if queries.len() > 1 {
-            all.paths = undominated(all.paths);
-            all.cut_short |= all.paths.len() > query.k;
-            all.paths.truncate(query.k);
-        }
-        Ok(all)
+    fn lowest_fee_msat(&self, query: &Query<'_>) -> Option<u64> {
+        let paths = self.cheapest(&Query { k: 1, ..query.clone() }).ok()?;
+        paths.first().map(|path| path.total_fee_msat)
     }
 
-    /// Beyond this fee nobody looks for a quicker or surer path, and the front would be very large.
-    fn front_fee_msat(&self, query: &Query<'_>) -> u64 {
-        let cheapest = self.cheapest(&Query { k: 1, ..query.clone() }).ok();
-        let cheapest = cheapest.and_then(|paths| paths.first().map(|path| path.total_fee_msat));
-        let (part, floor_msat) = FRONT_FEE;
-        let twice = cheapest.unwrap_or(0).saturating_mul(2);
-        (query.amount_msat / part).max(floor_msat).max(twice)
+    fn find_cheapest(&self, query: &Query<'_>) -> Result<SearchResult, PathError> {
+        let paths = self.cheapest(query)?;
+        Ok(SearchResult {
+            cut_short: paths.len() == query.k,
+            paths: paths.into_iter().map(|path| self.score(path)).collect(),
+            max_fee_msat: query.max_fee_msat,
+            ..SearchResult::default()
+        })
     }
 
-    fn ranked(&self, path: Path) -> Ranked {
-        let known = |arc: u32| self.known_msat.binary_search_by_key(&arc, |(arc, _)| *arc).is_ok();
+    fn find_front(&self, query: &Query<'_>) -> Result<SearchResult, PathError> {
+        let arc_count = self.graph.arcs().len() as u32;
+        let blocks: Vec<u32> = (0..arc_count).map(|arc| self.blocks(arc)).collect();
+        let subqueries = self.expand_circular(query);
+
+        let mut result = SearchResult { max_fee_msat: query.max_fee_msat, ..Default::default() };
+        for subquery in &subqueries {
+            let front = self.graph.front(subquery, &blocks, MAX_LABELS)?;
+            result.cut_short |= front.cut_short;
+            result.incomplete |= front.label_cap_hit;
+            result.labels += front.labels;
+            result.paths.extend(front.paths.into_iter().map(|entry| self.score(entry.path)));
+        }
+
+        if subqueries.len() > 1 {
+            result.paths = pareto_front(result.paths);
+            result.cut_short |= result.paths.len() > query.k;
+            result.paths.truncate(query.k);
+        }
+        Ok(result)
+    }
+
+    /// Without a fee limit, the front would be very large, and full of paths that nobody would pay
+    /// for.
+    fn default_front_fee_msat(&self, query: &Query<'_>) -> u64 {
+        let twice_lowest = self.lowest_fee_msat(query).unwrap_or(0).saturating_mul(2);
+        (query.amount_msat / FRONT_FEE_DIVISOR).max(MIN_FRONT_FEE_MSAT).max(twice_lowest)
+    }
+
+    fn score(&self, path: Path) -> ScoredPath {
+        let is_known =
+            |arc: u32| self.known_msat.binary_search_by_key(&arc, |(arc, _)| *arc).is_ok();
         let blocks = path.hops.iter().map(|hop| u64::from(self.blocks(hop.arc))).sum();
-        let guessed = path.hops.iter().filter(|hop| !known(hop.arc));
-        let doubt = |hop: &crate::solver::paths::PathHop| {
+
+        let unknown_hops = path.hops.iter().filter(|hop| !is_known(hop.arc));
+        let unreliability = |hop: &PathHop| {
             let capacity_msat = self.graph.arcs()[hop.arc as usize].capacity_msat;
             uniform_prior_micronats(capacity_msat, hop.amount_msat).unwrap_or(u64::MAX)
         };
-        let micronats = guessed.map(doubt).fold(0, u64::saturating_add);
-        Ranked { path, blocks, micronats }
+        let micronats = unknown_hops.map(unreliability).fold(0, u64::saturating_add);
+        ScoredPath { path, blocks, micronats }
     }
 }
 
-/// The paths that no other beats in fee, lock time and probability at once, cheapest first.
-fn undominated(mut paths: Vec<Ranked>) -> Vec<Ranked> {
-    paths.sort_by_key(|one| (one.path.total_fee_msat, one.blocks, one.micronats));
-    let mut kept: Vec<Ranked> = Vec::new();
-    for one in paths {
-        if !kept.iter().any(|other| other.blocks <= one.blocks && other.micronats <= one.micronats)
-        {
-            kept.push(one);
+/// Keeps the paths that no other path dominates in fee, timelock and probability, cheapest first.
+fn pareto_front(mut paths: Vec<ScoredPath>) -> Vec<ScoredPath> {
+    paths.sort_by_key(|scored| (scored.path.total_fee_msat, scored.blocks, scored.micronats));
+    let mut front: Vec<ScoredPath> = Vec::new();
+    for scored in paths {
+        let dominates = |other: &ScoredPath| {
+            other.blocks <= scored.blocks && other.micronats <= scored.micronats
+        };
+        if !front.iter().any(dominates) {
+            front.push(scored);
         }
     }
-    kept
+    front
 }
 
-/// One direction of a channel.
-fn arc(channel: &crate::topology::Channel, end: usize) -> PathArc {
+/// The direction of a channel that leaves `end`.
+fn to_arc(channel: &Channel, end: usize) -> PathArc {
     let policy = &channel.policies[end];
     PathArc {
         tail: channel.ends[end] as u32,
@@ -264,38 +274,45 @@ fn arc(channel: &crate::topology::Channel, end: usize) -> PathArc {
     }
 }
 
-/// The arc of a channel that the user names for an end of the path.
-fn outer(
-    topology: &crate::topology::Graph,
+/// Resolves `--first` or `--last` to the direction of that channel which satisfies
+/// `is_at_endpoint`.
+fn named_arc(
+    topology: &topology::Graph,
     graph: &Graph,
     option: &'static str,
-    given: Option<&str>,
-    touches: impl Fn(&PathArc) -> bool,
+    name: Option<&str>,
+    is_at_endpoint: impl Fn(&PathArc) -> bool,
 ) -> Result<Option<u32>, Failure> {
-    let Some(given) = given else { return Ok(None) };
-    let wrong = |reason: String| {
-        let mut failure = Failure::of(3, "unknown_channel", format!("{option}: {reason}"));
-        failure.blame = vec![Value::table([("field", Value::text(option))])];
-        failure
+    let Some(name) = name else { return Ok(None) };
+    let invalid = |reason: String| {
+        Failure::invalid("unknown_channel", format!("{option}: {reason}")).blaming_field(option)
     };
-    let Ok(id) = given.parse() else {
-        return Err(wrong(format!("{given:?} is not a channel id such as 800000x4x0")));
+
+    let Ok(id) = name.parse() else {
+        return Err(invalid(format!("{name:?} is not a channel id such as 800000x4x0")));
     };
     let number = topology.channels.iter().position(|channel| channel.id == id);
-    let number = number.ok_or_else(|| wrong(format!("the graph has no channel {given:?}")))? as u32;
+    let number =
+        number.ok_or_else(|| invalid(format!("the graph has no channel {name:?}")))? as u32;
+
     let arcs = [2 * number, 2 * number + 1];
-    let found = arcs.into_iter().find(|&arc| touches(&graph.arcs()[arc as usize]));
-    let elsewhere = || wrong(format!("channel {given} does not belong to that node"));
-    found.map(Some).ok_or_else(elsewhere)
+    let arc = arcs.into_iter().find(|&arc| is_at_endpoint(&graph.arcs()[arc as usize]));
+    let at_other_node = || invalid(format!("channel {name} does not belong to that node"));
+    arc.map(Some).ok_or_else(at_other_node)
 }
 
-/// The option that a wrong query comes from.
-fn option(error: &PathError) -> &'static str {
-    match error {
+/// Blames the command-line argument that made a query invalid.
+fn invalid_query(error: PathError) -> Failure {
+    let mut message = error.to_string();
+    let option = match error {
         PathError::ZeroAmount => "--amount-msat",
         PathError::PathsRange { .. } => "--max-paths",
         PathError::HopsRange { .. } => "--max-hops",
-        PathError::CircularNeedsArcs => "--to",
+        PathError::CircularNeedsArcs => {
+            message = "a circular payment needs --first, --last or both".to_owned();
+            "--to"
+        }
         _ => "GRAPH",
-    }
+    };
+    Failure::invalid("invalid_query", message).blaming_field(option)
 }

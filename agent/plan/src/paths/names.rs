@@ -1,78 +1,86 @@
-//! Which node the user means.
-//!
-//! It must never choose between two nodes that fit.
+//! Finds the node that `--from` or `--to` names. A name that matches several nodes is refused.
 
+use crate::failure::Failure;
 use crate::solver::document::Value;
 use crate::topology::{Graph, Node};
 
-use crate::failure::Failure;
+/// The number of candidate nodes that an error lists.
+const MAX_CANDIDATES: usize = 4;
+/// A shorter string of hex digits is not taken for the start of a public key.
+const MIN_KEY_PREFIX: usize = 4;
 
-/// How many nodes an error names.
-const NAMED_MAX: usize = 4;
-/// The fewest digits of a public key that are worth looking for.
-const PREFIX_MIN: usize = 4;
+/// Finds a node by its number, its alias, or the start of its public key. If none matches, aliases
+/// are compared again without case.
+pub fn find_node(graph: &Graph, option: &str, name: &str) -> Result<u32, Failure> {
+    let name = name.trim();
+    let lowercase = name.to_lowercase();
 
-/// The number of the node called `given`: its number, its alias or the start of its public key, if
-/// only one node fits in any of these ways; else its alias in other letters (small for large).
-pub fn node(graph: &Graph, option: &str, given: &str) -> Result<u32, Failure> {
-    let given = given.trim();
-    let count = graph.nodes.len();
-    let small = given.to_lowercase();
-    // Wallets and explorers give a key with the node's address behind it.
-    let key = small.split('@').next().unwrap_or_default();
-    if let Some(whole) = graph.nodes.iter().position(|node| node.pubkey == key) {
-        return Ok(whole as u32);
+    // Wallets and explorers write a node as `key@address`.
+    let key = lowercase.split('@').next().unwrap_or_default();
+    if let Some(index) = graph.nodes.iter().position(|node| node.pubkey == key) {
+        return Ok(index as u32);
     }
-    // Written with a zero in front, it is the start of a key and no number.
-    let number = given.parse::<usize>().ok().filter(|number| number.to_string() == given);
-    let hex = small.len() >= PREFIX_MIN && small.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let exact = |(place, node): (usize, &Node)| {
-        let fits = number == Some(place)
-            || node.alias == given
-            || (hex && node.pubkey.starts_with(&small));
-        fits.then_some(place as u32)
-    };
-    let exact: Vec<u32> = graph.nodes.iter().enumerate().filter_map(exact).collect();
-    let alike = || fitting(graph, &|node| node.alias.to_lowercase() == small);
-    let found = if exact.is_empty() { alike() } else { exact };
-    match found.as_slice() {
-        [] => {}
-        [one] => return Ok(*one),
-        several => {
-            let reason = format!("{} nodes are named {given:?}", several.len());
-            return Err(failure("ambiguous_node", option, &reason, graph, several));
-        }
-    }
-    let near = fitting(graph, &|node: &Node| {
-        !small.is_empty() && node.alias.to_lowercase().contains(&small)
+
+    // Digits with a leading zero are the start of a key, and not a number.
+    let number = name.parse::<u32>().ok().filter(|number| number.to_string() == name);
+    let is_hex = lowercase.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let may_be_key = is_hex && lowercase.len() >= MIN_KEY_PREFIX;
+
+    let mut matches = nodes_where(graph, |index, node| {
+        number == Some(index)
+            || node.alias == name
+            || (may_be_key && node.pubkey.starts_with(&lowercase))
     });
-    let reason = format!("no node is named {given:?} (node numbers are 0 to {})", count - 1);
-    Err(failure("unknown_node", option, &reason, graph, &near))
-}
+    if matches.is_empty() {
+        matches = nodes_where(graph, |_, node| node.alias.to_lowercase() == lowercase);
+    }
 
-fn fitting(graph: &Graph, fits: &dyn Fn(&Node) -> bool) -> Vec<u32> {
-    (0u32..).zip(&graph.nodes).filter(|(_, node)| fits(node)).map(|(number, _)| number).collect()
-}
-
-fn failure(kind: &'static str, option: &str, reason: &str, graph: &Graph, near: &[u32]) -> Failure {
-    let name = |&number: &u32| {
-        let node = &graph.nodes[number as usize];
-        let key: String = node.pubkey.chars().take(12).collect();
-        format!("{number} ({}, {key})", node.alias)
-    };
-    let mut message = format!("{option}: {reason}");
-    if !near.is_empty() {
-        let names: Vec<String> = near.iter().take(NAMED_MAX).map(name).collect();
-        let more = if near.len() > NAMED_MAX { " and others" } else { "" };
-        message += &format!("; there is {}{more}", names.join(", "));
-        if kind == "ambiguous_node" {
-            message += "; use its public key";
+    match matches[..] {
+        [node] => Ok(node),
+        [] => {
+            let similar = nodes_where(graph, |_, node| {
+                !lowercase.is_empty() && node.alias.to_lowercase().contains(&lowercase)
+            });
+            let last = graph.nodes.len() - 1;
+            let reason = format!("no node is named {name:?} (node numbers are 0 to {last})");
+            Err(failure("unknown_node", option, &reason, graph, &similar))
+        }
+        _ => {
+            let reason = format!("{} nodes are named {name:?}", matches.len());
+            let mut failure = failure("ambiguous_node", option, &reason, graph, &matches);
+            failure.message += "; use its public key";
+            Err(failure)
         }
     }
-    let mut failure = Failure::of(3, kind, message);
-    let mut blame = vec![("field".to_owned(), Value::text(option))];
-    let near = near.iter().take(NAMED_MAX).map(Value::number).collect();
-    blame.push(("near".to_owned(), Value::List(near)));
-    failure.blame = vec![Value::Table(blame)];
-    failure
+}
+
+fn nodes_where(graph: &Graph, is_match: impl Fn(u32, &Node) -> bool) -> Vec<u32> {
+    let nodes = (0u32..).zip(&graph.nodes);
+    nodes.filter(|(index, node)| is_match(*index, node)).map(|(index, _)| index).collect()
+}
+
+fn failure(
+    kind: &'static str,
+    option: &str,
+    reason: &str,
+    graph: &Graph,
+    candidates: &[u32],
+) -> Failure {
+    let describe = |&number: &u32| {
+        let node = &graph.nodes[number as usize];
+        format!("{number} ({}, {:.12})", node.alias, node.pubkey)
+    };
+    let listed = &candidates[..candidates.len().min(MAX_CANDIDATES)];
+
+    let mut message = format!("{option}: {reason}");
+    if !listed.is_empty() {
+        let names: Vec<String> = listed.iter().map(describe).collect();
+        let more = if candidates.len() > listed.len() { " and others" } else { "" };
+        message += &format!("; there is {}{more}", names.join(", "));
+    }
+
+    Failure::invalid(kind, message).blaming(Value::table([
+        ("field", Value::text(option)),
+        ("near", Value::List(listed.iter().map(Value::number).collect())),
+    ]))
 }

@@ -1,7 +1,7 @@
-//! Starting balances: drawn per channel from a stated distribution, by seed.
+//! Draws the starting balance of each channel from a distribution, reproducibly by seed.
 //!
-//! Nobody knows the real ones, so every report names the assumption and results of two assumptions
-//! must never be mixed (`uniform` is the payment literature's, `bimodal` what operators see).
+//! Real balances are private, so every report names the distribution, and results under different
+//! ones are not comparable. The literature on payments assumes `uniform`; operators see `bimodal`.
 
 use crate::topology::random;
 use crate::topology::{Channel, Graph};
@@ -27,14 +27,14 @@ pub enum StartingBalances {
 }
 
 impl StartingBalances {
-    /// What end 0 of every channel owns, in msat; the rest is end 1's.
+    /// Draws the balance of each channel's first end, in msat.
     #[must_use]
     pub fn draw(self, graph: &Graph, seed: u64) -> Vec<u64> {
         let mut rng = random::stream(seed, "balances", 0);
         graph.channels.iter().map(|channel| self.draw_one(channel, &mut rng)).collect()
     }
 
-    /// The share of one channel that its first end owns.
+    /// Draws the share of a channel that its first end owns.
     pub fn share(self, rng: &mut impl Rng) -> f64 {
         match self {
             Self::Uniform => rng.random::<f64>(),
@@ -46,7 +46,7 @@ impl StartingBalances {
 
     fn draw_one(self, channel: &Channel, rng: &mut impl Rng) -> u64 {
         let share = self.share(rng);
-        // Whole satoshis, as a channel is funded; the share has 24 bits, enough for any split.
+        // The share is rounded down to 24 bits, and the balance to whole sat.
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         let parts = (share.clamp(0.0, 1.0) * f64::from(1u32 << 24)) as u64;
         let product = u128::from(channel.capacity_sat).saturating_mul(u128::from(parts)) >> 24;

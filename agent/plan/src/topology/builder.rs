@@ -1,35 +1,35 @@
-//! Builds a [`Graph`] and checks every promise it makes, whatever the file format.
+//! Builds a [`Graph`], and validates it.
 //!
-//! A reader must never construct a [`Graph`] by hand: what this module lets through is what the
-//! whole crate relies on.
+//! The readers of all formats use [`GraphBuilder`], so this is the one place that enforces a
+//! graph's invariants.
 
 use crate::topology::InputError;
 use crate::topology::{Channel, Graph, InboundFee, MAX_CHANNELS, MAX_NODES, Node, Policy};
-use debal_types::ChannelId;
-use debal_types::Msat;
+use debal_types::{ChannelId, Msat};
 use std::collections::{HashMap, HashSet};
 
-/// Longest alias kept, in characters.
-const ALIAS_CHARACTERS: usize = 32;
+/// Longer aliases are truncated to this number of characters.
+const MAX_ALIAS_LENGTH: usize = 32;
 
-/// A policy as files spell it: numbers still unchecked.
+/// A [`Policy`] as a file has it, before the ranges of its numbers are checked.
 #[derive(Clone, Copy, Debug)]
 pub struct RawPolicy {
-    /// Fixed part of the fee.
+    /// The base fee.
     pub base_msat: u64,
-    /// Millionths of the amount.
+    /// The fee rate.
     pub ppm: u64,
-    /// Smallest payment.
+    /// The minimum HTLC.
     pub min_msat: u64,
-    /// Largest payment, if announced.
+    /// The maximum HTLC, if one is announced.
     pub max_msat: Option<u64>,
-    /// Blocks.
+    /// The CLTV delta, in blocks.
     pub cltv: u64,
-    /// Announced as disabled.
+    /// Whether the direction is announced as disabled.
     pub disabled: bool,
 }
 
 /// Collects nodes and channels of one file.
+#[derive(Default)]
 pub struct GraphBuilder {
     file: String,
     nodes: Vec<Node>,
@@ -43,25 +43,22 @@ impl GraphBuilder {
     /// Starts a graph; `file` is named in every error.
     #[must_use]
     pub fn new(file: &str) -> Self {
-        let file = file.to_owned();
-        let (nodes, by_pubkey) = (Vec::new(), HashMap::new());
-        let (channels, ids, notes) = (Vec::new(), HashSet::new(), Vec::new());
-        Self { file, nodes, by_pubkey, channels, ids, notes }
+        Self { file: file.to_owned(), ..Self::default() }
     }
 
-    /// Says of the finished graph what was read otherwise than it stands in the file.
+    /// Adds a warning to the graph's notes.
     pub fn note(&mut self, note: String) {
         self.notes.push(note);
     }
 
-    /// Sets what each end of the channel added last asks for what comes in.
-    pub fn inbound(&mut self, inbound: [InboundFee; 2]) {
+    /// Sets the inbound fees of the channel that was added last.
+    pub fn set_inbound_fees(&mut self, inbound: [InboundFee; 2]) {
         if let Some(channel) = self.channels.last_mut() {
             channel.inbound = inbound;
         }
     }
 
-    /// An error about this file.
+    /// Builds an error for `place` in this file.
     pub fn refuse(&self, place: &str, problem: impl Into<String>, fix: &str) -> InputError {
         InputError::new(&self.file, place, problem, fix)
     }
@@ -81,24 +78,26 @@ impl GraphBuilder {
             return Err(self.refuse(place, format!("more than {MAX_NODES} nodes"), fix));
         }
         if !is_public_key(pubkey) {
-            let problem = format!("invalid public key {:?}", clip(pubkey, 70));
+            let problem = format!("invalid public key {:?}", truncate(pubkey, 70));
             let fix = "expected 66 lower-case hex digits that start with 02 or 03";
             return Err(self.refuse(place, problem, fix));
         }
+
         let number = self.nodes.len();
         if let Some(first) = self.by_pubkey.insert(pubkey.to_owned(), number) {
             let problem = format!("public key {pubkey} is already used by node {first}");
             return Err(self.refuse(place, problem, "list every node once"));
         }
+
         let alias = printable(alias.unwrap_or_default());
-        let alias = if alias.is_empty() { clip(pubkey, 12) } else { alias };
+        let alias = if alias.is_empty() { truncate(pubkey, 12) } else { alias };
         self.nodes.push(Node { pubkey: pubkey.to_owned(), alias });
         Ok(number)
     }
 
     /// Number of the node with this public key.
     #[must_use]
-    pub(crate) fn number_of(&self, pubkey: &str) -> Option<usize> {
+    pub(crate) fn find_node(&self, pubkey: &str) -> Option<usize> {
         self.by_pubkey.get(pubkey).copied()
     }
 
@@ -115,8 +114,8 @@ impl GraphBuilder {
         capacity_sat: u64,
         policies: [Option<RawPolicy>; 2],
     ) -> Result<(), InputError> {
-        let id: ChannelId = id.parse().map_err(|e| {
-            self.refuse(place, format!("{e}"), "give the channel a short channel id")
+        let id: ChannelId = id.parse().map_err(|error| {
+            self.refuse(place, format!("{error}"), "give the channel a short channel id")
         })?;
         if self.channels.len() >= MAX_CHANNELS {
             let problem = format!("more than {MAX_CHANNELS} channels");
@@ -143,6 +142,7 @@ impl GraphBuilder {
             let problem = format!("channel id {id} is used twice");
             return Err(self.refuse(place, problem, "list every channel once"));
         }
+
         let [first, second] = policies;
         let policies =
             [self.policy(place, capacity_sat, first)?, self.policy(place, capacity_sat, second)?];
@@ -159,29 +159,35 @@ impl GraphBuilder {
     ) -> Result<Policy, InputError> {
         let capacity_msat = capacity_sat.saturating_mul(1_000);
         let Some(raw) = raw else {
-            let (base_msat, ppm, min_msat, cltv) = (0, 0, 0, 0);
-            let max_msat = capacity_msat;
-            return Ok(Policy { base_msat, ppm, min_msat, max_msat, cltv, disabled: true });
+            return Ok(Policy {
+                base_msat: 0,
+                ppm: 0,
+                min_msat: 0,
+                max_msat: capacity_msat,
+                cltv: 0,
+                disabled: true,
+            });
         };
-        let range = |what: &str, value: u64, max: u64| {
-            let problem = format!("{what} {value} is out of range");
+
+        let out_of_range = |field: &str, value: u64, max: u64| {
+            let problem = format!("{field} {value} is out of range");
             self.refuse(place, problem, &format!("BOLT 7 allows at most {max}"))
         };
-        let narrow = |what: &str, value: u64| {
-            u32::try_from(value).map_err(|_| range(what, value, u64::from(u32::MAX)))
+        let to_u32 = |field: &str, value: u64| {
+            u32::try_from(value).map_err(|_| out_of_range(field, value, u64::from(u32::MAX)))
         };
         Ok(Policy {
-            base_msat: narrow("base fee (msat)", raw.base_msat)?,
-            ppm: narrow("fee rate (ppm)", raw.ppm)?,
+            base_msat: to_u32("base fee (msat)", raw.base_msat)?,
+            ppm: to_u32("fee rate (ppm)", raw.ppm)?,
             min_msat: raw.min_msat,
             max_msat: raw.max_msat.unwrap_or(capacity_msat).min(capacity_msat),
             cltv: u16::try_from(raw.cltv)
-                .map_err(|_| range("cltv delta", raw.cltv, u64::from(u16::MAX)))?,
+                .map_err(|_| out_of_range("cltv delta", raw.cltv, u64::from(u16::MAX)))?,
             disabled: raw.disabled,
         })
     }
 
-    /// The finished graph. Nodes without a channel are left out: they could neither pay nor help.
+    /// Returns the graph, without the nodes that have no channel.
     ///
     /// # Errors
     /// A graph without a channel.
@@ -189,24 +195,24 @@ impl GraphBuilder {
         if self.channels.is_empty() {
             return Err(self.refuse("the file", "it has no channels", "use a graph with channels"));
         }
-        let (nodes, channels, notes) = (self.nodes, self.channels, self.notes);
-        let graph = Graph { source, nodes, channels, notes };
-        let joined = graph.neighbours(|_| true);
+
+        let graph = Graph { source, nodes: self.nodes, channels: self.channels, notes: self.notes };
+        let neighbours = graph.neighbours(|_| true);
         let keep: Vec<usize> =
-            (0..graph.nodes.len()).filter(|node| !joined[*node].is_empty()).collect();
+            (0..graph.nodes.len()).filter(|node| !neighbours[*node].is_empty()).collect();
         Ok(graph.induced(&keep))
     }
 }
 
 impl Graph {
-    /// The piece made of the nodes in `keep` (their new numbers are their positions) and every
-    /// channel between two of them.
+    /// The subgraph of the nodes in `keep` and all channels between them. A node's new index is its
+    /// position in `keep`.
     #[must_use]
     pub fn induced(&self, keep: &[usize]) -> Self {
-        let numbers: HashMap<usize, usize> =
+        let new_indices: HashMap<usize, usize> =
             keep.iter().enumerate().map(|(new, old)| (*old, new)).collect();
         let renumber = |channel: &Channel| {
-            let ends = [*numbers.get(&channel.ends[0])?, *numbers.get(&channel.ends[1])?];
+            let ends = [*new_indices.get(&channel.ends[0])?, *new_indices.get(&channel.ends[1])?];
             Some(Channel { ends, ..channel.clone() })
         };
         Self {
@@ -224,17 +230,17 @@ pub(crate) fn is_public_key(text: &str) -> bool {
         && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// An alias made safe to print: no control, direction or zero-width characters, bounded length.
+/// Truncates an alias, and removes its control, bidirectional and zero-width characters.
 pub(crate) fn printable(alias: &str) -> String {
     let clean: String = alias.chars().filter(|c| !is_hidden(*c)).collect();
-    clip(clean.trim(), ALIAS_CHARACTERS)
+    truncate(clean.trim(), MAX_ALIAS_LENGTH)
 }
 
 pub(crate) fn is_hidden(character: char) -> bool {
     debal_text::is_hidden(character) || character == char::REPLACEMENT_CHARACTER
 }
 
-fn clip(text: &str, characters: usize) -> String {
+fn truncate(text: &str, characters: usize) -> String {
     text.chars().take(characters).collect()
 }
 
@@ -243,8 +249,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hostile_characters_leave_the_alias() {
+    fn control_characters_are_removed_from_an_alias() {
         assert_eq!(printable("a\u{202e}b\u{1b}[31mc\u{200b} "), "ab[31mc");
-        assert_eq!(printable(&"x".repeat(100)).len(), ALIAS_CHARACTERS);
+        assert_eq!(printable(&"x".repeat(100)).len(), MAX_ALIAS_LENGTH);
     }
 }

@@ -1,91 +1,97 @@
-//! Cuts a connected piece of a wanted size out of a larger graph, by seed.
+//! Samples a connected subgraph of a given size from a larger graph.
 //!
-//! The piece must never depend on hash order or file order beyond the node numbers.
+//! The result depends only on the seed and on the graph with its node numbers, and never on a hash
+//! order.
 
 use crate::topology::Graph;
 use crate::topology::random;
 use rand::Rng;
 use std::collections::BTreeSet;
 
-/// Steps of the walk per wanted node before it is started elsewhere.
+/// Limits the walk's length, relative to the number of nodes to be sampled.
 const STEPS_PER_NODE: usize = 10_000;
 
-/// Cuts `wanted` nodes out of `graph` with a Metropolis-Hastings random walk.
+/// Samples `size` nodes of `graph` by a Metropolis-Hastings random walk, and returns them with all
+/// channels between them.
 ///
-/// The walk runs over channels enabled both ways, inside the largest connected part, and, when that
-/// is large enough, inside its 2-core (nodes with one neighbour can never be rebalanced in a
-/// circle). Metropolis-Hastings accepts a step with probability `degree(here) / degree(there)`,
-/// which keeps hubs from swallowing the piece. The piece has every channel between its nodes,
-/// missing policies included. The same graph, size and seed give the same piece.
+/// The walk uses the channels that are enabled in both directions, within their largest component.
+/// It stays in that component's 2-core if the core is large enough, because a node with only one
+/// neighbour can never be in a cycle. A step is accepted with the probability
+/// `degree(current) / degree(proposal)`, so that hubs are not overrepresented.
 ///
 /// # Errors
-/// A text that names the largest possible size when `wanted` is too large, or below 2.
-pub fn cut(graph: &Graph, wanted: usize, seed: u64) -> Result<Graph, String> {
-    if wanted < 2 {
-        return Err(format!("a cluster needs at least 2 nodes, not {wanted}"));
+/// `size` is below 2, or above the size of the largest component, which the message then states.
+pub fn cut(graph: &Graph, size: usize, seed: u64) -> Result<Graph, String> {
+    if size < 2 {
+        return Err(format!("a cluster needs at least 2 nodes, not {size}"));
     }
+
     let neighbours = graph.neighbours(crate::topology::Channel::enabled_both_ways);
     let largest = largest_component(&neighbours, &(0..graph.nodes.len()).collect());
-    if largest.len() < wanted {
+    if largest.len() < size {
         return Err(format!(
             "the largest component of channels enabled in both directions has {} nodes, fewer than \
-             {wanted}",
+             {size}",
             largest.len()
         ));
     }
+
     let core = largest_component(&neighbours, &two_core(&neighbours, &largest));
-    let arena = if core.len() >= wanted { core } else { largest };
-    let mut piece = walk(&neighbours, &arena, wanted, seed);
-    piece.sort_unstable();
-    let mut cut = graph.induced(&piece);
-    cut.source = format!("{}, random-walk subgraph of {wanted} nodes, seed {seed}", graph.source);
+    let allowed = if core.len() >= size { core } else { largest };
+    let mut nodes = walk(&neighbours, &allowed, size, seed);
+    nodes.sort_unstable();
+
+    let mut cut = graph.induced(&nodes);
+    cut.source = format!("{}, random-walk subgraph of {size} nodes, seed {seed}", graph.source);
     Ok(cut)
 }
 
 fn walk(
     neighbours: &[Vec<usize>],
-    arena: &BTreeSet<usize>,
-    wanted: usize,
+    allowed: &BTreeSet<usize>,
+    size: usize,
     seed: u64,
 ) -> Vec<usize> {
     let mut rng = random::stream(seed, "cut", 0);
-    let starts: Vec<usize> = arena.iter().copied().collect();
-    let near = |node: usize| -> Vec<usize> {
-        neighbours[node].iter().copied().filter(|n| arena.contains(n)).collect()
+    let starts: Vec<usize> = allowed.iter().copied().collect();
+    let neighbours_of = |node: usize| -> Vec<usize> {
+        neighbours[node].iter().copied().filter(|neighbour| allowed.contains(neighbour)).collect()
     };
-    let mut here = starts[rng.random_range(0..starts.len())];
-    let mut visited = BTreeSet::from([here]);
-    let mut order = vec![here];
-    for _ in 0..wanted.saturating_mul(STEPS_PER_NODE) {
-        if order.len() >= wanted {
+
+    let mut current = starts[rng.random_range(0..starts.len())];
+    let mut visited = BTreeSet::from([current]);
+    let mut order = vec![current];
+    for _ in 0..size.saturating_mul(STEPS_PER_NODE) {
+        if order.len() >= size {
             return order;
         }
-        let from = near(here);
-        let there = from[rng.random_range(0..from.len())];
-        let accept = share(from.len(), near(there).len());
-        if rng.random::<f64>() < accept {
-            here = there;
-            if visited.insert(here) {
-                order.push(here);
+
+        let candidates = neighbours_of(current);
+        let proposal = candidates[rng.random_range(0..candidates.len())];
+        let acceptance = ratio(candidates.len(), neighbours_of(proposal).len());
+        if rng.random::<f64>() < acceptance {
+            current = proposal;
+            if visited.insert(current) {
+                order.push(current);
             }
         }
     }
-    complete(neighbours, arena, order, wanted)
+    extend_breadth_first(neighbours, allowed, order, size)
 }
 
-/// Fills a piece that the walk was too slow to finish (a trap of very unequal degrees), breadth
-/// first from what it has.
-fn complete(
+/// Adds the missing nodes if the walk has reached its step limit, as it can among very unequal
+/// degrees.
+fn extend_breadth_first(
     neighbours: &[Vec<usize>],
-    arena: &BTreeSet<usize>,
+    allowed: &BTreeSet<usize>,
     mut order: Vec<usize>,
-    wanted: usize,
+    size: usize,
 ) -> Vec<usize> {
     let mut visited: BTreeSet<usize> = order.iter().copied().collect();
     let mut next = 0;
     while let Some(node) = order.get(next).copied() {
         for neighbour in &neighbours[node] {
-            if order.len() < wanted && arena.contains(neighbour) && visited.insert(*neighbour) {
+            if order.len() < size && allowed.contains(neighbour) && visited.insert(*neighbour) {
                 order.push(*neighbour);
             }
         }
@@ -95,11 +101,11 @@ fn complete(
 }
 
 #[allow(clippy::cast_precision_loss)]
-fn share(part: usize, whole: usize) -> f64 {
+fn ratio(part: usize, whole: usize) -> f64 {
     part as f64 / whole.max(1) as f64
 }
 
-/// The largest connected set inside `allowed`; of equal ones the one with the lowest number.
+/// The largest connected component within `allowed`. A tie goes to the one with the lowest node.
 fn largest_component(neighbours: &[Vec<usize>], allowed: &BTreeSet<usize>) -> BTreeSet<usize> {
     let mut unseen = allowed.clone();
     let mut largest = BTreeSet::new();
@@ -121,17 +127,18 @@ fn largest_component(neighbours: &[Vec<usize>], allowed: &BTreeSet<usize>) -> BT
     largest
 }
 
-/// What is left of `allowed` after nodes with fewer than two neighbours are removed, repeatedly.
+/// The nodes of `allowed` that remain after repeatedly removing those with fewer than two
+/// neighbours.
 fn two_core(neighbours: &[Vec<usize>], allowed: &BTreeSet<usize>) -> BTreeSet<usize> {
     let mut core = allowed.clone();
-    let inside = |core: &BTreeSet<usize>, node: usize| {
-        neighbours[node].iter().filter(|n| core.contains(n)).count()
+    let degree_in = |core: &BTreeSet<usize>, node: usize| {
+        neighbours[node].iter().filter(|neighbour| core.contains(neighbour)).count()
     };
     let mut queue: Vec<usize> = core.iter().copied().collect();
     while let Some(node) = queue.pop() {
-        if core.contains(&node) && inside(&core, node) < 2 {
+        if core.contains(&node) && degree_in(&core, node) < 2 {
             core.remove(&node);
-            queue.extend(neighbours[node].iter().filter(|n| core.contains(n)));
+            queue.extend(neighbours[node].iter().filter(|neighbour| core.contains(neighbour)));
         }
     }
     core
@@ -144,24 +151,24 @@ mod tests {
     use crate::topology::embedded;
 
     #[test]
-    fn a_piece_is_connected_of_the_wanted_size_and_repeats_by_seed() {
-        let whole = embedded().unwrap();
-        for (wanted, seed) in [(2, 1), (5, 1), (5, 2), (8, 3), (12, 4)] {
-            let piece = cut(&whole, wanted, seed).unwrap();
-            assert_eq!(piece.nodes.len(), wanted, "seed {seed}");
-            assert_eq!(piece, cut(&whole, wanted, seed).unwrap());
-            let all = (0..wanted).collect();
-            let connected = largest_component(&piece.neighbours(|_| true), &all);
-            assert_eq!(connected.len(), wanted, "seed {seed}");
+    fn a_subgraph_is_connected_has_its_size_and_repeats_by_seed() {
+        let graph = embedded().unwrap();
+        for (size, seed) in [(2, 1), (5, 1), (5, 2), (8, 3), (12, 4)] {
+            let subgraph = cut(&graph, size, seed).unwrap();
+            assert_eq!(subgraph.nodes.len(), size, "seed {seed}");
+            assert_eq!(subgraph, cut(&graph, size, seed).unwrap());
+            let all = (0..size).collect();
+            let connected = largest_component(&subgraph.neighbours(|_| true), &all);
+            assert_eq!(connected.len(), size, "seed {seed}");
         }
-        assert_ne!(cut(&whole, 5, 1).unwrap().nodes, cut(&whole, 5, 2).unwrap().nodes);
+        assert_ne!(cut(&graph, 5, 1).unwrap().nodes, cut(&graph, 5, 2).unwrap().nodes);
     }
 
     #[test]
-    fn sizes_that_cannot_be_are_refused_with_the_largest_that_can() {
-        let whole = embedded().unwrap();
-        assert!(cut(&whole, 13, 1).unwrap_err().contains("has 12 nodes, fewer than 13"));
-        assert!(cut(&whole, 1, 1).unwrap_err().contains("at least 2"));
+    fn an_impossible_size_is_refused_with_the_limit() {
+        let graph = embedded().unwrap();
+        assert!(cut(&graph, 13, 1).unwrap_err().contains("has 12 nodes, fewer than 13"));
+        assert!(cut(&graph, 1, 1).unwrap_err().contains("at least 2"));
     }
 
     #[test]

@@ -1,15 +1,16 @@
-//! The JSON that `lncli describegraph` and LND's REST interface print, and what networkx makes of
-//! it: 64-bit numbers as strings, keys in snake or camel case.
+//! Reads the JSON of `lncli describegraph` and of lnd's REST interface, also after a round trip
+//! through NetworkX. Numbers may be strings, and keys may be in snake case or camel case.
 //!
-//! Only what a graph needs is read; features, addresses and time stamps are skipped unread.
+//! Features, addresses and timestamps are skipped.
 
 use crate::topology::builder::{GraphBuilder, RawPolicy};
-use crate::topology::json::{announced, number, optional, signed};
+use crate::topology::json::{gossip_field, number, optional, signed};
 use crate::topology::{Graph, InboundFee, InputError};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 
-/// A node; ln-service, Core Lightning and networkx call its key otherwise.
+/// A node in any JSON format. lnd, ln-service, Core Lightning and NetworkX each have their own name
+/// for its key.
 #[derive(Deserialize)]
 pub(crate) struct NodeItem {
     #[serde(alias = "pubKey", alias = "public_key", alias = "nodeid")]
@@ -45,11 +46,11 @@ pub(crate) struct EdgeItem {
 struct PolicyItem {
     #[serde(default, alias = "timeLockDelta", deserialize_with = "number")]
     time_lock_delta: u64,
-    #[serde(default, alias = "minHtlc", deserialize_with = "announced::<_, 64>")]
+    #[serde(default, alias = "minHtlc", deserialize_with = "gossip_field::<_, 64>")]
     min_htlc: u64,
-    #[serde(default, alias = "feeBaseMsat", deserialize_with = "announced::<_, 32>")]
+    #[serde(default, alias = "feeBaseMsat", deserialize_with = "gossip_field::<_, 32>")]
     fee_base_msat: u64,
-    #[serde(default, alias = "feeRateMilliMsat", deserialize_with = "announced::<_, 32>")]
+    #[serde(default, alias = "feeRateMilliMsat", deserialize_with = "gossip_field::<_, 32>")]
     fee_rate_milli_msat: u64,
     #[serde(default)]
     disabled: bool,
@@ -60,19 +61,20 @@ struct PolicyItem {
     #[serde(default, alias = "inboundFeeRateMilliMsat", deserialize_with = "signed")]
     inbound_fee_rate_milli_msat: i32,
     #[serde(default, alias = "customRecords")]
-    custom_records: Option<Records>,
+    custom_records: Option<CustomRecords>,
 }
 
-/// What a policy announces beyond what the node understands.
+/// The TLV records of a channel update that lnd does not interpret.
 #[derive(Deserialize)]
-struct Records {
+struct CustomRecords {
     /// Before 0.18, lnd shows others' inbound fees only here.
     #[serde(rename = "55555")]
     inbound: Option<String>,
 }
 
-impl Records {
-    /// Base fee and rate, four bytes each: in hex from `lncli`, in base64 over REST.
+impl CustomRecords {
+    /// The record has the base fee and the rate, four bytes each. `lncli` prints it in hex, and the
+    /// REST interface in base64.
     fn inbound(&self) -> Option<InboundFee> {
         let text = self.inbound.as_deref()?;
         let bytes = match text.len() {
@@ -87,10 +89,6 @@ impl Records {
     }
 }
 
-/// Adds the nodes of any of the formats.
-///
-/// # Errors
-/// [`InputError`] with entry and field.
 pub(crate) fn add_nodes(builder: &mut GraphBuilder, nodes: &[NodeItem]) -> Result<(), InputError> {
     for (index, node) in nodes.iter().enumerate() {
         let place = format!("nodes[{index}].pub_key");
@@ -103,10 +101,6 @@ pub(crate) fn add_nodes(builder: &mut GraphBuilder, nodes: &[NodeItem]) -> Resul
     Ok(())
 }
 
-/// Builds the graph.
-///
-/// # Errors
-/// [`InputError`] with entry and field.
 pub(crate) fn build(
     mut builder: GraphBuilder,
     nodes: Vec<NodeItem>,
@@ -114,48 +108,50 @@ pub(crate) fn build(
     file: &str,
 ) -> Result<Graph, InputError> {
     add_nodes(&mut builder, &nodes)?;
-    let mut unknown = Unknown::default();
+    let mut missing = MissingData::default();
     for (index, edge) in edges.into_iter().enumerate() {
-        add_edge(&mut builder, index, edge, &mut unknown)?;
+        add_edge(&mut builder, index, edge, &mut missing)?;
     }
-    unknown.tell(&mut builder);
+    missing.add_notes(&mut builder);
     builder.finish(format!("{file} (lnd describegraph)"))
 }
 
-/// Channels whose capacity nobody has looked up, as on a node that runs on neutrino, and nodes
-/// that the list of nodes lacks.
+/// Counts the data that a graph lacks, for its notes. A node that runs on neutrino knows no
+/// capacities, for example.
 #[derive(Default)]
-pub(crate) struct Unknown {
-    taken: usize,
-    left_out: usize,
+pub(crate) struct MissingData {
+    /// Channels without a capacity, whose maximum HTLC is used instead.
+    estimated: usize,
+    /// Channels with neither a capacity nor a maximum HTLC.
+    skipped: usize,
+    /// Nodes that are known only from their channels.
     unannounced: usize,
 }
 
-impl Unknown {
-    /// The capacity of a channel that names none: the largest payment that its ends announce, as
-    /// LND itself takes it. Nothing if they announce none.
-    pub fn capacity_sat(&mut self, policies: &[Option<RawPolicy>; 2]) -> Option<u64> {
-        let most = policies.iter().flatten().filter_map(|policy| policy.max_msat).max();
-        let counter = if most.is_some() { &mut self.taken } else { &mut self.left_out };
+impl MissingData {
+    /// Estimates a missing capacity as lnd does, by the larger of the two maximum HTLCs. `None` if
+    /// neither end announces one.
+    pub fn estimate_capacity_sat(&mut self, policies: &[Option<RawPolicy>; 2]) -> Option<u64> {
+        let max_htlc_msat = policies.iter().flatten().filter_map(|policy| policy.max_msat).max();
+        let counter = if max_htlc_msat.is_some() { &mut self.estimated } else { &mut self.skipped };
         *counter += 1;
-        most.map(|most| most.div_ceil(1_000))
+        max_htlc_msat.map(|max_htlc_msat| max_htlc_msat.div_ceil(1_000))
     }
 
-    /// Says what was done.
-    pub fn tell(&self, builder: &mut GraphBuilder) {
-        let &Unknown { taken, left_out, unannounced } = self;
+    pub fn add_notes(&self, builder: &mut GraphBuilder) {
+        let &MissingData { estimated, skipped, unannounced } = self;
         if unannounced > 0 {
             builder.note(format!("nodes without a node announcement: {unannounced}"));
         }
-        if taken > 0 {
+        if estimated > 0 {
             builder.note(format!(
-                "{taken} channels have no capacity (as with neutrino); their maximum HTLC is used \
-                 instead"
+                "{estimated} channels have no capacity (as with neutrino); their maximum HTLC is \
+                 used instead"
             ));
         }
-        if left_out > 0 {
+        if skipped > 0 {
             builder.note(format!(
-                "{left_out} channels were skipped: they have neither a capacity nor a maximum HTLC"
+                "{skipped} channels were skipped: they have neither a capacity nor a maximum HTLC"
             ));
         }
     }
@@ -165,39 +161,43 @@ fn add_edge(
     builder: &mut GraphBuilder,
     index: usize,
     edge: EdgeItem,
-    unknown: &mut Unknown,
+    missing: &mut MissingData,
 ) -> Result<(), InputError> {
     let place = format!("edges[{index}]");
     // A node that never announced itself is known only by its channels.
-    let mut end = |pubkey: &str, field: &str| match builder.number_of(pubkey) {
+    let mut find_or_add_node = |pubkey: &str, field: &str| match builder.find_node(pubkey) {
         Some(number) => Ok(number),
         None => {
-            unknown.unannounced += 1;
+            missing.unannounced += 1;
             builder.node(&format!("{place}.{field}"), pubkey, None)
         }
     };
-    let first = end(&edge.node1_pub, "node1_pub")?;
-    let second = end(&edge.node2_pub, "node2_pub")?;
-    let both = [edge.node1_policy, edge.node2_policy];
+    let first = find_or_add_node(&edge.node1_pub, "node1_pub")?;
+    let second = find_or_add_node(&edge.node2_pub, "node2_pub")?;
+
+    let items = [edge.node1_policy, edge.node2_policy];
     let inbound =
-        both.each_ref().map(|policy| policy.as_ref().map_or_else(Default::default, inbound));
-    let policies = both.map(|policy| policy.as_ref().map(raw_policy));
+        items.each_ref().map(|policy| policy.as_ref().map_or_else(Default::default, inbound_fee));
+    let policies = items.map(|policy| policy.as_ref().map(raw_policy));
+
     let capacity_sat = match edge.capacity {
-        0 => unknown.capacity_sat(&policies),
+        0 => missing.estimate_capacity_sat(&policies),
         known => Some(known),
     };
     let Some(capacity_sat) = capacity_sat else { return Ok(()) };
+
     let id = edge.channel_id.to_string();
     builder.channel(&place, &id, [first, second], capacity_sat, policies)?;
-    builder.inbound(inbound);
+    builder.set_inbound_fees(inbound);
     Ok(())
 }
 
-fn inbound(item: &PolicyItem) -> InboundFee {
+fn inbound_fee(item: &PolicyItem) -> InboundFee {
     let &PolicyItem { inbound_fee_base_msat, inbound_fee_rate_milli_msat, .. } = item;
-    let named = InboundFee { base_msat: inbound_fee_base_msat, ppm: inbound_fee_rate_milli_msat };
-    let recorded = item.custom_records.as_ref().and_then(Records::inbound);
-    recorded.filter(|_| named == InboundFee::default()).unwrap_or(named)
+    let from_fields =
+        InboundFee { base_msat: inbound_fee_base_msat, ppm: inbound_fee_rate_milli_msat };
+    let from_record = item.custom_records.as_ref().and_then(CustomRecords::inbound);
+    from_record.filter(|_| from_fields == InboundFee::default()).unwrap_or(from_fields)
 }
 
 fn raw_policy(item: &PolicyItem) -> RawPolicy {
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_capacity_is_the_largest_payment_and_told() {
+    fn an_unknown_capacity_is_the_maximum_htlc_with_a_note() {
         let found = parse("f", &graph(&EDGE.replace("\"500000\"", "\"0\""))).unwrap();
         assert_eq!(found.channels.first().unwrap().capacity_sat, 495_000);
         assert!(found.notes.first().unwrap().starts_with("1 channels have no capacity"));

@@ -1,19 +1,17 @@
-//! Why a file is not read: where in it, what is wrong, and what to do.
-//!
-//! It must never name less than that: no error is dropped for a default.
+//! The error for an input file that cannot be used.
 
 use std::fmt;
 
-/// A refused input file: where in it, what is wrong, and what to do.
+/// An error in an input file, with its location and a remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InputError {
     /// The file as the user named it.
     pub file: String,
-    /// Line and field, or `the file` as a whole.
+    /// The line and field, or `the file` for an error that has no location.
     pub place: String,
-    /// What is wrong.
+    /// The cause of the error.
     pub problem: String,
-    /// What would make it right.
+    /// The remedy.
     pub fix: String,
 }
 
@@ -25,13 +23,15 @@ impl InputError {
         problem: impl Into<String>,
         fix: impl Into<String>,
     ) -> Self {
-        let (place, problem, fix) = (place.into(), problem.into(), fix.into());
-        Self { file: file.to_owned(), place, problem, fix }
+        Self {
+            file: file.to_owned(),
+            place: place.into(),
+            problem: problem.into(),
+            fix: fix.into(),
+        }
     }
-}
 
-impl InputError {
-    /// The same about a named file.
+    /// Adds the file's name to a [`debal_text::TextError`].
     #[must_use]
     pub fn of_text(file: &str, error: debal_text::TextError) -> Self {
         let place = error.line.map_or_else(|| "the file".to_owned(), |line| format!("line {line}"));

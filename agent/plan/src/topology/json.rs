@@ -1,8 +1,9 @@
-//! Graphs as one JSON document: what lnd, Core Lightning, ln-service, SimLN and networkx print,
-//! alone or inside of another object.
+//! Reads a graph that is one JSON document, as lnd, Core Lightning, ln-service, SimLN and NetworkX
+//! write it. The graph may be nested in other objects, such as a JSON-RPC response.
 //!
-//! It must never take one format for another: what it knows and cannot use is refused by its name,
-//! with the command that prints what is wanted.
+//! The document's keys identify the format. A known format that cannot be used is refused by name,
+//! with a way to obtain a usable one. This module also has the number parsers that the formats
+//! share.
 
 use crate::topology::describegraph::{EdgeItem, NodeItem};
 use crate::topology::listchannels::ChannelItem;
@@ -14,26 +15,26 @@ use serde::de::{
 };
 use std::fmt;
 
-/// What is found in a document under the names that graphs use.
+/// The lists that a document has under the keys of any supported format.
 #[derive(Default)]
 pub(crate) struct Document {
     pub nodes: Option<Vec<NodeItem>>,
     edges: Option<Vec<EdgeItem>>,
     channels: Option<Vec<ChannelItem>>,
     sim_network: Option<Vec<simln::ChannelItem>>,
-    /// Neighbours by node, as lntopo writes them.
-    adjacency: bool,
+    /// Whether the document is an adjacency list, as lntopo writes it.
+    has_adjacency: bool,
 }
 
 impl<'de> Deserialize<'de> for Document {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Members)
+        deserializer.deserialize_map(DocumentVisitor)
     }
 }
 
-struct Members;
+struct DocumentVisitor;
 
-impl<'de> Visitor<'de> for Members {
+impl<'de> Visitor<'de> for DocumentVisitor {
     type Value = Document;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -41,29 +42,29 @@ impl<'de> Visitor<'de> for Members {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Document, A::Error> {
-        let mut found = Document::default();
+        let mut document = Document::default();
         while let Some(key) = map.next_key::<String>()? {
             match key.as_str() {
-                "nodes" => found.nodes = Some(map.next_value()?),
-                "edges" | "links" => found.edges = Some(map.next_value()?),
-                "channels" => found.channels = Some(map.next_value()?),
-                "sim_network" => found.sim_network = Some(map.next_value()?),
+                "nodes" => document.nodes = Some(map.next_value()?),
+                "edges" | "links" => document.edges = Some(map.next_value()?),
+                "channels" => document.channels = Some(map.next_value()?),
+                "sim_network" => document.sim_network = Some(map.next_value()?),
                 "adjacency" => {
                     map.next_value::<IgnoredAny>()?;
-                    found.adjacency = true;
+                    document.has_adjacency = true;
                 }
                 _ => {
-                    let Wrapped(inner) = map.next_value()?;
+                    let NestedDocument(inner) = map.next_value()?;
                     if inner.as_ref().is_some_and(Document::is_graph) {
-                        if found.is_graph() {
+                        if document.is_graph() {
                             return Err(A::Error::custom("the file has a second graph"));
                         }
-                        found = inner.unwrap_or_default();
+                        document = inner.unwrap_or_default();
                     }
                 }
             }
         }
-        Ok(found)
+        Ok(document)
     }
 }
 
@@ -73,55 +74,55 @@ impl Document {
     }
 }
 
-/// Any value; a graph if it is an object that holds one.
-struct Wrapped(Option<Document>);
+/// The value of an unknown key. An object is searched for a graph, and any other value is skipped.
+struct NestedDocument(Option<Document>);
 
-impl<'de> Deserialize<'de> for Wrapped {
+impl<'de> Deserialize<'de> for NestedDocument {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Inside)
+        deserializer.deserialize_any(NestedVisitor)
     }
 }
 
-struct Inside;
+struct NestedVisitor;
 
-impl<'de> Visitor<'de> for Inside {
-    type Value = Wrapped;
+impl<'de> Visitor<'de> for NestedVisitor {
+    type Value = NestedDocument;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("any value")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Wrapped, A::Error> {
-        Members.visit_map(map).map(|document| Wrapped(Some(document)))
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<NestedDocument, A::Error> {
+        DocumentVisitor.visit_map(map).map(|document| NestedDocument(Some(document)))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Wrapped, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<NestedDocument, A::Error> {
         while list.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(Wrapped(None))
+        Ok(NestedDocument(None))
     }
 
-    fn visit_bool<E>(self, _: bool) -> Result<Wrapped, E> {
-        Ok(Wrapped(None))
+    fn visit_bool<E>(self, _: bool) -> Result<NestedDocument, E> {
+        Ok(NestedDocument(None))
     }
 
-    fn visit_i64<E>(self, _: i64) -> Result<Wrapped, E> {
-        Ok(Wrapped(None))
+    fn visit_i64<E>(self, _: i64) -> Result<NestedDocument, E> {
+        Ok(NestedDocument(None))
     }
 
-    fn visit_u64<E>(self, _: u64) -> Result<Wrapped, E> {
-        Ok(Wrapped(None))
+    fn visit_u64<E>(self, _: u64) -> Result<NestedDocument, E> {
+        Ok(NestedDocument(None))
     }
 
-    fn visit_f64<E>(self, _: f64) -> Result<Wrapped, E> {
-        Ok(Wrapped(None))
+    fn visit_f64<E>(self, _: f64) -> Result<NestedDocument, E> {
+        Ok(NestedDocument(None))
     }
 
-    fn visit_str<E>(self, _: &str) -> Result<Wrapped, E> {
-        Ok(Wrapped(None))
+    fn visit_str<E>(self, _: &str) -> Result<NestedDocument, E> {
+        Ok(NestedDocument(None))
     }
 
-    fn visit_unit<E>(self) -> Result<Wrapped, E> {
-        Ok(Wrapped(None))
+    fn visit_unit<E>(self) -> Result<NestedDocument, E> {
+        Ok(NestedDocument(None))
     }
 }
 
@@ -131,7 +132,7 @@ pub(crate) fn deserialize<T: DeserializeOwned>(
     text: &str,
     fix: &str,
 ) -> Result<T, InputError> {
-    let refused = |path: String, error: &serde_json::Error| {
+    let to_input_error = |path: String, error: &serde_json::Error| {
         let field = if path == "." { String::new() } else { format!(", field {path}") };
         let place = format!("line {}{field}", error.line());
         if error.is_eof() {
@@ -152,29 +153,29 @@ pub(crate) fn deserialize<T: DeserializeOwned>(
 
     let mut json = serde_json::Deserializer::from_str(text);
     let document = serde_path_to_error::deserialize(&mut json)
-        .map_err(|error| refused(error.path().to_string(), error.inner()))?;
-    json.end().map_err(|error| refused(".".to_owned(), &error))?;
+        .map_err(|error| to_input_error(error.path().to_string(), error.inner()))?;
+    json.end().map_err(|error| to_input_error(".".to_owned(), &error))?;
     Ok(document)
 }
 
-/// Parses a whole file.
+/// Parses a JSON file in any of the supported formats.
 ///
 /// # Errors
-/// [`InputError`] with line or entry and field.
+/// The text is invalid, or in a format that cannot be used.
 pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
     let fix = "use the complete output of `lncli describegraph` or `lightning-cli listchannels`";
     // A search of the text also recognises a document that is damaged.
-    let has = |key: &str| text.contains(&format!("\"{key}\""));
+    let has_key = |key: &str| text.contains(&format!("\"{key}\""));
     let document: Document = match deserialize(file, text, fix) {
         Ok(document) => document,
-        Err(error) if has("sim_network") => {
+        Err(error) if has_key("sim_network") => {
             return Err(InputError { fix: simln::FIX.to_owned(), ..error });
         }
-        Err(_) if has("lightning") && has("bitcoin") && has("implementation") => {
+        Err(_) if has_key("lightning") && has_key("bitcoin") && has_key("implementation") => {
             let fix = "start the network, and save the output of `lncli describegraph`";
             return Err(InputError::new(file, "the file", "Polar's exports are not read", fix));
         }
-        Err(_) if has("source") && has("target") && !has("node1_policy") => {
+        Err(_) if has_key("source") && has_key("target") && !has_key("node1_policy") => {
             return node_link::parse(file, text);
         }
         Err(error) => return Err(error),
@@ -192,30 +193,30 @@ pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
         return simln::build(builder, &channels, file);
     }
 
-    let usable = "use the output of `lncli describegraph` or `lightning-cli listchannels`";
-    let (problem, fix) = if document.adjacency {
+    let expected = "use the output of `lncli describegraph` or `lightning-cli listchannels`";
+    let (problem, fix) = if document.has_adjacency {
         let problem = "this is an adjacency list (lntopo, networkx adjacency data)";
         (problem, "give its edges a capacity, and save it with networkx.node_link_data")
     } else if nodes.is_empty() {
-        ("this is not a graph: it has neither edges nor channels", usable)
+        ("this is not a graph: it has neither edges nor channels", expected)
     } else {
-        ("the file has nodes but no channels", usable)
+        ("the file has nodes but no channels", expected)
     };
     Err(builder.refuse("the file", problem, fix))
 }
 
-/// A 64-bit number, or one written as a string, `msat` behind it or not.
+/// An unsigned integer, written as a number or as a string that may end in `msat`.
 pub(crate) struct Amount(pub u64);
 
 impl<'de> Deserialize<'de> for Amount {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Digits)
+        deserializer.deserialize_any(AmountVisitor)
     }
 }
 
-struct Digits;
+struct AmountVisitor;
 
-impl Visitor<'_> for Digits {
+impl Visitor<'_> for AmountVisitor {
     type Value = Amount;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -231,10 +232,10 @@ impl Visitor<'_> for Digits {
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Amount, E> {
-        // Up to 2^53 every whole number is a double of its own.
-        let exact = number.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&number);
+        // A double represents every integer below 2^53 exactly.
+        let is_exact = number.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&number);
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-        let whole = exact.then_some(Amount(number as u64));
+        let whole = is_exact.then_some(Amount(number as u64));
         whole.ok_or_else(|| E::custom(format!("{number} is not a whole number")))
     }
 
@@ -249,19 +250,19 @@ pub(crate) fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, 
     Amount::deserialize(deserializer).map(|amount| amount.0)
 }
 
-/// Reads a figure of a policy that has so many bits in gossip. Where lnd prints one below zero,
-/// others see its bits: a price that nobody pays, and no reason to refuse the whole graph.
-pub(crate) fn announced<'de, D: Deserializer<'de>, const BITS: u32>(
+/// Reads a policy field that has `BITS` unsigned bits in gossip. lnd can print such a field as a
+/// negative number. Other nodes see a very large one, so it is converted instead of refused.
+pub(crate) fn gossip_field<'de, D: Deserializer<'de>, const BITS: u32>(
     deserializer: D,
 ) -> Result<u64, D::Error> {
     let value = serde_json::Value::deserialize(deserializer)?;
     match value.as_i64().or_else(|| value.as_str()?.parse().ok()) {
-        Some(below @ ..0) => Ok(below.cast_unsigned() & (u64::MAX >> (64 - BITS))),
+        Some(negative @ ..0) => Ok(negative.cast_unsigned() & (u64::MAX >> (64 - BITS))),
         _ => number(value).map_err(D::Error::custom),
     }
 }
 
-/// Reads an [`Amount`] that may be missing, null or 0.
+/// Reads an [`Amount`]. Null and 0 become `None`.
 pub(crate) fn optional<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<u64>, D::Error> {
@@ -269,14 +270,14 @@ pub(crate) fn optional<'de, D: Deserializer<'de>>(
     Ok(amount.map(|amount| amount.0).filter(|amount| *amount > 0))
 }
 
-/// Reads a number that may be below zero, as such or as a string.
+/// Reads a signed integer, written as a number or as a string.
 pub(crate) fn signed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error> {
-    deserializer.deserialize_any(Signed)
+    deserializer.deserialize_any(SignedVisitor)
 }
 
-struct Signed;
+struct SignedVisitor;
 
-impl Visitor<'_> for Signed {
+impl Visitor<'_> for SignedVisitor {
     type Value = i32;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {

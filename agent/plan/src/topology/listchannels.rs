@@ -1,17 +1,17 @@
-//! Graphs as lists of channels: `lightning-cli listchannels`, an entry for each direction, and
-//! ln-service's `getNetworkGraph`, both directions in one.
+//! Reads graphs that are lists of channels. `lightning-cli listchannels` has one entry for each
+//! direction, and ln-service's `getNetworkGraph` has both directions in one entry.
 //!
-//! It must never take the channels of one node for the graph.
+//! The list of a single node's channels looks similar. It is recognised and refused.
 
 use crate::topology::builder::{GraphBuilder, RawPolicy};
-use crate::topology::describegraph::{NodeItem, Unknown, add_nodes};
+use crate::topology::describegraph::{MissingData, NodeItem, add_nodes};
 use crate::topology::json::optional;
 use crate::topology::{Graph, InboundFee, InputError};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 
-/// An entry of either list, or of one that is no graph.
+/// An entry of either format, or of a single node's channel list.
 #[derive(Deserialize)]
 pub(crate) struct ChannelItem {
     source: Option<String>,
@@ -37,11 +37,13 @@ pub(crate) struct ChannelItem {
     #[serde(default, deserialize_with = "optional")]
     capacity: Option<u64>,
     policies: Option<Vec<SidePolicy>>,
+    /// Only in `lncli listchannels`.
     remote_pubkey: Option<IgnoredAny>,
+    /// Only in `lightning-cli listpeerchannels`.
     peer_id: Option<IgnoredAny>,
 }
 
-/// What ln-service says of one end; all but the key may be missing.
+/// One end of a channel in ln-service's format. Only the key is always present.
 #[derive(Deserialize)]
 struct SidePolicy {
     public_key: String,
@@ -62,18 +64,15 @@ struct SidePolicy {
     inbound_rate_discount: Option<u64>,
 }
 
-/// A channel of either list: its ends, what it holds and what each end asks.
-struct Found {
+/// A channel from either format.
+struct ParsedChannel {
     keys: [String; 2],
     capacity_sat: Option<u64>,
     policies: [Option<RawPolicy>; 2],
     inbound: [InboundFee; 2],
 }
 
-/// Builds the graph. Where the list has no nodes, they are those that its channels name.
-///
-/// # Errors
-/// [`InputError`] with entry and field.
+/// Builds the graph. Nodes that `nodes` lacks are added from their channels.
 pub(crate) fn build(
     mut builder: GraphBuilder,
     nodes: Vec<NodeItem>,
@@ -81,44 +80,49 @@ pub(crate) fn build(
     file: &str,
 ) -> Result<Graph, InputError> {
     add_nodes(&mut builder, &nodes)?;
-    let mut found: BTreeMap<String, (usize, Found)> = BTreeMap::new();
+
+    let mut by_id: BTreeMap<String, (usize, ParsedChannel)> = BTreeMap::new();
     for (index, channel) in channels.into_iter().enumerate() {
         let place = format!("channels[{index}]");
         let Some(id) = channel.short_channel_id.clone() else {
-            return Err(other_list(&builder, &place, &channel));
+            return Err(not_a_graph(&builder, &place, &channel));
         };
-        let next = read(&builder, &place, channel)?;
-        match found.get_mut(&id) {
+        let next = parse_entry(&builder, &place, channel)?;
+        match by_id.get_mut(&id) {
             None => {
-                found.insert(id, (index, next));
+                by_id.insert(id, (index, next));
             }
-            Some((_, known)) => join(&builder, &place, known, next)?,
+            Some((_, known)) => merge_direction(&builder, &place, known, next)?,
         }
     }
-    let mut in_order: Vec<(usize, String, Found)> =
-        found.into_iter().map(|(id, (index, found))| (index, id, found)).collect();
+
+    let mut in_order: Vec<(usize, String, ParsedChannel)> =
+        by_id.into_iter().map(|(id, (index, channel))| (index, id, channel)).collect();
     in_order.sort_by_key(|(index, ..)| *index);
-    let mut unknown = Unknown::default();
-    for (index, id, Found { keys, capacity_sat, policies, inbound }) in in_order {
+
+    let mut missing = MissingData::default();
+    for (index, id, ParsedChannel { keys, capacity_sat, policies, inbound }) in in_order {
         let place = format!("channels[{index}]");
         let mut ends = [0; 2];
         for (end, key) in ends.iter_mut().zip(&keys) {
-            *end = match builder.number_of(key) {
+            *end = match builder.find_node(key) {
                 Some(known) => known,
                 None => builder.node(&place, key, None)?,
             };
         }
-        let capacity_sat = capacity_sat.or_else(|| unknown.capacity_sat(&policies));
+
+        let capacity_sat = capacity_sat.or_else(|| missing.estimate_capacity_sat(&policies));
         let Some(capacity_sat) = capacity_sat else { continue };
         builder.channel(&place, &id, ends, capacity_sat, policies)?;
-        builder.inbound(inbound);
+        builder.set_inbound_fees(inbound);
     }
-    unknown.tell(&mut builder);
+
+    missing.add_notes(&mut builder);
     builder.finish(format!("{file} (list of channels)"))
 }
 
-/// An entry that is of another list.
-fn other_list(builder: &GraphBuilder, place: &str, channel: &ChannelItem) -> InputError {
+/// The error for an entry that is in neither format.
+fn not_a_graph(builder: &GraphBuilder, place: &str, channel: &ChannelItem) -> InputError {
     let fix = "use `lncli describegraph` or `lightning-cli listchannels`";
     let problem = if channel.remote_pubkey.is_some() {
         "these are the channels of one node (`lncli listchannels`), not the graph"
@@ -130,19 +134,24 @@ fn other_list(builder: &GraphBuilder, place: &str, channel: &ChannelItem) -> Inp
     builder.refuse(place, problem, fix)
 }
 
-fn read(builder: &GraphBuilder, place: &str, channel: ChannelItem) -> Result<Found, InputError> {
+fn parse_entry(
+    builder: &GraphBuilder,
+    place: &str,
+    channel: ChannelItem,
+) -> Result<ParsedChannel, InputError> {
     if let Some(policies) = channel.policies {
-        let Ok([one, other]) = <[SidePolicy; 2]>::try_from(policies) else {
+        let Ok([first, second]) = <[SidePolicy; 2]>::try_from(policies) else {
             let fix = "use the complete response of getNetworkGraph";
             return Err(builder.refuse(place, "a channel must have two policies", fix));
         };
-        let policies = [side(&one), side(&other)];
-        let inbound = [discount(&one), discount(&other)];
-        let keys = [one.public_key, other.public_key];
-        return Ok(Found { keys, capacity_sat: channel.capacity, policies, inbound });
+        let policies = [raw_policy(&first), raw_policy(&second)];
+        let inbound = [inbound_fee(&first), inbound_fee(&second)];
+        let keys = [first.public_key, second.public_key];
+        return Ok(ParsedChannel { keys, capacity_sat: channel.capacity, policies, inbound });
     }
+
     let (Some(source), Some(destination)) = (&channel.source, &channel.destination) else {
-        return Err(other_list(builder, place, &channel));
+        return Err(not_a_graph(builder, place, &channel));
     };
     let policy = RawPolicy {
         base_msat: channel.base_fee_millisatoshi.unwrap_or(0),
@@ -159,18 +168,19 @@ fn read(builder: &GraphBuilder, place: &str, channel: ChannelItem) -> Result<Fou
     } else {
         ([destination.clone(), source.clone()], [None, Some(policy)])
     };
-    Ok(Found { keys, capacity_sat, policies, inbound: [InboundFee::default(); 2] })
+    Ok(ParsedChannel { keys, capacity_sat, policies, inbound: [InboundFee::default(); 2] })
 }
 
-/// What ln-service says of what an end gives back for payments that come in.
-fn discount(policy: &SidePolicy) -> InboundFee {
-    let below = |amount: Option<u64>| i32::try_from(amount.unwrap_or(0)).map_or(i32::MIN, |a| -a);
-    let (base, rate) = (policy.inbound_base_discount_mtokens, policy.inbound_rate_discount);
-    InboundFee { base_msat: below(base), ppm: below(rate) }
+/// ln-service reports an inbound fee as a positive discount.
+fn inbound_fee(policy: &SidePolicy) -> InboundFee {
+    let negated = |amount: Option<u64>| i32::try_from(amount.unwrap_or(0)).map_or(i32::MIN, |a| -a);
+    let base = policy.inbound_base_discount_mtokens;
+    let rate = policy.inbound_rate_discount;
+    InboundFee { base_msat: negated(base), ppm: negated(rate) }
 }
 
-/// What ln-service says of an end; one that never announced anything has no fee.
-fn side(policy: &SidePolicy) -> Option<RawPolicy> {
+/// `None` if the end has never announced a policy.
+fn raw_policy(policy: &SidePolicy) -> Option<RawPolicy> {
     policy.is_disabled.map(|disabled| RawPolicy {
         base_msat: policy.base_fee_mtokens.unwrap_or(0),
         ppm: policy.fee_rate.unwrap_or(0),
@@ -181,18 +191,20 @@ fn side(policy: &SidePolicy) -> Option<RawPolicy> {
     })
 }
 
-/// Puts the second direction of a channel to the first.
-fn join(
+/// Adds the second direction of a channel to the first.
+fn merge_direction(
     builder: &GraphBuilder,
     place: &str,
-    known: &mut Found,
-    next: Found,
+    known: &mut ParsedChannel,
+    next: ParsedChannel,
 ) -> Result<(), InputError> {
-    let taken = known.policies.iter().zip(&next.policies).any(|(a, b)| a.is_some() && b.is_some());
-    if known.keys != next.keys || taken {
+    let is_duplicate =
+        known.policies.iter().zip(&next.policies).any(|(a, b)| a.is_some() && b.is_some());
+    if known.keys != next.keys || is_duplicate {
         let problem = "the channel is listed twice, with different nodes or in the same direction";
         return Err(builder.refuse(place, problem, "list every direction once"));
     }
+
     for (known, next) in known.policies.iter_mut().zip(next.policies) {
         *known = known.or(next);
     }
@@ -250,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn ln_service_s_graph_is_read_and_lists_of_one_node_are_named() {
+    fn an_ln_service_graph_is_read_and_the_list_of_one_node_is_refused() {
         let side = |key: &str| {
             format!(
                 r#"{{"public_key":"{key}","base_fee_mtokens":"7","cltv_delta":40,"fee_rate":10,

@@ -1,6 +1,7 @@
-//! The compact format: a header line, node lines, channel lines, each one JSON object.
+//! Reads the lngraph format, which has one JSON object on each line: a header, the nodes, and then
+//! the channels.
 //!
-//! Unknown keys are left alone (files carry notes); known ones must have their type and range.
+//! Unknown keys are ignored, so that files can carry notes.
 
 use crate::topology::Graph;
 use crate::topology::InputError;
@@ -8,11 +9,11 @@ use crate::topology::builder::{GraphBuilder, RawPolicy};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-/// Longest line, in bytes. The longest real one has about 400.
+/// The longest line of a real file has about 400 bytes.
 const MAX_LINE_BYTES: usize = 64 << 10;
 
 #[derive(Deserialize)]
-struct Kind {
+struct FormatTag {
     format: String,
 }
 
@@ -54,34 +55,35 @@ struct ChannelLine {
     policy2: Option<PolicyLine>,
 }
 
-/// Whether a first line is this format's header.
-pub(crate) fn recognises(line: &str) -> bool {
+pub(crate) fn is_header(line: &str) -> bool {
     line.len() <= MAX_LINE_BYTES
-        && serde_json::from_str::<Kind>(line).is_ok_and(|kind| kind.format == "lngraph")
+        && serde_json::from_str::<FormatTag>(line).is_ok_and(|tag| tag.format == "lngraph")
 }
 
 /// Parses a whole file.
 ///
 /// # Errors
-/// [`InputError`] with line and field.
+/// A line is invalid, or the header's counts are wrong.
 pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
     let mut builder = GraphBuilder::new(file);
     let mut lines = (1usize..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
     let (number, first) = lines.next().unwrap_or((1, ""));
-    let header: Header = line(&builder, number, first)?;
+    let header: Header = parse_line(&builder, number, first)?;
+
     if header.version != 1 {
         let problem = format!("lngraph version {} is unknown", header.version);
         return Err(builder.refuse("line 1, field version", problem, "use version 1"));
     }
-    let short = |builder: &GraphBuilder, what: &str, promised: usize, found: usize| {
-        let problem = format!("the header declares {promised} {what} lines, the file has {found}");
+
+    let too_few_lines = |builder: &GraphBuilder, what: &str, declared: usize, found: usize| {
+        let problem = format!("the header declares {declared} {what} lines, the file has {found}");
         builder.refuse("the file", problem, "copy the whole file again")
     };
     for expected in 0..header.nodes {
         let Some((number, raw)) = lines.next() else {
-            return Err(short(&builder, "node", header.nodes, expected));
+            return Err(too_few_lines(&builder, "node", header.nodes, expected));
         };
-        let node: NodeLine = line(&builder, number, raw)?;
+        let node: NodeLine = parse_line(&builder, number, raw)?;
         if node.node != expected {
             let problem = format!("node number {} where {expected} was expected", node.node);
             let place = format!("line {number}, field node");
@@ -93,15 +95,18 @@ pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
             node.alias.as_deref(),
         )?;
     }
+
     for expected in 0..header.channels {
         let Some((number, raw)) = lines.next() else {
-            return Err(short(&builder, "channel", header.channels, expected));
+            return Err(too_few_lines(&builder, "channel", header.channels, expected));
         };
-        let channel: ChannelLine = line(&builder, number, raw)?;
-        let (ends, capacity) = ([channel.node1, channel.node2], channel.capacity_sat);
+        let channel: ChannelLine = parse_line(&builder, number, raw)?;
+        let ends = [channel.node1, channel.node2];
+        let capacity = channel.capacity_sat;
         let policies = [channel.policy1.map(raw_policy), channel.policy2.map(raw_policy)];
         builder.channel(&format!("line {number}"), &channel.chan, ends, capacity, policies)?;
     }
+
     if let Some((number, _)) = lines.next() {
         let problem = "content after the last channel that the header declares";
         let fix = "correct the counts in the header";
@@ -116,7 +121,7 @@ fn raw_policy(line: PolicyLine) -> RawPolicy {
     RawPolicy { base_msat, ppm, min_msat, max_msat, cltv, disabled }
 }
 
-fn line<T: DeserializeOwned>(
+fn parse_line<T: DeserializeOwned>(
     builder: &GraphBuilder,
     number: usize,
     raw: &str,
@@ -126,14 +131,15 @@ fn line<T: DeserializeOwned>(
         let fix = format!("a line may have at most {MAX_LINE_BYTES}");
         return Err(builder.refuse(&format!("line {number}"), problem, &fix));
     }
+
     let mut json = serde_json::Deserializer::from_str(raw);
-    serde_path_to_error::deserialize(&mut json).map_err(|e| {
-        let place = match e.path().to_string().as_str() {
+    serde_path_to_error::deserialize(&mut json).map_err(|error| {
+        let place = match error.path().to_string().as_str() {
             "." => format!("line {number}"),
             path => format!("line {number}, field {path}"),
         };
         let fix = "see the lngraph format: header, node lines, channel lines";
-        builder.refuse(&place, e.inner().to_string(), fix)
+        builder.refuse(&place, error.inner().to_string(), fix)
     })
 }
 

@@ -1,10 +1,11 @@
-//! Network graphs: nodes, channels and the policies their owners announced.
+//! Lightning channel graphs: nodes, channels, and the policies that their owners have announced.
 //!
-//! The one reader of graph files: `debal plan circulate` and `sim-cluster` share it, and with it
-//! the ways to cut a piece and to draw starting balances.
+//! [`load`] reads a graph file in any supported format, and [`generate`] makes up a graph.
+//! [`cut()`] extracts a subgraph, and [`balances`] draws starting balances. `debal plan` and
+//! `sim-cluster` share this code.
 //!
-//! A [`Graph`] is checked when it is built: every channel joins two different known nodes, has a
-//! capacity and a unique id. Code above this crate may rely on that and must not re-check it.
+//! [`GraphBuilder`] validates every [`Graph`]: each channel joins two different known nodes, and
+//! has a capacity and a unique id. Other code can rely on that.
 
 pub mod balances;
 mod builder;
@@ -26,72 +27,71 @@ pub use builder::{GraphBuilder, RawPolicy};
 pub use cut::cut;
 pub use error::InputError;
 pub use names::NodeNames;
-pub use source::load_topology;
-pub use source::{embedded, load, read_bounded, unpack};
-pub(crate) use table::{FREE, numbered_id, numbered_key};
+pub use source::{embedded, load, load_topology, read_bounded, unpack};
+pub(crate) use table::{FREE_POLICY, numbered_id, numbered_key};
 
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Most nodes a topology file may have.
+/// The maximum number of nodes in a topology file.
 pub const MAX_NODES: usize = 200_000;
-/// Most channels a topology file may have.
+/// The maximum number of channels in a topology file.
 pub const MAX_CHANNELS: usize = 1_000_000;
 
-/// One node of a graph. Its public key and alias are labels here: the agents of a cluster make
-/// their own keys.
+/// A node of a graph. Its public key and alias are only labels: the agents of a simulated cluster
+/// generate their own keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// 33-byte compressed secp256k1 point in hex.
+    /// The compressed secp256k1 public key, in hex.
     pub pubkey: String,
-    /// Announced name with control and direction characters removed; the start of the key if none.
+    /// The announced alias without control characters, or the start of the key if there is none.
     pub alias: String,
 }
 
-/// What the owner of one end asks for a payment that leaves it over the channel.
+/// The fees and limits of one end, for payments that it forwards over the channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// Fixed part of the fee.
+    /// The base fee.
     pub base_msat: u32,
-    /// Proportional part, millionths of the amount.
+    /// The fee rate.
     pub ppm: u32,
-    /// Smallest payment.
+    /// The minimum HTLC.
     pub min_msat: u64,
-    /// Largest payment; never above the capacity.
+    /// The maximum HTLC, which is at most the capacity.
     pub max_msat: u64,
-    /// Blocks added to the time lock.
+    /// The CLTV delta, in blocks.
     pub cltv: u16,
-    /// Announced as disabled, or no policy is known at all.
+    /// Whether the direction is announced as disabled, or has no known policy.
     pub disabled: bool,
 }
 
-/// What the owner of one end asks, beside its fee, for a payment that comes in over the channel; a
-/// discount below zero.
+/// The additional fee of one end for payments that arrive over the channel. A negative fee is a
+/// discount.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InboundFee {
-    /// Fixed part.
+    /// The base fee.
     pub base_msat: i32,
-    /// Proportional part, millionths of what is sent on and the fee for it.
+    /// The fee rate, which applies to the forwarded amount plus the outbound fee.
     pub ppm: i32,
 }
 
-/// One channel. Index 0 of every pair is the end of `ends[0]`.
+/// A channel. In each array, index 0 belongs to the node `ends[0]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Channel {
     /// Short channel id.
     pub id: ChannelId,
-    /// Node numbers of the two ends, different.
+    /// The indices of the two nodes, which are different.
     pub ends: [usize; 2],
     /// Capacity in sat, above 0.
     pub capacity_sat: u64,
     /// Policy of each end; a missing one is present as disabled.
     pub policies: [Policy; 2],
-    /// What each end asks for what comes in.
+    /// The inbound fee of each end.
     pub inbound: [InboundFee; 2],
 }
 
 impl Channel {
-    /// Capacity in msat (a checked graph fits 2^60).
+    /// The capacity in msat, which is at most 2^60 in a validated graph.
     #[must_use]
     pub const fn capacity_msat(&self) -> u64 {
         self.capacity_sat.saturating_mul(1_000)
@@ -104,20 +104,21 @@ impl Channel {
     }
 }
 
-/// A checked graph: every node has a channel, every channel two different known ends.
+/// A validated graph. Every node has at least one channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Graph {
-    /// Where it comes from, for the report.
+    /// The graph's origin, for reports.
     pub source: String,
-    /// The nodes; channels name them by position.
+    /// The nodes. Channels refer to them by index.
     pub nodes: Vec<Node>,
     /// The channels.
     pub channels: Vec<Channel>,
-    /// What was read otherwise than it stands in the file, a sentence each.
+    /// Warnings about entries of the file that were skipped or changed.
     pub notes: Vec<String>,
 }
 
-/// A graph with the private facts that a table can add. They stay valid for any piece of it.
+/// A graph with the balances and members that some files provide. They are keyed by id, so they
+/// stay valid for any subgraph.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topology {
     /// The nodes and their channels.
@@ -147,7 +148,8 @@ impl Graph {
         capacities
     }
 
-    /// The neighbours of each node, sorted, without repeats, over channels that `keep` admits.
+    /// The distinct neighbours of each node in ascending order, over the channels that satisfy
+    /// `keep`.
     #[must_use]
     pub fn neighbours(&self, keep: impl Fn(&Channel) -> bool) -> Vec<Vec<usize>> {
         let mut neighbours = vec![Vec::new(); self.nodes.len()];
@@ -156,6 +158,7 @@ impl Graph {
             neighbours[a].push(b);
             neighbours[b].push(a);
         }
+
         for list in &mut neighbours {
             list.sort_unstable();
             list.dedup();
@@ -163,10 +166,11 @@ impl Graph {
         neighbours
     }
 
-    /// Median capacity of the channels in sat (the lower one of an even number).
+    /// The median capacity of the channels. Of two middle values, it is the lower one.
     #[must_use]
     pub fn median_capacity_sat(&self) -> u64 {
-        let mut capacities: Vec<u64> = self.channels.iter().map(|c| c.capacity_sat).collect();
+        let mut capacities: Vec<u64> =
+            self.channels.iter().map(|channel| channel.capacity_sat).collect();
         capacities.sort_unstable();
         capacities.get(capacities.len().saturating_sub(1) / 2).copied().unwrap_or(0)
     }

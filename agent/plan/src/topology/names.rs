@@ -1,4 +1,5 @@
-//! How tables name nodes. A table of channels and a trace of payments follow the same rules.
+//! Matches the names of nodes in tables. Tables of channels and traces of payments use the same
+//! rules.
 
 use crate::topology::Graph;
 use crate::topology::builder::{is_hidden, is_public_key, printable};

@@ -27,7 +27,7 @@ struct NodeItem {
     id: Value,
 }
 
-/// Names and values; a map for each edge would take several times the memory.
+/// An edge's attributes as pairs of name and value. A map would take several times the memory.
 #[derive(Deserialize)]
 #[serde(from = "Map<String, Value>")]
 struct Attributes(Box<[[Box<str>; 2]]>);
@@ -78,7 +78,7 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
     table::read(Source { file, place: "edge", header: &header, layout: &layout }, rows)?.build()
 }
 
-/// NetworkX tells `a` from `A`, and a table does not.
+/// Refuses names such as `a` and `A`, which are two nodes in NetworkX but one in a table.
 fn check_distinct(file: &str, nodes: Vec<NodeItem>) -> Result<(), InputError> {
     let mut seen = HashMap::new();
     for NodeItem { id } in nodes {

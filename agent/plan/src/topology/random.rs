@@ -1,13 +1,13 @@
-//! Seeded randomness: one independent stream per purpose, so that a new draw somewhere never shifts
-//! the draws elsewhere, and the few distributions the cluster needs.
+//! Seeded random numbers, and the distributions that the simulations need.
 //!
-//! Nothing in this crate may draw from anywhere else: a run is repeated by its seed.
+//! Each purpose has its own independent stream, so adding a draw in one place does not change the
+//! draws in another. A run is reproducible only if all its randomness comes from here.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// The generator of `purpose`, number `index`, under `seed`. ChaCha8's stream is the same in every
-/// release; the purpose is part of the key (its first 24 bytes count).
+/// Returns the generator for a seed, a purpose and an index. Only the first 24 bytes of `purpose`
+/// are significant. ChaCha8's output is the same in every release.
 #[must_use]
 pub fn stream(seed: u64, purpose: &str, index: u64) -> ChaCha8Rng {
     let mut key = [0u8; 32];
@@ -71,7 +71,7 @@ impl Weighted {
         Self { cumulative }
     }
 
-    /// One index; `None` if there is nothing with a positive weight.
+    /// Draws an index. `None` if no weight is positive.
     pub fn draw(&self, rng: &mut impl Rng) -> Option<usize> {
         let total = *self.cumulative.last()?;
         let point = open_unit(rng) * total;

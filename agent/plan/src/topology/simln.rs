@@ -37,7 +37,7 @@ struct EndItem {
 impl EndItem {
     fn node(&self, builder: &mut GraphBuilder, place: &str) -> Result<usize, InputError> {
         let key = self.pubkey.to_lowercase();
-        builder.number_of(&key).map_or_else(|| builder.node(place, &key, self.alias.as_deref()), Ok)
+        builder.find_node(&key).map_or_else(|| builder.node(place, &key, self.alias.as_deref()), Ok)
     }
 
     const fn policy(&self) -> RawPolicy {

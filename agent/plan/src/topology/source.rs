@@ -1,18 +1,19 @@
-//! Finds a topology's bytes, unpacks them within bounds and tells its format by its content.
+//! Loads a topology file, and detects its format from its content.
 //!
-//! Nothing is parsed before its size is bounded, and a file's name decides nothing.
+//! The file's size is limited before anything is parsed. Its name only decides whether it is
+//! decompressed.
 
 use crate::topology::InputError;
 use crate::topology::{Graph, Topology, json, lngraph, table};
 use std::path::Path;
 
-/// Largest content, plain or after unpacking, in bytes.
+/// The size limit of a file, before and after decompression.
 const MAX_CONTENT_BYTES: u64 = 512 << 20;
 
-/// The piece the project ships; `agent/plan/data/NOTICE` says where it is from.
+/// `agent/plan/data/NOTICE` has the origin of this graph.
 static EMBEDDED: &[u8] = include_bytes!("../../data/ln-2026-02-03-0012.jsonl.gz");
 
-/// The shipped 12-node piece of the mainnet graph of 2026-02-03.
+/// The built-in graph: 12 nodes of the mainnet graph of 2026-02-03.
 ///
 /// # Errors
 /// None in a tested build: the file is part of the program.
@@ -25,12 +26,12 @@ pub fn embedded() -> Result<Graph, InputError> {
 /// Lightning, ln-service, SimLN or networkx.
 ///
 /// # Errors
-/// [`InputError`] with file, place and fix for whatever is wrong with it.
+/// The file is unreadable, too large or invalid.
 pub fn load(path: &Path) -> Result<Graph, InputError> {
     Ok(load_topology(path)?.graph)
 }
 
-/// The same with a table's balances and members.
+/// Reads a file like [`load`], together with the balances and members that it may list.
 ///
 /// # Errors
 /// As for [`load`].
@@ -49,58 +50,60 @@ pub fn read_bounded(path: &Path, limit: u64) -> Result<Vec<u8>, InputError> {
     debal_text::bytes(path, limit).map_err(|error| InputError::of_text(&name, error))
 }
 
-/// The text of a gzip file that is part of a program.
+/// Decompresses and decodes a gzip file that is embedded in a program.
 ///
 /// # Errors
-/// Damaged or truncated gzip, content above the limit, no text.
+/// The data is damaged, too large, or not text.
 pub fn unpack(name: &str, bytes: &[u8]) -> Result<String, InputError> {
     let text =
         debal_text::gunzip(bytes, MAX_CONTENT_BYTES).and_then(|bytes| debal_text::decode(&bytes));
     text.map_err(|error| InputError::of_text(name, error))
 }
 
-/// Tells the format by the content and parses it.
+/// Detects the format, and parses the text.
 fn parse(name: &str, text: &str) -> Result<Topology, InputError> {
     debal_text::check_no_code_fence(text).map_err(|error| InputError::of_text(name, error))?;
 
-    let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    if lngraph::recognises(first) {
+    let first_line = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+    if lngraph::is_header(first_line) {
         return lngraph::parse(name, text).map(Topology::from);
     }
-    if first.trim_start().starts_with(['{', '/']) {
+    if first_line.trim_start().starts_with(['{', '/']) {
         return json::parse(name, text);
     }
     if let Some(topology) = table::parse(name, text)? {
         return Ok(topology);
     }
-    if let Some(error) = needs_conversion(name, text.trim_start()) {
+
+    if let Some(error) = conversion_error(name, text.trim_start()) {
         return Err(error);
     }
-    let problem = format!("this is not a graph{}", what_else(text.trim_start()));
+    let problem = format!("this is not a graph{}", describe_content(text.trim_start()));
     let fix = "use lngraph (JSON lines), the output of `lncli describegraph` or of \
                `lightning-cli listchannels`, or a table with the columns node1, node2 and \
                capacity_sat, plain or gzip";
     Err(InputError::new(name, "line 1", problem, fix))
 }
 
-/// Says how to convert a graph in a format that has no reader.
-fn needs_conversion(name: &str, text: &str) -> Option<InputError> {
-    let first = text.lines().find(|line| !line.is_empty() && !line.starts_with('#'))?.trim_end();
+/// Recognises some graph formats that have no reader, and explains how to convert them.
+fn conversion_error(name: &str, text: &str) -> Option<InputError> {
+    let first_line =
+        text.lines().find(|line| !line.is_empty() && !line.starts_with('#'))?.trim_end();
     let networkx = |reader: &str| {
         format!(
             "convert it with NetworkX: nx.to_pandas_edgelist(nx.{reader}(FILE)).to_csv(\"edges.csv\")"
         )
     };
 
-    let (format, fix) = if first.starts_with('<') {
+    let (format, fix) = if first_line.starts_with('<') {
         ("XML (GraphML, GEXF) or a web page", networkx("read_graphml"))
-    } else if ["graph", "digraph", "Creator"].iter().any(|start| first.starts_with(start)) {
+    } else if ["graph", "digraph", "Creator"].iter().any(|start| first_line.starts_with(start)) {
         ("GML or DOT", networkx("read_gml"))
-    } else if first.contains(" {'") {
+    } else if first_line.contains(" {'") {
         ("a NetworkX edge list", networkx("read_edgelist"))
-    } else if first == "---" || (first.ends_with(':') && !first.contains(' ')) {
+    } else if first_line == "---" || (first_line.ends_with(':') && !first_line.contains(' ')) {
         ("YAML", "start the network, and save the output of `lncli describegraph`".to_owned())
-    } else if first.starts_with(char::is_numeric) {
+    } else if first_line.starts_with(char::is_numeric) {
         ("a table without a header", "add a first line such as node1,node2,capacity_sat".to_owned())
     } else {
         return None;
@@ -109,8 +112,8 @@ fn needs_conversion(name: &str, text: &str) -> Option<InputError> {
     Some(InputError::new(name, "line 1", problem, fix))
 }
 
-/// What a text is that is in no known format, where that can be told.
-fn what_else(text: &str) -> &'static str {
+/// Continues the sentence "this is not a graph" for common mistakes. Empty for any other text.
+fn describe_content(text: &str) -> &'static str {
     if text.is_empty() {
         ": the file is empty"
     } else if text.starts_with('[') && text.contains("\"shortChannelId\"") {
@@ -144,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shipped_piece_is_twelve_nodes_with_twenty_one_channels() {
+    fn the_embedded_graph_has_twelve_nodes_with_twenty_one_channels() {
         let graph = embedded().unwrap();
         assert_eq!((graph.nodes.len(), graph.channels.len()), (12, 21));
         assert_eq!(graph.median_capacity_sat(), 2_000_000);
@@ -152,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_file_may_be_as_large_as_a_packed_one_unpacks_to() {
+    fn a_plain_file_may_be_as_large_as_a_decompressed_one() {
         let name = format!("debal-topology-{}.json", std::process::id());
         let path = std::env::temp_dir().join(name);
         // The file is sparse, and refused for its zeros: only the size limit is exercised.
@@ -214,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_graph_is_refused_with_the_formats_named() {
+    fn other_content_is_refused_with_the_supported_formats() {
         for bytes in [&b""[..], b"hello", b"[1]", b"amount_sat\n5\n", &[0xff, 0xfe]] {
             assert!(refused(bytes).contains("this is not a graph"), "{}", refused(bytes));
         }

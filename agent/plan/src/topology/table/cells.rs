@@ -1,6 +1,6 @@
 //! Reads the values in a row of channels, and remembers the optional columns that are unusable.
 
-use super::FREE;
+use super::FREE_POLICY;
 use super::columns::{AmountColumn, EndColumns, Layout, Unit};
 use crate::topology::InputError;
 use crate::topology::builder::RawPolicy;
@@ -8,7 +8,8 @@ use crate::topology::names::NodeId;
 use debal_text::{Header, Row, amount, whole};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A smaller number with a fraction may be a share, an amount in BTC, or have a thousands point.
+/// A smaller number with a fraction is refused: it may be a share or an amount in BTC, or its point
+/// may separate thousands.
 const MIN_FRACTIONAL_AMOUNT: u64 = 1_000;
 
 /// A table without its rows.
@@ -135,7 +136,7 @@ impl<'a> OptionalCells<'a> {
             min_msat: self.number(row, layout.min_htlc, "msat").unwrap_or(0),
             cltv: self.number::<u16>(row, layout.cltv, "blocks").map_or(0, u64::from),
             disabled: self.flag(row, layout.disabled).unwrap_or(false),
-            ..FREE
+            ..FREE_POLICY
         }
     }
 

@@ -5,6 +5,7 @@ use crate::topology::builder::RawPolicy;
 use debal_text::{Row, RowNotes, whole};
 use std::collections::{HashMap, HashSet};
 
+/// Values that stand for a missing id.
 const NO_ID: &[&str] =
     &["", "-", "?", "na", "n/a", "nan", "none", "null", "new", "pending", "tbd", "unknown"];
 
@@ -67,12 +68,12 @@ impl TableChannel {
     }
 }
 
-/// The rows that have one id.
+/// The rows that have the same id.
 struct IdUsage {
-    /// The channel of the first of them.
+    /// The index of the first row's channel.
     position: usize,
     rows: usize,
-    /// Whether they connect different pairs of nodes.
+    /// Whether the rows connect different pairs of nodes.
     is_shared: bool,
 }
 
@@ -86,7 +87,7 @@ pub(super) struct Channels {
 }
 
 impl Channels {
-    /// Adds the channel of a row, or completes an earlier one. Returns the result.
+    /// Adds the channel of a row, or merges it into an earlier one. Returns the resulting channel.
     pub(super) fn add(
         &mut self,
         row: &Row<'_>,
@@ -160,8 +161,9 @@ impl Channels {
         self.by_id.values().any(|usage| usage.is_shared)
     }
 
-    /// An empty list in which the shared ids are labels. If half of the rows have such an id, the
-    /// others are labels too, although they happen to stand beside only one pair of nodes.
+    /// Returns an empty list that treats the shared ids as labels. If at least half of the rows
+    /// have such an id, all ids are taken for labels, also those that occur with only one pair of
+    /// nodes.
     pub(super) fn cleared(self) -> Self {
         let rows: usize = self.by_id.values().map(|usage| usage.rows).sum();
         let shared = self.by_id.values().filter(|usage| usage.is_shared);
@@ -175,7 +177,7 @@ impl Channels {
     }
 }
 
-/// Whether it is a number, a short channel id or a channel point.
+/// Whether a value is a number, a short channel id or a channel point.
 fn has_form_of_id(id: &str) -> bool {
     let is_numeric = id.chars().all(|sign| sign.is_ascii_digit() || matches!(sign, 'x' | ':'));
     is_numeric || id.chars().take_while(char::is_ascii_hexdigit).count() == 64

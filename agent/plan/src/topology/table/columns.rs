@@ -22,7 +22,7 @@ const NODES: &[[&str; 2]] = &[
 ];
 const CHANNEL_ID: &[&str] =
     &["channel_id", "short_channel_id", "scid", "chan_id", "chan_point", "channel"];
-/// Only CLoTH has these, and its amounts are in msat.
+/// Columns that identify a file of CLoTH, whose amounts are in msat.
 const CLOTH: &[[&str; 2]] =
     &[["edge1", "edge2"], ["edge1_id", "edge2_id"], ["counter_edge_id", "from_node_id"]];
 
@@ -55,7 +55,8 @@ const MIN_HTLC: &[&str] = &["min_htlc_msat", "min_htlc_millisat", "htlc_minimum_
 const CLTV: &[&str] = &["cltv_expiry_delta", "time_lock_delta", "timelock"];
 const MEMBER: &[&str] = &["member#", "node#_member"];
 
-/// These names leave no doubt about their meaning, so a wrong value under them is a mistake.
+/// Names with only one meaning. A wrong value under them is a mistake, and not another kind of
+/// data.
 const UNAMBIGUOUS: &[&str] = &[
     "balance1_sat",
     "balance2_sat",
@@ -107,7 +108,7 @@ pub(super) struct EndColumns {
 /// The positions of a table's columns.
 pub(crate) struct Layout {
     pub(super) ends: [EndColumns; 2],
-    /// Without it, the capacity is the sum of the balances.
+    /// If this is missing, the capacity is the sum of the balances.
     pub(super) capacity: Option<AmountColumn>,
     pub(super) channel_id: Option<usize>,
     /// The id of either the row or its channel.
@@ -122,8 +123,9 @@ pub(crate) struct Layout {
     pub(super) is_cloth: bool,
     /// The ids are in a column `channel` or `id`, which may as well hold a description.
     pub(super) has_vague_ids: bool,
-    /// It has `node1`, `node2` and a capacity in sat. Releases up to 0.1.3 read such a table
-    /// whatever its ids, snapshots and states were, so these must not cost it a channel in error.
+    /// Whether the table has `node1`, `node2` and a capacity in sat. Releases up to 0.1.3 ignored
+    /// the ids, snapshots and states of such a table, so they drop a channel only if their meaning
+    /// is clear.
     pub(super) is_plain: bool,
     /// LNTrafficSimulator writes the policy of `trg` into the row from `src`.
     pub(super) has_target_policies: bool,
@@ -157,6 +159,7 @@ impl Layout {
                 balance: take_amount(header, balances, balance_unit),
             }
         };
+
         let ends = [
             end(first, "1", &["balance1", "node1_balance", "source_balance", "balance"]),
             end(second, "2", &["balance2", "node2_balance", "target_balance"]),
@@ -227,7 +230,8 @@ fn take_pair(header: &mut Header<'_>, pairs: &[[&str; 2]]) -> Option<[usize; 2]>
     Some([header.take_names(&[first])?, header.take_names(&[second])?])
 }
 
-/// Prefers a name in sat to a bare one, and that to one in another unit.
+/// Takes the first column that is named by a stem and a unit. Names in sat are preferred. A stem
+/// alone matches only if `bare` gives its unit.
 fn take_amount(
     header: &mut Header<'_>,
     stems: &[&str],

@@ -1,7 +1,9 @@
-//! A table of channels, or of their directions, as a spreadsheet or another simulator saves it.
+//! Reads a table of channels or of their directions, as a spreadsheet or another simulator saves
+//! it.
 //!
-//! Channel ids are numbered here, and so are the keys of nodes that have a name or a number. They
-//! must never be taken for the network's own.
+//! [`columns`] interprets the header and [`cells`] the values. [`channels`] pairs the rows of one
+//! channel, and [`network`] collects the result. Channel ids are made up here, and so are the keys
+//! of nodes that only have a name or a number; neither exists on a real network.
 
 mod cells;
 mod channels;
@@ -19,14 +21,14 @@ use debal_text::{Row, Table, TextError};
 use network::Network;
 use thousands::Thousands;
 
-/// A policy that asks nothing and forbids nothing.
-pub(crate) const FREE: RawPolicy =
+/// A policy without fees or limits.
+pub(crate) const FREE_POLICY: RawPolicy =
     RawPolicy { base_msat: 0, ppm: 0, min_msat: 0, max_msat: None, cltv: 0, disabled: false };
 
 /// Parses a whole file; `None` if no header names the two ends of a channel.
 ///
 /// # Errors
-/// [`InputError`] with line and column.
+/// A row or the header is invalid.
 pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     // A row above the header may group its columns under `Node 1` and `Node 2`.
     let has_ends = |header: &mut debal_text::Header<'_>| columns::take_nodes(header).is_some();
@@ -47,10 +49,12 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     let thousands = Thousands::new(&table, &layout);
     let rows = || table.rows().skip(skipped).map(|row| row.map(|row| thousands.remove(row)));
     let mut network = read(source, rows)?;
-    // A first row without a digit passes for a row of units, but may be a channel between names.
+    // A first row without a digit was skipped as a row of units, but may be a channel between named
+    // nodes.
     if let Some(row) = units.filter(|row| network.has_node_of(row)) {
         network.add(&row)?;
     }
+
     for line in table.commented_lines() {
         network.note(line, "skipped as a comment; quote a first cell that begins with #");
     }
@@ -60,16 +64,16 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     network.build().map(Some)
 }
 
-/// Reads the rows, and once more if an optional column turns out to be unusable: the values of
-/// such a column that look valid probably have another meaning too. The same goes for ids that turn
-/// out to be labels.
+/// Reads the rows. Starts over if an optional column turns out to be unusable, because its values
+/// that look valid probably have another meaning too. Also starts over if ids turn out to be
+/// labels.
 pub(crate) fn read<'a, 'r, Rows: Iterator<Item = Result<Row<'r>, TextError>>>(
     source: Source<'a>,
     rows: impl Fn() -> Rows,
 ) -> Result<Network<'a>, InputError> {
     let mut network = Network::new(source);
     loop {
-        let known = network.unusable_columns();
+        let unusable_before = network.unusable_columns();
         for row in rows() {
             network.add(&row.map_err(|error| InputError::of_text(source.file, error))?)?;
         }
@@ -77,7 +81,7 @@ pub(crate) fn read<'a, 'r, Rows: Iterator<Item = Result<Row<'r>, TextError>>>(
 
         network = if network.has_shared_ids() {
             network.restart_without_labels()
-        } else if network.unusable_columns() > known {
+        } else if network.unusable_columns() > unusable_before {
             network.restart()?
         } else {
             return Ok(network);

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const NAMES_SHOWN: usize = 5;
 
 struct TableNode {
-    /// In the order of appearance.
+    /// Nodes are numbered in the order of their appearance.
     number: usize,
     alias: String,
     is_member: Option<bool>,
@@ -159,7 +159,8 @@ impl<'a> Network<'a> {
         Ok(())
     }
 
-    /// Beside `balance1_sat`, a column such as `target_balance` is blamed first.
+    /// Marks the balance columns as unusable. A vague one such as `target_balance` is rejected
+    /// before a numbered one such as `balance1_sat`.
     fn reject_balances(&mut self, line: usize, problem: &str, is_tolerated: bool) {
         let Source { header, layout, .. } = self.source;
         let columns = layout.ends.iter().filter_map(|end| Some(end.balance?.position));
@@ -233,11 +234,11 @@ impl<'a> Network<'a> {
         let mut positions = vec![0; self.nodes.len()];
         let mut members = BTreeSet::new();
         // The keys of named nodes follow all possible numbers.
-        for (unused, (id, node)) in (1_u64 << 32..).zip(&self.nodes) {
+        for (spare_number, (id, node)) in (1_u64 << 32..).zip(&self.nodes) {
             let key = match id {
                 NodeId::Number(number) => numbered_key(*number),
                 NodeId::Name(_) => {
-                    id.public_key().map_or_else(|| numbered_key(unused), str::to_owned)
+                    id.public_key().map_or_else(|| numbered_key(spare_number), str::to_owned)
                 }
             };
             positions[node.number] = builder.node(&node.alias, &key, Some(&node.alias))?;
@@ -335,9 +336,9 @@ impl<'a> Network<'a> {
 
     /// A name that is spelled differently in one row would silently be a further node.
     fn spelling_warning(&self) -> Option<String> {
-        let is_typed = |id: &NodeId| matches!(id, NodeId::Name(_)) && id.public_key().is_none();
+        let is_name = |id: &NodeId| matches!(id, NodeId::Name(_)) && id.public_key().is_none();
         let leaves: Vec<String> = (self.nodes.iter())
-            .filter(|(id, node)| is_typed(id) && node.rows == 1)
+            .filter(|(id, node)| is_name(id) && node.rows == 1)
             .map(|(_, node)| format!("{:?}", node.alias))
             .collect();
         let shown = leaves.chunks(NAMES_SHOWN).next()?.join(", ");

@@ -1,4 +1,5 @@
-//! Tells a series of snapshots from a column that only says when each channel was seen.
+//! Decides whether a table's `snapshot_id` separates snapshots of one graph, or only says when each
+//! channel was seen.
 
 use crate::topology::names::NodeId;
 use std::collections::{HashMap, HashSet};

@@ -83,7 +83,7 @@ fn every_line_is_a_channel_open_both_ways() {
 }
 
 #[test]
-fn a_spreadsheet_s_table_is_the_same_graph() {
+fn a_table_from_a_spreadsheet_is_the_same_graph() {
     let plain = file(&["1,2,1500000", "2,3,2500000"]).unwrap();
     for text in [
         "Capacities,,\n,,\nnode1,node2,capacity_sat\n1,2,1500000\n\n2,3,2500000\n,,\n",
@@ -96,7 +96,7 @@ fn a_spreadsheet_s_table_is_the_same_graph() {
 }
 
 #[test]
-fn what_is_no_channel_is_refused_by_line() {
+fn an_invalid_row_is_refused_with_its_line() {
     for (line, words) in [
         ("1,2", "column capacity_sat: a number is missing"),
         ("1,2,3,4", "4 cells, but there are 3 columns"),
@@ -271,7 +271,7 @@ fn a_quoted_comment_is_no_value() {
 }
 
 #[test]
-fn other_cells_settle_a_mark_before_three_digits() {
+fn other_cells_decide_whether_a_mark_separates_thousands() {
     for text in [
         "node1,node2,capacity,fee_ppm\n0,1,\"750,000\",\"1,200\"\n1,2,\"4,000,000\"",
         "node1;node2;capacity;fee_ppm\n0;1;750,000;1,200\n1;2;4,000,000",

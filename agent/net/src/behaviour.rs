@@ -1,4 +1,4 @@
-//! The composed libp2p behaviour. Order matters: what may refuse a connection comes first.
+//! Combines the libp2p protocols of a node into one behaviour.
 
 use libp2p::{
     StreamProtocol, connection_limits, identify, identity::Keypair, memory_connection_limits, ping,
@@ -8,23 +8,23 @@ use libp2p::{
 use crate::{
     codec::DirectCodec,
     config::{NetConfig, NetError},
-    gate::Gate,
     gossip::{self, Gossip},
     limits::{
         IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_DEADLINE, STREAMS_PER_CONNECTION,
     },
-    topic::Names,
+    prefix_limiter::PrefixLimiter,
+    topic::ProtocolNames,
 };
 
-/// Connections to one peer; two, because both ends may dial at once and neither may cut the other.
+/// Two peers may dial each other at the same time, and both connections must survive that.
 const CONNECTIONS_PER_PEER: u32 = 2;
 
-/// Everything this node speaks.
+/// The order of the fields matters: those that can refuse a connection come first.
 #[derive(NetworkBehaviour)]
 pub(crate) struct NetBehaviour {
     pub(crate) connection_limits: connection_limits::Behaviour,
     pub(crate) memory_limits: memory_connection_limits::Behaviour,
-    pub(crate) gate: Gate,
+    pub(crate) prefix_limiter: PrefixLimiter,
     pub(crate) gossip: Gossip,
     pub(crate) direct: request_response::Behaviour<DirectCodec>,
     pub(crate) identify: identify::Behaviour,
@@ -40,26 +40,26 @@ pub(crate) struct NetBehaviour {
 }
 
 impl NetBehaviour {
-    /// Composes the behaviour of a node.
     pub(crate) fn new(
         key: &Keypair,
-        names: &Names,
+        names: &ProtocolNames,
         config: &NetConfig,
         #[cfg(feature = "nat")] relay: libp2p::relay::client::Behaviour,
     ) -> Result<Self, NetError> {
         #[cfg(any(feature = "mdns", feature = "nat"))]
-        let me = key.public().to_peer_id();
+        let local_peer = key.public().to_peer_id();
         let limits = &config.limits;
         let protocol = |name: String| {
             StreamProtocol::try_from_owned(name)
                 .map_err(|error| NetError::Transport(error.to_string()))
         };
+
         Ok(Self {
             connection_limits: connection_limits::Behaviour::new(connections(limits)),
             memory_limits: memory_connection_limits::Behaviour::with_max_bytes(
                 limits.max_process_bytes,
             ),
-            gate: Gate::new(limits.inbound_per_prefix),
+            prefix_limiter: PrefixLimiter::new(limits.inbound_per_prefix),
             gossip: gossip::build(key, names, limits)?,
             direct: request_response::Behaviour::new(
                 [(protocol(names.direct())?, request_response::ProtocolSupport::Full)],
@@ -70,22 +70,22 @@ impl NetBehaviour {
             identify: identify::Behaviour::new(
                 identify::Config::new(names.identify(), key.public())
                     .with_agent_version(format!("debal/{}", env!("CARGO_PKG_VERSION")))
-                    // Its own cache would offer every stated address to every dial, past the
-                    // address book and what the book believes.
+                    // With its cache, identify would add the addresses that a peer claims to every
+                    // dial, and bypass the address book.
                     .with_cache_size(0)
                     .with_interval(IDENTIFY_INTERVAL)
                     .with_push_listen_addr_updates(true),
             ),
             ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL)),
             #[cfg(feature = "mdns")]
-            mdns: local_discovery(me, config.loopback)?,
+            mdns: local_discovery(local_peer, config.loopback)?,
             #[cfg(feature = "nat")]
             relay,
             #[cfg(feature = "nat")]
-            hole_punching: libp2p::dcutr::Behaviour::new(me),
+            hole_punching: libp2p::dcutr::Behaviour::new(local_peer),
             #[cfg(feature = "nat")]
             reachability: libp2p::autonat::v1::Behaviour::new(
-                me,
+                local_peer,
                 libp2p::autonat::v1::Config::default(),
             ),
         })
@@ -101,16 +101,16 @@ fn connections(limits: &NetLimits) -> connection_limits::ConnectionLimits {
         .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER))
 }
 
-/// Discovery on the local network; pointless between nodes on one machine.
+/// Enables mDNS, unless all nodes run on one machine.
 #[cfg(feature = "mdns")]
 fn local_discovery(
-    me: libp2p::PeerId,
+    local_peer: libp2p::PeerId,
     loopback: bool,
 ) -> Result<libp2p::swarm::behaviour::toggle::Toggle<libp2p::mdns::tokio::Behaviour>, NetError> {
     if loopback {
         return Ok(None.into());
     }
-    libp2p::mdns::tokio::Behaviour::new(libp2p::mdns::Config::default(), me)
+    libp2p::mdns::tokio::Behaviour::new(libp2p::mdns::Config::default(), local_peer)
         .map(|behaviour| Some(behaviour).into())
         .map_err(|error| NetError::Transport(error.to_string()))
 }

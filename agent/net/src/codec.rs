@@ -1,48 +1,49 @@
-//! The frame of a direct message: a four-byte length, the bytes, and a one-byte acknowledgement.
-//! The length is checked against the cap before anything is reserved, memory grows only with bytes
-//! that really arrived, and a read has a deadline. A refused message is a value, not an error:
-//! upstream drops errors of a read silently, and then nobody could be blamed.
+//! Encodes direct messages. A request is a four-byte length followed by the payload, and the
+//! response is a one-byte acknowledgement.
+//!
+//! The length is checked before anything is allocated, the buffer grows only as bytes arrive, and
+//! reading has a timeout. A message that exceeds a limit is returned as a [`Frame`] and not as an
+//! error, because libp2p discards read errors, and the sender could then not be penalised.
 
 use std::{io, time::Duration};
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 
-use crate::limits::{DIRECT_MAX_BYTES, READ_DEADLINE};
+use crate::limits::{DIRECT_MAX_BYTES, READ_TIMEOUT};
 
-/// What is reserved before the first byte arrives; most messages fit.
-const FIRST_RESERVATION_BYTES: usize = 1024;
+/// Most messages need no more than this.
+const INITIAL_BUFFER_BYTES: usize = 1024;
 
-/// What a request stream carried.
+/// The result of reading a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
-    /// A whole message.
     Message(Vec<u8>),
-    /// A message announced longer than the cap; nothing of it was read.
+    /// The announced length exceeds the limit, so the payload was not read.
     TooLarge,
-    /// A message that was not whole at the deadline.
+    /// The message was incomplete at the timeout.
     TooSlow,
 }
 
-/// The receiver's one-byte answer.
+/// The receiver's response. In every case but `Accepted`, it has dropped the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ack {
     /// The message is in the consumer's queue.
-    Taken,
-    /// The consumer's queue is full; the message was dropped.
+    Accepted,
+    /// The consumer's queue is full.
     Busy,
-    /// The sender is over its rate cap; the message was dropped.
+    /// The sender has exceeded its rate limit.
     OverRate,
-    /// The message is longer than the receiver's cap.
+    /// The message exceeds the receiver's size limit.
     TooLarge,
-    /// The message was not whole at the receiver's deadline.
+    /// The message was incomplete at the receiver's timeout.
     TooSlow,
 }
 
 impl Ack {
     fn to_byte(self) -> u8 {
         match self {
-            Self::Taken => 0,
+            Self::Accepted => 0,
             Self::Busy => 1,
             Self::OverRate => 2,
             Self::TooLarge => 3,
@@ -52,7 +53,7 @@ impl Ack {
 
     fn from_byte(byte: u8) -> io::Result<Self> {
         match byte {
-            0 => Ok(Self::Taken),
+            0 => Ok(Self::Accepted),
             1 => Ok(Self::Busy),
             2 => Ok(Self::OverRate),
             3 => Ok(Self::TooLarge),
@@ -62,15 +63,14 @@ impl Ack {
     }
 }
 
-/// Reads and writes direct messages.
 #[derive(Clone, Debug)]
 pub(crate) struct DirectCodec {
-    read_deadline: Duration,
+    read_timeout: Duration,
 }
 
 impl Default for DirectCodec {
     fn default() -> Self {
-        Self { read_deadline: READ_DEADLINE }
+        Self { read_timeout: READ_TIMEOUT }
     }
 }
 
@@ -83,7 +83,7 @@ impl request_response::Codec for DirectCodec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        match tokio::time::timeout(self.read_deadline, read_frame(io)).await {
+        match tokio::time::timeout(self.read_timeout, read_frame(io)).await {
             Ok(frame) => frame,
             Err(_) => Ok(Frame::TooSlow),
         }
@@ -112,6 +112,7 @@ impl request_response::Codec for DirectCodec {
         };
         let length = u32::try_from(request.len())
             .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "direct message too long"))?;
+
         // One write, so that a small message is one multiplexer frame and one packet.
         let mut frame = Vec::with_capacity(request.len() + 4);
         frame.extend_from_slice(&length.to_be_bytes());
@@ -141,7 +142,8 @@ async fn read_frame<T: AsyncRead + Unpin + Send>(io: &mut T) -> io::Result<Frame
     if length > DIRECT_MAX_BYTES {
         return Ok(Frame::TooLarge);
     }
-    let mut bytes = Vec::with_capacity(length.min(FIRST_RESERVATION_BYTES));
+
+    let mut bytes = Vec::with_capacity(length.min(INITIAL_BUFFER_BYTES));
     let limit = u64::try_from(length).unwrap_or(0);
     io.take(limit).read_to_end(&mut bytes).await?;
     if bytes.len() < length {
@@ -197,11 +199,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_message_that_never_becomes_whole_is_given_up() {
-        let mut impatient = DirectCodec { read_deadline: Duration::from_millis(1) };
+    async fn an_incomplete_message_times_out() {
+        let mut codec = DirectCodec { read_timeout: Duration::from_millis(1) };
         let first = stream::iter([Ok(vec![0, 0, 0, 9, 1])]);
         let mut silent = first.chain(stream::pending::<io::Result<Vec<u8>>>()).into_async_read();
-        let frame = impatient.read_request(&PROTOCOL, &mut silent).await.unwrap();
+        let frame = codec.read_request(&PROTOCOL, &mut silent).await.unwrap();
         assert_eq!(frame, Frame::TooSlow);
     }
 

@@ -1,5 +1,4 @@
-//! The configuration of the network and the errors that keep it from starting.
-//! Secrets are wiped on drop and never printed.
+//! The configuration of the network, and the errors that prevent its start.
 
 use std::fmt;
 
@@ -9,19 +8,19 @@ use zeroize::Zeroizing;
 
 use crate::{lightning::LightningTransport, limits::NetLimits};
 
-/// Everything [`crate::start`] needs.
+/// The arguments of [`crate::start`].
 pub struct NetConfig {
-    /// The ed25519 secret seed of the node's identity.
+    /// The ed25519 seed of the node's identity. It is wiped on drop, and omitted from `Debug`.
     pub secret: Zeroizing<[u8; 32]>,
-    /// The network id; peers that state another are disconnected.
+    /// The network id. Peers that announce a different one are disconnected.
     pub network: [u8; 32],
-    /// Addresses to listen on; none is allowed (dial-only node).
+    /// The addresses to listen on. Without any, the node only dials.
     pub listen: Vec<Multiaddr>,
-    /// Caps that an operator may change.
+    /// The configurable limits.
     pub limits: NetLimits,
-    /// Whether all peers run on this machine, which makes discovery on the local network pointless.
+    /// Whether all peers run on this machine, which disables mDNS.
     pub loopback: bool,
-    /// Connections through the Lightning node, beside those over IP.
+    /// A transport through the Lightning node, in addition to IP.
     pub lightning: Option<LightningTransport>,
     /// Whether peers are dialled over IP, which shows them this machine's address.
     pub dial_ip: bool,
@@ -37,7 +36,7 @@ impl fmt::Debug for NetConfig {
     }
 }
 
-/// Why the network did not start.
+/// An error from starting the network.
 #[derive(Debug, Error)]
 pub enum NetError {
     /// The seed is not an ed25519 secret.
@@ -54,7 +53,7 @@ pub enum NetError {
     Listen {
         /// The address.
         address: Multiaddr,
-        /// The transport's own words.
+        /// The transport's error message.
         reason: String,
     },
 }

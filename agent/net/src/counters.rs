@@ -1,5 +1,7 @@
-//! What the network counts: lock-free counters, a snapshot of them, and their Prometheus names.
-//! Counting never blocks and never labels by peer: label sets stay fixed.
+//! The network's counters, and their export to Prometheus.
+//!
+//! Each field's name is also the name of its metric, so renaming one affects users. Counting takes
+//! no lock, and no metric has a label per peer.
 
 use std::sync::{
     Arc,
@@ -12,26 +14,27 @@ use prometheus_client::{
     metrics::{counter::ConstCounter, gauge::ConstGauge},
 };
 
-/// Declares the counters once: field, Prometheus name and help text.
+/// Generates the live counters, their snapshot and their metrics from one list of names and help
+/// texts.
 macro_rules! counters {
     ($($field:ident: $help:literal,)*) => {
         /// Live counters, shared between the handle, the transport and the network task.
         #[derive(Debug, Default)]
         pub(crate) struct Counters { $(pub(crate) $field: AtomicU64,)* }
 
-        /// One snapshot of the counters; all but `connected_peers` only grow.
+        /// A snapshot of the counters. All except `connected_peers` only increase.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct NetCounters { $(#[doc = $help] pub $field: u64,)* }
 
         impl Counters {
-            /// Reads every counter; the values are each exact, not taken at one instant.
+            /// Reads the counters one after the other, so the snapshot is not atomic.
             pub(crate) fn snapshot(&self) -> NetCounters {
                 NetCounters { $($field: self.$field.load(Ordering::Relaxed),)* }
             }
         }
 
         impl NetCounters {
-            fn table(&self) -> Vec<(&'static str, &'static str, u64)> {
+            fn metrics(&self) -> Vec<(&'static str, &'static str, u64)> {
                 vec![$((stringify!($field), $help, self.$field),)*]
             }
         }
@@ -63,23 +66,21 @@ counters! {
     events_lost: "Control events lost because the agent stopped reading",
 }
 
-/// Adds to a counter.
 pub(crate) fn add(counter: &AtomicU64, amount: usize) {
     counter.fetch_add(u64::try_from(amount).unwrap_or(u64::MAX), Ordering::Relaxed);
 }
 
-/// Adds one to a counter.
-pub(crate) fn one(counter: &AtomicU64) {
+pub(crate) fn increment(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The Prometheus view of the counters.
+/// Exports the counters to Prometheus.
 #[derive(Debug)]
 pub(crate) struct CounterCollector(pub(crate) Arc<Counters>);
 
 impl Collector for CounterCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        for (name, help, value) in self.0.snapshot().table() {
+        for (name, help, value) in self.0.snapshot().metrics() {
             let name = format!("debal_net_{name}");
             if name.ends_with("connected_peers") {
                 let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
@@ -106,7 +107,7 @@ mod tests {
     fn every_counter_is_exported_under_its_own_name() {
         let counters = Arc::<Counters>::default();
         add(&counters.bytes_in, 7);
-        one(&counters.connected_peers);
+        increment(&counters.connected_peers);
         let mut registry = Registry::default();
         registry.register_collector(Box::new(CounterCollector(Arc::clone(&counters))));
         let mut text = String::new();
@@ -114,6 +115,6 @@ mod tests {
         assert!(text.contains("debal_net_bytes_in_total 7\n"), "{text}");
         assert!(text.contains("debal_net_connected_peers 1\n"), "{text}");
         let exported = text.lines().filter(|line| line.starts_with("debal_net_")).count();
-        assert_eq!(exported, counters.snapshot().table().len());
+        assert_eq!(exported, counters.snapshot().metrics().len());
     }
 }

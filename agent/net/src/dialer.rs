@@ -1,4 +1,4 @@
-//! Dialling over IP: host names are resolved, and it can be switched off altogether.
+//! Wraps the IP transports to resolve host names, and to refuse all dials if `dial_ip` is off.
 
 use std::{
     io,
@@ -14,9 +14,9 @@ use libp2p::{
     multiaddr::Protocol,
 };
 
-use crate::{limits::BOOK_ADDRESSES, transport::NetTransport};
+use crate::{limits::MAX_PEER_ADDRESSES, transport::NetTransport};
 
-/// The IP transports. Shared, because a dial uses them again once its host name is resolved.
+/// The transport is behind a mutex, because a dial needs it again after resolving its host name.
 #[derive(Clone)]
 pub(crate) struct IpDialer {
     inner: Arc<Mutex<NetTransport>>,
@@ -38,20 +38,25 @@ impl IpDialer {
         address: Multiaddr,
         options: DialOpts,
     ) -> io::Result<<NetTransport as Transport>::Output> {
-        let wanted = |ip: &std::net::IpAddr| match address.iter().next() {
+        let has_requested_family = |ip: &std::net::IpAddr| match address.iter().next() {
             Some(Protocol::Dns4(_)) => ip.is_ipv4(),
             Some(Protocol::Dns6(_)) => ip.is_ipv6(),
             _ => true,
         };
         let found = tokio::net::lookup_host((host.as_str(), 0)).await?;
-        let found: Vec<_> = found.map(|at| at.ip()).filter(wanted).take(BOOK_ADDRESSES).collect();
+        let found: Vec<_> = found
+            .map(|socket| socket.ip())
+            .filter(has_requested_family)
+            .take(MAX_PEER_ADDRESSES)
+            .collect();
+
         let mut error = io::Error::other(format!("{host} has no address"));
         for ip in found {
             let resolved = [ip.into()].into_iter().chain(address.iter().skip(1)).collect();
             let dial = self.inner().dial(resolved, options).map_err(io::Error::other)?;
             match dial.await {
                 Ok(connection) => return Ok(connection),
-                Err(failed) => error = failed,
+                Err(dial_error) => error = dial_error,
             }
         }
         Err(error)

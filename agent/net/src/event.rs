@@ -1,19 +1,19 @@
-//! What the network tells its consumer, and the named reasons for which it refuses or fails.
-//! Payloads are opaque bytes; nothing here may parse them.
+//! The events that the network reports to its consumer, and the reasons for which a message can
+//! fail.
 
 use libp2p::Multiaddr;
 use thiserror::Error;
 
 use crate::{gossip::GOSSIP_ID_BYTES, key::PeerKey, topic::Topic};
 
-/// Something that happened on the network.
+/// An event from the network task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NetEvent {
     /// The node accepts connections at this address.
     Listening(Multiaddr),
-    /// A peer of the same network is connected and has stated the right network id.
+    /// A peer has connected, and has announced the right network id.
     PeerUp(PeerKey),
-    /// The last connection to a peer reported by `PeerUp` is gone.
+    /// The last connection to a peer that was reported by `PeerUp` has closed.
     PeerDown(PeerKey),
     /// A direct message. `from` is authenticated by the connection.
     Direct {
@@ -22,94 +22,94 @@ pub enum NetEvent {
         /// The message, at most [`crate::limits::DIRECT_MAX_BYTES`] long.
         bytes: Vec<u8>,
     },
-    /// A gossip message within its topic's size and rate caps. It travels on only after
-    /// [`crate::NetHandle::verdict`] says [`Verdict::Accept`], within about seven seconds.
+    /// A gossip message that is within its topic's size and rate limits. It is forwarded only if
+    /// [`crate::NetHandle::verdict`] accepts it within about seven seconds.
     Gossip {
-        /// The topic it came on.
+        /// The topic.
         topic: Topic,
-        /// Who signed the gossip frame. Content is deduplicated by hash, so a relay may re-sign
-        /// somebody else's bytes: authorship is what the bytes themselves prove.
+        /// The signer of the gossip message. Any peer can publish another's payload under its own
+        /// key, so only the payload itself can prove its author.
         source: PeerKey,
         /// The payload.
         bytes: Vec<u8>,
-        /// What to give back with the verdict.
+        /// Identifies the message in [`crate::NetHandle::verdict`].
         token: GossipToken,
-        /// The neighbour that handed it to us.
+        /// The neighbour that forwarded the message.
         propagation: PeerKey,
     },
     /// A direct message did not reach its peer, or its acknowledgement did not reach us.
     SendFailed {
         /// The intended receiver.
         to: PeerKey,
-        /// Why.
+        /// The cause.
         reason: SendFailure,
     },
-    /// Something an operator should know; the network goes on.
+    /// A problem that the operator should know of. The network keeps running.
     Warning(Warning),
 }
 
-/// A condition that is reported and survived.
+/// A problem that does not stop the network.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Warning {
-    /// A connected peer stated another network id or protocol and was disconnected.
+    /// A peer announced a different network id or protocol, and was disconnected.
     #[error("peer {peer} belongs to another network: {stated}")]
     ForeignNetwork {
         /// The peer.
         peer: PeerKey,
-        /// What it stated, cut to 128 characters.
+        /// The protocol version that it announced, truncated to 128 characters.
         stated: String,
     },
-    /// A publication that `publish` took could not be sent to anybody.
+    /// A message that `publish` had queued could not be sent to any peer.
     #[error("publication on {topic} failed: {reason}")]
     PublishFailed {
         /// The topic.
         topic: Topic,
-        /// Why.
+        /// The cause.
         reason: PublishFailure,
     },
     /// A listening address was lost after start.
     #[error("listening stopped: {reason}")]
     ListenerClosed {
-        /// The transport's own words, cut to 256 characters.
+        /// The transport's error message, truncated to 256 characters.
         reason: String,
     },
 }
 
-/// Why a publication went nowhere.
+/// The reason why a published message reached no peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum PublishFailure {
-    /// The same bytes were published or seen on this topic within the last two minutes.
+    /// This node published the same bytes on this topic within the last two minutes.
     #[error("duplicate content")]
     Duplicate,
-    /// No connected peer listens on the topic.
+    /// No connected peer subscribes to the topic.
     #[error("no peer subscribed")]
     NoPeers,
     /// Every peer's queue is full.
     #[error("all peer queues full")]
     QueuesFull,
-    /// The frame exceeds the topic's cap or could not be signed.
+    /// The message exceeds the topic's size limit, or could not be signed.
     #[error("frame refused")]
     Refused,
 }
 
-/// Why the handle did not take a message.
+/// The reason why the handle did not queue a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SendRefused {
-    /// The message exceeds the cap.
+    /// The message exceeds the size limit.
     #[error("message of {bytes} bytes exceeds the limit of {cap}")]
     TooLarge {
         /// The message's length.
         bytes: usize,
-        /// The cap.
+        /// The limit.
         cap: usize,
     },
-    /// The outgoing queue holds its cap of messages or bytes.
+    /// The outgoing queue has reached its limit of messages or bytes.
     #[error("outgoing queue full")]
     QueueFull,
-    /// This node's own rate cap on the topic is used up; peers would ignore more.
+    /// This node has reached its rate limit for the topic, above which peers may ignore it.
     #[error("local rate limit for {0} reached")]
     OverRate(Topic),
-    /// A node does not send to itself.
+    /// The recipient is this node.
     #[error("message to self")]
     ToSelf,
     /// The network has been shut down.
@@ -117,13 +117,13 @@ pub enum SendRefused {
     Closed,
 }
 
-/// Why a direct message failed after the handle took it.
+/// The reason why a queued direct message failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SendFailure {
     /// The queue to this peer is full.
     #[error("queue to this peer full")]
     QueueFull,
-    /// No address of the peer is known; a routing lookup was started.
+    /// No address of the peer is known.
     #[error("no address known")]
     NoAddress,
     /// The peer could not be reached.
@@ -138,16 +138,16 @@ pub enum SendFailure {
     /// The peer does not speak this network's protocol.
     #[error("peer does not support this network's protocol")]
     Unsupported,
-    /// The peer's consumer is not keeping up; it did not take the message.
+    /// The peer dropped the message, because its receive queue is full.
     #[error("peer busy")]
     PeerBusy,
-    /// The peer says we send too fast; it did not take the message.
+    /// The peer dropped the message, because of its rate limit.
     #[error("the peer's rate limit was exceeded")]
     OverRate,
-    /// The peer's size cap is lower than ours; it did not take the message.
+    /// The peer dropped the message, because its size limit is lower than ours.
     #[error("the peer's size limit was exceeded")]
     TooLarge,
-    /// The message reached the peer too slowly; it did not take it.
+    /// The peer dropped the message, because it arrived too slowly.
     #[error("message arrived too slowly")]
     TooSlow,
     /// The stream broke; the message may have arrived.
@@ -155,18 +155,20 @@ pub enum SendFailure {
     Broken,
 }
 
-/// The consumer's judgement of a gossip message.
+/// The result of the consumer's validation of a gossip message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Valid: pass it on.
+    /// The message is valid, and is forwarded.
     Accept,
-    /// Cannot judge, or not useful: drop it, blame nobody.
+    /// The message is useless or cannot be validated. It is dropped, and its sender is penalised
+    /// only for an excess of such messages.
     Ignore,
-    /// Invalid whoever looks at it: drop it and blame every neighbour that handed it to us.
+    /// The message is invalid for every node. It is dropped, and each neighbour that forwarded it
+    /// is penalised.
     Reject,
 }
 
-/// Names one received gossip message towards [`crate::NetHandle::verdict`].
+/// Identifies a received gossip message in [`crate::NetHandle::verdict`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GossipToken {
     pub(crate) id: [u8; GOSSIP_ID_BYTES],

@@ -1,5 +1,4 @@
-//! Gossipsub as this network runs it: signing, validation, caps, mesh shape and peer scores.
-//! Every score weight stands here with its arithmetic; nothing here looks into a payload.
+//! Configures gossipsub: signing, validation, size limits, the mesh and peer scoring.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -18,50 +17,53 @@ use crate::{
         GOSSIP_CONTROL_MESSAGES, GOSSIP_MESSAGES_PER_RPC, GOSSIP_OVERHEAD_BYTES, GOSSIP_PEER_QUEUE,
         GOSSIP_READ_SLACK_BYTES, NetLimits,
     },
-    topic::{Names, Topic},
+    topic::{ProtocolNames, Topic},
 };
 
-/// Subscriptions to anything but our own topics are not even stored.
+/// Ignores subscriptions to any topic but ours, so that they take no memory.
 pub(crate) type Filter = MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>;
-/// Gossipsub with that filter.
 pub(crate) type Gossip = Behaviour<IdentityTransform, Filter>;
 
 /// Length of a message id: 160 bits keep collisions out of reach and announcements short.
 pub(crate) const GOSSIP_ID_BYTES: usize = 20;
-/// Bounds of the score a consumer may give a peer; the floor alone is past the graylist.
+/// The lowest score that the consumer can give a peer, which is far below the graylist threshold.
 pub(crate) const APP_SCORE_MIN: f64 = -1000.0;
-/// See [`APP_SCORE_MIN`]. A trusted peer's bonus covers one invalid message, not two.
+/// The highest score that the consumer can give. It outweighs one invalid message, but not two.
 pub(crate) const APP_SCORE_MAX: f64 = 50.0;
 
 /// Builds gossipsub, subscribed to the four topics and to relayed messages.
-pub(crate) fn build(key: &Keypair, names: &Names, limits: &NetLimits) -> Result<Gossip, NetError> {
-    let refuse = |error: &dyn std::fmt::Display| NetError::Gossip(error.to_string());
-    let config = settings(names, limits).build().map_err(|error| refuse(&error))?;
-    let ours: Vec<_> =
+pub(crate) fn build(
+    key: &Keypair,
+    names: &ProtocolNames,
+    limits: &NetLimits,
+) -> Result<Gossip, NetError> {
+    let to_error = |error: &dyn std::fmt::Display| NetError::Gossip(error.to_string());
+    let config = settings(names, limits).build().map_err(|error| to_error(&error))?;
+    let topics: Vec<_> =
         Topic::ALL.map(|topic| names.gossip(topic)).into_iter().chain([names.relay()]).collect();
     let filter = MaxCountSubscriptionFilter {
-        filter: WhitelistSubscriptionFilter(ours.iter().map(|topic| topic.hash()).collect()),
-        max_subscribed_topics: ours.len(),
-        max_subscriptions_per_request: 2 * ours.len(),
+        filter: WhitelistSubscriptionFilter(topics.iter().map(|topic| topic.hash()).collect()),
+        max_subscribed_topics: topics.len(),
+        max_subscriptions_per_request: 2 * topics.len(),
     };
+
     let signed = MessageAuthenticity::Signed(key.clone());
     let mut gossip = Gossip::new_with_subscription_filter(signed, config, filter)
-        .map_err(|error| refuse(&error))?;
-    gossip.with_peer_score(scores(names), thresholds()).map_err(|error| refuse(&error))?;
-    for topic in &ours {
-        gossip.subscribe(topic).map_err(|error| refuse(&format!("{error:?}")))?;
+        .map_err(|error| to_error(&error))?;
+    gossip.with_peer_score(scores(names), thresholds()).map_err(|error| to_error(&error))?;
+    for topic in &topics {
+        gossip.subscribe(topic).map_err(|error| to_error(&format!("{error:?}")))?;
     }
     Ok(gossip)
 }
 
-/// Mesh of 3 (at most 5). Every neighbour costs a node one frame and one signature check per
-/// message, because gossipsub verifies a copy before it looks for duplicates. For the same reason a
-/// message is published to the mesh only. Announcements repair what is lost. They go to twelve
-/// neighbours outside the mesh, which is usually all, because a member that misses a plan blocks
-/// its cycles until their consents lapse.
+/// The mesh is small, with 3 to 5 peers, because gossipsub verifies each copy of a message before
+/// it detects a duplicate. For the same reason, a message is published only to the mesh. IHAVE
+/// announcements repair losses. They go to twelve other neighbours, which is usually all of them,
+/// because a member that misses a plan blocks its cycles until their consents expire.
 ///
-/// History of 10 heartbeats: a verdict within 7 s still forwards.
-fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
+/// The message cache lasts 10 heartbeats, so a verdict can take 7 s and still forward a message.
+fn settings(names: &ProtocolNames, limits: &NetLimits) -> ConfigBuilder {
     let mut settings = ConfigBuilder::default();
     settings
         .validation_mode(ValidationMode::Strict)
@@ -103,7 +105,7 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
     settings
 }
 
-/// The id of a message: the same bytes in the same context travel once.
+/// Hashes a message's context and payload, so that repetitions have the same id.
 fn content_id(context: &str, data: &[u8]) -> MessageId {
     let mut hasher = blake3::Hasher::new();
     hasher.update(context.as_bytes());
@@ -114,10 +116,10 @@ fn content_id(context: &str, data: &[u8]) -> MessageId {
     MessageId::new(&id)
 }
 
-/// What scores mean. One invalid message on a topic of weight 1 costs 20, and good conduct earns
-/// at most 10.5 in all (see [`topic_scores`]), so it never pays for one: after one a peer is pruned
-/// from the mesh and loses lazy gossip, after two it loses our publications, after three it is
-/// deaf to us (3^2 x 20 = 180 > 120 + 10.5).
+/// One invalid message on a topic of weight 1 costs 20 points, and good behaviour earns at most
+/// 10.5 (see [`topic_scores`]). After one such message, a peer leaves the mesh and gets no
+/// announcements. After two, it gets none of our messages. After three, it is graylisted and all
+/// its gossip is ignored (3^2 x 20 = 180 > 120 + 10.5).
 fn thresholds() -> PeerScoreThresholds {
     PeerScoreThresholds {
         gossip_threshold: -8.0,
@@ -125,29 +127,30 @@ fn thresholds() -> PeerScoreThresholds {
         graylist_threshold: -120.0,
         // Peer exchange is off; nothing reaches this.
         accept_px_threshold: 1000.0,
-        // What merely present peers earn in about a minute; below it, better ones are tried.
+        // About a minute in the mesh earns this. If the mesh's median is lower, better peers are
+        // added.
         opportunistic_graft_threshold: 1.0,
     }
 }
 
-fn scores(names: &Names) -> PeerScoreParams {
+fn scores(names: &ProtocolNames) -> PeerScoreParams {
     let mut params = PeerScoreParams {
         topics: Topic::ALL.map(|topic| (names.gossip(topic).hash(), topic_scores(topic))).into(),
         topic_score_cap: 11.0,
         app_specific_weight: 1.0,
-        // Up to 5 nodes of one household are fine, 8 cost -90, 9 cost -160: deaf.
+        // Five peers may share an IP address. Eight lose 90 points each, and nine are graylisted.
         ip_colocation_factor_weight: -10.0,
         ip_colocation_factor_threshold: 5.0,
-        // Grafting during back-off and broken IWANT promises: six a minute happen to honest peers
-        // on a bad line; ten cost -80.
+        // For grafts during a back-off, and for unanswered IWANTs. An honest peer on a bad
+        // connection causes up to six a minute. Ten cost 80 points.
         behaviour_penalty_weight: -5.0,
         behaviour_penalty_threshold: 6.0,
         behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(60)),
         decay_interval: Duration::from_secs(1),
         decay_to_zero: 0.01,
-        // Leaving and coming back does not wash anything off within an hour.
+        // A peer cannot clear its score by reconnecting within an hour.
         retain_score: Duration::from_secs(3600),
-        // A peer that cannot drain its queue is slow, not hostile: never below the graylist.
+        // A slow peer is not hostile, so this penalty is small.
         slow_peer_weight: -0.1,
         slow_peer_threshold: 20.0,
         slow_peer_decay: 0.5,
@@ -159,10 +162,10 @@ fn scores(names: &Names) -> PeerScoreParams {
     params
 }
 
-/// Quiet topics: no penalty for not delivering (P3, P3b are 0), little for being there (P1 counts
-/// seconds, at most 300: +1.5), little for delivering first (P2: at most +2), much for invalid
-/// messages (P4: -20 x n^2, n falling to a tenth in ten minutes). Election and plans count in
-/// full, summaries and receipts half: 3.5 x (1 + 1 + 0.5 + 0.5) = 10.5 for a perfect neighbour.
+/// Our topics have little traffic, so a lack of deliveries is not penalised (P3 and P3b are 0).
+/// Time in the mesh earns up to 1.5 (P1), and first deliveries up to 2 (P2). `n` invalid messages
+/// cost `20 * n^2` (P4), and are forgotten within about ten minutes. With the topics' weights, a
+/// peer earns at most 3.5 x (1 + 1 + 0.5 + 0.5) = 10.5.
 fn topic_scores(topic: Topic) -> TopicScoreParams {
     let topic_weight = match topic {
         Topic::Election | Topic::Plans => 1.0,
@@ -192,10 +195,10 @@ mod tests {
     #[test]
     fn the_settings_and_scores_pass_the_upstream_checks() {
         let key = Keypair::ed25519_from_bytes([1; 32]).unwrap();
-        let built = build(&key, &Names::new(&[3; 32]), &NetLimits::default());
+        let built = build(&key, &ProtocolNames::new(&[3; 32]), &NetLimits::default());
         assert_eq!(built.map(|gossip| gossip.topics().count()).ok(), Some(5));
         assert!(thresholds().validate().is_ok());
-        let scores = scores(&Names::new(&[3; 32]));
+        let scores = scores(&ProtocolNames::new(&[3; 32]));
         assert!(scores.validate().is_ok());
         let through_tor = IpAddr::from([127, 0, 0, 1]);
         assert!(scores.ip_colocation_factor_whitelist.contains(&through_tor));
@@ -203,7 +206,7 @@ mod tests {
 
     #[test]
     fn the_longest_list_of_ids_fits_into_a_control_message() {
-        let names = Names::new(&[3; 32]);
+        let names = ProtocolNames::new(&[3; 32]);
         let config = settings(&names, &NetLimits::default()).build().unwrap();
         // Protobuf adds a tag and a length to each id, to the topic and to two enclosing messages.
         let ids = config.max_control_messages_sent() * (GOSSIP_ID_BYTES + 2);
@@ -212,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn context_and_content_name_a_message() {
+    fn an_id_depends_on_context_and_content() {
         assert_eq!(content_id("a", b"x"), content_id("a", b"x"));
         assert_ne!(content_id("a", b"x"), content_id("b", b"x"));
         assert_ne!(content_id("a", b"x"), content_id("a", b"y"));
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn good_conduct_never_pays_for_an_invalid_message() {
+    fn good_behaviour_never_outweighs_an_invalid_message() {
         let earned: f64 = Topic::ALL
             .map(topic_scores)
             .iter()

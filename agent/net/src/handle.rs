@@ -1,6 +1,7 @@
-//! The handle: how the rest of the agent talks to the network task. Nothing here blocks; what a
-//! bounded queue cannot take is refused by name or counted. A message never overtakes what the
-//! same caller asked for before it (a dial, a block, a verdict).
+//! The handle through which the agent uses the network task.
+//!
+//! Sending never blocks: if a queue is full, the request is refused, counted or logged. A message
+//! is processed after the dials and verdicts that the same caller requested before it.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -16,7 +17,7 @@ use crate::{
     event::{GossipToken, SendRefused, Verdict},
     key::PeerKey,
     limits::{DIRECT_MAX_BYTES, NetLimits},
-    outbox::Parcel,
+    outbox::QueuedMessage,
     rate::{Rate, TokenBucket},
     topic::Topic,
 };
@@ -26,23 +27,23 @@ use crate::{
 pub(crate) enum Outgoing {
     Direct {
         to: PeerKey,
-        parcel: Parcel,
+        message: QueuedMessage,
     },
-    /// The same, relayed as gossip if there is no connection.
+    /// A direct message that is also relayed as gossip if there is no connection.
     Public {
         to: PeerKey,
-        parcel: Parcel,
+        message: QueuedMessage,
     },
     Publish {
         topic: Topic,
-        parcel: Parcel,
+        message: QueuedMessage,
     },
 }
 
 /// A request to change how the network task treats peers.
 #[derive(Debug)]
 pub(crate) enum Control {
-    /// Dial these addresses, in place of those known.
+    /// Replaces the peer's addresses, and dials them.
     Dial {
         peer: PeerKey,
         addresses: Vec<Multiaddr>,
@@ -51,13 +52,14 @@ pub(crate) enum Control {
     AppScore(PeerKey, f64),
 }
 
-/// What all clones of a handle share.
+/// The state that all clones of a handle share.
 pub(crate) struct Shared {
-    pub(crate) me: PeerKey,
+    pub(crate) local_key: PeerKey,
     pub(crate) limits: NetLimits,
     pub(crate) outgoing: mpsc::Sender<Outgoing>,
     pub(crate) control: mpsc::Sender<Control>,
     pub(crate) verdicts: mpsc::Sender<(GossipToken, Verdict)>,
+    /// One permit for each byte that may be queued or in flight.
     pub(crate) budget: Arc<Semaphore>,
     pub(crate) publish_rates: Mutex<[TokenBucket; 4]>,
     pub(crate) counters: Arc<Counters>,
@@ -66,8 +68,8 @@ pub(crate) struct Shared {
     pub(crate) addresses: watch::Receiver<Vec<Multiaddr>>,
 }
 
-/// The rest of the agent's access to the network. Cheap to clone; the network stops when
-/// [`NetHandle::shutdown`] is called or the last clone is dropped.
+/// A handle to the network task, which is cheap to clone. The task stops when
+/// [`NetHandle::shutdown`] is called, or the last clone is dropped.
 #[derive(Clone)]
 pub struct NetHandle {
     shared: Arc<Shared>,
@@ -80,81 +82,83 @@ impl NetHandle {
 
     /// This node's own key.
     pub fn local_key(&self) -> PeerKey {
-        self.shared.me
+        self.shared.local_key
     }
 
-    /// Sends one direct message; a peer that is not connected is dialled first. Messages to one
-    /// peer are sent in order, but delivery order is not promised. A later failure is reported as
-    /// [`crate::NetEvent::SendFailed`]; no event means the peer's network task took the message.
+    /// Sends a direct message, and dials the peer first if necessary. Messages to one peer are sent
+    /// in order, but may arrive in any order. A later failure is reported as
+    /// [`crate::NetEvent::SendFailed`]; success is not reported.
     ///
     /// # Errors
-    /// [`SendRefused`] names the cap that refuses it; the message is then gone.
+    /// The message exceeds a limit, or the network has stopped. It is then dropped.
     pub fn send(&self, to: PeerKey, bytes: Vec<u8>) -> Result<(), SendRefused> {
-        self.hand_over(Outgoing::Direct { to, parcel: self.parcel(to, bytes)? })
+        self.enqueue(Outgoing::Direct { to, message: self.prepare(to, bytes)? })
     }
 
-    /// As [`Self::send`], for a small message that all peers may read. If there is no connection
-    /// to `to`, the others relay it; it may then arrive twice.
+    /// Sends a small message that all peers may read. If there is no connection to `to`, other
+    /// peers relay it, and it may then arrive twice.
     ///
     /// # Errors
-    /// Those of [`Self::send`].
+    /// The errors of [`Self::send`].
     pub fn send_public(&self, to: PeerKey, bytes: Vec<u8>) -> Result<(), SendRefused> {
-        self.hand_over(Outgoing::Public { to, parcel: self.parcel(to, bytes)? })
+        self.enqueue(Outgoing::Public { to, message: self.prepare(to, bytes)? })
     }
 
-    fn parcel(&self, to: PeerKey, bytes: Vec<u8>) -> Result<Parcel, SendRefused> {
-        if to == self.shared.me {
+    fn prepare(&self, to: PeerKey, bytes: Vec<u8>) -> Result<QueuedMessage, SendRefused> {
+        if to == self.shared.local_key {
             return Err(SendRefused::ToSelf);
         }
         if bytes.len() > DIRECT_MAX_BYTES {
             return Err(SendRefused::TooLarge { bytes: bytes.len(), cap: DIRECT_MAX_BYTES });
         }
         let budget = self.reserve(bytes.len())?;
-        Ok(Parcel { bytes, budget })
+        Ok(QueuedMessage { bytes, budget })
     }
 
-    /// Publishes on a topic. Identical bytes travel once in two minutes. A failure after this
-    /// returned is reported as [`crate::Warning::PublishFailed`].
+    /// Publishes a message on a topic. The same bytes are sent only once in two minutes. A later
+    /// failure is reported as [`crate::Warning::PublishFailed`].
     ///
     /// # Errors
-    /// [`SendRefused`] names the cap that refuses it; the message is then gone.
+    /// The message exceeds a limit, or the network has stopped. It is then dropped.
     pub fn publish(&self, topic: Topic, bytes: Vec<u8>) -> Result<(), SendRefused> {
         let limits = self.shared.limits.topic(topic);
         if bytes.len() > limits.max_bytes {
             return Err(SendRefused::TooLarge { bytes: bytes.len(), cap: limits.max_bytes });
         }
         let budget = self.reserve(bytes.len())?;
+
         let rate = Rate { per_second: limits.per_second, burst: limits.burst };
         let mut rates = self.shared.publish_rates.lock().unwrap_or_else(PoisonError::into_inner);
         if !rates[topic.index()].take(rate, Instant::now()) {
             return Err(SendRefused::OverRate(topic));
         }
         drop(rates);
-        self.hand_over(Outgoing::Publish { topic, parcel: Parcel { bytes, budget } })
+        self.enqueue(Outgoing::Publish { topic, message: QueuedMessage { bytes, budget } })
     }
 
-    /// Answers a [`crate::NetEvent::Gossip`]. Until then the message does not travel on; a late
-    /// answer is counted and has no effect.
+    /// Reports the validation of a [`crate::NetEvent::Gossip`], which is not forwarded before that.
+    /// A late verdict is counted, and has no effect.
     pub fn verdict(&self, token: GossipToken, verdict: Verdict) {
         if self.shared.verdicts.try_send((token, verdict)).is_err() {
-            counters::one(&self.shared.counters.verdicts_late);
+            counters::increment(&self.shared.counters.verdicts_late);
         }
     }
 
     /// Replaces the addresses of a peer and connects to it.
     pub fn dial(&self, peer: PeerKey, addresses: Vec<Multiaddr>) {
-        self.order(Control::Dial { peer, addresses });
+        self.send_control(Control::Dial { peer, addresses });
     }
 
     /// Closes the connections to a peer, which may connect again.
     pub fn disconnect(&self, peer: PeerKey) {
-        self.order(Control::Disconnect(peer));
+        self.send_control(Control::Disconnect(peer));
     }
 
-    /// Sets the consumer's part of a peer's score, from -1000 (deaf to us) to 50 (survives one
-    /// invalid message); values outside are clamped, not-a-number counts as 0.
+    /// Sets the consumer's part of a peer's score. At -1000, which is the default, the peer's
+    /// gossip is ignored. At 50, the score outweighs one invalid message. Other values are clamped
+    /// to this range, and NaN counts as 0.
     pub fn set_app_score(&self, peer: PeerKey, score: f64) {
-        self.order(Control::AppScore(peer, score));
+        self.send_control(Control::AppScore(peer, score));
     }
 
     /// The addresses this node listens on now.
@@ -163,7 +167,7 @@ impl NetHandle {
         self.shared.addresses.borrow().clone()
     }
 
-    /// What has been counted so far.
+    /// A snapshot of the counters.
     pub fn counters(&self) -> NetCounters {
         self.shared.counters.snapshot()
     }
@@ -182,7 +186,7 @@ impl NetHandle {
         let _ = stopped.wait_for(|stopped| *stopped).await;
     }
 
-    /// Whether every message that was handed over has been delivered or has failed.
+    /// Whether every queued message has been sent or has failed.
     #[must_use]
     pub fn is_flushed(&self) -> bool {
         self.shared.budget.available_permits() == crate::limits::OUTBOUND_BYTES
@@ -195,14 +199,14 @@ impl NetHandle {
             .map_err(|_| SendRefused::QueueFull)
     }
 
-    fn hand_over(&self, message: Outgoing) -> Result<(), SendRefused> {
-        self.shared.outgoing.try_send(message).map_err(|refused| match refused {
+    fn enqueue(&self, outgoing: Outgoing) -> Result<(), SendRefused> {
+        self.shared.outgoing.try_send(outgoing).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(_) => SendRefused::QueueFull,
             mpsc::error::TrySendError::Closed(_) => SendRefused::Closed,
         })
     }
 
-    fn order(&self, control: Control) {
+    fn send_control(&self, control: Control) {
         if let Err(refused) = self.shared.control.try_send(control) {
             tracing::warn!(%refused, "peer command dropped: the network task is overloaded");
         }
@@ -211,6 +215,6 @@ impl NetHandle {
 
 impl std::fmt::Debug for NetHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NetHandle").field("me", &self.shared.me).finish_non_exhaustive()
+        f.debug_struct("NetHandle").field("me", &self.shared.local_key).finish_non_exhaustive()
     }
 }

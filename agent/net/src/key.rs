@@ -1,12 +1,12 @@
-//! A peer's ed25519 public key, which is the protocol's node id, and its libp2p spelling.
-//! Both directions are plain byte copies; no key is ever looked up or stored here.
+//! Converts between a peer's ed25519 public key, which is the protocol's node id, and its libp2p
+//! peer id.
 
 use std::fmt;
 
 use libp2p::PeerId;
 
-/// What precedes an ed25519 key in a libp2p peer id: identity multihash of 36 bytes, then the
-/// protobuf fields key type (ed25519) and key bytes (32).
+/// The bytes before the key in a peer id: the header of a 36-byte identity multihash, and the
+/// protobuf fields for the key's type (ed25519) and length (32).
 const PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
 /// An ed25519 public key; the protocol's node id.
@@ -14,8 +14,9 @@ const PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 pub struct PeerKey(pub [u8; 32]);
 
 impl PeerKey {
-    /// The libp2p peer id of this key; `None` cannot happen for 32 bytes, but libp2p's own
-    /// constructor is fallible. Whether the bytes are a curve point shows only on connecting.
+    /// The libp2p peer id of this key. The result is never `None` in practice, but libp2p's
+    /// constructor is fallible. The key is not checked to be a curve point until a connection is
+    /// made.
     pub fn to_peer_id(self) -> Option<PeerId> {
         let mut bytes = PREFIX.to_vec();
         bytes.extend_from_slice(&self.0);

@@ -5,28 +5,32 @@
 //! caller has accepted it. The caller chooses whom to dial, and only peers with a score of 0 or
 //! more ([`NetHandle::set_app_score`]) take part in gossip.
 //!
+//! The handle passes requests to one task (`task`), which owns the libp2p swarm. `transport` and
+//! `lightning` make its connections, and `behaviour` combines the protocols that run on them.
+//! [`limits`] has the sizes, timeouts and rates.
+//!
 //! Payloads are opaque bytes. Every queue is bounded, the network never waits for its caller, and
 //! no memory is reserved for a size that a peer has merely announced.
 
+mod address_book;
 mod behaviour;
-mod book;
 mod codec;
 mod config;
 mod counters;
 mod dialer;
 mod event;
-mod gate;
 mod gossip;
+mod gossip_limiter;
 mod handle;
-mod judge;
 mod key;
 mod lightning;
 pub mod limits;
 mod outbox;
+mod prefix_limiter;
 mod rate;
 mod scores;
-mod shell;
 mod sink;
+mod task;
 mod topic;
 mod transport;
 
@@ -51,9 +55,9 @@ use crate::{
     counters::Counters,
     handle::Shared,
     rate::{Rate, RateTable, TokenBucket},
-    shell::{Inbox, Peers, Shell},
     sink::EventSink,
-    topic::Names,
+    task::{Inbox, NetworkTask, Peers},
+    topic::ProtocolNames,
 };
 pub use crate::{
     config::{NetConfig, NetError},
@@ -66,9 +70,11 @@ pub use crate::{
     topic::Topic,
 };
 
-/// Starts the network in a task of the current tokio runtime. Listening sockets are open when
-/// this returns. The receiver holds at most [`limits::EVENT_QUEUE`] events and must be read: while
-/// it is full, direct messages are answered "busy" and gossip is ignored.
+/// Starts the network in a task of the current tokio runtime. The listening sockets are open when
+/// this returns.
+///
+/// The caller must keep reading the receiver, which holds at most [`limits::EVENT_QUEUE`] events.
+/// While it is full, direct messages are refused as "busy", and gossip is ignored.
 ///
 /// # Errors
 /// [`NetError`] when the seed, the limits or a listening address cannot be used.
@@ -77,48 +83,50 @@ pub async fn start(
 ) -> Result<(NetHandle, mpsc::Receiver<NetEvent>), NetError> {
     let key = identity(&config)?;
     let counters = Arc::<Counters>::default();
-    let names = Names::new(&config.network);
+    let names = ProtocolNames::new(&config.network);
     let mut swarm = build_swarm(&key, &names, &mut config, &counters)?;
     config.listen.iter().try_for_each(|address| listen(&mut swarm, address))?;
+
     let now = Instant::now();
-    let (events_in, events) = mpsc::channel(limits::EVENT_QUEUE);
-    let (outgoing, outgoing_out) = mpsc::channel(limits::COMMAND_QUEUE);
-    let (control, control_out) = mpsc::channel(limits::CONTROL_QUEUE);
-    let (verdicts, verdicts_out) = mpsc::channel(limits::VERDICT_QUEUE);
-    let (stop, stop_out) = watch::channel(false);
-    let (stopped_in, stopped) = watch::channel(false);
+    let (event_sender, events) = mpsc::channel(limits::EVENT_QUEUE);
+    let (outgoing, outgoing_receiver) = mpsc::channel(limits::COMMAND_QUEUE);
+    let (control, control_receiver) = mpsc::channel(limits::CONTROL_QUEUE);
+    let (verdicts, verdict_receiver) = mpsc::channel(limits::VERDICT_QUEUE);
+    let (stop, stop_receiver) = watch::channel(false);
+    let (stopped_sender, stopped) = watch::channel(false);
     let (listening, addresses) = watch::channel(Vec::new());
+
     let NetLimits { direct_per_second, direct_burst, .. } = config.limits;
-    let (per_second, burst) = limits::RELAY_RATE;
-    let shell = Shell {
+    let task = NetworkTask {
         swarm,
         inbox: Inbox {
-            outgoing: outgoing_out,
-            control: control_out,
-            verdicts: verdicts_out,
-            stop: stop_out,
+            outgoing: outgoing_receiver,
+            control: control_receiver,
+            verdicts: verdict_receiver,
+            stop: stop_receiver,
         },
-        sink: EventSink::new(events_in, Arc::clone(&counters)),
+        sink: EventSink::new(event_sender, Arc::clone(&counters)),
         counters: Arc::clone(&counters),
         names,
-        book: book::Book::default(),
+        address_book: address_book::AddressBook::default(),
         outbox: outbox::Outbox::default(),
-        judge: judge::Judge::new(&config.limits, now),
+        limiter: gossip_limiter::GossipLimiter::new(&config.limits, now),
         direct_rates: RateTable::new(
             Rate { per_second: direct_per_second, burst: direct_burst },
             now,
         ),
-        relay_rates: RateTable::new(Rate { per_second, burst }, now),
+        relay_rates: RateTable::new(limits::RELAY_RATE, now),
         peers: Peers::default(),
         listening,
         ticks: 0,
     };
     tokio::spawn(async move {
-        shell.run().await;
-        stopped_in.send_replace(true);
+        task.run().await;
+        stopped_sender.send_replace(true);
     });
+
     let handle = NetHandle::new(Shared {
-        me: public_key(&key.public())?,
+        local_key: public_key(&key.public())?,
         publish_rates: Mutex::new(publish_rates(&config.limits, now)),
         limits: config.limits.clone(),
         outgoing,
@@ -134,11 +142,11 @@ pub async fn start(
 }
 
 fn listen(swarm: &mut Swarm<NetBehaviour>, address: &Multiaddr) -> Result<(), NetError> {
-    let refuse = |reason: String| NetError::Listen { address: address.clone(), reason };
-    if let Some(error) = transport::is_taken(address) {
-        return Err(refuse(error.to_string()));
+    let listen_error = |reason: String| NetError::Listen { address: address.clone(), reason };
+    if let Some(error) = transport::bind_error(address) {
+        return Err(listen_error(error.to_string()));
     }
-    swarm.listen_on(address.clone()).map(drop).map_err(|error| refuse(format!("{error:?}")))
+    swarm.listen_on(address.clone()).map(drop).map_err(|error| listen_error(format!("{error:?}")))
 }
 
 fn identity(config: &NetConfig) -> Result<Keypair, NetError> {
@@ -161,7 +169,7 @@ fn publish_rates(limits: &NetLimits, now: Instant) -> [TokenBucket; 4] {
 
 fn build_swarm(
     key: &Keypair,
-    names: &Names,
+    names: &ProtocolNames,
     config: &mut NetConfig,
     counters: &Arc<Counters>,
 ) -> Result<Swarm<NetBehaviour>, NetError> {
@@ -169,6 +177,7 @@ fn build_swarm(
     #[cfg(feature = "nat")]
     let (transport, relay) = transport::with_relay(transport, key)?;
     let transport = transport::with_lightning(transport, key, counters, config)?;
+
     let behaviour = NetBehaviour::new(
         key,
         names,
@@ -176,11 +185,12 @@ fn build_swarm(
         #[cfg(feature = "nat")]
         relay,
     )?;
+
     let settings = swarm::Config::with_tokio_executor()
-        .with_idle_connection_timeout(limits::IDLE_DEADLINE)
+        .with_idle_connection_timeout(limits::IDLE_TIMEOUT)
         .with_max_negotiating_inbound_streams(limits::STREAMS_PER_CONNECTION)
-        // One protocol per stream is certain before it is confirmed: the first message leaves
-        // with the proposal, which halves the latency of a direct message.
+        // Each stream has only one possible protocol, so its first message is sent together with
+        // the protocol proposal. That halves the latency of a direct message.
         .with_substream_upgrade_protocol_override(Version::V1Lazy);
     Ok(Swarm::new(transport, behaviour, key.public().to_peer_id(), settings))
 }

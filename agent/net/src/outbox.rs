@@ -1,6 +1,7 @@
-//! Direct messages on their way out: first in, first out per peer, with a window of unacknowledged
-//! ones. Order of delivery is not promised (each message is its own stream), order of sending is.
-//! Every queue is capped; a message leaves only as acknowledged or as a named failure.
+//! Queues outgoing direct messages per peer, and limits how many are unacknowledged.
+//!
+//! Messages to one peer are sent in order. Each has its own stream, so they may arrive in any
+//! order.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -9,84 +10,87 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::limits::{PEER_QUEUE, PEER_WINDOW};
 
-/// A message and its share of the outbound byte budget, returned when this is dropped.
+/// A payload with its share of the outbound byte budget, which is released when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Parcel {
+pub(crate) struct QueuedMessage {
     pub(crate) bytes: Vec<u8>,
     pub(crate) budget: OwnedSemaphorePermit,
 }
 
 #[derive(Debug, Default)]
-struct Lane {
-    waiting: VecDeque<Parcel>,
+struct PeerQueue {
+    waiting: VecDeque<QueuedMessage>,
     in_flight: usize,
 }
 
-/// The lanes of all peers.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    lanes: HashMap<PeerId, Lane>,
+    queues: HashMap<PeerId, PeerQueue>,
     in_flight: HashMap<OutboundRequestId, (PeerId, OwnedSemaphorePermit)>,
 }
 
 impl Outbox {
-    /// Queues a message; false when the peer's queue is full.
-    pub(crate) fn push(&mut self, to: PeerId, parcel: Parcel) -> bool {
-        let lane = self.lanes.entry(to).or_default();
-        if lane.waiting.len() >= PEER_QUEUE {
+    /// Queues a message. Returns false if the peer's queue is full.
+    pub(crate) fn push(&mut self, to: PeerId, message: QueuedMessage) -> bool {
+        let queue = self.queues.entry(to).or_default();
+        if queue.waiting.len() >= PEER_QUEUE {
             return false;
         }
-        lane.waiting.push_back(parcel);
+        queue.waiting.push_back(message);
         true
     }
 
-    /// The next message the window to `to` has room for.
-    pub(crate) fn next(&mut self, to: &PeerId) -> Option<Parcel> {
-        let lane = self.lanes.get_mut(to)?;
-        if lane.in_flight >= PEER_WINDOW {
+    /// Takes the next message for a peer, if its window has room.
+    pub(crate) fn next(&mut self, to: &PeerId) -> Option<QueuedMessage> {
+        let queue = self.queues.get_mut(to)?;
+        if queue.in_flight >= PEER_WINDOW {
             return None;
         }
-        let parcel = lane.waiting.pop_front()?;
-        lane.in_flight += 1;
-        Some(parcel)
+        let message = queue.waiting.pop_front()?;
+        queue.in_flight += 1;
+        Some(message)
     }
 
-    /// Notes under which request the message just taken by [`Outbox::next`] travels.
-    pub(crate) fn sent(&mut self, id: OutboundRequestId, to: PeerId, budget: OwnedSemaphorePermit) {
+    /// Records the request id of the message that [`Outbox::next`] has just returned.
+    pub(crate) fn mark_sent(
+        &mut self,
+        id: OutboundRequestId,
+        to: PeerId,
+        budget: OwnedSemaphorePermit,
+    ) {
         self.in_flight.insert(id, (to, budget));
     }
 
-    /// A request ended, well or badly; returns whom it was for.
-    pub(crate) fn ended(&mut self, id: OutboundRequestId) -> Option<PeerId> {
+    /// Releases an acknowledged or failed request. Returns its peer, or `None` for an unknown id.
+    pub(crate) fn finish(&mut self, id: OutboundRequestId) -> Option<PeerId> {
         let (to, _budget) = self.in_flight.remove(&id)?;
-        if let Some(lane) = self.lanes.get_mut(&to) {
-            lane.in_flight = lane.in_flight.saturating_sub(1);
+        if let Some(queue) = self.queues.get_mut(&to) {
+            queue.in_flight = queue.in_flight.saturating_sub(1);
         }
-        self.tidy(&to);
+        self.remove_if_idle(&to);
         Some(to)
     }
 
-    /// Gives up everything that waits for `to`; returns how many messages that was.
-    pub(crate) fn give_up(&mut self, to: &PeerId) -> usize {
-        let given_up = self.lanes.get_mut(to).map_or(0, |lane| lane.waiting.drain(..).count());
-        self.tidy(to);
-        given_up
+    /// Drops the messages for a peer that have not been sent, and returns their number.
+    pub(crate) fn drop_queued(&mut self, to: &PeerId) -> usize {
+        let dropped = self.queues.get_mut(to).map_or(0, |queue| queue.waiting.drain(..).count());
+        self.remove_if_idle(to);
+        dropped
     }
 
-    /// Whether messages wait for `to`.
-    pub(crate) fn waits_for(&self, to: &PeerId) -> bool {
-        self.lanes.get(to).is_some_and(|lane| !lane.waiting.is_empty())
+    pub(crate) fn has_queued(&self, to: &PeerId) -> bool {
+        self.queues.get(to).is_some_and(|queue| !queue.waiting.is_empty())
     }
 
-    /// Whether nothing waits and nothing is in flight.
+    /// Whether no message is queued or in flight.
     pub(crate) fn is_idle(&self) -> bool {
-        self.lanes.is_empty()
+        self.queues.is_empty()
     }
 
-    fn tidy(&mut self, peer: &PeerId) {
-        let idle = |lane: &Lane| lane.waiting.is_empty() && lane.in_flight == 0;
-        if self.lanes.get(peer).is_some_and(idle) {
-            self.lanes.remove(peer);
+    fn remove_if_idle(&mut self, peer: &PeerId) {
+        let idle = |queue: &PeerQueue| queue.waiting.is_empty() && queue.in_flight == 0;
+        if self.queues.get(peer).is_some_and(idle) {
+            self.queues.remove(peer);
         }
     }
 }
@@ -100,33 +104,35 @@ mod tests {
 
     use super::*;
 
-    fn parcel(budget: &Arc<Semaphore>, tag: usize) -> Parcel {
+    fn message(budget: &Arc<Semaphore>, tag: usize) -> QueuedMessage {
         let budget = Arc::clone(budget).try_acquire_owned().unwrap();
-        Parcel { bytes: vec![u8::try_from(tag % 256).unwrap()], budget }
+        QueuedMessage { bytes: vec![u8::try_from(tag % 256).unwrap()], budget }
     }
 
     #[test]
     fn messages_leave_in_order_and_only_as_the_window_allows() {
         let budget = Arc::new(Semaphore::new(10_000));
-        let (mut outbox, peer) = (Outbox::default(), PeerId::random());
+        let mut outbox = Outbox::default();
+        let peer = PeerId::random();
         let count = PEER_WINDOW + 5;
-        assert!((0..count).all(|tag| outbox.push(peer, parcel(&budget, tag))));
-        let sent: Vec<Parcel> = std::iter::from_fn(|| outbox.next(&peer)).collect();
-        let tags: Vec<usize> = sent.iter().map(|parcel| usize::from(parcel.bytes[0])).collect();
+        assert!((0..count).all(|tag| outbox.push(peer, message(&budget, tag))));
+        let sent: Vec<QueuedMessage> = std::iter::from_fn(|| outbox.next(&peer)).collect();
+        let tags: Vec<usize> = sent.iter().map(|message| usize::from(message.bytes[0])).collect();
         assert_eq!(tags, (0..PEER_WINDOW).collect::<Vec<_>>());
-        assert_eq!(outbox.give_up(&peer), 5);
+        assert_eq!(outbox.drop_queued(&peer), 5);
         assert!(!outbox.is_idle(), "the window is still in flight");
-        assert!(!outbox.waits_for(&peer));
+        assert!(!outbox.has_queued(&peer));
     }
 
     #[test]
-    fn a_full_lane_refuses_and_its_budget_comes_back() {
+    fn a_full_queue_refuses_a_message_and_releases_its_budget() {
         let budget = Arc::new(Semaphore::new(PEER_QUEUE + 1));
-        let (mut outbox, peer) = (Outbox::default(), PeerId::random());
-        assert!((0..PEER_QUEUE).all(|tag| outbox.push(peer, parcel(&budget, tag))));
-        assert!(!outbox.push(peer, parcel(&budget, 0)));
+        let mut outbox = Outbox::default();
+        let peer = PeerId::random();
+        assert!((0..PEER_QUEUE).all(|tag| outbox.push(peer, message(&budget, tag))));
+        assert!(!outbox.push(peer, message(&budget, 0)));
         assert_eq!(budget.available_permits(), 1, "the refused message holds no budget");
-        assert_eq!(outbox.give_up(&peer), PEER_QUEUE);
+        assert_eq!(outbox.drop_queued(&peer), PEER_QUEUE);
         assert_eq!(budget.available_permits(), PEER_QUEUE + 1);
         assert!(outbox.is_idle());
     }

@@ -1,24 +1,24 @@
-//! Token buckets, and a table of them whose size strangers cannot grow.
-//! Time is an argument, so tests need no clock; nothing here may allocate per message.
+//! Token buckets, and a table of them with a bounded size.
+//!
+//! The current time is an argument, so that tests need no clock.
 
 use std::{collections::HashMap, hash::Hash, time::Instant};
 
-use crate::limits::TRACKED_KEYS;
+use crate::limits::MAX_TRACKED_KEYS;
 
-/// One token in the bucket's own unit.
+/// A bucket's level is counted in millionths of a token.
 const TOKEN: u64 = 1_000_000;
 
-/// A rate with a burst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rate {
-    /// Tokens a second in the long run.
+    /// The number of tokens that are added per second.
     pub(crate) per_second: u32,
-    /// Tokens at once.
+    /// The capacity of a bucket.
     pub(crate) burst: u32,
 }
 
 impl Rate {
-    /// The same rate `factor` times as generous.
+    /// Multiplies both the rate and the burst.
     pub(crate) fn times(self, factor: u32) -> Self {
         Self {
             per_second: self.per_second.saturating_mul(factor),
@@ -27,7 +27,6 @@ impl Rate {
     }
 }
 
-/// A token bucket; full when made.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TokenBucket {
     level: u64,
@@ -35,12 +34,12 @@ pub(crate) struct TokenBucket {
 }
 
 impl TokenBucket {
-    /// A full bucket.
+    /// Creates a full bucket.
     pub(crate) fn new(rate: Rate, now: Instant) -> Self {
         Self { level: u64::from(rate.burst) * TOKEN, filled_at: now }
     }
 
-    /// Takes one token; false when there is none.
+    /// Takes a token. Returns false if there is none.
     pub(crate) fn take(&mut self, rate: Rate, now: Instant) -> bool {
         self.fill(rate, now);
         match self.level.checked_sub(TOKEN) {
@@ -67,38 +66,39 @@ impl TokenBucket {
     }
 }
 
-/// Buckets by key. Beyond [`TRACKED_KEYS`] busy keys, newcomers share one bucket.
+/// A bucket for each key. Once [`MAX_TRACKED_KEYS`] keys are active, all further ones share a
+/// bucket.
 #[derive(Debug)]
 pub(crate) struct RateTable<K> {
     rate: Rate,
     buckets: HashMap<K, TokenBucket>,
-    strangers: TokenBucket,
+    overflow: TokenBucket,
     swept_at: Instant,
 }
 
 impl<K: Eq + Hash> RateTable<K> {
-    /// An empty table.
     pub(crate) fn new(rate: Rate, now: Instant) -> Self {
-        let strangers = TokenBucket::new(rate, now);
-        Self { rate, buckets: HashMap::new(), strangers, swept_at: now }
+        let overflow = TokenBucket::new(rate, now);
+        Self { rate, buckets: HashMap::new(), overflow, swept_at: now }
     }
 
-    /// Takes one token of `key`; false when it has none.
+    /// Takes a token from the bucket of `key`. Returns false if there is none.
     pub(crate) fn take(&mut self, key: K, now: Instant) -> bool {
         let rate = self.rate;
         if let Some(bucket) = self.buckets.get_mut(&key) {
             return bucket.take(rate, now);
         }
-        if self.buckets.len() >= TRACKED_KEYS && now > self.swept_at {
-            // A full bucket remembers nothing that a new one would not. A sweep costs one pass,
-            // so it runs at most once a second.
-            if now.saturating_duration_since(self.swept_at).as_secs() >= 1 {
-                self.buckets.retain(|_, bucket| !bucket.is_full(rate, now));
-                self.swept_at = now;
-            }
+
+        // A full bucket is the same as a new one, and can be evicted. Finding those takes a pass
+        // over the table, so it is done at most once a second.
+        let is_sweep_due = now.saturating_duration_since(self.swept_at).as_secs() >= 1;
+        if self.buckets.len() >= MAX_TRACKED_KEYS && is_sweep_due {
+            self.buckets.retain(|_, bucket| !bucket.is_full(rate, now));
+            self.swept_at = now;
         }
-        if self.buckets.len() >= TRACKED_KEYS {
-            return self.strangers.take(rate, now);
+
+        if self.buckets.len() >= MAX_TRACKED_KEYS {
+            return self.overflow.take(rate, now);
         }
         self.buckets.entry(key).or_insert_with(|| TokenBucket::new(rate, now)).take(rate, now)
     }
@@ -151,12 +151,12 @@ mod tests {
     }
 
     #[test]
-    fn a_million_strangers_cost_a_capped_table() {
+    fn a_million_keys_do_not_grow_the_table_past_its_limit() {
         let start = Instant::now();
         let mut table = RateTable::new(RATE, start);
         let taken = (0..1_000_000_u32).filter(|key| table.take(*key, start)).count();
-        assert_eq!(table.tracked(), TRACKED_KEYS);
-        assert_eq!(taken, TRACKED_KEYS + 3, "strangers past the cap share one burst");
+        assert_eq!(table.tracked(), MAX_TRACKED_KEYS);
+        assert_eq!(taken, MAX_TRACKED_KEYS + 3, "strangers past the cap share one burst");
         let later = start + Duration::from_secs(60);
         assert!(table.take(2_000_000, later), "idle keys make room");
         assert_eq!(table.tracked(), 1);

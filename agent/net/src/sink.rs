@@ -1,5 +1,7 @@
-//! The way to the consumer: peer traffic may use most of the queue, control events all of it, and
-//! a capped backlog behind it. A flooding peer can therefore never hide a `PeerDown`.
+//! Delivers events to the consumer without blocking.
+//!
+//! Peer traffic may fill most of the queue. Control events may fill all of it, and then a bounded
+//! backlog, so a flood of messages cannot displace a `PeerDown`.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -11,7 +13,6 @@ use crate::{
     limits::{EVENT_BACKLOG, EVENT_RESERVE},
 };
 
-/// Hands events to the consumer without ever waiting for it.
 #[derive(Debug)]
 pub(crate) struct EventSink {
     queue: mpsc::Sender<NetEvent>,
@@ -20,26 +21,26 @@ pub(crate) struct EventSink {
 }
 
 impl EventSink {
-    /// A sink in front of the consumer's queue.
     pub(crate) fn new(queue: mpsc::Sender<NetEvent>, counters: Arc<Counters>) -> Self {
         Self { queue, backlog: VecDeque::new(), counters }
     }
 
-    /// Offers peer traffic; false when the consumer does not keep up, and the event is dropped.
-    pub(crate) fn traffic(&mut self, event: NetEvent) -> bool {
+    /// Sends an event with a peer's message. Returns false if it was dropped, because the consumer
+    /// lags.
+    pub(crate) fn try_send_traffic(&mut self, event: NetEvent) -> bool {
         self.flush();
-        let room = self.backlog.is_empty() && self.queue.capacity() > EVENT_RESERVE;
-        let taken = room && self.queue.try_send(event).is_ok();
-        if !taken {
-            counters::one(&self.counters.refused_busy);
+        let has_room = self.backlog.is_empty() && self.queue.capacity() > EVENT_RESERVE;
+        let is_sent = has_room && self.queue.try_send(event).is_ok();
+        if !is_sent {
+            counters::increment(&self.counters.refused_busy);
         }
-        taken
+        is_sent
     }
 
-    /// Hands over a control event, parking it while the queue is full.
-    pub(crate) fn control(&mut self, event: NetEvent) {
+    /// Sends a control event, or adds it to the backlog if the queue is full.
+    pub(crate) fn send_control(&mut self, event: NetEvent) {
         if self.backlog.len() >= EVENT_BACKLOG {
-            counters::one(&self.counters.events_lost);
+            counters::increment(&self.counters.events_lost);
             tracing::error!("control event lost: the agent has stopped reading");
             return;
         }
@@ -47,7 +48,7 @@ impl EventSink {
         self.flush();
     }
 
-    /// Moves parked events into the queue as far as it has room.
+    /// Moves events from the backlog into the queue, as far as that has room.
     pub(crate) fn flush(&mut self) {
         while let Some(event) = self.backlog.pop_front() {
             if let Err(mpsc::error::TrySendError::Full(event)) = self.queue.try_send(event) {
@@ -78,11 +79,11 @@ mod tests {
         let capacity = EVENT_RESERVE + 10;
         let (queue, mut events) = mpsc::channel(capacity);
         let mut sink = EventSink::new(queue, Arc::default());
-        assert_eq!((0..100).filter(|_| sink.traffic(traffic())).count(), 10);
+        assert_eq!((0..100).filter(|_| sink.try_send_traffic(traffic())).count(), 10);
         let count = EVENT_RESERVE + 50;
         let key = |index: usize| PeerKey([u8::try_from(index % 256).unwrap(); 32]);
-        (0..count).for_each(|index| sink.control(NetEvent::PeerDown(key(index))));
-        assert!(!sink.traffic(traffic()), "parked control events go first");
+        (0..count).for_each(|index| sink.send_control(NetEvent::PeerDown(key(index))));
+        assert!(!sink.try_send_traffic(traffic()), "parked control events go first");
         let mut seen = Vec::new();
         loop {
             sink.flush();

@@ -1,12 +1,12 @@
-//! The four gossip topics and the names of everything that is negotiated on the wire.
-//! Every name carries the network id, so two networks can never share a mesh or a request;
-//! nothing here may depend on what the messages mean.
+//! The four gossip topics, and the names of topics and protocols on the wire.
+//!
+//! Every name contains the network id, so two networks never share a mesh or a request.
 
 use std::fmt;
 
 use libp2p::gossipsub::{IdentTopic, TopicHash};
 
-/// What a gossip message is about; each topic has its own size and rate caps.
+/// The subject of a gossip message. Each topic has its own size and rate limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Topic {
     /// Balance summaries.
@@ -52,18 +52,18 @@ impl fmt::Display for Topic {
 
 /// The wire names of one network.
 #[derive(Clone, Debug)]
-pub(crate) struct Names {
+pub(crate) struct ProtocolNames {
     network_hex: String,
     /// In the order of [`Topic::ALL`], then the relay topic.
     topics: [String; 5],
 }
 
-impl Names {
+impl ProtocolNames {
     /// The names of the network with this id.
     pub(crate) fn new(network: &[u8; 32]) -> Self {
         let network_hex = hex::encode(network);
-        // Every copy of a message carries its topic, so that is short. 128 bits of the id still
-        // bind a signed message to its network.
+        // Topic names are short, because every copy of a message has one. 128 bits of the id are
+        // enough to bind a signed message to its network.
         let topics = std::array::from_fn(|index| format!("{index}{network_hex:.32}"));
         Self { network_hex, topics }
     }
@@ -88,7 +88,7 @@ impl Names {
         IdentTopic::new(&self.topics[Topic::ALL.len()])
     }
 
-    /// Which of our topics a hash names, if any.
+    /// The topic with this hash. `None` for the relay topic, and for unknown ones.
     pub(crate) fn topic_of(&self, hash: &TopicHash) -> Option<Topic> {
         Topic::ALL.into_iter().find(|topic| self.topics[topic.index()] == hash.as_str())
     }
@@ -100,8 +100,8 @@ mod tests {
 
     #[test]
     fn a_topic_is_found_by_its_own_name_and_by_no_other_networks() {
-        let names = Names::new(&[7; 32]);
-        let foreign = Names::new(&[8; 32]);
+        let names = ProtocolNames::new(&[7; 32]);
+        let foreign = ProtocolNames::new(&[8; 32]);
         for (index, topic) in Topic::ALL.into_iter().enumerate() {
             assert_eq!(topic.index(), index);
             assert_eq!(names.topic_of(&names.gossip(topic).hash()), Some(topic));

@@ -1,5 +1,5 @@
-//! TCP with noise and yamux, with every byte on the socket counted; QUIC and relayed connections
-//! behind features. A socket that does not finish its handshake in time is closed here.
+//! Builds the transport: TCP and Lightning connections with Noise and yamux, a handshake timeout,
+//! and byte counters. The features `quic` and `nat` add QUIC and relayed connections.
 
 use std::{
     io,
@@ -23,9 +23,9 @@ use crate::{
     config::{NetConfig, NetError},
     counters::{self, Counters},
     dialer::IpDialer,
-    gate::ip_of,
     lightning,
-    limits::{HANDSHAKE_DEADLINE, YAMUX_STREAMS},
+    limits::{HANDSHAKE_TIMEOUT, YAMUX_STREAMS},
+    prefix_limiter::ip_of,
 };
 
 /// An authenticated, multiplexed transport.
@@ -36,12 +36,12 @@ trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// A socket whose bytes are counted. It is boxed so that noise and yamux are compiled only once.
-struct Counted {
+struct CountingSocket {
     inner: Box<dyn Socket>,
     counters: Arc<Counters>,
 }
 
-impl AsyncRead for Counted {
+impl AsyncRead for CountingSocket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -55,7 +55,7 @@ impl AsyncRead for Counted {
     }
 }
 
-impl AsyncWrite for Counted {
+impl AsyncWrite for CountingSocket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -77,9 +77,9 @@ impl AsyncWrite for Counted {
     }
 }
 
-/// Dials from a fresh local port instead of the listening one. Reuse serves hole punching only; a
-/// reused port makes dials fail for as long as an old connection between the same ports lingers,
-/// which is the normal case after a restart.
+/// Dials from a new local port instead of the listening one, whose reuse only helps hole punching.
+/// With a reused port, a dial fails while an old connection between the same ports lingers, as it
+/// usually does after a restart.
 #[cfg(not(feature = "nat"))]
 struct FreshPort<T>(T);
 
@@ -118,9 +118,9 @@ impl<T: Transport + Unpin> Transport for FreshPort<T> {
     }
 }
 
-/// Whether somebody already listens at a TCP address. The transport shares ports (it asks the
-/// system to), so without this check two nodes on one port would start and split the connections.
-pub(crate) fn is_taken(address: &Multiaddr) -> Option<io::Error> {
+/// Tests whether a TCP address can be bound. libp2p sets `SO_REUSEPORT`, so two nodes on one port
+/// would otherwise both start, and each get some of the connections.
+pub(crate) fn bind_error(address: &Multiaddr) -> Option<io::Error> {
     let port = address.iter().find_map(|part| match part {
         Protocol::Tcp(port) if port != 0 => Some(port),
         _ => None,
@@ -139,12 +139,12 @@ fn encryption(key: &Keypair) -> Result<noise::Config, NetError> {
 }
 
 /// Adds encryption, multiplexing and the handshake timeout.
-fn upgrade(sockets: Boxed<Counted>, key: &Keypair) -> Result<NetTransport, NetError> {
+fn upgrade(sockets: Boxed<CountingSocket>, key: &Keypair) -> Result<NetTransport, NetError> {
     Ok(sockets
         .upgrade(Version::V1Lazy)
         .authenticate(encryption(key)?)
         .multiplex(multiplexer())
-        .timeout(HANDSHAKE_DEADLINE)
+        .timeout(HANDSHAKE_TIMEOUT)
         .boxed())
 }
 
@@ -155,9 +155,10 @@ pub(crate) fn with_lightning(
     counters: &Arc<Counters>,
     config: &mut NetConfig,
 ) -> Result<NetTransport, NetError> {
-    let (ip, counters) = (IpDialer::new(ip, config.dial_ip), Arc::clone(counters));
+    let ip = IpDialer::new(ip, config.dial_ip);
+    let counters = Arc::clone(counters);
     let Some(lightning) = config.lightning.take() else { return Ok(ip.boxed()) };
-    let count = move |socket, _| Counted { inner: Box::new(socket), counters };
+    let count = move |socket, _| CountingSocket { inner: Box::new(socket), counters };
     let lightning = upgrade(lightning::Adapter(lightning).map(count).boxed(), key)?;
     Ok(lightning.or_transport(ip).map(|either, _| either.into_inner()).boxed())
 }
@@ -168,7 +169,7 @@ pub(crate) fn build(key: &Keypair, counters: &Arc<Counters>) -> Result<NetTransp
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
     #[cfg(not(feature = "nat"))]
     let tcp = FreshPort(tcp);
-    let count = move |socket, _| Counted { inner: Box::new(socket), counters };
+    let count = move |socket, _| CountingSocket { inner: Box::new(socket), counters };
     let tcp = upgrade(tcp.map(count).boxed(), key)?;
     #[cfg(feature = "quic")]
     let tcp = with_quic(tcp, key);
@@ -181,7 +182,7 @@ fn with_quic(tcp: NetTransport, key: &Keypair) -> NetTransport {
     use libp2p::quic;
 
     let mut config = quic::Config::new(key);
-    config.handshake_timeout = HANDSHAKE_DEADLINE;
+    config.handshake_timeout = HANDSHAKE_TIMEOUT;
     quic::tokio::Transport::new(config)
         .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)))
         .or_transport(tcp)
@@ -204,7 +205,7 @@ pub(crate) fn with_relay(
         .upgrade(Version::V1Lazy)
         .authenticate(encryption(key)?)
         .multiplex(multiplexer())
-        .timeout(HANDSHAKE_DEADLINE)
+        .timeout(HANDSHAKE_TIMEOUT)
         .boxed();
     let transport = relay
         .or_transport(direct)

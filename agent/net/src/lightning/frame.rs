@@ -2,7 +2,7 @@
 //!
 //! A frame is a kind byte, a stream id, the offset of its payload in the stream and the number of
 //! bytes that its sender has consumed (each 4 bytes, big-endian, wrapping), then the payload.
-//! That of the frame which opens a stream is a label for the receiver, and no part of the stream.
+//! The payload of an opening frame is a label for the receiver, and is not part of the stream.
 
 use crate::limits::LIGHTNING_FRAME_BYTES;
 
@@ -13,7 +13,7 @@ const FROM_DIALER: u8 = 0x80;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Open = 1,
-    /// Without a payload it is an acknowledgement.
+    /// A data frame without a payload is an acknowledgement.
     Data = 2,
     Reset = 3,
 }
@@ -58,17 +58,17 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// The frame with which a dialler opens a stream. Links that share a node are told apart by it.
+/// The frame that opens a stream. If several links share a node, its label says which one is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Opening<'a> {
     /// The stream's id, which an honest dialler draws at random.
     pub stream: u32,
-    /// Empty as a link sends it, and ignored by the link that receives it.
+    /// A link sends an empty label, and ignores the one that it receives.
     pub label: &'a [u8],
 }
 
 impl<'a> Opening<'a> {
-    /// `None` for any other message.
+    /// Decodes an opening frame. `None` for any other message.
     #[must_use]
     pub fn decode(message: &'a [u8]) -> Option<Self> {
         let frame = Frame::decode(message)?;
@@ -76,7 +76,7 @@ impl<'a> Opening<'a> {
             .then_some(Self { stream: frame.stream, label: frame.payload })
     }
 
-    /// The message.
+    /// Encodes the frame as a custom message.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let Self { stream, label: payload } = *self;

@@ -27,8 +27,8 @@ use libp2p::{
 use tokio::{sync::mpsc, time::timeout};
 
 use crate::{
-    limits::{LIGHTNING_LOSS_DEADLINE, LIGHTNING_OPENS, LIGHTNING_STREAMS},
-    rate::{Rate, RateTable},
+    limits::{LIGHTNING_LOSS_DEADLINE, LIGHTNING_OPEN_RATE, LIGHTNING_STREAMS},
+    rate::RateTable,
 };
 pub use frame::Opening;
 use frame::{Frame, Kind};
@@ -48,7 +48,7 @@ impl LightningPeer {
         Self(key)
     }
 
-    /// Its compressed key.
+    /// The node's compressed key.
     #[must_use]
     pub const fn key(self) -> [u8; 33] {
         self.0
@@ -63,9 +63,9 @@ impl LightningPeer {
 
     pub(crate) fn from_address(address: &Multiaddr) -> Option<Self> {
         let Protocol::Unix(name) = address.iter().next()? else { return None };
-        let hex = name.strip_prefix(ADDRESS_PREFIX).filter(|hex| hex.len() == 66)?;
-        let byte = |index: usize| u8::from_str_radix(hex.get(2 * index..2 * index + 2)?, 16).ok();
-        (0..33).map(byte).collect::<Option<Vec<u8>>>()?.try_into().ok().map(Self)
+        let mut key = [0; 33];
+        hex::decode_to_slice(name.strip_prefix(ADDRESS_PREFIX)?, &mut key).ok()?;
+        Some(Self(key))
     }
 }
 
@@ -74,7 +74,8 @@ type SendMessage =
     dyn Fn(LightningPeer, Vec<u8>) -> BoxFuture<'static, io::Result<()>> + Send + Sync;
 
 struct Streams {
-    /// By peer and whether we dialled: at most one in each direction.
+    /// The key is the peer, and whether we dialled it. There is at most one stream in each
+    /// direction.
     open: HashMap<(LightningPeer, bool), Arc<Shared>>,
     /// Limits the streams that a peer opens, and the resets that it provokes.
     rates: RateTable<LightningPeer>,
@@ -86,7 +87,7 @@ struct Inner {
     accepted: mpsc::Sender<(LightningPeer, Stream)>,
 }
 
-/// The node's side of the transport. Clones share their content.
+/// The Lightning node's side of the transport. Clones share the same state.
 #[derive(Clone)]
 pub struct LightningLink(Arc<Inner>);
 
@@ -98,8 +99,8 @@ pub struct LightningTransport {
 }
 
 impl LightningLink {
-    /// A transport that sends each message by `send`. The node must deliver a peer's messages in
-    /// order; it may lose some.
+    /// Creates both sides of a transport that sends each message with `send`. The node must deliver
+    /// a peer's messages in order, but may lose some.
     pub fn new(
         send: impl Fn(LightningPeer, Vec<u8>) -> BoxFuture<'static, io::Result<()>>
         + Send
@@ -107,15 +108,14 @@ impl LightningLink {
         + 'static,
     ) -> (Self, LightningTransport) {
         let (accept, accepted) = mpsc::channel(LIGHTNING_STREAMS);
-        let (per_second, burst) = LIGHTNING_OPENS;
-        let rates = RateTable::new(Rate { per_second, burst }, Instant::now());
+        let rates = RateTable::new(LIGHTNING_OPEN_RATE, Instant::now());
         let streams = Mutex::new(Streams { open: HashMap::new(), rates });
         let link = Self(Arc::new(Inner { send: Box::new(send), streams, accepted: accept }));
         (link.clone(), LightningTransport { link, accepted, listener: ListenerId::next() })
     }
 
-    /// Takes a peer's message; a malformed one is dropped. It never waits, and must be called
-    /// within a tokio runtime.
+    /// Processes a peer's message, or drops it if it is malformed. This never blocks, and must be
+    /// called within a tokio runtime.
     pub fn receive(&self, peer: LightningPeer, message: &[u8]) {
         let Some(frame) = Frame::decode(message) else { return };
         let mut streams = self.streams();
@@ -123,9 +123,11 @@ impl LightningLink {
         if let Some(stream) = known.filter(|stream| stream.id == frame.stream) {
             return stream.receive(&frame);
         }
+
         if frame.kind == Kind::Reset || !streams.rates.take(peer, Instant::now()) {
             return;
         }
+
         if frame.kind == Kind::Open && frame.from_dialer {
             // A peer that dials has usually restarted, and forgotten the stream that we dialled.
             streams.open.get(&(peer, true)).into_iter().for_each(|stream| stream.probe());
@@ -158,16 +160,20 @@ impl LightningLink {
         self.0.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers a stream in place of the peer's last one in that direction, and starts sending.
+    /// Registers a stream and spawns its sending task. It replaces any stream with that peer in the
+    /// same direction.
     fn start(&self, peer: LightningPeer, shared: Arc<Shared>, dialer: bool) -> io::Result<Stream> {
-        let (key, mut streams) = ((peer, dialer), self.streams());
+        let key = (peer, dialer);
+        let mut streams = self.streams();
         if streams.open.len() >= LIGHTNING_STREAMS && !streams.open.contains_key(&key) {
             return Err(io::Error::other("too many streams over the Lightning node"));
         }
         if let Some(replaced) = streams.open.insert(key, Arc::clone(&shared)) {
             replaced.end(ErrorKind::ConnectionReset);
         }
-        let (link, stream) = (self.clone(), Stream(Arc::clone(&shared)));
+
+        let link = self.clone();
+        let stream = Stream(Arc::clone(&shared));
         tokio::spawn(async move {
             shared.run(peer, &*link.0.send).await;
             link.streams().open.retain(|_, open| !Arc::ptr_eq(open, &shared));
@@ -184,7 +190,7 @@ impl LightningLink {
     }
 }
 
-/// [`LightningTransport`] as libp2p sees it; apart, so that its streams stay private.
+/// Implements libp2p's `Transport` in a separate type, so that [`Stream`] can stay private.
 pub(crate) struct Adapter(pub(crate) LightningTransport);
 
 impl Transport for Adapter {
@@ -193,7 +199,7 @@ impl Transport for Adapter {
     type ListenerUpgrade = Ready<io::Result<Stream>>;
     type Dial = BoxFuture<'static, io::Result<Stream>>;
 
-    /// It always listens, and has no address to announce.
+    /// This transport always accepts streams, and has no address to listen on.
     fn listen_on(
         &mut self,
         _: ListenerId,

@@ -32,13 +32,16 @@ const ACK_BYTES: usize = LIGHTNING_WINDOW_BYTES / 4;
 struct State {
     inbound: VecDeque<u8>,
     outbound: Vec<u8>,
+    /// The number of bytes received. Like the other counts, it wraps around.
     received: u32,
     sent: u32,
     /// The consumed count that we last reported to the peer.
     reported: u32,
     /// The consumed count that the peer last reported.
     acknowledged: u32,
+    /// The time at which an acknowledgement is sent even without data.
     ack_at: Option<Instant>,
+    /// The time at which the unacknowledged data counts as lost.
     lost_at: Option<Instant>,
     /// Our side is done; buffered data is still sent.
     closing: bool,
@@ -54,6 +57,7 @@ enum Step {
     End { reset: bool },
 }
 
+/// The number of bytes between two offsets, which wrap around.
 fn distance(from: u32, to: u32) -> usize {
     to.wrapping_sub(from) as usize
 }
@@ -104,18 +108,22 @@ impl Shared {
 
     pub(super) fn receive(&self, frame: &Frame<'_>) {
         let mut state = self.state();
-        let progress = distance(state.acknowledged, frame.consumed);
+        let newly_acknowledged = distance(state.acknowledged, frame.consumed);
         let in_order = frame.offset == state.received;
         let in_window = state.inbound.len() + frame.payload.len() <= LIGHTNING_WINDOW_BYTES;
+
         if frame.kind == Kind::Reset {
             state.end(ErrorKind::ConnectionReset);
-        } else if !in_order || !in_window || progress > distance(state.acknowledged, state.sent) {
+        } else if !in_order
+            || !in_window
+            || newly_acknowledged > distance(state.acknowledged, state.sent)
+        {
             state.end(ErrorKind::InvalidData);
         } else if state.ended.is_none() {
             state.inbound.extend(frame.payload);
             state.received = advance(state.received, frame.payload.len());
             state.acknowledged = frame.consumed;
-            if progress > 0 {
+            if newly_acknowledged > 0 {
                 let waiting = state.acknowledged != state.sent;
                 state.lost_at = waiting.then(|| Instant::now() + LIGHTNING_LOSS_DEADLINE);
             }
@@ -125,9 +133,12 @@ impl Shared {
     }
 
     fn frame(&self, state: &mut State, kind: Kind, payload: &[u8]) -> Vec<u8> {
-        let (offset, consumed) = (state.sent, state.consumed());
-        (state.sent, state.reported, state.ack_at) =
-            (advance(offset, payload.len()), consumed, None);
+        let offset = state.sent;
+        let consumed = state.consumed();
+        state.sent = advance(offset, payload.len());
+        state.reported = consumed;
+        state.ack_at = None;
+
         Frame { kind, from_dialer: self.dialer, stream: self.id, offset, consumed, payload }
             .encode()
     }
@@ -143,6 +154,7 @@ impl Shared {
         if let Some(reason) = state.ended {
             return Step::End { reset: reason != ErrorKind::ConnectionReset };
         }
+
         let room = LIGHTNING_WINDOW_BYTES.saturating_sub(distance(state.acknowledged, state.sent));
         let length = room.min(state.outbound.len());
         let ack_due = state.ack_at.is_some_and(|at| at <= now)
@@ -150,6 +162,7 @@ impl Shared {
         if length == 0 && !ack_due {
             return Step::Wait(state.ack_at.into_iter().chain(state.lost_at).min());
         }
+
         let payload: Vec<u8> = state.outbound.drain(..length).collect();
         if length > 0 {
             state.lost_at.get_or_insert(now + LIGHTNING_LOSS_DEADLINE);
@@ -231,6 +244,7 @@ impl AsyncWrite for Stream {
         if let Some(reason) = state.ended {
             return Poll::Ready(Err(reason.into()));
         }
+
         let room = LIGHTNING_FRAME_BYTES.saturating_sub(state.outbound.len());
         if room == 0 {
             state.writer = Some(cx.waker().clone());

@@ -1,4 +1,4 @@
-//! Two links joined by a wire that the test can cut.
+//! Tests two links over a simulated connection that can lose messages.
 
 #![allow(clippy::unwrap_used)]
 
@@ -18,12 +18,12 @@ const PEERS: [LightningPeer; 2] = [LightningPeer([2; 33]), LightningPeer([3; 33]
 #[derive(Default)]
 struct Wire {
     links: [OnceLock<LightningLink>; 2],
-    /// So many of the next messages are lost.
+    /// The number of upcoming messages that are lost.
     lose: AtomicUsize,
     bytes: AtomicUsize,
 }
 
-fn end(wire: &Arc<Wire>, own: usize) -> LightningTransport {
+fn endpoint(wire: &Arc<Wire>, own: usize) -> LightningTransport {
     let shared = Arc::clone(wire);
     let (link, transport) = LightningLink::new(move |_, message| {
         shared.bytes.fetch_add(message.len(), Ordering::Relaxed);
@@ -43,7 +43,8 @@ fn end(wire: &Arc<Wire>, own: usize) -> LightningTransport {
 
 async fn connected() -> (Arc<Wire>, Stream, Stream) {
     let wire = Arc::<Wire>::default();
-    let (dialer, mut listener) = (end(&wire, 0), end(&wire, 1));
+    let dialer = endpoint(&wire, 0);
+    let mut listener = endpoint(&wire, 1);
     let dialled = dialer.link.dial(PEERS[1]).await.unwrap();
     (wire, dialled, listener.accepted.recv().await.unwrap().1)
 }
@@ -112,7 +113,7 @@ async fn a_peer_that_ignores_the_window_is_reset() {
 #[tokio::test(start_paused = true)]
 async fn random_messages_keep_one_stream_and_get_few_answers() {
     let wire = Arc::<Wire>::default();
-    let transport = end(&wire, 1);
+    let transport = endpoint(&wire, 1);
     let mut random = blake3::Hasher::new().update(b"frames").finalize_xof();
     for _ in 0..100_000 {
         let mut bytes = [0; 40];

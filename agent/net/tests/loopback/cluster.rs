@@ -1,5 +1,5 @@
-//! Twelve nodes in one process deliver everything to everybody, each connected to five others or
-//! more.
+//! Tests that gossip reaches all of twelve nodes, each of which is connected to at least five
+//! others.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -11,14 +11,13 @@ use tokio::{sync::mpsc, time::timeout};
 
 use crate::{
     latency::quantiles,
-    node::{DEADLINE, Node, config, until},
+    node::{Node, TIMEOUT, config, until},
 };
 
 const NODES: usize = 12;
 const MESSAGES: usize = 120;
 const PAYLOAD_BYTES: usize = 512;
 
-/// One delivery: which message, where, and when.
 struct Delivery {
     message: u64,
     node: usize,
@@ -54,6 +53,7 @@ async fn twelve_nodes_deliver_everything_to_everybody() {
         let node = Node::join(seed, &nodes.iter().rev().take(5).collect::<Vec<_>>()).await;
         nodes.push(node);
     }
+
     let (report, mut deliveries) = mpsc::unbounded_channel();
     let mut handles = Vec::new();
     for (index, node) in nodes.into_iter().enumerate() {
@@ -65,39 +65,45 @@ async fn twelve_nodes_deliver_everything_to_everybody() {
         handles.iter().all(|handle| handle.counters().connected_peers >= 5)
     })
     .await;
-    settle(&handles, &mut deliveries).await;
+    wait_for_mesh(&handles, &mut deliveries).await;
+
     let mut sent = HashMap::new();
-    let mut heard = HashSet::new();
+    let mut received = HashSet::new();
     let mut delays = Vec::new();
     for message in 0..MESSAGES as u64 {
         let source = message as usize % NODES;
         sent.insert(message, Instant::now());
         handles[source].publish(Topic::Receipts, payload(message)).unwrap();
-        let expected = heard.len() + NODES - 1;
-        let all = timeout(DEADLINE, async {
-            while heard.len() < expected {
+        let expected = received.len() + NODES - 1;
+        let all = timeout(TIMEOUT, async {
+            while received.len() < expected {
                 let delivery = deliveries.recv().await.unwrap();
                 let Some(at) = sent.get(&delivery.message) else { continue };
-                assert!(heard.insert((delivery.message, delivery.node)), "delivered twice");
+                assert!(received.insert((delivery.message, delivery.node)), "delivered twice");
                 delays.push(delivery.at.duration_since(*at));
             }
         });
-        assert!(all.await.is_ok(), "message {message}: {} of {expected} deliveries", heard.len());
+        assert!(
+            all.await.is_ok(),
+            "message {message}: {} of {expected} deliveries",
+            received.len()
+        );
     }
-    let whole = MESSAGES * (NODES - 1);
+
+    let expected_total = MESSAGES * (NODES - 1);
     println!(
-        "12 nodes: {} of {whole} deliveries of {PAYLOAD_BYTES} B, {}",
+        "12 nodes: {} of {expected_total} deliveries of {PAYLOAD_BYTES} B, {}",
         delays.len(),
         quantiles(&mut delays)
     );
-    assert_eq!(heard.len(), whole);
+    assert_eq!(received.len(), expected_total);
 }
 
 /// Publishes numbered probes until one of each node has reached all others.
-async fn settle(handles: &[NetHandle], deliveries: &mut mpsc::UnboundedReceiver<Delivery>) {
+async fn wait_for_mesh(handles: &[NetHandle], deliveries: &mut mpsc::UnboundedReceiver<Delivery>) {
     let mut probe = 1_u64 << 32;
     for (source, handle) in handles.iter().enumerate() {
-        let settled = timeout(DEADLINE, async {
+        let settled = timeout(TIMEOUT, async {
             // A probe counts however late it arrives, so a slow machine only sends more of them.
             let mut reached: HashMap<u64, HashSet<usize>> = HashMap::new();
             let mut resend = tokio::time::interval(Duration::from_millis(500));

@@ -1,4 +1,4 @@
-//! What honest nodes do for each other: direct messages, gossip, verdicts that decide propagation.
+//! Tests direct messages, gossip and verdicts between honest nodes.
 
 use debal_net::{
     NetEvent, NetLimits, PeerKey, SendFailure, SendRefused, Topic, Verdict,
@@ -61,7 +61,7 @@ async fn a_message_to_a_known_but_unconnected_peer_dials_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_to_nobody_fails_by_name() {
+async fn a_message_without_a_route_fails_with_its_reason() {
     let mut alice = Node::start(config(7)).await;
     let stranger = PeerKey([9; 32]);
     alice.handle.send(stranger, b"anyone?".to_vec()).unwrap();
@@ -89,7 +89,7 @@ async fn line(seed: u8) -> [Node; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_what_the_middle_node_accepts_goes_on() {
+async fn the_middle_node_forwards_only_accepted_gossip() {
     for (seed, verdict) in [(10, Verdict::Accept), (20, Verdict::Reject), (30, Verdict::Ignore)] {
         let [mut alice, mut bob, mut carol] = line(seed).await;
         warm_up(&mut alice, &mut bob, Topic::Receipts).await;

@@ -1,5 +1,5 @@
-//! Hostile peers against honest ones: floods, oversized and malformed bytes, slow streams. In each
-//! case the honest nodes go on serving each other, and the refusal is counted under its name.
+//! Tests honest nodes against floods, oversized and malformed messages, and slow streams. In each
+//! case they must keep serving each other, and count the refusal.
 
 use std::time::Instant;
 
@@ -16,8 +16,8 @@ use tokio::{
 };
 
 use crate::{
-    node::{DEADLINE, Node, config, until, warm_up},
-    rogue::{Rogue, Stroke, direct_name},
+    node::{Node, TIMEOUT, config, until, warm_up},
+    rogue::{RawRequest, Rogue, direct_name},
 };
 
 /// Two connected honest nodes.
@@ -46,11 +46,12 @@ async fn assert_served(alice: &mut Node, bob: &mut Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn oversized_gossip_is_never_handed_up() {
+async fn oversized_gossip_is_never_delivered() {
     let [mut alice, mut bob] = pair(40).await;
     let rogue = rogue_member(&mut alice, &mut bob).await;
     let cap = NetLimits::default().receipts.max_bytes;
-    // One byte over is judged by us, far over by the transport's decoder.
+    // Our limiter refuses a message that is one byte too long, and gossipsub's decoder the larger
+    // ones.
     rogue.publish(Topic::Receipts, vec![b'x'; cap + 1]);
     until("the oversized message is counted", || bob.handle.counters().refused_size == 1).await;
     rogue.publish(Topic::Receipts, vec![b'x'; 2 * cap]);
@@ -61,19 +62,19 @@ async fn oversized_gossip_is_never_handed_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn oversized_and_malformed_direct_messages_are_never_handed_up() {
+async fn oversized_and_malformed_direct_messages_are_never_delivered() {
     let [mut alice, mut bob] = pair(44).await;
     let rogue = Rogue::against(bob.key, &bob.address).await;
     let over = u32::try_from(DIRECT_MAX_BYTES + 1).unwrap();
     let mut whole = over.to_be_bytes().to_vec();
     whole.resize(DIRECT_MAX_BYTES + 5, 7);
-    rogue.strike(Stroke::Raw(whole));
-    rogue.strike(Stroke::Raw(vec![0xff; 8]));
+    rogue.send_raw(RawRequest::Raw(whole));
+    rogue.send_raw(RawRequest::Raw(vec![0xff; 8]));
     until("two oversized messages are counted", || bob.handle.counters().refused_size == 2).await;
     // Announced longer than it is, and shorter than its own length field.
-    rogue.strike(Stroke::Raw(vec![0, 0, 0, 9, 1, 2, 3]));
-    rogue.strike(Stroke::Raw(vec![0, 0]));
-    rogue.strike(Stroke::Raw(vec![]));
+    rogue.send_raw(RawRequest::Raw(vec![0, 0, 0, 9, 1, 2, 3]));
+    rogue.send_raw(RawRequest::Raw(vec![0, 0]));
+    rogue.send_raw(RawRequest::Raw(vec![]));
     assert_served(&mut alice, &mut bob).await;
     let key = rogue.key;
     let from_rogue =
@@ -98,11 +99,11 @@ async fn garbage_on_every_protocol_harms_nobody() {
         for length in [1, 3, 40, 500, 9000] {
             let mut bytes = vec![0; length];
             noise.fill(&mut bytes);
-            rogue.strike(Stroke::Raw(bytes.clone()));
-            // The same behind a plausible protobuf length, and as an endless length.
+            rogue.send_raw(RawRequest::Raw(bytes.clone()));
+            // The same bytes after a plausible protobuf length, and then a length that never ends.
             bytes.insert(0, 40);
-            rogue.strike(Stroke::Raw(bytes));
-            rogue.strike(Stroke::Raw(vec![0xff; length]));
+            rogue.send_raw(RawRequest::Raw(bytes));
+            rogue.send_raw(RawRequest::Raw(vec![0xff; length]));
         }
         assert_served(&mut alice, &mut bob).await;
     }
@@ -128,16 +129,17 @@ async fn a_gossip_flood_is_ignored_while_others_are_served() {
     assert_served(&mut alice, &mut bob).await;
     let limits = NetLimits::default().plans;
     let seconds = usize::try_from(started.elapsed().as_secs()).unwrap() + 1;
-    // Until a verdict makes the signer known, its neighbour may speak for eight at twice the rate.
+    // Until a verdict makes the signer known, the neighbour's limit applies: eight signers at twice
+    // the rate.
     let burst = usize::try_from(16 * limits.burst).unwrap();
     let allowed = burst + seconds * usize::try_from(16 * limits.per_second).unwrap();
-    let handed_up = bob.count_gossip(|bytes| bytes.starts_with(b"flood"));
-    assert!(handed_up <= allowed, "{handed_up} of {flood} handed up, {allowed} allowed");
-    println!("flood: {handed_up} of {flood} handed up in {seconds} s, {:?}", bob.handle.counters());
+    let delivered = bob.count_gossip(|bytes| bytes.starts_with(b"flood"));
+    assert!(delivered <= allowed, "{delivered} of {flood} handed up, {allowed} allowed");
+    println!("flood: {delivered} of {flood} handed up in {seconds} s, {:?}", bob.handle.counters());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_direct_flood_is_refused_by_name_while_others_are_served() {
+async fn a_direct_flood_is_refused_while_others_are_served() {
     let limits = NetLimits { direct_per_second: 1, direct_burst: 20, ..NetLimits::default() };
     let mut bob = Node::start(NetConfig { limits, ..config(56) }).await;
     let mut flooder = Node::join(57, &[&bob]).await;
@@ -220,17 +222,17 @@ pub(super) async fn sockets_that_never_finish_their_handshake_give_their_slots_b
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-pub(super) async fn a_stream_that_dribbles_is_cut() {
+pub(super) async fn a_stream_that_is_too_slow_is_closed() {
     let [mut alice, mut bob] = pair(64).await;
     let rogue = Rogue::against(bob.key, &bob.address).await;
-    (0..10).for_each(|_| rogue.strike(Stroke::Dribble));
+    (0..10).for_each(|_| rogue.send_raw(RawRequest::Trickle));
     assert_served(&mut alice, &mut bob).await;
     until("every dribbling stream is cut", || bob.handle.counters().refused_slow == 10).await;
     assert_served(&mut alice, &mut bob).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_consumer_that_stops_reading_costs_messages_by_name_but_no_control_event() {
+async fn a_consumer_that_stops_reading_loses_messages_but_no_control_event() {
     let [alice, mut bob] = pair(66).await;
     let mut taken_or_failed = 0;
     let total = 2 * EVENT_QUEUE as u64;
@@ -246,13 +248,13 @@ async fn a_consumer_that_stops_reading_costs_messages_by_name_but_no_control_eve
     }
     let carol = Node::join(68, &[&bob]).await;
     until("carol is connected", || bob.handle.counters().connected_peers == 2).await;
-    let handed_up = bob.handle.counters().direct_in;
-    assert_eq!(alice.handle.counters().direct_out, handed_up);
-    assert_eq!(bob.handle.counters().refused_busy, total - handed_up);
-    assert!(handed_up > 1000 && handed_up <= (EVENT_QUEUE - EVENT_RESERVE) as u64, "{handed_up}");
+    let delivered = bob.handle.counters().direct_in;
+    assert_eq!(alice.handle.counters().direct_out, delivered);
+    assert_eq!(bob.handle.counters().refused_busy, total - delivered);
+    assert!(delivered > 1000 && delivered <= (EVENT_QUEUE - EVENT_RESERVE) as u64, "{delivered}");
     bob.peer_up(carol.key).await;
     let direct = bob.seen().into_iter().filter(|event| matches!(event, NetEvent::Direct { .. }));
-    assert_eq!(direct.count() as u64, handed_up);
+    assert_eq!(direct.count() as u64, delivered);
     assert_eq!(bob.handle.counters().events_lost, 0);
 }
 
@@ -265,10 +267,10 @@ pub(super) async fn a_peer_that_never_identifies_itself_is_disconnected() {
         .unwrap()
         .with_behaviour(|_| ping::Behaviour::default())
         .unwrap()
-        .with_swarm_config(|config| config.with_idle_connection_timeout(DEADLINE))
+        .with_swarm_config(|config| config.with_idle_connection_timeout(TIMEOUT))
         .build();
     mute.dial(bob.address.clone()).unwrap();
-    let closed = timeout(DEADLINE, async {
+    let closed = timeout(TIMEOUT, async {
         loop {
             if let SwarmEvent::ConnectionClosed { .. } = mute.select_next_some().await {
                 return;

@@ -1,4 +1,4 @@
-//! What a direct message costs on loopback. The figures are printed, never asserted.
+//! Measures the latency of a direct message on loopback. The figures are printed, and not asserted.
 
 use std::time::{Duration, Instant};
 
@@ -40,7 +40,7 @@ async fn a_direct_message_crosses_loopback() {
     }
 }
 
-/// What two tasks and a socket cost here and now without any network stack of ours.
+/// The baseline: two tasks and a socket, without libp2p.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bare_socket_crosses_loopback() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! Losing peers and meeting them again, and peers that the consumer has not admitted.
+//! Tests reconnection, and peers that the consumer has not admitted to gossip.
 
 use debal_net::{NetConfig, PeerKey, Topic};
 

@@ -1,5 +1,6 @@
-//! A node under test: starts it, waits for events by predicate, accepts gossip by itself.
-//! It must not hide events: what a test did not ask for stays queued in order.
+//! A node under test, which answers gossip automatically and can wait for events.
+//!
+//! Events that a test has not asked for stay queued, in order.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -9,8 +10,8 @@ use debal_net::{
 use tokio::{sync::mpsc, time::timeout};
 use zeroize::Zeroizing;
 
-/// Generous: only a test that fails waits this long.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+/// Only a test that fails waits this long.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The network id of ordinary nodes.
 pub const NETWORK: [u8; 32] = [0xd5; 32];
 
@@ -19,8 +20,8 @@ pub struct Node {
     pub key: PeerKey,
     pub address: Multiaddr,
     events: mpsc::Receiver<NetEvent>,
-    unseen: VecDeque<NetEvent>,
-    /// What to answer to gossip.
+    pending: VecDeque<NetEvent>,
+    /// The answer to all gossip.
     pub verdict: Verdict,
 }
 
@@ -43,8 +44,8 @@ impl Node {
         let (handle, events) = start(config).await.unwrap();
         let key = handle.local_key();
         let address = "/memory/0".parse().unwrap();
-        let unseen = VecDeque::new();
-        let mut node = Self { handle, key, address, events, unseen, verdict: Verdict::Accept };
+        let pending = VecDeque::new();
+        let mut node = Self { handle, key, address, events, pending, verdict: Verdict::Accept };
         if !listens {
             return node;
         }
@@ -73,29 +74,29 @@ impl Node {
         self.handle.dial(other.key, vec![address]);
     }
 
-    /// The first event, past or future, that `pick` accepts. Gossip is judged as it arrives.
+    /// Waits for the first event, queued or new, that `pick` accepts.
     pub async fn wait<T>(&mut self, what: &str, pick: impl Fn(&NetEvent) -> Option<T>) -> T {
-        let old = self.unseen.iter().position(|event| pick(event).is_some());
-        if let Some(event) = old.and_then(|position| self.unseen.remove(position)) {
+        let old = self.pending.iter().position(|event| pick(event).is_some());
+        if let Some(event) = old.and_then(|position| self.pending.remove(position)) {
             return pick(&event).unwrap();
         }
-        let waited = timeout(DEADLINE, async {
+        let waited = timeout(TIMEOUT, async {
             loop {
                 let event = self.events.recv().await.expect("the network task ended");
-                self.judge(&event);
+                self.answer_gossip(&event);
                 if let Some(picked) = pick(&event) {
                     return picked;
                 }
-                self.unseen.push_back(event);
+                self.pending.push_back(event);
             }
         });
         match waited.await {
             Ok(picked) => picked,
-            Err(_) => panic!("no {what} at {}; seen: {:?}", self.key, self.unseen),
+            Err(_) => panic!("no {what} at {}; seen: {:?}", self.key, self.pending),
         }
     }
 
-    fn judge(&self, event: &NetEvent) {
+    fn answer_gossip(&self, event: &NetEvent) {
         if let NetEvent::Gossip { token, .. } = event {
             self.handle.verdict(*token, self.verdict);
         }
@@ -128,13 +129,13 @@ impl Node {
         .await
     }
 
-    /// Everything already received, judged but not consumed.
+    /// The events that have arrived and were not consumed. They stay queued.
     pub fn seen(&mut self) -> Vec<NetEvent> {
         while let Ok(event) = self.events.try_recv() {
-            self.judge(&event);
-            self.unseen.push_back(event);
+            self.answer_gossip(&event);
+            self.pending.push_back(event);
         }
-        self.unseen.iter().cloned().collect()
+        self.pending.iter().cloned().collect()
     }
 
     /// How many of the gossip messages already received `pick` accepts.
@@ -147,16 +148,16 @@ impl Node {
         picked.count()
     }
 
-    /// Gives the raw receiver away, for tests that take over the reading.
+    /// Returns the receiver, for tests that read the events themselves.
     pub fn into_events(self) -> (NetHandle, mpsc::Receiver<NetEvent>) {
         (self.handle, self.events)
     }
 }
 
-/// Publishes until somebody is subscribed: gossip to nobody is a warning, not a delivery, and a
-/// fresh connection needs a moment to exchange subscriptions. Every attempt has its own bytes.
+/// Publishes until `listener` receives a message, because a new connection needs a moment to
+/// exchange subscriptions. Every attempt has different bytes, so that none is a duplicate.
 pub async fn warm_up(publisher: &mut Node, listener: &mut Node, topic: Topic) {
-    let limit = DEADLINE / 2;
+    let limit = TIMEOUT / 2;
     let heard = timeout(limit, async {
         for attempt in 0_u64.. {
             let mut bytes = b"warm up ".to_vec();
@@ -182,5 +183,5 @@ pub async fn warm_up(publisher: &mut Node, listener: &mut Node, topic: Topic) {
 
 /// Waits until `condition` holds, for figures that no event announces.
 pub async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    debal_test_support::wait_for_async(what, DEADLINE, async || condition()).await;
+    debal_test_support::wait_for_async(what, TIMEOUT, async || condition()).await;
 }

@@ -37,7 +37,8 @@ impl Line {
     async fn agent_with(&self, own: usize, config: NetConfig) -> Node {
         let line = self.clone();
         let (link, transport) = LightningLink::new(move |to, message| {
-            let (line, to) = (line.clone(), usize::from(to.key()[0]));
+            let line = line.clone();
+            let to = usize::from(to.key()[0]);
             Box::pin(async move {
                 let is_lost = line.loses_resets.load(SeqCst) && RESET_KINDS.contains(&message[0]);
                 if is_lost || *line.killed.lock().unwrap() == Some(own) {
@@ -56,8 +57,9 @@ impl Line {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other() {
     let line = Line::default();
-    let (mut alice, mut bob, mut carol) =
-        (line.agent(0).await, line.agent(1).await, line.agent(2).await);
+    let mut alice = line.agent(0).await;
+    let mut bob = line.agent(1).await;
+    let mut carol = line.agent(2).await;
     for (index, other) in [(0, &mut alice), (2, &mut carol)] {
         bob.connect(other, peer(index).address());
         other.peer_up(bob.key).await;
@@ -86,7 +88,8 @@ async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_that_was_killed_on_lightning_and_returns_over_tcp_can_publish() {
     let line = Line::default();
-    let (mut alice, mut bob) = (line.agent(0).await, line.agent_with(1, config(201)).await);
+    let mut alice = line.agent(0).await;
+    let mut bob = line.agent_with(1, config(201)).await;
     alice.connect(&bob, peer(1).address());
     warm_up(&mut alice, &mut bob, Topic::Summaries).await;
     bob.peer_up(alice.key).await;

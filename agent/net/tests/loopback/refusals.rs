@@ -1,4 +1,4 @@
-//! What is refused on the way in: foreign networks, oversized hand-ins, taken ports.
+//! Tests the refusal of foreign networks, oversized messages and ports that are in use.
 
 use debal_net::{
     NetConfig, NetError, NetEvent, NetLimits, PeerKey, SendRefused, Topic, Warning, limits, start,
@@ -6,10 +6,10 @@ use debal_net::{
 
 use crate::node::{Node, config, until, warm_up};
 
-/// The network a node was told a peer belongs to, if it expelled that peer.
-fn stated_by(node: &mut Node, expelled: PeerKey) -> Option<String> {
+/// The protocol version that a peer announced, if `node` has disconnected it for that.
+fn announced_protocol(node: &mut Node, foreign_peer: PeerKey) -> Option<String> {
     node.seen().into_iter().find_map(|event| match event {
-        NetEvent::Warning(Warning::ForeignNetwork { peer, stated }) if peer == expelled => {
+        NetEvent::Warning(Warning::ForeignNetwork { peer, stated }) if peer == foreign_peer => {
             Some(stated)
         }
         _ => None,
@@ -17,15 +17,17 @@ fn stated_by(node: &mut Node, expelled: PeerKey) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_foreign_network_is_expelled_by_name_and_never_meshes() {
+async fn a_foreign_network_is_disconnected_and_exchanges_no_messages() {
     let mut alice = Node::start(config(70)).await;
     let mut foreign = Node::start(NetConfig { network: [0xee; 32], ..config(71) }).await;
     foreign.connect(&alice, alice.address.clone());
-    let (alice_key, foreign_key) = (alice.key, foreign.key);
-    // Whoever hears the other's name first hangs up; the other may never hear it.
+    let alice_key = alice.key;
+    let foreign_key = foreign.key;
+    // The first node to identify the other disconnects, so only one may report it.
     until("one of the two expels the other", || {
-        stated_by(&mut alice, foreign_key) == Some(format!("/debal/1/{}", "ee".repeat(32)))
-            || stated_by(&mut foreign, alice_key) == Some(format!("/debal/1/{}", "d5".repeat(32)))
+        announced_protocol(&mut alice, foreign_key) == Some(format!("/debal/1/{}", "ee".repeat(32)))
+            || announced_protocol(&mut foreign, alice_key)
+                == Some(format!("/debal/1/{}", "d5".repeat(32)))
     })
     .await;
     let mut bob = Node::join(72, &[&alice]).await;
@@ -50,7 +52,7 @@ async fn a_foreign_network_is_expelled_by_name_and_never_meshes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_exceeds_a_cap_is_refused_at_the_handle() {
+async fn a_message_above_a_limit_is_refused_at_the_handle() {
     let alice = Node::start(config(76)).await;
     let peer = PeerKey([9; 32]);
     let cap = limits::DIRECT_MAX_BYTES;
@@ -70,7 +72,7 @@ async fn what_exceeds_a_cap_is_refused_at_the_handle() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_taken_port_keeps_the_node_from_starting_by_name() {
+async fn a_port_in_use_prevents_the_start() {
     let foreign = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = foreign.local_addr().unwrap().port();
     let sibling = Node::start(config(78)).await;

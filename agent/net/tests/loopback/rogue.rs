@@ -1,5 +1,5 @@
-//! A hostile peer: a real libp2p node of the right network whose gossip knows no limits and whose
-//! direct streams misbehave as told. It only attacks; it never judges what it receives.
+//! A misbehaving peer: a libp2p node of the right network that ignores the gossip limits, and
+//! writes arbitrary bytes to direct streams.
 
 use std::{io, time::Duration};
 
@@ -15,13 +15,13 @@ use tokio::sync::mpsc;
 
 use crate::node::NETWORK;
 
-/// What the rogue does with a direct stream.
+/// The data that the rogue writes to a stream.
 #[derive(Clone, Debug)]
-pub enum Stroke {
+pub enum RawRequest {
     /// Writes these bytes and waits for an answer.
     Raw(Vec<u8>),
     /// Announces a thousand bytes and writes one every fifth of a second.
-    Dribble,
+    Trickle,
 }
 
 #[derive(Clone, Default)]
@@ -29,10 +29,10 @@ pub struct RogueCodec;
 
 impl request_response::Codec for RogueCodec {
     type Protocol = StreamProtocol;
-    type Request = Stroke;
+    type Request = RawRequest;
     type Response = Vec<u8>;
 
-    async fn read_request<T>(&mut self, _: &StreamProtocol, _: &mut T) -> io::Result<Stroke>
+    async fn read_request<T>(&mut self, _: &StreamProtocol, _: &mut T) -> io::Result<RawRequest>
     where
         T: AsyncRead + Unpin + Send,
     {
@@ -52,14 +52,14 @@ impl request_response::Codec for RogueCodec {
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        stroke: Stroke,
+        request: RawRequest,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        match stroke {
-            Stroke::Raw(bytes) => io.write_all(&bytes).await,
-            Stroke::Dribble => {
+        match request {
+            RawRequest::Raw(bytes) => io.write_all(&bytes).await,
+            RawRequest::Trickle => {
                 io.write_all(&1000_u32.to_be_bytes()).await?;
                 loop {
                     io.write_all(&[0]).await?;
@@ -86,37 +86,37 @@ impl request_response::Codec for RogueCodec {
 #[derive(NetworkBehaviour)]
 pub struct RogueBehaviour {
     gossip: gossipsub::Behaviour,
-    strokes: request_response::Behaviour<RogueCodec>,
+    requests: request_response::Behaviour<RogueCodec>,
     identify: identify::Behaviour,
 }
 
-enum Order {
+enum Command {
     Publish(Topic, Vec<u8>),
-    Stroke(Stroke),
+    RawRequest(RawRequest),
 }
 
 /// A rogue connected to one victim.
 pub struct Rogue {
     pub key: PeerKey,
-    orders: mpsc::UnboundedSender<Order>,
+    commands: mpsc::UnboundedSender<Command>,
 }
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The wire name of a topic, spelt out: the tests pin it.
+/// The wire name of a topic, written out so that a change breaks the tests.
 fn topic_name(topic: Topic) -> gossipsub::IdentTopic {
     let index = Topic::ALL.iter().position(|known| *known == topic).unwrap();
     gossipsub::IdentTopic::new(format!("{index}{}", hex(&NETWORK[..16])))
 }
 
-/// The wire name of the direct protocol, spelt out: the tests pin it.
+/// The wire name of the direct protocol, written out so that a change breaks the tests.
 pub fn direct_name() -> String {
     format!("/debal/direct/1/{}", hex(&NETWORK))
 }
 
-fn build(stroke_protocol: String, identify_as: String) -> Swarm<RogueBehaviour> {
+fn build(protocol_name: String, identify_as: String) -> Swarm<RogueBehaviour> {
     SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
@@ -129,14 +129,14 @@ fn build(stroke_protocol: String, identify_as: String) -> Swarm<RogueBehaviour> 
             for topic in Topic::ALL {
                 gossip.subscribe(&topic_name(topic)).unwrap();
             }
-            let protocol = StreamProtocol::try_from_owned(stroke_protocol).unwrap();
-            let patient =
+            let protocol = StreamProtocol::try_from_owned(protocol_name).unwrap();
+            let request_config =
                 request_response::Config::default().with_request_timeout(Duration::from_secs(60));
             RogueBehaviour {
                 gossip,
-                strokes: request_response::Behaviour::new(
+                requests: request_response::Behaviour::new(
                     [(protocol, ProtocolSupport::Full)],
-                    patient,
+                    request_config,
                 ),
                 identify: identify::Behaviour::new(identify::Config::new(
                     identify_as,
@@ -155,14 +155,15 @@ impl Rogue {
         Self::speaking(&direct_name(), victim, address).await
     }
 
-    /// The same, striking on another protocol than the direct one.
+    /// Like [`Self::against`], but sends its raw requests on `protocol`.
     pub async fn speaking(protocol: &str, victim: PeerKey, address: &Multiaddr) -> Self {
         let identify_as = format!("/debal/1/{}", hex(&NETWORK));
         let mut swarm = build(protocol.to_owned(), identify_as);
         let key = PeerKey::from_peer_id(swarm.local_peer_id()).unwrap();
         let victim = victim.to_peer_id().unwrap();
-        let (orders, inbox) = mpsc::unbounded_channel();
+        let (commands, inbox) = mpsc::unbounded_channel();
         swarm.dial(address.clone()).unwrap();
+
         let mut subscribed = 0;
         while subscribed < Topic::ALL.len() {
             let event = swarm.select_next_some().await;
@@ -173,33 +174,34 @@ impl Rogue {
                 subscribed += 1;
             }
         }
+
         tokio::spawn(run(swarm, inbox, victim));
-        Self { key, orders }
+        Self { key, commands }
     }
 
     pub fn publish(&self, topic: Topic, bytes: Vec<u8>) {
-        let _ = self.orders.send(Order::Publish(topic, bytes));
+        let _ = self.commands.send(Command::Publish(topic, bytes));
     }
 
-    pub fn strike(&self, stroke: Stroke) {
-        let _ = self.orders.send(Order::Stroke(stroke));
+    pub fn send_raw(&self, request: RawRequest) {
+        let _ = self.commands.send(Command::RawRequest(request));
     }
 }
 
 async fn run(
     mut swarm: Swarm<RogueBehaviour>,
-    mut inbox: mpsc::UnboundedReceiver<Order>,
+    mut inbox: mpsc::UnboundedReceiver<Command>,
     victim: PeerId,
 ) {
     loop {
         tokio::select! {
             _ = swarm.select_next_some() => {}
-            order = inbox.recv() => match order {
-                Some(Order::Publish(topic, bytes)) => {
+            command = inbox.recv() => match command {
+                Some(Command::Publish(topic, bytes)) => {
                     let _ = swarm.behaviour_mut().gossip.publish(topic_name(topic), bytes);
                 }
-                Some(Order::Stroke(stroke)) => {
-                    swarm.behaviour_mut().strokes.send_request(&victim, stroke);
+                Some(Command::RawRequest(request)) => {
+                    swarm.behaviour_mut().requests.send_request(&victim, request);
                 }
                 None => return,
             }

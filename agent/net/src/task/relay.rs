@@ -7,19 +7,23 @@ use std::time::Instant;
 
 use libp2p::gossipsub::{Message, MessageAcceptance};
 
-use super::Shell;
-use crate::{counters, event::NetEvent, key::PeerKey, limits::RELAY_MAX_BYTES, outbox::Parcel};
+use super::NetworkTask;
+use crate::{
+    counters, event::NetEvent, key::PeerKey, limits::RELAY_MAX_BYTES, outbox::QueuedMessage,
+};
 
-impl Shell {
-    /// Sends directly, and as gossip too while there is no connection: the dial may well fail.
-    pub(super) fn send_or_relay(&mut self, to: PeerKey, parcel: Parcel) {
+impl NetworkTask {
+    /// Sends a direct message. Without a connection, it is also published, because the dial may
+    /// fail.
+    pub(super) fn send_or_relay(&mut self, to: PeerKey, message: QueuedMessage) {
         if to.to_peer_id().is_some_and(|peer| !self.swarm.is_connected(&peer)) {
-            let (topic, payload) = (self.names.relay(), [&to.0[..], &parcel.bytes].concat());
+            let topic = self.names.relay();
+            let payload = [&to.0[..], &message.bytes].concat();
             if let Err(error) = self.swarm.behaviour_mut().gossip.publish(topic, payload) {
                 tracing::debug!(%to, %error, "message not relayed");
             }
         }
-        self.send_direct(to, parcel);
+        self.send_direct(to, message);
     }
 
     /// Delivers a relayed message if it is for us; returns whether to pass it on.
@@ -32,18 +36,19 @@ impl Shell {
         // The verdict that makes this signer known may still be queued.
         self.apply_queued_verdicts();
         if message.data.len() > RELAY_MAX_BYTES
-            || !self.judge.knows(&signer)
+            || !self.limiter.is_known_signer(&signer)
             || !self.relay_rates.take(signer, Instant::now())
         {
             return MessageAcceptance::Ignore;
         }
+
         if PeerKey(*to).to_peer_id().as_ref() != Some(self.swarm.local_peer_id()) {
             return MessageAcceptance::Accept;
         }
         if let Some(from) = PeerKey::from_peer_id(&signer)
-            && self.sink.traffic(NetEvent::Direct { from, bytes: bytes.to_vec() })
+            && self.sink.try_send_traffic(NetEvent::Direct { from, bytes: bytes.to_vec() })
         {
-            counters::one(&self.counters.direct_in);
+            counters::increment(&self.counters.direct_in);
         }
         MessageAcceptance::Ignore
     }

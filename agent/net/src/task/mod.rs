@@ -1,6 +1,7 @@
-//! The network task: one loop that owns the swarm and answers the handle.
-//! It never waits for the consumer, never parses a payload, and never ends because of what a peer
-//! sent; its handlers live beside it, one file per concern.
+//! The network task: one loop that owns the swarm, and serves the requests of the handle.
+//!
+//! The task never waits for the consumer, and nothing that a peer sends can end it. The submodules
+//! have the handlers for connections, direct messages, gossip and relaying.
 
 mod direct;
 mod gossip;
@@ -20,31 +21,31 @@ use tokio::{
 };
 
 use crate::{
+    address_book::AddressBook,
     behaviour::{NetBehaviour, NetBehaviourEvent},
-    book::Book,
     codec::{Ack, Frame},
     counters::{self, Counters},
     event::{GossipToken, NetEvent, Verdict, Warning},
+    gossip_limiter::GossipLimiter,
     handle::{Control, Outgoing},
-    judge::Judge,
     limits::{SHUTDOWN_FLUSH, SHUTDOWN_GRACE, TICK},
     outbox::Outbox,
     rate::RateTable,
     scores::Scores,
     sink::EventSink,
-    topic::Names,
+    topic::ProtocolNames,
 };
 
-/// Ticks between two rounds of checking peers and healing scores: one second.
+/// Peers are checked, and penalties decay, once a second.
 const TICKS_PER_ROUND: u64 = 10;
 
-/// What is known about a connected peer.
 #[derive(Clone, Copy, Debug)]
-struct Link {
+struct ConnectedPeer {
     since: Instant,
-    /// Whether identify has shown the right network id; `PeerUp` has then been reported.
+    /// Whether the peer has announced the right network id, and `PeerUp` has been reported.
     verified: bool,
-    /// Whether a connection goes through the Lightning node, where a peer's end goes unnoticed.
+    /// Whether a connection goes through the Lightning node, which does not report when the peer
+    /// stops.
     over_lightning: bool,
 }
 
@@ -56,42 +57,43 @@ pub(crate) struct Inbox {
     pub(crate) stop: watch::Receiver<bool>,
 }
 
-/// The network task's state.
-pub(crate) struct Shell {
+pub(crate) struct NetworkTask {
     pub(crate) swarm: Swarm<NetBehaviour>,
     pub(crate) inbox: Inbox,
     pub(crate) sink: EventSink,
     pub(crate) counters: Arc<Counters>,
-    pub(crate) names: Names,
-    pub(crate) book: Book,
+    pub(crate) names: ProtocolNames,
+    pub(crate) address_book: AddressBook,
     pub(crate) outbox: Outbox,
-    pub(crate) judge: Judge,
+    pub(crate) limiter: GossipLimiter,
     pub(crate) direct_rates: RateTable<PeerId>,
     pub(crate) relay_rates: RateTable<PeerId>,
     pub(crate) peers: Peers,
-    /// Where others reach us, as the operating system tells it.
+    /// The addresses on which the node listens.
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
     pub(crate) ticks: u64,
 }
 
-/// The peers of the moment.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    links: HashMap<PeerId, Link>,
-    /// Foreign peers and when they were found out.
+    connected: HashMap<PeerId, ConnectedPeer>,
+    /// The peers of other networks that were reported recently, and when.
     foreign: HashMap<PeerId, Instant>,
     scores: Scores,
 }
 
-impl Shell {
+impl NetworkTask {
     /// Runs until told to stop, until every handle is gone, or until the consumer is gone.
     pub(crate) async fn run(mut self) {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 _ = self.inbox.stop.changed() => break,
-                Some((token, verdict)) = self.inbox.verdicts.recv() => self.judged(&token, verdict),
+                Some((token, verdict)) = self.inbox.verdicts.recv() => {
+                    self.apply_verdict(&token, verdict);
+                }
                 outgoing = self.inbox.outgoing.recv() => match outgoing {
                     Some(outgoing) => self.send(outgoing),
                     None => break,
@@ -109,12 +111,14 @@ impl Shell {
         self.drain().await;
     }
 
-    /// Lets messages that were already taken reach the wire, for a bounded time.
+    /// Sends the messages that are already queued, for at most [`SHUTDOWN_GRACE`].
     async fn drain(&mut self) {
         while let Ok(outgoing) = self.inbox.outgoing.try_recv() {
             self.send(outgoing);
         }
-        let (flush, grace) = (sleep(SHUTDOWN_FLUSH), sleep(SHUTDOWN_GRACE));
+
+        let flush = sleep(SHUTDOWN_FLUSH);
+        let grace = sleep(SHUTDOWN_GRACE);
         tokio::pin!(flush, grace);
         while !flush.is_elapsed() || !self.outbox.is_idle() {
             tokio::select! {
@@ -127,21 +131,21 @@ impl Shell {
 
     fn apply_queued_verdicts(&mut self) {
         while let Ok((token, verdict)) = self.inbox.verdicts.try_recv() {
-            self.judged(&token, verdict);
+            self.apply_verdict(&token, verdict);
         }
     }
 
-    /// Sends a message, after everything that was asked for before it: the three queues of the
-    /// handle keep, between them, the order in which one caller spoke.
+    /// Sends a message. The pending control requests and verdicts are applied first, because the
+    /// caller may have queued them before it.
     fn send(&mut self, outgoing: Outgoing) {
         while let Ok(control) = self.inbox.control.try_recv() {
             self.control(control);
         }
         self.apply_queued_verdicts();
         match outgoing {
-            Outgoing::Direct { to, parcel } => self.send_direct(to, parcel),
-            Outgoing::Public { to, parcel } => self.send_or_relay(to, parcel),
-            Outgoing::Publish { topic, parcel } => self.publish(topic, parcel.bytes),
+            Outgoing::Direct { to, message } => self.send_direct(to, message),
+            Outgoing::Public { to, message } => self.send_or_relay(to, message),
+            Outgoing::Publish { topic, message } => self.publish(topic, message.bytes),
         }
     }
 
@@ -149,9 +153,9 @@ impl Shell {
         self.ticks = self.ticks.wrapping_add(1);
         self.sink.flush();
         if self.ticks.is_multiple_of(TICKS_PER_ROUND) {
-            self.heal_scores();
-            self.cut_silent_peers();
-            self.cut_unsubscribed_peers();
+            self.decay_penalties();
+            self.disconnect_unidentified_peers();
+            self.disconnect_unsubscribed_peers();
         }
     }
 
@@ -160,15 +164,15 @@ impl Shell {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event),
             SwarmEvent::NewListenAddr { address, .. } => {
                 self.listening.send_modify(|all| all.push(address.clone()));
-                self.sink.control(NetEvent::Listening(address));
+                self.sink.send_control(NetEvent::Listening(address));
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.listening.send_modify(|all| all.retain(|known| *known != address));
             }
             SwarmEvent::ListenerClosed { reason: Err(error), .. }
             | SwarmEvent::ListenerError { error, .. } => {
-                let reason = peers::cut(&error.to_string(), 256);
-                self.sink.control(NetEvent::Warning(Warning::ListenerClosed { reason }));
+                let reason = peers::sanitize(&error.to_string(), 256);
+                self.sink.send_control(NetEvent::Warning(Warning::ListenerClosed { reason }));
             }
             SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } => {
                 self.on_connected(peer_id, &endpoint);
@@ -181,7 +185,7 @@ impl Shell {
                 self.on_dial_failed(peer, &error);
             }
             SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
-                counters::one(&self.counters.refused_connections);
+                counters::increment(&self.counters.refused_connections);
                 if let ListenError::Denied { cause } = &error {
                     tracing::debug!(from = %send_back_addr, %cause, "connection refused");
                 }
@@ -203,12 +207,11 @@ impl Shell {
             }
             #[cfg(feature = "mdns")]
             NetBehaviourEvent::Mdns(libp2p::mdns::Event::Discovered(found)) => {
-                found.into_iter().for_each(|(peer, address)| self.book.add(&peer, address));
+                found.into_iter().for_each(|(peer, address)| self.address_book.add(&peer, address));
             }
             _ => {}
         }
     }
 }
 
-/// A request-response event of our codec.
 type DirectEvent = request_response::Event<Frame, Ack>;

@@ -4,7 +4,7 @@ use std::{collections::HashMap, time::Instant};
 
 use libp2p::{Multiaddr, PeerId};
 
-use crate::limits::{BOOK_ADDRESSES, BOOK_PEERS};
+use crate::limits::{MAX_KNOWN_PEERS, MAX_PEER_ADDRESSES};
 
 #[derive(Debug)]
 struct Entry {
@@ -12,31 +12,30 @@ struct Entry {
     changed_at: Instant,
 }
 
-/// Addresses by peer.
 #[derive(Debug, Default)]
-pub(crate) struct Book {
+pub(crate) struct AddressBook {
     entries: HashMap<PeerId, Entry>,
 }
 
-impl Book {
-    /// Replaces a peer's addresses. In a full table, the entry that is oldest makes room.
+impl AddressBook {
+    /// Replaces a peer's addresses. If the table is full, its oldest entry is evicted.
     pub(crate) fn replace(&mut self, peer: PeerId, mut addresses: Vec<Multiaddr>, now: Instant) {
-        if self.entries.len() >= BOOK_PEERS && !self.entries.contains_key(&peer) {
+        if self.entries.len() >= MAX_KNOWN_PEERS && !self.entries.contains_key(&peer) {
             let oldest = self.entries.iter().min_by_key(|(peer, entry)| (entry.changed_at, **peer));
             if let Some(oldest) = oldest.map(|(peer, _)| *peer) {
                 self.entries.remove(&oldest);
             }
         }
 
-        addresses.truncate(BOOK_ADDRESSES);
+        addresses.truncate(MAX_PEER_ADDRESSES);
         self.entries.insert(peer, Entry { addresses, changed_at: now });
     }
 
-    /// Adds an address that the local network has announced, for a peer that the consumer dials.
+    /// Adds an address from mDNS, but only for a peer that the caller has dialled.
     #[cfg(feature = "mdns")]
     pub(crate) fn add(&mut self, peer: &PeerId, address: Multiaddr) {
         if let Some(Entry { addresses, .. }) = self.entries.get_mut(peer)
-            && addresses.len() < BOOK_ADDRESSES
+            && addresses.len() < MAX_PEER_ADDRESSES
             && !addresses.contains(&address)
         {
             addresses.push(address);
@@ -58,15 +57,15 @@ mod tests {
     fn peers_and_their_addresses_are_capped() {
         let start = Instant::now();
         let address: Multiaddr = "/ip4/10.0.0.1/tcp/1".parse().unwrap();
-        let peers: Vec<PeerId> = (0..=BOOK_PEERS).map(|_| PeerId::random()).collect();
+        let peers: Vec<PeerId> = (0..=MAX_KNOWN_PEERS).map(|_| PeerId::random()).collect();
 
-        let mut book = Book::default();
+        let mut book = AddressBook::default();
         for (peer, ms) in peers.iter().zip(0..) {
             book.replace(*peer, vec![address.clone(); 99], start + Duration::from_millis(ms));
         }
 
-        assert_eq!(book.entries.len(), BOOK_PEERS);
+        assert_eq!(book.entries.len(), MAX_KNOWN_PEERS);
         assert!(book.addresses(&peers[0]).is_empty(), "the oldest entry made room");
-        assert_eq!(book.addresses(&peers[BOOK_PEERS]).len(), BOOK_ADDRESSES);
+        assert_eq!(book.addresses(&peers[MAX_KNOWN_PEERS]).len(), MAX_PEER_ADDRESSES);
     }
 }

@@ -1,4 +1,5 @@
-//! Gossip: caps before the consumer sees a message, the consumer's verdict before it travels on.
+//! Publishes and receives gossip. A received message is checked against the limits, passed to the
+//! consumer, and forwarded only after its verdict.
 
 use std::time::Instant;
 
@@ -7,26 +8,26 @@ use libp2p::{
     gossipsub::{Event, Message, MessageAcceptance, MessageId, PublishError},
 };
 
-use super::Shell;
+use super::NetworkTask;
 use crate::{
     counters,
     event::{GossipToken, NetEvent, PublishFailure, Verdict, Warning},
-    judge::Ruling,
+    gossip_limiter::Admission,
     key::PeerKey,
     topic::Topic,
 };
 
-/// What a gossip message over the rate costs the neighbour to blame. Penalties heal by a tenth
-/// each second, so more than 24 excess messages a second, kept up, end on the graylist.
+/// The penalty for each message above a rate limit. Penalties decay by a tenth per second, so a
+/// sustained excess of more than 24 messages per second graylists a neighbour.
 const OVER_RATE_PENALTY: f64 = 0.5;
 
-impl Shell {
+impl NetworkTask {
     pub(super) fn publish(&mut self, topic: Topic, bytes: Vec<u8>) {
         let length = bytes.len();
         let name = self.names.gossip(topic);
         let reason = match self.swarm.behaviour_mut().gossip.publish(name, bytes) {
             Ok(_) => {
-                counters::one(&self.counters.gossip_out);
+                counters::increment(&self.counters.gossip_out);
                 counters::add(&self.counters.gossip_bytes_out, length);
                 return;
             }
@@ -38,28 +39,30 @@ impl Shell {
                 PublishFailure::Refused
             }
         };
-        counters::one(&self.counters.publish_failures);
+
+        counters::increment(&self.counters.publish_failures);
         let warning = Warning::PublishFailed { topic, reason };
         tracing::debug!(%warning);
-        self.sink.control(NetEvent::Warning(warning));
+        self.sink.send_control(NetEvent::Warning(warning));
     }
 
     pub(super) fn on_gossip(&mut self, event: Event) {
         match event {
             Event::Message { propagation_source, message_id, message } => {
-                self.hear(propagation_source, message_id, message);
+                self.on_gossip_message(propagation_source, message_id, message);
             }
             Event::SlowPeer { peer_id, .. } => tracing::debug!(peer = %peer_id, "slow peer"),
             _ => {}
         }
     }
 
-    fn hear(&mut self, neighbour: PeerId, id: MessageId, message: Message) {
+    fn on_gossip_message(&mut self, neighbour: PeerId, id: MessageId, message: Message) {
         let topic = self.names.topic_of(&message.topic);
         if topic.is_none() && message.topic == self.names.relay().hash() {
             let acceptance = self.on_relayed(&message);
             return self.report(&id, &neighbour, acceptance);
         }
+
         let signer = message.source;
         let keys = signer.as_ref().and_then(PeerKey::from_peer_id);
         let keys = keys.zip(PeerKey::from_peer_id(&neighbour));
@@ -69,47 +72,53 @@ impl Shell {
         else {
             return self.report(&id, &neighbour, MessageAcceptance::Reject);
         };
+
         let length = message.data.len();
-        match self.judge.rule(topic, length, signer, neighbour, Instant::now()) {
-            Ruling::Pass => {}
-            Ruling::TooLarge => {
-                counters::one(&self.counters.refused_size);
+        match self.limiter.check(topic, length, signer, neighbour, Instant::now()) {
+            Admission::Allow => {}
+            Admission::TooLarge => {
+                counters::increment(&self.counters.refused_size);
                 return self.report(&id, &neighbour, MessageAcceptance::Reject);
             }
-            ruling => {
-                counters::one(&self.counters.refused_rate);
-                if ruling == Ruling::DropAndBlame {
+            admission => {
+                counters::increment(&self.counters.refused_rate);
+                if admission == Admission::DropAndPenalise {
                     self.penalise(neighbour, OVER_RATE_PENALTY);
                 }
                 return self.report(&id, &neighbour, MessageAcceptance::Ignore);
             }
         }
+
         let token = GossipToken { id: short_id, propagation, source, topic };
         let bytes = message.data;
-        if self.sink.traffic(NetEvent::Gossip { topic, source, bytes, token, propagation }) {
-            counters::one(&self.counters.gossip_in);
+        if self.sink.try_send_traffic(NetEvent::Gossip { topic, source, bytes, token, propagation })
+        {
+            counters::increment(&self.counters.gossip_in);
             counters::add(&self.counters.gossip_bytes_in, length);
         } else {
             self.report(&id, &neighbour, MessageAcceptance::Ignore);
         }
     }
 
-    pub(super) fn judged(&mut self, token: &GossipToken, verdict: Verdict) {
+    pub(super) fn apply_verdict(&mut self, token: &GossipToken, verdict: Verdict) {
         let peers = token.source.to_peer_id().zip(token.propagation.to_peer_id());
         let Some((signer, neighbour)) = peers else { return };
+
         let acceptance = match verdict {
-            Verdict::Accept if self.judge.accepted(token.topic, signer, Instant::now()) => {
+            Verdict::Accept
+                if self.limiter.charge_accepted(token.topic, signer, Instant::now()) =>
+            {
                 MessageAcceptance::Accept
             }
             Verdict::Accept => MessageAcceptance::Ignore,
             Verdict::Ignore => {
-                if !self.judge.ignored(neighbour, Instant::now()) {
+                if !self.limiter.charge_ignored(neighbour, Instant::now()) {
                     self.penalise(neighbour, OVER_RATE_PENALTY);
                 }
                 MessageAcceptance::Ignore
             }
             Verdict::Reject => {
-                counters::one(&self.counters.rejected);
+                counters::increment(&self.counters.rejected);
                 MessageAcceptance::Reject
             }
         };
@@ -119,25 +128,25 @@ impl Shell {
     fn report(&mut self, id: &MessageId, neighbour: &PeerId, acceptance: MessageAcceptance) {
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         if !gossip.report_message_validation_result(id, neighbour, acceptance) {
-            counters::one(&self.counters.verdicts_late);
+            counters::increment(&self.counters.verdicts_late);
         }
     }
 
-    /// Lowers a peer's score by a penalty that heals.
+    /// Lowers a peer's score by a penalty that decays.
     pub(super) fn penalise(&mut self, peer: PeerId, amount: f64) {
         let total = self.peers.scores.penalise(peer, amount);
         self.swarm.behaviour_mut().gossip.set_application_score(&peer, total);
     }
 
-    /// Stores the consumer's score of a peer.
-    pub(super) fn give_score(&mut self, peer: PeerId, score: f64) {
-        let total = self.peers.scores.give(peer, score);
+    /// Sets the base score that the consumer has chosen for a peer.
+    pub(super) fn set_score(&mut self, peer: PeerId, score: f64) {
+        let total = self.peers.scores.set_base(peer, score);
         self.swarm.behaviour_mut().gossip.set_application_score(&peer, total);
     }
 
-    /// Heals penalties by one second.
-    pub(super) fn heal_scores(&mut self) {
-        for (peer, total) in self.peers.scores.heal() {
+    /// Applies one second of decay to all penalties.
+    pub(super) fn decay_penalties(&mut self) {
+        for (peer, total) in self.peers.scores.decay() {
             self.swarm.behaviour_mut().gossip.set_application_score(&peer, total);
         }
     }

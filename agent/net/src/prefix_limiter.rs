@@ -1,5 +1,5 @@
-//! A cap on inbound connections per address prefix, so that one network segment can neither fill
-//! the handshake slots nor surround the node. It sees addresses only, never a payload.
+//! Limits the inbound connections from each IP prefix, so that one network cannot occupy all
+//! handshake slots or eclipse the node.
 
 use std::{
     collections::HashMap,
@@ -19,26 +19,24 @@ use libp2p::{
 };
 use thiserror::Error;
 
-/// A connection was refused because its address prefix already has its share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("address prefix {prefix} already has {cap} inbound connections")]
+#[error("address prefix {prefix} already has {limit} inbound connections")]
 pub(crate) struct PrefixFull {
     prefix: IpAddr,
-    cap: u32,
+    limit: u32,
 }
 
-/// The behaviour; see the module's text.
-pub(crate) struct Gate {
-    cap: u32,
+/// A libp2p behaviour that only admits or denies connections.
+pub(crate) struct PrefixLimiter {
+    limit: u32,
     /// The prefix under which each inbound connection is counted, pending or established.
     counted: HashMap<ConnectionId, IpAddr>,
     per_prefix: HashMap<IpAddr, u32>,
 }
 
-impl Gate {
-    /// A gate that admits `cap` inbound connections per prefix.
-    pub(crate) fn new(cap: u32) -> Self {
-        Self { cap, counted: HashMap::new(), per_prefix: HashMap::new() }
+impl PrefixLimiter {
+    pub(crate) fn new(limit: u32) -> Self {
+        Self { limit, counted: HashMap::new(), per_prefix: HashMap::new() }
     }
 
     fn admit(&mut self, id: ConnectionId, remote: &Multiaddr) -> Result<(), PrefixFull> {
@@ -46,10 +44,11 @@ impl Gate {
         if is_this_machine(address) {
             return Ok(());
         }
+
         let prefix = prefix_of(address);
         let count = self.per_prefix.entry(prefix).or_insert(0);
-        if *count >= self.cap {
-            return Err(PrefixFull { prefix, cap: self.cap });
+        if *count >= self.limit {
+            return Err(PrefixFull { prefix, limit: self.limit });
         }
         *count += 1;
         self.counted.insert(id, prefix);
@@ -67,8 +66,8 @@ impl Gate {
     }
 }
 
-/// All peers of a local cluster, and all that come through a Tor service, have this address. The
-/// rest of 127.0.0.0/8 is not exempt, which lets tests stand in for strangers.
+/// All peers of a local cluster, and all that connect through a Tor service, have this address. The
+/// rest of 127.0.0.0/8 is not exempt, so that tests can simulate remote peers.
 fn is_this_machine(address: IpAddr) -> bool {
     address == IpAddr::V4(Ipv4Addr::LOCALHOST) || address == IpAddr::V6(Ipv6Addr::LOCALHOST)
 }
@@ -96,7 +95,7 @@ fn prefix_of(address: IpAddr) -> IpAddr {
     }
 }
 
-impl NetworkBehaviour for Gate {
+impl NetworkBehaviour for PrefixLimiter {
     type ConnectionHandler = dummy::ConnectionHandler;
     type ToSwarm = Infallible;
 
@@ -162,23 +161,23 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_gets_its_share_and_no_more() {
-        let mut gate = Gate::new(2);
+    fn a_prefix_is_admitted_up_to_its_limit() {
+        let mut limiter = PrefixLimiter::new(2);
         let id = ConnectionId::new_unchecked;
-        assert!(gate.admit(id(1), &address("10.0.0.1")).is_ok());
-        assert!(gate.admit(id(2), &address("10.0.0.2")).is_ok());
-        assert!(gate.admit(id(3), &address("10.0.0.3")).is_err());
-        assert!(gate.admit(id(4), &address("10.0.1.1")).is_ok(), "another prefix is unaffected");
-        gate.release(id(3));
-        assert!(gate.admit(id(5), &address("10.0.0.3")).is_err(), "a refused one frees nothing");
-        gate.release(id(1));
-        assert!(gate.admit(id(6), &address("10.0.0.3")).is_ok());
+        assert!(limiter.admit(id(1), &address("10.0.0.1")).is_ok());
+        assert!(limiter.admit(id(2), &address("10.0.0.2")).is_ok());
+        assert!(limiter.admit(id(3), &address("10.0.0.3")).is_err());
+        assert!(limiter.admit(id(4), &address("10.0.1.1")).is_ok(), "another prefix is unaffected");
+        limiter.release(id(3));
+        assert!(limiter.admit(id(5), &address("10.0.0.3")).is_err(), "a refused one frees nothing");
+        limiter.release(id(1));
+        assert!(limiter.admit(id(6), &address("10.0.0.3")).is_ok());
     }
 
     #[test]
     fn only_this_machines_own_address_is_exempt() {
         let id = ConnectionId::new_unchecked;
-        let mut local = Gate::new(1);
+        let mut local = PrefixLimiter::new(1);
         assert!((0..9).all(|n| local.admit(id(n), &address("127.0.0.1")).is_ok()));
         assert!(local.admit(id(10), &address("127.0.1.1")).is_ok());
         assert!(local.admit(id(11), &address("127.0.1.2")).is_err());
@@ -186,13 +185,13 @@ mod tests {
 
     #[test]
     fn released_connections_leave_nothing_behind() {
-        let mut gate = Gate::new(3);
+        let mut limiter = PrefixLimiter::new(3);
         for round in 0..1000 {
             let id = ConnectionId::new_unchecked(round);
             let octet = round % 250;
-            assert!(gate.admit(id, &address(&format!("10.0.{octet}.1"))).is_ok());
-            gate.release(id);
+            assert!(limiter.admit(id, &address(&format!("10.0.{octet}.1"))).is_ok());
+            limiter.release(id);
         }
-        assert!(gate.counted.is_empty() && gate.per_prefix.is_empty());
+        assert!(limiter.counted.is_empty() && limiter.per_prefix.is_empty());
     }
 }

@@ -1,9 +1,8 @@
-//! Durable commits a second for several group sizes, beside the raw flush of the same disk in the
-//! same run.
+//! Measures durable commits per second for several group sizes, beside a raw flush of the same
+//! disk. Only figures of the same run are comparable.
 //!
-//! Run with `cargo bench -p debal-store`; the scratch directory is made under the target directory,
-//! so that a temporary file system in memory is not measured by mistake. It must never compare
-//! figures of different runs.
+//! Run it with `cargo bench -p debal-store`. It writes under the target directory, so that it does
+//! not measure a tmpfs by mistake.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
@@ -67,7 +66,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
     times[times.len() / 2]
 }
 
-/// Journal and raw flush alternate, so that both meet the same moods of the disk.
+/// Alternates the journal and the raw flush, so that changes in the disk's speed affect both alike.
 fn side_by_side() {
     println!("group | raw flush p50 us | commit p50 us | ratio | records/s");
     for group in GROUPS {
@@ -75,7 +74,8 @@ fn side_by_side() {
         let mut journal = journal(&dir.path().join("journal"));
         let mut raw = RawFile::new(dir.path());
         let bytes = vec![7; group * (RECORD_BYTES + debal_store::journal::HEAD_BYTES)];
-        let (mut raw_times, mut times) = (Vec::new(), Vec::new());
+        let mut raw_times = Vec::new();
+        let mut times = Vec::new();
         for _ in 0..ROUNDS {
             let start = Instant::now();
             raw.commit(&bytes);
@@ -86,8 +86,8 @@ fn side_by_side() {
         }
         let total: Duration = times.iter().sum();
         let per_second = (group * ROUNDS) as f64 / total.as_secs_f64();
-        let (raw, ours) =
-            (median(raw_times).as_secs_f64() * 1e6, median(times).as_secs_f64() * 1e6);
+        let raw = median(raw_times).as_secs_f64() * 1e6;
+        let ours = median(times).as_secs_f64() * 1e6;
         println!("{group:5} | {raw:16.0} | {ours:13.0} | {:5.2} | {per_second:9.0}", ours / raw);
     }
 }

@@ -1,8 +1,9 @@
 //! An agent's files: an append-only journal, a directory lock and an SQLite history.
 //!
-//! Start with [`Journal`], the only file that guards funds: an effect leaves the agent only after
-//! its record is durable there. It runs on a `Storage`, which tests replace by [`SimDisk`] to
-//! simulate crashes. The [`history`] serves reports, and can be deleted at any time.
+//! Start with [`Journal`], the only file that guards funds: the agent acts on a record only after
+//! it is durable there. The journal uses a [`Storage`], which tests replace by [`SimDisk`] to
+//! simulate crashes. [`DirLock`] ensures that only one process writes to a data directory. The
+//! [`history`] serves reports, and can be deleted at any time.
 //!
 //! Records are opaque bytes, so this crate knows nothing of the protocol. A write or flush that has
 //! failed is never retried, because the state of the file is unknown afterwards.

@@ -1,8 +1,8 @@
-//! One process per data directory, and a count of how often this identity has started.
+//! Locks a data directory for one process, and counts the starts of its agent.
 //!
-//! Two agents with one identity would sign conflicting states, so the lock is taken before anything
-//! else is opened and held until the process ends. It must never be broken because its owner looks
-//! dead: the operating system releases it when the owner is.
+//! Two agents with one identity would sign conflicting states. So the lock is taken before anything
+//! else is opened, and is held until the process ends. There are no stale locks to remove, because
+//! the operating system releases the lock when its owner exits.
 
 use crate::storage::{ReadStorage, RealDisk, Storage};
 use fs4::{FileExt, TryLockError};
@@ -11,13 +11,13 @@ use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-const LOCK_NAME: &str = "lock";
-const BOOT_NAME: &str = "boots";
-const BOOT_DRAFT: &str = "boots.new";
-/// A count of 20 digits, a space, a checksum of 8 and a line end; anything longer is not ours.
-const MAX_BOOT_BYTES: usize = 32;
+const LOCK_FILE: &str = "lock";
+const COUNTER_FILE: &str = "boots";
+const COUNTER_TEMP_FILE: &str = "boots.new";
+/// Enough for 20 digits, a space, a checksum of 8 characters and a line end.
+const MAX_COUNTER_BYTES: usize = 32;
 
-/// Why a data directory could not be taken.
+/// An error from locking a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// Another process owns the directory.
@@ -29,7 +29,7 @@ pub enum LockError {
     Held {
         /// The directory.
         dir: PathBuf,
-        /// The owner, when its number could be read.
+        /// The owner's process id, if it could be read.
         pid: Option<u32>,
     },
     /// The operating system refused a call.
@@ -37,9 +37,9 @@ pub enum LockError {
     Io {
         /// The directory.
         dir: PathBuf,
-        /// What was being done.
+        /// The operation that failed.
         doing: &'static str,
-        /// The system's reason.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The start counter is damaged.
@@ -53,45 +53,48 @@ pub enum LockError {
     },
 }
 
-/// The right to use a data directory; released when dropped or when the process ends, however it
-/// ends.
+/// An exclusive lock on a data directory. It is released when it is dropped, or when the process
+/// ends for any reason.
 #[derive(Debug)]
 pub struct DirLock {
     dir: PathBuf,
     boot: u64,
-    // Holding the open file is holding the lock.
+    // The lock lasts as long as this file is open.
     _file: File,
 }
 
 impl DirLock {
-    /// Takes the directory (made if missing, closed to other users) and counts this start durably.
+    /// Locks the directory, and durably increments its start counter. A missing directory is
+    /// created, with access for its owner only.
     pub fn acquire(dir: &Path) -> Result<Self, LockError> {
-        let failed = |doing| {
+        let io_error = |doing| {
             let dir = dir.to_owned();
             move |source| LockError::Io { dir, doing, source }
         };
-        let mut disk = RealDisk::new(dir).map_err(failed("open a file"))?;
+        let mut disk = RealDisk::new(dir).map_err(io_error("open a file"))?;
         let mut file = File::options()
             .read(true)
             .write(true)
             .create(true)
             .truncate(false)
             .mode(crate::storage::FILE_MODE)
-            .open(dir.join(LOCK_NAME))
-            .map_err(failed("open the lock file"))?;
+            .open(dir.join(LOCK_FILE))
+            .map_err(io_error("open the lock file"))?;
+
         match FileExt::try_lock(&file) {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 return Err(LockError::Held { dir: dir.to_owned(), pid: read_pid(&mut file) });
             }
-            Err(TryLockError::Error(error)) => return Err(failed("take the lock")(error)),
+            Err(TryLockError::Error(error)) => return Err(io_error("take the lock")(error)),
         }
-        write_pid(&mut file).map_err(failed("write the lock file"))?;
-        let boot = count_boot(&mut disk, dir)?;
+
+        write_pid(&mut file).map_err(io_error("write the lock file"))?;
+        let boot = increment_counter(&mut disk, dir)?;
         Ok(Self { dir: dir.to_owned(), boot, _file: file })
     }
 
-    /// Which start of this identity this is, from 1. Never the same twice for one directory.
+    /// The number of this start, counted from 1. It never repeats for one directory.
     pub fn boot(&self) -> u64 {
         self.boot
     }
@@ -115,43 +118,45 @@ fn write_pid(file: &mut File) -> io::Result<()> {
     file.sync_data()
 }
 
-fn count_boot(disk: &mut RealDisk, dir: &Path) -> Result<u64, LockError> {
-    let failed =
+fn increment_counter(disk: &mut RealDisk, dir: &Path) -> Result<u64, LockError> {
+    let io_error =
         |source| LockError::Io { dir: dir.to_owned(), doing: "update the start counter", source };
-    let damaged = || LockError::DamagedCounter { file: dir.join(BOOT_NAME) };
-    let names = disk.list().map_err(failed)?;
+    let damaged = || LockError::DamagedCounter { file: dir.join(COUNTER_FILE) };
+
+    let names = disk.list().map_err(io_error)?;
     let exists = |wanted: &str| names.iter().any(|name| name == wanted);
-    let before = if exists(BOOT_NAME) {
-        let mut bytes = [0; MAX_BOOT_BYTES + 1];
-        let count = disk.read(BOOT_NAME, 0, &mut bytes).map_err(failed)?;
-        parse_boot(&bytes[..count]).ok_or_else(damaged)?
+    let previous = if exists(COUNTER_FILE) {
+        let mut bytes = [0; MAX_COUNTER_BYTES + 1];
+        let count = disk.read(COUNTER_FILE, 0, &mut bytes).map_err(io_error)?;
+        parse_counter(&bytes[..count]).ok_or_else(damaged)?
     } else {
         0
     };
-    let boot = before.checked_add(1).ok_or_else(damaged)?;
-    if exists(BOOT_DRAFT) {
-        disk.remove(BOOT_DRAFT).map_err(failed)?;
+    let boot = previous.checked_add(1).ok_or_else(damaged)?;
+
+    if exists(COUNTER_TEMP_FILE) {
+        disk.remove(COUNTER_TEMP_FILE).map_err(io_error)?;
     }
     let digits = boot.to_string();
     let line = format!("{digits} {:08x}\n", crc32c::crc32c(digits.as_bytes()));
-    disk.create(BOOT_DRAFT).map_err(failed)?;
-    disk.write(BOOT_DRAFT, 0, line.as_bytes()).map_err(failed)?;
-    disk.sync(BOOT_DRAFT).map_err(failed)?;
-    disk.rename(BOOT_DRAFT, BOOT_NAME).map_err(failed)?;
+    disk.create(COUNTER_TEMP_FILE).map_err(io_error)?;
+    disk.write(COUNTER_TEMP_FILE, 0, line.as_bytes()).map_err(io_error)?;
+    disk.sync(COUNTER_TEMP_FILE).map_err(io_error)?;
+    disk.rename(COUNTER_TEMP_FILE, COUNTER_FILE).map_err(io_error)?;
     Ok(boot)
 }
 
-/// One line: a number, then the checksum of its digits unless an operator has repaired the file by
-/// hand.
-fn parse_boot(bytes: &[u8]) -> Option<u64> {
-    if bytes.len() > MAX_BOOT_BYTES {
+/// Parses a line with a number and the checksum of its digits. The checksum is optional, so that an
+/// operator can repair the file by hand.
+fn parse_counter(bytes: &[u8]) -> Option<u64> {
+    if bytes.len() > MAX_COUNTER_BYTES {
         return None;
     }
     let text = std::str::from_utf8(bytes).ok()?.strip_suffix('\n')?;
     let mut words = text.split_whitespace();
     let digits = words.next()?;
-    if let Some(word) = words.next()
-        && u32::from_str_radix(word, 16).ok()? != crc32c::crc32c(digits.as_bytes())
+    if let Some(checksum) = words.next()
+        && u32::from_str_radix(checksum, 16).ok()? != crc32c::crc32c(digits.as_bytes())
     {
         return None;
     }

@@ -1,8 +1,6 @@
-//! One process per data directory: a second one is told who is there, a dead one leaves nothing
-//! behind.
+//! Tests that only one process can lock a data directory, and that a killed owner releases it.
 //!
-//! The second process is this test program itself, told by an environment variable to take the
-//! lock. They must never run two at a time.
+//! The second process is this test program, which takes the lock if an environment variable is set.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use debal_store::{DirLock, LockError};
@@ -28,7 +26,7 @@ fn child() {
 
 /// One test at a time: a process being started briefly shares every open file, and so every lock,
 /// of its parent.
-fn alone() -> MutexGuard<'static, ()> {
+fn serialize_tests() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -51,7 +49,7 @@ fn start_child(dir: &Path) -> (Child, String) {
 
 #[test]
 fn a_second_process_is_locked_out_and_told_who_owns_the_directory() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     let lock = DirLock::acquire(dir.path()).unwrap();
     let (mut child, line) = start_child(dir.path());
@@ -64,7 +62,7 @@ fn a_second_process_is_locked_out_and_told_who_owns_the_directory() {
 
 #[test]
 fn a_killed_owner_leaves_the_directory_free() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     let (mut child, line) = start_child(dir.path());
     assert_eq!(line, "holds, boot 1");
@@ -77,7 +75,7 @@ fn a_killed_owner_leaves_the_directory_free() {
 
 #[test]
 fn a_second_lock_in_one_process_is_refused_too() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     let first = DirLock::acquire(dir.path()).unwrap();
     assert!(matches!(DirLock::acquire(dir.path()), Err(LockError::Held { .. })));
@@ -87,7 +85,7 @@ fn a_second_lock_in_one_process_is_refused_too() {
 
 #[test]
 fn every_start_is_counted_and_a_refused_one_is_not() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     for boot in 1..=5 {
         let lock = DirLock::acquire(dir.path()).unwrap();
@@ -98,7 +96,7 @@ fn every_start_is_counted_and_a_refused_one_is_not() {
 
 #[test]
 fn a_crash_while_counting_neither_blocks_nor_repeats_a_start() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     drop(DirLock::acquire(dir.path()).unwrap());
     std::fs::write(dir.path().join("boots.new"), "2").unwrap();
@@ -106,8 +104,8 @@ fn a_crash_while_counting_neither_blocks_nor_repeats_a_start() {
 }
 
 #[test]
-fn a_damaged_counter_is_refused_with_the_way_to_repair_it() {
-    let _turn = alone();
+fn a_damaged_counter_is_refused_with_repair_instructions() {
+    let _turn = serialize_tests();
     let sound = tempfile::tempdir().unwrap();
     drop(DirLock::acquire(sound.path()).unwrap());
     let line = std::fs::read(sound.path().join("boots")).unwrap();
@@ -128,7 +126,7 @@ fn a_damaged_counter_is_refused_with_the_way_to_repair_it() {
 
 #[test]
 fn a_directory_that_cannot_be_made_is_named() {
-    let _turn = alone();
+    let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
     std::fs::write(&file, "").unwrap();

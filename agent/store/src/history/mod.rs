@@ -1,10 +1,10 @@
-//! History in SQLite: what happened, for people and reports to query.
+//! An SQLite database of past events, for reports and for operators' own queries.
 //!
-//! Nothing here decides about money: the journal does. A failed insert is an error for the caller
-//! to log, never a reason to stop, and the whole file may be moved away at any time. It must never
-//! be read back into a decision, and never sit in the path of a journal flush. One process writes;
-//! any number may read ([`History::open_read_only`]). A call may wait for the disk (and up to two
-//! seconds for another process), so call it from a thread that may wait.
+//! No funds depend on the history. A failed insert is only logged by the caller, the file may be
+//! deleted at any time, and a journal flush never waits for it.
+//!
+//! One process writes, and any number may read ([`History::open_read_only`]). Calls block on the
+//! disk, and for up to two seconds on another process, so make them from a thread that may block.
 
 mod rows;
 mod schema;
@@ -22,12 +22,12 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Most rows one query returns.
+/// The maximum number of rows that a query returns.
 pub(crate) const MAX_ROWS: usize = 100_000;
 /// How long a writer waits for a reader that is checkpointing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why history could not be opened, written or read.
+/// An error from opening, writing or reading the history.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// The file is not a database, or is damaged.
@@ -40,7 +40,7 @@ pub enum HistoryError {
     Corrupt {
         /// The database.
         path: PathBuf,
-        /// What SQLite said.
+        /// SQLite's error.
         reason: String,
     },
     /// The file was written by a newer version of this program.
@@ -70,7 +70,7 @@ pub enum HistoryError {
     Create {
         /// The database.
         path: PathBuf,
-        /// The system's reason.
+        /// The operating system's error.
         source: std::io::Error,
     },
     /// Any other error of the database (full disk, locked, read-only).
@@ -78,7 +78,7 @@ pub enum HistoryError {
     Database {
         /// The database.
         path: PathBuf,
-        /// What SQLite said.
+        /// SQLite's error.
         source: rusqlite::Error,
     },
 }
@@ -94,23 +94,24 @@ impl History {
     /// Opens or creates the database for the one process that writes, and brings its schema up to
     /// date.
     pub fn open(path: &Path) -> Result<Self, HistoryError> {
-        // SQLite gives its side files the mode of the database, so the file is made first, closed
-        // to others.
-        let made = std::fs::File::options()
+        // SQLite gives its WAL files the database's mode, so create that first, for its owner only.
+        let created = std::fs::File::options()
             .write(true)
             .create(true)
             .truncate(false)
             .mode(FILE_MODE)
             .open(path);
-        made.map_err(|source| HistoryError::Create { path: path.to_owned(), source })?;
+        created.map_err(|source| HistoryError::Create { path: path.to_owned(), source })?;
+
         let history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
         history.wrap(history.connection.pragma_update(None, "journal_mode", "WAL"))?;
         // NORMAL survives a crash of the process without a flush per insert; a power cut may lose
         // the last rows.
         history.wrap(history.connection.pragma_update(None, "synchronous", "NORMAL"))?;
+
         let found = history.version()?;
         if found > SCHEMA_VERSION {
-            return Err(history.newer(found));
+            return Err(history.newer_schema_error(found));
         }
         history.wrap(schema::migrate(&history.connection, found))?;
         Ok(history)
@@ -120,7 +121,7 @@ impl History {
     pub fn open_read_only(path: &Path) -> Result<Self, HistoryError> {
         let history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         match history.version()? {
-            found if found > SCHEMA_VERSION => Err(history.newer(found)),
+            found if found > SCHEMA_VERSION => Err(history.newer_schema_error(found)),
             _ => Ok(history),
         }
     }
@@ -165,10 +166,10 @@ impl History {
             R::TABLE,
             time = R::TIME
         );
-        self.query(&sql, params![clamp(time_ms.start), clamp(time_ms.end)])
+        self.query(&sql, params![clamp_to_i64(time_ms.start), clamp_to_i64(time_ms.end)])
     }
 
-    /// Passes the rows of a time to `visit`, newest first, however many there are.
+    /// Passes all rows in a range of time to `visit`, newest first, until it breaks.
     pub fn visit<R: HistoryRow>(
         &self,
         time_ms: Range<u64>,
@@ -177,7 +178,7 @@ impl History {
         self.visit_where("TRUE", time_ms, visit)
     }
 
-    /// The same for cycles and circular payments, without reading the forwards between them.
+    /// Like [`Self::visit`], for cycles and circular payments. An index lets it skip the forwards.
     pub fn visit_rebalances(
         &self,
         time_ms: Range<u64>,
@@ -201,7 +202,8 @@ impl History {
         );
         let mut read = || {
             let mut statement = self.connection.prepare_cached(&sql)?;
-            let mut rows = statement.query([clamp(time_ms.start), clamp(time_ms.end)])?;
+            let mut rows =
+                statement.query([clamp_to_i64(time_ms.start), clamp_to_i64(time_ms.end)])?;
             while let Some(row) = rows.next()? {
                 if visit(R::read(row)?).is_break() {
                     break;
@@ -223,7 +225,7 @@ impl History {
              ORDER BY at_ms LIMIT {MAX_ROWS}",
             ChannelSampleRow::COLUMNS
         );
-        self.query(&sql, params![channel, clamp(time_ms.start), clamp(time_ms.end)])
+        self.query(&sql, params![channel, clamp_to_i64(time_ms.start), clamp_to_i64(time_ms.end)])
     }
 
     /// Number of rows in a table.
@@ -236,7 +238,7 @@ impl History {
     /// Deletes every row older than `before_ms` (milliseconds since 1970), in one transaction, and
     /// returns how many.
     pub fn prune(&mut self, before_ms: u64) -> Result<usize, HistoryError> {
-        let before = clamp(before_ms);
+        let before = clamp_to_i64(before_ms);
         let result = (|| {
             let transaction = self.connection.transaction()?;
             let mut deleted = 0;
@@ -250,13 +252,13 @@ impl History {
         result.map_err(|error| self.error(error))
     }
 
-    /// The same for one table.
+    /// Deletes the rows of one table that are older than `before_ms`, and returns their number.
     pub fn prune_table<R: HistoryRow>(&self, before_ms: u64) -> Result<usize, HistoryError> {
         let sql = format!("DELETE FROM {} WHERE {} < ?1", R::TABLE, R::TIME);
-        self.wrap(self.connection.execute(&sql, [clamp(before_ms)]))
+        self.wrap(self.connection.execute(&sql, [clamp_to_i64(before_ms)]))
     }
 
-    /// Reads the whole file and checks it; seconds on a large one.
+    /// Checks the integrity of the whole file, which takes seconds for a large one.
     pub fn check(&self) -> Result<(), HistoryError> {
         let sql = "PRAGMA quick_check(1)";
         let answer: String = self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))?;
@@ -279,7 +281,7 @@ impl History {
         self.wrap(self.connection.pragma_query_value(None, "user_version", |row| row.get(0)))
     }
 
-    fn newer(&self, found: i64) -> HistoryError {
+    fn newer_schema_error(&self, found: i64) -> HistoryError {
         HistoryError::Newer { path: self.path.clone(), found, known: SCHEMA_VERSION }
     }
 
@@ -310,7 +312,7 @@ impl History {
     }
 }
 
-/// A bound of a query; later than SQLite can say means "for ever".
-fn clamp(time_ms: u64) -> i64 {
+/// Converts a query's bound. A time beyond SQLite's integers means that there is no limit.
+fn clamp_to_i64(time_ms: u64) -> i64 {
     i64::try_from(time_ms).unwrap_or(i64::MAX)
 }

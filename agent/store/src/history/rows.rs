@@ -1,7 +1,6 @@
-//! One struct per table, with its insert and its read. Text fields are the caller's words and are
-//! stored as given.
+//! One struct for each table, with its conversion to and from SQL.
 //!
-//! It must never turn an amount that does not fit into another amount: such a row is refused.
+//! A row is refused if one of its numbers does not fit SQLite's signed integers.
 
 use super::HistoryError;
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ToSql, ToSqlOutput, ValueRef};
@@ -14,11 +13,11 @@ mod sealed {
 
 /// A row of one of the tables.
 pub trait HistoryRow: Sized + sealed::Sealed {
-    /// Its table.
+    /// The table's name.
     const TABLE: &'static str;
-    /// Its columns, in the order `read` expects.
+    /// The table's columns, in the order that `read` expects.
     const COLUMNS: &'static str;
-    /// The expression that says when it happened, in milliseconds since 1970.
+    /// The SQL expression for a row's time, in milliseconds since 1970.
     const TIME: &'static str;
 
     /// Stores the row, replacing one of the same key.
@@ -49,11 +48,11 @@ pub struct EpochRow {
     pub round: Option<u64>,
     /// When the epoch was certified or given up, in milliseconds since 1970.
     pub certified_ms: u64,
-    /// How it ended, in the caller's words.
+    /// The outcome, as free text.
     pub outcome: String,
 }
 
-/// A planned cycle and what became of it.
+/// A planned cycle and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleRow {
     /// Unique id.
@@ -64,29 +63,29 @@ pub struct CycleRow {
     pub opener: String,
     /// Number of hops.
     pub hops: u64,
-    /// Amount moved round, in msat.
+    /// The cycle's amount, in msat.
     pub amount_msat: u64,
     /// Fees paid by this node, in msat.
     pub fee_msat: u64,
-    /// How it ended, in the caller's words.
+    /// The outcome, as free text.
     pub outcome: String,
-    /// Why, where there is a reason.
+    /// The cause of the outcome, if there is one.
     pub reason: Option<String>,
     /// When the plan was accepted, in milliseconds since 1970.
     pub planned_ms: u64,
-    /// When it ended; none while it is open.
+    /// The time of completion; `None` while it is open.
     pub done_ms: Option<u64>,
 }
 
-/// Which part this node had in a payment.
+/// This node's role in a payment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
-    /// It paid.
+    /// This node was the sender.
     Sent,
-    /// It was paid.
+    /// This node was the recipient.
     Received,
-    /// It passed the payment on.
+    /// This node forwarded the payment.
     Forwarded,
 }
 
@@ -95,7 +94,7 @@ pub enum Direction {
 pub struct PaymentRow {
     /// Unique id.
     pub payment_id: String,
-    /// This node's part in it.
+    /// This node's role.
     pub direction: Direction,
     /// Amount, in msat.
     pub amount_msat: u64,
@@ -103,20 +102,20 @@ pub struct PaymentRow {
     pub fee_msat: u64,
     /// Number of hops, as far as this node knows.
     pub hops: u64,
-    /// How it ended, in the caller's words.
+    /// The outcome, as free text.
     pub outcome: String,
-    /// Why, where there is a reason.
+    /// The cause of the outcome, if there is one.
     pub reason: Option<String>,
     /// When it began, in milliseconds since 1970.
     pub started_ms: u64,
-    /// When it ended; none while it is open.
+    /// The time of completion; `None` while it is open.
     pub done_ms: Option<u64>,
 }
 
 /// A channel's balance at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelSampleRow {
-    /// The channel, as printed everywhere else.
+    /// The short channel id.
     pub channel: String,
     /// When, in milliseconds since 1970.
     pub at_ms: u64,
@@ -126,7 +125,7 @@ pub struct ChannelSampleRow {
     pub capacity_msat: u64,
 }
 
-/// Why something came in over one channel and left over another.
+/// The cause of a transfer between two of this node's channels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MoveKind {
@@ -134,24 +133,24 @@ pub enum MoveKind {
     Cycle,
     /// A circular payment of this node's own.
     Rebalance,
-    /// Somebody else's payment.
+    /// A forwarded payment.
     Forward,
 }
 
-/// What one transfer moved between two channels of this node: both sides, for the books.
+/// A transfer between two of this node's channels, with both amounts for accounting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveRow {
     /// Unique id.
     pub transfer_id: String,
-    /// Why.
+    /// The cause of the transfer.
     pub kind: MoveKind,
-    /// It came in over this channel.
+    /// The incoming channel.
     pub channel_in: String,
-    /// So much came in, in msat.
+    /// The incoming amount, in msat.
     pub in_msat: u64,
-    /// It left over this channel.
+    /// The outgoing channel.
     pub channel_out: String,
-    /// So much left, in msat.
+    /// The outgoing amount, in msat.
     pub out_msat: u64,
     /// When it was done, in milliseconds since 1970.
     pub done_ms: u64,
@@ -160,7 +159,7 @@ pub struct MoveRow {
 /// The peer of a channel, so that reports can name it without the node, and after it has closed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelPeerRow {
-    /// The channel, as printed everywhere else.
+    /// The short channel id.
     pub channel: String,
     /// The peer's public key, in hex.
     pub peer: String,
@@ -178,12 +177,12 @@ impl ChannelPeerRow {
     }
 }
 
-/// Anything else worth keeping.
+/// An event that has no table of its own.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EventRow {
     /// When, in milliseconds since 1970.
     pub at_ms: u64,
-    /// What kind, a word of the caller's.
+    /// The event's type, which the caller chooses.
     pub kind: String,
     /// Details, stored as JSON text that SQLite's JSON functions can query.
     pub detail: serde_json::Value,
@@ -196,14 +195,14 @@ impl HistoryRow for EpochRow {
     const TIME: &'static str = "certified_ms";
 
     fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        let round = self.round.map(|round| Unsigned("round", round));
-        store::<Self>(
+        let round = self.round.map(|round| U64Param("round", round));
+        insert_or_replace::<Self>(
             connection,
             params![
-                Unsigned("epoch", self.epoch),
+                U64Param("epoch", self.epoch),
                 self.leader,
                 round,
-                Unsigned("certified_ms", self.certified_ms),
+                U64Param("certified_ms", self.certified_ms),
                 self.outcome
             ],
         )
@@ -211,10 +210,10 @@ impl HistoryRow for EpochRow {
 
     fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
         Ok(Self {
-            epoch: row.get::<_, Stored>(0)?.0,
+            epoch: row.get::<_, U64Column>(0)?.0,
             leader: row.get(1)?,
-            round: row.get::<_, Option<Stored>>(2)?.map(|stored| stored.0),
-            certified_ms: row.get::<_, Stored>(3)?.0,
+            round: row.get::<_, Option<U64Column>>(2)?.map(|column| column.0),
+            certified_ms: row.get::<_, U64Column>(3)?.0,
             outcome: row.get(4)?,
         })
     }
@@ -228,19 +227,19 @@ impl HistoryRow for CycleRow {
     const TIME: &'static str = "coalesce(done_ms, planned_ms)";
 
     fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        store::<Self>(
+        insert_or_replace::<Self>(
             connection,
             params![
                 self.cycle_id,
-                Unsigned("epoch", self.epoch),
+                U64Param("epoch", self.epoch),
                 self.opener,
-                Unsigned("hops", self.hops),
-                Unsigned("amount_msat", self.amount_msat),
-                Unsigned("fee_msat", self.fee_msat),
+                U64Param("hops", self.hops),
+                U64Param("amount_msat", self.amount_msat),
+                U64Param("fee_msat", self.fee_msat),
                 self.outcome,
                 self.reason,
-                Unsigned("planned_ms", self.planned_ms),
-                self.done_ms.map(|done_ms| Unsigned("done_ms", done_ms)),
+                U64Param("planned_ms", self.planned_ms),
+                self.done_ms.map(|done_ms| U64Param("done_ms", done_ms)),
             ],
         )
     }
@@ -248,15 +247,15 @@ impl HistoryRow for CycleRow {
     fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
         Ok(Self {
             cycle_id: row.get(0)?,
-            epoch: row.get::<_, Stored>(1)?.0,
+            epoch: row.get::<_, U64Column>(1)?.0,
             opener: row.get(2)?,
-            hops: row.get::<_, Stored>(3)?.0,
-            amount_msat: row.get::<_, Stored>(4)?.0,
-            fee_msat: row.get::<_, Stored>(5)?.0,
+            hops: row.get::<_, U64Column>(3)?.0,
+            amount_msat: row.get::<_, U64Column>(4)?.0,
+            fee_msat: row.get::<_, U64Column>(5)?.0,
             outcome: row.get(6)?,
             reason: row.get(7)?,
-            planned_ms: row.get::<_, Stored>(8)?.0,
-            done_ms: row.get::<_, Option<Stored>>(9)?.map(|stored| stored.0),
+            planned_ms: row.get::<_, U64Column>(8)?.0,
+            done_ms: row.get::<_, Option<U64Column>>(9)?.map(|column| column.0),
         })
     }
 }
@@ -269,16 +268,16 @@ impl HistoryRow for MoveRow {
     const TIME: &'static str = "done_ms";
 
     fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        store::<Self>(
+        insert_or_replace::<Self>(
             connection,
             params![
                 self.transfer_id,
                 self.kind,
                 self.channel_in,
-                Unsigned("in_msat", self.in_msat),
+                U64Param("in_msat", self.in_msat),
                 self.channel_out,
-                Unsigned("out_msat", self.out_msat),
-                Unsigned("done_ms", self.done_ms),
+                U64Param("out_msat", self.out_msat),
+                U64Param("done_ms", self.done_ms),
             ],
         )
     }
@@ -288,10 +287,10 @@ impl HistoryRow for MoveRow {
             transfer_id: row.get(0)?,
             kind: row.get(1)?,
             channel_in: row.get(2)?,
-            in_msat: row.get::<_, Stored>(3)?.0,
+            in_msat: row.get::<_, U64Column>(3)?.0,
             channel_out: row.get(4)?,
-            out_msat: row.get::<_, Stored>(5)?.0,
-            done_ms: row.get::<_, Stored>(6)?.0,
+            out_msat: row.get::<_, U64Column>(5)?.0,
+            done_ms: row.get::<_, U64Column>(6)?.0,
         })
     }
 }
@@ -325,18 +324,18 @@ impl HistoryRow for PaymentRow {
     const TIME: &'static str = "coalesce(done_ms, started_ms)";
 
     fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        store::<Self>(
+        insert_or_replace::<Self>(
             connection,
             params![
                 self.payment_id,
                 self.direction,
-                Unsigned("amount_msat", self.amount_msat),
-                Unsigned("fee_msat", self.fee_msat),
-                Unsigned("hops", self.hops),
+                U64Param("amount_msat", self.amount_msat),
+                U64Param("fee_msat", self.fee_msat),
+                U64Param("hops", self.hops),
                 self.outcome,
                 self.reason,
-                Unsigned("started_ms", self.started_ms),
-                self.done_ms.map(|done_ms| Unsigned("done_ms", done_ms)),
+                U64Param("started_ms", self.started_ms),
+                self.done_ms.map(|done_ms| U64Param("done_ms", done_ms)),
             ],
         )
     }
@@ -345,13 +344,13 @@ impl HistoryRow for PaymentRow {
         Ok(Self {
             payment_id: row.get(0)?,
             direction: row.get(1)?,
-            amount_msat: row.get::<_, Stored>(2)?.0,
-            fee_msat: row.get::<_, Stored>(3)?.0,
-            hops: row.get::<_, Stored>(4)?.0,
+            amount_msat: row.get::<_, U64Column>(2)?.0,
+            fee_msat: row.get::<_, U64Column>(3)?.0,
+            hops: row.get::<_, U64Column>(4)?.0,
             outcome: row.get(5)?,
             reason: row.get(6)?,
-            started_ms: row.get::<_, Stored>(7)?.0,
-            done_ms: row.get::<_, Option<Stored>>(8)?.map(|stored| stored.0),
+            started_ms: row.get::<_, U64Column>(7)?.0,
+            done_ms: row.get::<_, Option<U64Column>>(8)?.map(|column| column.0),
         })
     }
 }
@@ -363,13 +362,13 @@ impl HistoryRow for ChannelSampleRow {
     const TIME: &'static str = "at_ms";
 
     fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        store::<Self>(
+        insert_or_replace::<Self>(
             connection,
             params![
                 self.channel,
-                Unsigned("at_ms", self.at_ms),
-                Unsigned("local_msat", self.local_msat),
-                Unsigned("capacity_msat", self.capacity_msat),
+                U64Param("at_ms", self.at_ms),
+                U64Param("local_msat", self.local_msat),
+                U64Param("capacity_msat", self.capacity_msat),
             ],
         )
     }
@@ -377,9 +376,9 @@ impl HistoryRow for ChannelSampleRow {
     fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
         Ok(Self {
             channel: row.get(0)?,
-            at_ms: row.get::<_, Stored>(1)?.0,
-            local_msat: row.get::<_, Stored>(2)?.0,
-            capacity_msat: row.get::<_, Stored>(3)?.0,
+            at_ms: row.get::<_, U64Column>(1)?.0,
+            local_msat: row.get::<_, U64Column>(2)?.0,
+            capacity_msat: row.get::<_, U64Column>(3)?.0,
         })
     }
 }
@@ -391,12 +390,12 @@ impl HistoryRow for ChannelPeerRow {
     const TIME: &'static str = "seen_ms";
 
     fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        let seen_ms = Unsigned("seen_ms", self.seen_ms);
-        store::<Self>(connection, params![self.channel, self.peer, self.alias, seen_ms])
+        let seen_ms = U64Param("seen_ms", self.seen_ms);
+        insert_or_replace::<Self>(connection, params![self.channel, self.peer, self.alias, seen_ms])
     }
 
     fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
-        Ok(Self::new(row.get(0)?, row.get(1)?, row.get(2)?, row.get::<_, Stored>(3)?.0))
+        Ok(Self::new(row.get(0)?, row.get(1)?, row.get(2)?, row.get::<_, U64Column>(3)?.0))
     }
 }
 
@@ -407,9 +406,9 @@ impl HistoryRow for EventRow {
     const TIME: &'static str = "at_ms";
 
     fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        store::<Self>(
+        insert_or_replace::<Self>(
             connection,
-            params![Unsigned("at_ms", self.at_ms), self.kind, self.detail.to_string(),],
+            params![U64Param("at_ms", self.at_ms), self.kind, self.detail.to_string(),],
         )
     }
 
@@ -419,16 +418,21 @@ impl HistoryRow for EventRow {
             let text_type = rusqlite::types::Type::Text;
             rusqlite::Error::FromSqlConversionFailure(2, text_type, Box::new(error))
         })?;
-        Ok(Self { at_ms: row.get::<_, Stored>(0)?.0, kind: row.get(1)?, detail })
+        Ok(Self { at_ms: row.get::<_, U64Column>(0)?.0, kind: row.get(1)?, detail })
     }
 }
 
 /// Inserts one row, replacing one of the same key. Columns are named, so that a later schema may
 /// add some.
-fn store<R: HistoryRow>(connection: &Connection, values: &[&dyn ToSql]) -> rusqlite::Result<()> {
-    let places: Vec<String> = (1..=values.len()).map(|place| format!("?{place}")).collect();
-    let (table, columns, places) = (R::TABLE, R::COLUMNS, places.join(", "));
-    let sql = format!("INSERT OR REPLACE INTO {table} ({columns}) VALUES ({places})");
+fn insert_or_replace<R: HistoryRow>(
+    connection: &Connection,
+    values: &[&dyn ToSql],
+) -> rusqlite::Result<()> {
+    let placeholders: Vec<String> = (1..=values.len()).map(|number| format!("?{number}")).collect();
+    let table = R::TABLE;
+    let columns = R::COLUMNS;
+    let placeholders = placeholders.join(", ");
+    let sql = format!("INSERT OR REPLACE INTO {table} ({columns}) VALUES ({placeholders})");
     connection.prepare_cached(&sql)?.execute(values)?;
     Ok(())
 }
@@ -454,10 +458,10 @@ impl FromSql for Direction {
     }
 }
 
-/// An unsigned value on its way in, with the column it is for.
-struct Unsigned(&'static str, u64);
+/// An unsigned value to be stored, with its column's name for an error.
+struct U64Param(&'static str, u64);
 
-impl ToSql for Unsigned {
+impl ToSql for U64Param {
     fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
         i64::try_from(self.1).map(ToSqlOutput::from).map_err(|_| {
             let Self(column, value) = *self;
@@ -466,10 +470,10 @@ impl ToSql for Unsigned {
     }
 }
 
-/// An unsigned value on its way out.
-struct Stored(u64);
+/// An unsigned value that was read.
+struct U64Column(u64);
 
-impl FromSql for Stored {
+impl FromSql for U64Column {
     fn column_result(value: ValueRef<'_>) -> FromSqlResult<Self> {
         let signed = value.as_i64()?;
         u64::try_from(signed).map(Self).map_err(|_| FromSqlError::OutOfRange(signed))
@@ -483,7 +487,7 @@ struct TooLarge {
     value: u64,
 }
 
-/// The named error behind a conversion failure of ours.
+/// Converts the error of a [`U64Param`] that is too large. `None` for any other error.
 pub(super) fn out_of_range(error: &rusqlite::Error) -> Option<HistoryError> {
     let rusqlite::Error::ToSqlConversionFailure(inner) = error else { return None };
     let TooLarge { column, value } = inner.downcast_ref::<TooLarge>()?;

@@ -1,15 +1,15 @@
-//! The tables an operator sees, and the steps from each older schema to the newest.
+//! The tables of the history, as a list of migrations.
 //!
-//! A landed step must never be edited: add the next one. Amounts are millisatoshi, times
-//! milliseconds since 1970.
+//! Never edit a released migration; add a new one. Amounts are in msat, and times in milliseconds
+//! since 1970.
 
 use rusqlite::{Connection, TransactionBehavior};
 
 /// The schema this program writes; kept in SQLite's `user_version`.
-pub const SCHEMA_VERSION: i64 = STEPS.len() as i64;
+pub const SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;
 
-/// Step n brings a database from version n to n + 1.
-const STEPS: &[&str] = &[
+/// Entry n migrates a database from version n to n + 1.
+const MIGRATIONS: &[&str] = &[
     "
 CREATE TABLE epochs (
     epoch        INTEGER PRIMARY KEY,
@@ -87,13 +87,13 @@ CREATE INDEX rebalances_by_time ON moves (done_ms) WHERE kind != 'forward';
 ",
 ];
 
-/// Runs the missing steps, each with its new version in one transaction.
+/// Applies the missing migrations. Each one commits together with its new version number.
 pub(super) fn migrate(connection: &Connection, found: i64) -> rusqlite::Result<()> {
     let done = usize::try_from(found).unwrap_or(0);
-    for (index, step) in STEPS.iter().enumerate().skip(done) {
+    for (index, migration) in MIGRATIONS.iter().enumerate().skip(done) {
         let transaction =
             rusqlite::Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
-        transaction.execute_batch(step)?;
+        transaction.execute_batch(migration)?;
         transaction.pragma_update(None, "user_version", index as i64 + 1)?;
         transaction.commit()?;
     }

@@ -1,11 +1,11 @@
-//! Everything that can go wrong with a journal, each with what the operator should do next.
+//! The errors of a journal. Each message tells the operator what to do next.
 //!
-//! A message must never print a payload: records can hold secrets that are not yet public.
+//! No message contains a payload, because records can hold secrets.
 
 use super::recover::CutReason;
 use std::io;
 
-/// Why a journal refused to open, append, flush or rotate.
+/// An error from opening, appending to, flushing or rotating a journal.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// The operating system refused a call.
@@ -13,24 +13,24 @@ pub enum JournalError {
     Io {
         /// File inside the data directory.
         file: String,
-        /// What was being done.
+        /// The operation that failed.
         doing: &'static str,
-        /// The system's reason.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// No journal in the directory, and the caller did not allow a new one.
+    /// The directory has no journal, and the caller did not allow a new one.
     #[error(
         "the data directory holds no journal although this identity has run before; restore the \
          directory, or start a new identity. An empty journal would lose commitments that this \
          identity has signed"
     )]
     Missing,
-    /// The file does not start with a sound header of ours.
+    /// The file does not start with a valid segment header.
     #[error("{file} has no readable journal header ({reason}); {}", NEXT_STEP)]
     BadHeader {
         /// The segment.
         file: String,
-        /// What is wrong with it.
+        /// The fault in the header.
         reason: &'static str,
     },
     /// The file was written by another version of this program.
@@ -52,7 +52,7 @@ pub enum JournalError {
         /// The segment.
         file: String,
     },
-    /// Bytes that had been made durable are damaged, so records are missing between sound ones.
+    /// Data that had been flushed is damaged, so committed records are lost.
     #[error(
         "{file} is damaged at byte {offset} ({reason}) although its first {durable_bytes} bytes \
          had been synced to disk; {}",
@@ -65,30 +65,30 @@ pub enum JournalError {
         offset: u64,
         /// Bytes from the start of the file that are proven to have been flushed.
         durable_bytes: u64,
-        /// What is wrong there.
+        /// The fault in that record.
         reason: CutReason,
     },
-    /// A record with a sound checksum does not follow the one before it: the file was edited, mixed
-    /// or restored in part. A crash cannot do this.
+    /// A record has a valid checksum, but breaks the hash chain. A crash cannot cause this: the
+    /// file was edited, or partly restored.
     #[error("{file}: the record at byte {offset} does not follow record {after}; {}", NEXT_STEP)]
     ChainBroken {
         /// The segment.
         file: String,
         /// Where the record starts.
         offset: u64,
-        /// Position of the last sound record.
+        /// The position of the last valid record.
         after: u64,
     },
-    /// A record or snapshot over the size cap.
+    /// A record or snapshot exceeds the size limit.
     #[error("a record of {bytes} bytes exceeds the limit of {cap} bytes")]
     TooLarge {
-        /// Size offered.
+        /// The record's size.
         bytes: usize,
-        /// Largest size accepted.
+        /// The limit.
         cap: usize,
     },
-    /// The record does not fit into the space reserved and the disk gives no more. Nothing of it
-    /// was written.
+    /// The record does not fit into the reserved space, and the disk is full. Nothing of it was
+    /// written.
     #[error(
         "the disk is full: {file} cannot grow by {bytes} bytes; free some space and restart the \
          agent"
@@ -96,7 +96,7 @@ pub enum JournalError {
     Full {
         /// The segment.
         file: String,
-        /// Bytes wanted.
+        /// The size of the record with its header.
         bytes: u64,
     },
     /// An earlier append or flush failed; whether its bytes are on disk is unknown until a restart
@@ -109,29 +109,30 @@ pub enum JournalError {
         /// The failure that stopped it.
         first: String,
     },
-    /// A new segment could not be prepared. The journal goes on in the old one; try again later.
+    /// A new segment could not be prepared. The journal continues in the old one, so the caller can
+    /// retry later.
     #[error("the journal could not create {file} and continues in the old segment: {source}")]
     RotationRefused {
         /// Name the new segment would have had.
         file: String,
-        /// The system's reason.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The owner rotated the journal away while it was being inspected.
+    /// The writing process replaced the segment while it was being inspected.
     #[error("{file} was replaced while it was being read; run the audit again")]
     Rotated {
-        /// The segment that went away.
+        /// The replaced segment.
         file: String,
     },
 }
 
-/// The same advice for every kind of damage that a crash cannot explain.
+/// The advice for any damage that a crash cannot explain.
 const NEXT_STEP: &str = "do not edit or delete it, it may hold commitments signed for peers. Copy \
     the data directory aside, check the disk, then restore this file from an up-to-date backup; \
     with an older backup, let the peers send their newer co-signed states before signing anything";
 
 impl JournalError {
-    /// Adds file and purpose to an error of the operating system.
+    /// Wraps an IO error with its file and operation.
     pub(crate) fn io(file: &str, doing: &'static str) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { file: file.to_owned(), doing, source }
     }

@@ -1,38 +1,36 @@
-//! Reading a journal that another process may be writing, for audits and reports.
+//! Reads a journal that another process may be writing, for audits and reports.
 //!
-//! It is handed a [`ReadStorage`], so it cannot write or cut. It returns only whole records whose
-//! chain is sound, and says what it met behind the last one. It must never report damage that is
-//! only a write in progress.
+//! An inspection has only a [`ReadStorage`], so it cannot change the file. It returns complete
+//! records with a valid hash chain, and never reports a write in progress as damage.
 
 use super::Position;
 use super::error::JournalError;
 use super::frame::Digest;
-use super::recover::{self, CutReason, SegmentReader, Step};
+use super::recover::{self, CutReason, ReadResult, SegmentReader};
 use crate::storage::{ReadOnlyDisk, ReadStorage};
 use std::path::Path;
 
 /// One record of an inspected journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InspectedRecord {
-    /// Its place.
+    /// The record's sequence number.
     pub position: Position,
-    /// Chain digest up to and including it.
+    /// The digest of the chain up to and including this record.
     pub digest: Digest,
-    /// Its bytes.
+    /// The record's content.
     pub payload: Vec<u8>,
 }
 
-/// What follows the last whole record.
+/// The data after the last complete record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InspectEnd {
-    /// Nothing.
+    /// Only preallocated space follows.
     Clean,
-    /// Bytes that are no whole record: a write in progress, or the tail that the next open would
-    /// cut.
+    /// An incomplete record: a write in progress, or a tail that the next open would truncate.
     Unfinished {
-        /// Where they start.
+        /// The offset of the incomplete record.
         offset: u64,
-        /// What is wrong with them.
+        /// The fault in that record.
         reason: CutReason,
     },
 }
@@ -59,8 +57,7 @@ pub fn inspect_dir(dir: &Path) -> Result<Inspection, JournalError> {
 }
 
 impl Inspection {
-    /// What follows the last whole record; `None` until the iterator has returned `None` without an
-    /// error.
+    /// The data after the last record. `None` until the iterator has ended without an error.
     pub fn end(&self) -> Option<InspectEnd> {
         self.end
     }
@@ -72,27 +69,28 @@ impl Inspection {
 
     fn advance(&mut self) -> Result<Option<InspectedRecord>, JournalError> {
         let storage = &*self.storage;
-        let mut step = self.reader.step(storage)?;
+        let mut result = self.reader.read_next(storage)?;
         let mut durable_bytes = 0;
-        if !matches!(step, Step::Record(_)) {
-            // The owner may have written these bytes after they were read. Whatever stands behind
-            // them is read first and they are read again after it: if they are still bad now, and
-            // something behind them proves that they had been flushed, no write in progress
-            // explains it.
-            durable_bytes = self.reader.aftermath(storage)?.durable_bytes;
+        if !matches!(result, ReadResult::Record(_)) {
+            // The writer may have completed this record since it was read. So scan the tail first,
+            // and then read the record again. If it is still bad although the tail proves that it
+            // had been flushed, it is damaged.
+            durable_bytes = self.reader.scan_tail(storage)?.durable_bytes;
             self.reader.refresh(storage)?;
-            step = self.reader.step(storage)?;
+            result = self.reader.read_next(storage)?;
         }
+
         let offset = self.reader.offset;
-        let reason = match step {
-            Step::Record(payload) => {
+        let reason = match result {
+            ReadResult::Record(payload) => {
                 let position = Position(self.reader.position);
                 let record = InspectedRecord { position, digest: self.reader.digest, payload };
                 return Ok(Some(record));
             }
-            Step::End => None,
-            Step::Bad(reason) => Some(reason),
+            ReadResult::End => None,
+            ReadResult::Bad(reason) => Some(reason),
         };
+
         if durable_bytes > offset {
             return Err(JournalError::DamagedMiddle {
                 file: self.reader.name.clone(),

@@ -1,11 +1,12 @@
-//! The append-only journal: opaque records, chained, group-committed, never trusted beyond what was
-//! flushed.
+//! An append-only log of opaque records, which are hash-chained and flushed in groups.
 //!
-//! A record is promised only once [`Journal::flush`] has returned its position. It must never
-//! report a position as flushed before the disk confirmed it, never go on after a failed append or
-//! flush (what is on disk is then unknown, and a second flush may report success for lost bytes),
-//! and never cut anything but an unproven tail. Layout: `frame.rs`; what is cut and what stops the
-//! agent: `recover.rs`; new segments: `rotate.rs`.
+//! A record is durable only once [`Journal::flush`] has returned its position. After a failed
+//! append or flush, the journal refuses all further writes: the file's content is unknown, and a
+//! second flush could report success for lost bytes. Recovery truncates only a tail for which there
+//! is no evidence that it was flushed.
+//!
+//! `frame.rs` has the file format, `recover.rs` the rules of recovery, and `rotate.rs` the start of
+//! a new segment.
 
 mod error;
 mod frame;
@@ -21,11 +22,11 @@ pub use open::{CutTail, Recovered};
 pub use recover::CutReason;
 
 use crate::storage::Storage;
-use frame::{Header, Place};
+use frame::{FrameLocation, SegmentHeader};
 use std::fmt;
 use std::io;
 
-/// A record's 1-based place in the life of the journal; it goes on counting across segments.
+/// A record's sequence number. It starts at 1, and continues across segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Position(pub u64);
 
@@ -35,25 +36,22 @@ impl fmt::Display for Position {
     }
 }
 
-/// How to open a journal. Sizes in bytes.
+/// The options for opening a journal.
 #[derive(Debug, Clone)]
 pub struct OpenOptions {
-    /// Names the journal's owner and salts its checksums. Derive it from the identity's secret, so
-    /// that no peer can compute it: a peer that could would be able to craft record bytes that
-    /// confuse recovery.
+    /// Identifies the journal's owner, and salts its checksums. Derive it from the identity's
+    /// secret: a peer that knew it could craft a payload that recovery mistakes for a frame.
     pub id: [u8; 16],
-    /// Whether an empty directory gets a new journal. Only the command that makes a new identity
-    /// should allow it: an identity that lost its journal must not start over as if it had promised
-    /// nothing.
+    /// Whether a journal is created if there is none. Only the command that creates an identity
+    /// should set this, because an identity that lost its journal would forget its commitments.
     pub create: bool,
-    /// Appended bytes are handed to the operating system (not yet flushed) once this many wait.
-    /// Default 256 KiB.
+    /// The amount of buffered data at which it is written without a flush. Default 256 KiB.
     pub buffer_bytes: usize,
     /// Space is reserved in steps of this size. Default 1 MiB.
     pub allocate_step_bytes: u64,
     /// Space kept reserved ahead, for finishing open work when the disk is full. Default 1 MiB.
     pub reserve_bytes: u64,
-    /// From this size on [`Journal::wants_rotation`] says so. Default 64 MiB.
+    /// The size from which [`Journal::wants_rotation`] is true. Default 64 MiB.
     pub segment_bytes: u64,
 }
 
@@ -70,7 +68,7 @@ impl OpenOptions {
         }
     }
 
-    /// The same, allowing a new journal.
+    /// Allows the creation of a new journal.
     #[must_use]
     pub fn create(mut self) -> Self {
         self.create = true;
@@ -78,54 +76,57 @@ impl OpenOptions {
     }
 }
 
-/// How much room is left for records.
+/// The state of the space that is reserved for records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Space {
-    /// The reserve is whole.
+    /// The full reserve is available.
     Ample,
-    /// The disk gives no more and the reserve is being used: begin nothing new, finish what is
-    /// open.
+    /// The disk is full, and the reserve is being used. The caller should finish its open work, and
+    /// start nothing new.
     Low,
     /// Less than a sixteenth of the reserve is left: the next append may be refused.
     Exhausted,
 }
 
-/// A journal open for writing. One process only: hold a [`crate::DirLock`] on the directory.
+/// A journal that is open for writing. The caller must hold a [`crate::DirLock`] on its directory.
 pub struct Journal {
     storage: Box<dyn Storage>,
     options: OpenOptions,
-    header: Header,
+    header: SegmentHeader,
     name: String,
-    /// Bytes of the segment handed to the storage.
+    /// The bytes of the segment that have been written to the storage.
     written_bytes: u64,
-    /// Bytes of the segment that a flush has confirmed.
+    /// The bytes of the segment that a flush has confirmed.
     durable_bytes: u64,
-    /// Bytes the storage has reserved for the segment.
+    /// The bytes that the storage has reserved for the segment.
     allocated_bytes: u64,
-    /// The last attempt to keep the reserve whole failed.
-    low: bool,
+    /// Whether the last attempt to replenish the reserve failed.
+    is_space_low: bool,
     buffer: Vec<u8>,
+    /// The position of the last record that was appended.
     appended: u64,
+    /// The position of the last record that is durable.
     flushed: u64,
     digest: Digest,
+    /// The first write error, after which all writes are refused.
     poisoned: Option<String>,
 }
 
 impl Journal {
-    /// Adds a record. It is in memory only until [`Journal::flush`] (or, unflushed, at the
-    /// operating system once many bytes wait). Any error stops the journal for good.
+    /// Appends a record, which is not durable before [`Journal::flush`]. Any error stops the
+    /// journal permanently.
     pub fn append(&mut self, payload: &[u8]) -> Result<Position, JournalError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         let result = self.append_inner(payload);
-        self.keep_first_error(result)
+        self.poison_on_error(result)
     }
 
-    /// Makes every appended record durable with one write and one flush, and returns the last one's
-    /// position. Any error stops the journal for good.
+    /// Makes all appended records durable, with one write and one sync, and returns the last
+    /// position. Any error stops the journal permanently.
     pub fn flush(&mut self) -> Result<Position, JournalError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         let result = self.flush_inner();
-        self.keep_first_error(result)?;
+        self.poison_on_error(result)?;
         Ok(self.flushed())
     }
 
@@ -139,49 +140,49 @@ impl Journal {
         Position(self.appended)
     }
 
-    /// Digest of the last record appended; it binds every record before it.
+    /// The digest of the last appended record, which covers all records before it.
     pub fn head_digest(&self) -> Digest {
         self.digest
     }
 
-    /// Records in the present segment: what opening it again would return, were all of it flushed.
+    /// The number of records in the current segment, including those that are not flushed yet.
     pub fn len(&self) -> u64 {
         self.appended + 1 - self.header.first_position
     }
 
-    /// Whether the present segment holds no record.
+    /// Whether the current segment has no records.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Bytes of the present segment in use, appended ones included.
+    /// The used size of the current segment, including buffered records.
     pub fn bytes(&self) -> u64 {
         self.written_bytes + self.buffer.len() as u64
     }
 
-    /// Whether the segment has grown to where a snapshot should replace it.
+    /// Whether the segment is so large that a snapshot should replace it.
     pub fn wants_rotation(&self) -> bool {
         self.bytes() >= self.options.segment_bytes
     }
 
-    /// How much room is left. Renewed by every flush.
+    /// The state of the reserve, which each flush tries to replenish.
     pub fn space(&self) -> Space {
         let free = self.allocated_bytes.saturating_sub(self.bytes());
-        match self.low {
+        match self.is_space_low {
             false => Space::Ample,
             true if free < self.options.reserve_bytes / 16 => Space::Exhausted,
             true => Space::Low,
         }
     }
 
-    fn check(&self) -> Result<(), JournalError> {
+    fn check_not_poisoned(&self) -> Result<(), JournalError> {
         match &self.poisoned {
             Some(first) => Err(JournalError::Poisoned { first: first.clone() }),
             None => Ok(()),
         }
     }
 
-    fn keep_first_error<T>(&mut self, result: Result<T, JournalError>) -> Result<T, JournalError> {
+    fn poison_on_error<T>(&mut self, result: Result<T, JournalError>) -> Result<T, JournalError> {
         if let Err(error) = &result
             && self.poisoned.is_none()
         {
@@ -195,22 +196,28 @@ impl Journal {
         if payload.len() > MAX_RECORD_BYTES {
             return Err(JournalError::TooLarge { bytes: payload.len(), cap: MAX_RECORD_BYTES });
         }
+
         let offset = self.bytes();
         let end = offset + (HEAD_BYTES + payload.len()) as u64;
         if end > self.allocated_bytes && self.reserve(end).is_err() {
             return Err(JournalError::Full { file: self.name.clone(), bytes: end - offset });
         }
-        let place = Place { offset, base: self.durable_bytes, position: self.appended + 1 };
+
+        let location = FrameLocation {
+            offset,
+            durable_bytes: self.durable_bytes,
+            position: self.appended + 1,
+        };
         self.digest =
-            frame::encode_frame(&mut self.buffer, &self.header, place, &self.digest, payload);
+            frame::encode_frame(&mut self.buffer, &self.header, location, &self.digest, payload);
         self.appended += 1;
         if self.buffer.len() >= self.options.buffer_bytes {
-            self.write_out()?;
+            self.write_buffer()?;
         }
         Ok(Position(self.appended))
     }
 
-    fn write_out(&mut self) -> Result<(), JournalError> {
+    fn write_buffer(&mut self) -> Result<(), JournalError> {
         if self.buffer.is_empty() {
             return Ok(());
         }
@@ -223,31 +230,35 @@ impl Journal {
     }
 
     fn flush_inner(&mut self) -> Result<(), JournalError> {
-        self.write_out()?;
+        self.write_buffer()?;
         if self.durable_bytes == self.written_bytes {
             return Ok(());
         }
+
         self.storage.sync(&self.name).map_err(JournalError::io(&self.name, "flush"))?;
         self.durable_bytes = self.written_bytes;
         self.flushed = self.appended;
-        self.top_up();
+        self.replenish_reserve();
         Ok(())
     }
 
-    /// Keeps the reserve whole while the disk allows it. A refusal only means that room is low.
-    fn top_up(&mut self) {
+    /// A failure to allocate is not an error here. It only marks the space as low.
+    fn replenish_reserve(&mut self) {
         if self.allocated_bytes.saturating_sub(self.written_bytes) >= self.options.reserve_bytes {
-            self.low = false;
+            self.is_space_low = false;
             return;
         }
+
         let result = self.reserve(self.written_bytes);
-        if let (Err(error), false) = (&result, self.low) {
+        if let Err(error) = &result
+            && !self.is_space_low
+        {
             tracing::warn!(file = self.name, %error, "the disk is full; using the reserve");
         }
-        self.low = result.is_err();
+        self.is_space_low = result.is_err();
     }
 
-    /// Reserves space up to `end` and the reserve behind it, in whole steps.
+    /// Allocates the file up to `end` plus the reserve, in whole steps.
     fn reserve(&mut self, end: u64) -> io::Result<()> {
         let target = reserved_end(&self.options, end);
         self.storage.allocate(&self.name, target)?;
@@ -268,7 +279,7 @@ impl fmt::Debug for Journal {
     }
 }
 
-/// Where the reserved space ends when `end` bytes are in use.
+/// The size to allocate when `end` bytes are in use.
 fn reserved_end(options: &OpenOptions, end: u64) -> u64 {
     let step = options.allocate_step_bytes.max(1);
     end.saturating_add(options.reserve_bytes).div_ceil(step).saturating_mul(step)

@@ -1,47 +1,46 @@
-//! Opening a journal: choose the newest segment, read it, cut an unproven tail, make the rest
-//! durable.
+//! Opens a journal: reads the newest segment, truncates an unflushed tail, and syncs the rest.
 //!
-//! It must never fall back to an older segment when the newest is damaged, and never hand out a
-//! record that is not durable: what a crashed process wrote may still be in memory only, so the
-//! file is flushed before it is trusted.
+//! If the newest segment is damaged, opening fails, and never falls back to an older one. The file
+//! is synced before its records are returned, because a crashed process may have left them only in
+//! the page cache.
 
 use super::error::JournalError;
-use super::frame::{self, Digest, HEADER_BYTES, Header, Place};
-use super::recover::{self, CutReason, SegmentReader, Step};
+use super::frame::{self, Digest, FrameLocation, SEGMENT_HEADER_BYTES, SegmentHeader};
+use super::recover::{self, CutReason, ReadResult, SegmentReader};
 use super::{Journal, OpenOptions, Position, reserved_end};
 use crate::storage::Storage;
 use std::io;
 
-/// A tail that was cut because nothing shows that it was ever flushed.
+/// A tail that was truncated, because there is no evidence that it was flushed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CutTail {
     /// The segment.
     pub file: String,
-    /// Where it was cut.
+    /// The offset of the truncation.
     pub offset: u64,
-    /// Bytes cut, up to the last that was not zero.
+    /// The number of bytes that were removed, without trailing zeros.
     pub bytes: u64,
-    /// What was wrong with the first record cut.
+    /// The fault in the first removed record.
     pub reason: CutReason,
 }
 
-/// What a journal held when it was opened.
+/// The content of a journal when it was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovered {
     /// All records of the newest segment, in order and durable.
     pub records: Vec<Vec<u8>>,
-    /// Position of the first of them (or of the next append when there is none).
+    /// The position of the first record, or of the next append if there is none.
     pub first: Position,
-    /// Whether the first of them is the snapshot a rotation wrote.
+    /// Whether the first record is a snapshot from a rotation.
     pub starts_with_snapshot: bool,
-    /// The tail that was cut, if any. After a cut, let peers show newer co-signed states before
-    /// signing anything.
+    /// The truncated tail, if any. The caller should then ask its peers for newer co-signed states
+    /// before it signs anything.
     pub cut: Option<CutTail>,
 }
 
 impl Journal {
-    /// Opens the journal in `storage` and returns it with everything it holds. On an error nothing
-    /// but leftovers of an unfinished rotation has been changed.
+    /// Opens the journal in `storage`, and returns it with its records. A damaged journal is left
+    /// unchanged, except that the drafts of unfinished rotations are removed.
     pub fn open(
         storage: impl Storage + 'static,
         options: OpenOptions,
@@ -57,8 +56,10 @@ impl Journal {
             create_first(&mut *storage, &options)?;
             segments.push(1);
         }
+
         let newest = segments.pop().ok_or(JournalError::Missing)?;
         let (reader, recovered) = read_segment(&mut *storage, newest, &options)?;
+
         let mut journal = Self {
             written_bytes: reader.offset,
             durable_bytes: reader.offset,
@@ -66,7 +67,7 @@ impl Journal {
                 Some(_) => reader.offset,
                 None => reader.file_bytes(),
             },
-            low: false,
+            is_space_low: false,
             buffer: Vec::new(),
             appended: reader.position,
             flushed: reader.position,
@@ -77,7 +78,8 @@ impl Journal {
             options,
             storage,
         };
-        journal.top_up();
+        journal.replenish_reserve();
+
         for old in segments {
             remove_old(&mut *journal.storage, old);
         }
@@ -85,9 +87,9 @@ impl Journal {
     }
 }
 
-/// A segment that has been written under its draft name and only needs its real one.
+/// A segment that is durable under its draft name, and only needs to be renamed.
 pub(super) struct Draft {
-    pub header: Header,
+    pub header: SegmentHeader,
     pub digest: Digest,
     pub allocated_bytes: u64,
 }
@@ -95,21 +97,23 @@ pub(super) struct Draft {
 /// Writes header and snapshot of a new segment under its draft name and makes them durable.
 pub(super) fn write_draft(
     storage: &mut dyn Storage,
-    mut header: Header,
+    mut header: SegmentHeader,
     snapshot: Option<&[u8]>,
     options: &OpenOptions,
 ) -> io::Result<Draft> {
-    let offset = HEADER_BYTES as u64;
+    let offset = SEGMENT_HEADER_BYTES as u64;
     let frame_bytes = snapshot.map_or(0, |payload| frame::HEAD_BYTES + payload.len());
-    header.born_bytes = offset + frame_bytes as u64;
+    header.initial_bytes = offset + frame_bytes as u64;
     let mut digest = header.start_digest();
     let mut bytes = header.encode();
     if let Some(payload) = snapshot {
-        let place = Place { offset, base: offset, position: header.first_position };
-        digest = frame::encode_frame(&mut bytes, &header, place, &digest, payload);
+        let location =
+            FrameLocation { offset, durable_bytes: offset, position: header.first_position };
+        digest = frame::encode_frame(&mut bytes, &header, location, &digest, payload);
     }
+
     let name = recover::draft_name(header.segment);
-    let allocated_bytes = reserved_end(options, header.born_bytes);
+    let allocated_bytes = reserved_end(options, header.initial_bytes);
     storage.create(&name)?;
     storage.allocate(&name, allocated_bytes)?;
     storage.write(&name, 0, &bytes)?;
@@ -117,7 +121,7 @@ pub(super) fn write_draft(
     Ok(Draft { header, digest, allocated_bytes })
 }
 
-/// Removes segments that never got their name.
+/// Removes the drafts of unfinished rotations.
 pub(super) fn discard_drafts(storage: &mut dyn Storage) -> io::Result<()> {
     for name in storage.list()? {
         if name.starts_with("journal-") && name.ends_with(".new") {
@@ -137,9 +141,15 @@ pub(super) fn remove_old(storage: &mut dyn Storage, segment: u64) {
 }
 
 fn create_first(storage: &mut dyn Storage, options: &OpenOptions) -> Result<(), JournalError> {
-    let header =
-        Header { segment: 1, first_position: 1, born_bytes: 0, id: options.id, previous: [0; 32] };
-    let (draft, name) = (recover::draft_name(1), recover::segment_name(1));
+    let header = SegmentHeader {
+        segment: 1,
+        first_position: 1,
+        initial_bytes: 0,
+        id: options.id,
+        previous: [0; 32],
+    };
+    let draft = recover::draft_name(1);
+    let name = recover::segment_name(1);
     write_draft(storage, header, None, options).map_err(JournalError::io(&draft, "create"))?;
     storage.rename(&draft, &name).map_err(JournalError::io(&name, "create"))
 }
@@ -154,27 +164,30 @@ fn read_segment(
     if reader.header.id != options.id {
         return Err(JournalError::ForeignJournal { file: name });
     }
+
     let mut records = Vec::new();
     let reason = loop {
-        match reader.step(&*storage)? {
-            Step::Record(payload) => records.push(payload),
-            Step::End => break None,
-            Step::Bad(reason) => break Some(reason),
+        match reader.read_next(&*storage)? {
+            ReadResult::Record(payload) => records.push(payload),
+            ReadResult::End => break None,
+            ReadResult::Bad(reason) => break Some(reason),
         }
     };
-    let aftermath = reader.aftermath(&*storage)?;
-    if aftermath.durable_bytes > reader.offset {
+
+    let tail = reader.scan_tail(&*storage)?;
+    if tail.durable_bytes > reader.offset {
         return Err(JournalError::DamagedMiddle {
             file: name,
             offset: reader.offset,
-            durable_bytes: aftermath.durable_bytes,
+            durable_bytes: tail.durable_bytes,
             reason: reason.unwrap_or(CutReason::Incomplete),
         });
     }
+
     let cut = reason.map(|reason| CutTail {
         file: name.clone(),
         offset: reader.offset,
-        bytes: aftermath.used_end - reader.offset,
+        bytes: tail.used_end - reader.offset,
         reason,
     });
     if let Some(cut) = &cut {
@@ -182,6 +195,7 @@ fn read_segment(
             "truncating the journal's unflushed tail");
         storage.truncate(&name, cut.offset).map_err(JournalError::io(&name, "cut"))?;
     }
+
     storage.sync(&name).map_err(JournalError::io(&name, "flush"))?;
     let first = Position(reader.header.first_position);
     let starts_with_snapshot = reader.header.segment > 1;

@@ -1,44 +1,47 @@
-//! Reading a segment from its start: whole records, then a verdict on whatever follows the last
-//! one.
+//! Reads the records of a segment, and classifies the data after the last valid one.
 //!
-//! **Tail or middle.** A crash can lose, tear or garble any sector written since the last flush, so
-//! after a crash a sound record may stand *behind* a damaged one of the same flush: soundness
-//! behind the damage alone proves nothing. What proves damage in the middle is a frame head whose
-//! `base` lies beyond the first bad byte: it was written after a flush that covered that byte, and
-//! a flushed byte does not change in a crash. Hence, for the first bad frame at offset X, with M
-//! the largest `base` of any sound head behind X (and at least the bytes that were durable before
-//! the segment got its name):
+//! # A torn tail, or damage
 //!
-//! - M > X: durable bytes are gone; the journal must not be used
+//! A crash can lose or garble any sector that was written since the last flush. So a valid record
+//! after a bad one proves nothing: both may belong to the same unfinished flush. But each frame
+//! states how many bytes were durable when it was written, and a crash never changes those.
+//!
+//! Let X be the offset of the first bad frame. Let M be the largest durable size that a valid frame
+//! header after X states, and at least the segment's initial size.
+//!
+//! - M > X: flushed data is damaged, and the journal must not be used
 //!   ([`super::JournalError::DamagedMiddle`]).
-//! - M <= X: nothing shows that X was ever flushed; the tail from X on is cut and reported.
-//! - only zeros from X on: the clean end of the allocated space.
+//! - M <= X: nothing shows that X was flushed. The tail from X on is truncated and reported.
+//! - M <= X, with only zeros from X on: this is the normal end, in preallocated space.
 //!
-//! What no journal in a single file can tell: damage confined to the *last* flush from a torn
-//! write, and a file restored from an older copy from one that never grew. Both come out as a
-//! shorter, sound journal (the first with a reported cut); the caller lets its peers show newer
-//! co-signed states before it signs. And after a *failed* flush some systems go on showing bytes
-//! that the disk never got, until the machine restarts: such a tail reads as sound here. It was
-//! never promised, but it is the reason to look at the disk before starting again.
-//! This file must never write.
+//! # Limits
+//!
+//! A single file cannot distinguish damage within the last flush from a torn write, nor a restored
+//! backup from a journal that never grew. Both appear as a shorter valid journal, the first with a
+//! reported truncation. The caller must ask its peers for newer co-signed states before it signs.
+//!
+//! After a failed flush, some systems keep returning bytes that never reached the disk, until the
+//! machine restarts. Such a tail appears valid here. It was never reported as flushed, but the
+//! operator should check the disk before starting again.
 
 use super::error::JournalError;
-use super::frame::{self, Digest, HEAD_BYTES, HEADER_BYTES, Head, Header, HeaderFault};
+use super::frame::{
+    self, Digest, FrameHeader, HEAD_BYTES, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader,
+};
 use crate::storage::ReadStorage;
 use std::fmt;
 use std::io;
 
-/// Bytes read from the disk at once.
-const WINDOW_BYTES: usize = 256 << 10;
+const READ_AHEAD_BYTES: usize = 256 << 10;
 
-/// What is wrong with the first bad record.
+/// The fault in the first bad record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CutReason {
-    /// The file ends inside it.
+    /// The file ends inside the record.
     Incomplete,
-    /// Its head is not one that was written at this place.
+    /// The frame header is invalid, or was not written at this offset.
     Head,
-    /// Its payload does not have the checksum its head promises.
+    /// The payload does not match the checksum in its header.
     Payload,
 }
 
@@ -52,119 +55,124 @@ impl fmt::Display for CutReason {
     }
 }
 
-/// The next thing in a segment.
-pub(crate) enum Step {
+pub(crate) enum ReadResult {
     Record(Vec<u8>),
     End,
     Bad(CutReason),
 }
 
-/// What the bytes behind the first bad record say.
-pub(crate) struct Aftermath {
-    /// Bytes proven to have been durable.
+/// The evidence in the bytes after the last valid record.
+pub(crate) struct TailScan {
+    /// The number of bytes that are proven to have been durable.
     pub durable_bytes: u64,
-    /// Offset behind the last byte that is not zero.
+    /// The offset after the last byte that is not zero.
     pub used_end: u64,
 }
 
-/// Walks one segment. The storage is passed to each call so that an owner can keep both.
+/// Reads one segment in order. Each call takes the storage, so that one struct can own both.
 pub(crate) struct SegmentReader {
     pub name: String,
-    pub header: Header,
+    pub header: SegmentHeader,
     /// Start of the next frame.
     pub offset: u64,
-    /// Position of the last record read; one less than the header's first before any.
+    /// The position of the last record that was read. Initially it is one below the segment's
+    /// first.
     pub position: u64,
     pub digest: Digest,
-    window: Window,
+    buffer: ReadBuffer,
 }
 
 impl SegmentReader {
     /// Reads and checks the header.
     pub fn open(storage: &dyn ReadStorage, name: &str) -> Result<Self, JournalError> {
-        let mut window = Window::new(storage, name)?;
-        let bytes = window.slice(storage, 0, HEADER_BYTES)?;
-        let header = Header::decode(bytes).map_err(|fault| header_error(name, fault))?;
+        let mut buffer = ReadBuffer::new(storage, name)?;
+        let bytes = buffer.slice(storage, 0, SEGMENT_HEADER_BYTES)?;
+        let header = SegmentHeader::decode(bytes).map_err(|fault| header_error(name, fault))?;
         if segment_name(header.segment) != name {
             return Err(bad_header(name, "wrong segment number"));
         }
-        if header.born_bytes < HEADER_BYTES as u64 || header.first_position == 0 {
+        if header.initial_bytes < SEGMENT_HEADER_BYTES as u64 || header.first_position == 0 {
             return Err(bad_header(name, "invalid header values"));
         }
+
         Ok(Self {
             name: name.to_owned(),
-            offset: HEADER_BYTES as u64,
+            offset: SEGMENT_HEADER_BYTES as u64,
             position: header.first_position - 1,
             digest: header.start_digest(),
             header,
-            window,
+            buffer,
         })
     }
 
-    /// Reads the next record and moves past it; stays in place on anything else.
-    pub fn step(&mut self, storage: &dyn ReadStorage) -> Result<Step, JournalError> {
+    /// Reads the next record. The reader advances only if there is a valid one.
+    pub fn read_next(&mut self, storage: &dyn ReadStorage) -> Result<ReadResult, JournalError> {
         let offset = self.offset;
-        let bytes = self.window.slice(storage, offset, HEAD_BYTES)?;
+        let bytes = self.buffer.slice(storage, offset, HEAD_BYTES)?;
         if bytes.iter().all(|byte| *byte == 0) {
-            let clean = self.window.next_nonzero(storage, offset)?.is_none();
-            return Ok(if clean { Step::End } else { Step::Bad(CutReason::Head) });
+            let is_clean = self.buffer.next_nonzero(storage, offset)?.is_none();
+            return Ok(if is_clean { ReadResult::End } else { ReadResult::Bad(CutReason::Head) });
         }
         if bytes.len() < HEAD_BYTES {
-            return Ok(Step::Bad(CutReason::Incomplete));
+            return Ok(ReadResult::Bad(CutReason::Incomplete));
         }
-        let Some(head) = Head::decode(bytes, &self.header, offset) else {
-            return Ok(Step::Bad(CutReason::Head));
+        let Some(frame_header) = FrameHeader::decode(bytes, &self.header, offset) else {
+            return Ok(ReadResult::Bad(CutReason::Head));
         };
+
         let start = offset + HEAD_BYTES as u64;
-        let length = head.length as usize;
-        let payload = self.window.slice(storage, start, length)?;
+        let length = frame_header.length as usize;
+        let payload = self.buffer.slice(storage, start, length)?;
         if payload.len() < length {
-            return Ok(Step::Bad(CutReason::Incomplete));
+            return Ok(ReadResult::Bad(CutReason::Incomplete));
         }
-        if crc32c::crc32c(payload) != head.payload_crc {
-            return Ok(Step::Bad(CutReason::Payload));
+        if crc32c::crc32c(payload) != frame_header.payload_crc {
+            return Ok(ReadResult::Bad(CutReason::Payload));
         }
+
         let payload = payload.to_vec();
         // The digest covers the position, so a repeated or missing record breaks the chain too.
         let position = self.position + 1;
-        if frame::chain(&self.digest, position, &payload) != head.digest {
+        if frame::chain(&self.digest, position, &payload) != frame_header.digest {
             return Err(self.chain_broken());
         }
+
         self.offset = start + length as u64;
         self.position = position;
-        self.digest = head.digest;
-        Ok(Step::Record(payload))
+        self.digest = frame_header.digest;
+        Ok(ReadResult::Record(payload))
     }
 
-    /// Scans everything behind the first bad record; see the head of this file.
-    pub(crate) fn aftermath(
+    /// Searches the rest of the file for valid frame headers, to find M of the module's
+    /// description.
+    pub(crate) fn scan_tail(
         &mut self,
         storage: &dyn ReadStorage,
-    ) -> Result<Aftermath, JournalError> {
-        let mut found = Aftermath { durable_bytes: self.header.born_bytes, used_end: self.offset };
+    ) -> Result<TailScan, JournalError> {
+        let mut scan = TailScan { durable_bytes: self.header.initial_bytes, used_end: self.offset };
         let mut at = self.offset;
-        while let Some(offset) = self.window.next_nonzero(storage, at)? {
-            found.used_end = offset + 1;
+        while let Some(offset) = self.buffer.next_nonzero(storage, at)? {
+            scan.used_end = offset + 1;
             at = offset + 1;
-            let bytes = self.window.slice(storage, offset, HEAD_BYTES)?;
-            if frame::begins_like_head(bytes)
-                && let Some(head) = Head::decode(bytes, &self.header, offset)
+            let bytes = self.buffer.slice(storage, offset, HEAD_BYTES)?;
+            if frame::has_frame_marker(bytes)
+                && let Some(frame_header) = FrameHeader::decode(bytes, &self.header, offset)
             {
-                found.durable_bytes = found.durable_bytes.max(head.base);
+                scan.durable_bytes = scan.durable_bytes.max(frame_header.durable_bytes);
             }
         }
-        Ok(found)
+        Ok(scan)
     }
 
-    /// Forgets what was read ahead, for a file that its owner is still writing.
+    /// Discards the read-ahead buffer, to see what another process has written since.
     pub fn refresh(&mut self, storage: &dyn ReadStorage) -> Result<(), JournalError> {
-        self.window = Window::new(storage, &self.name)?;
+        self.buffer = ReadBuffer::new(storage, &self.name)?;
         Ok(())
     }
 
     /// Length of the file when it was opened.
     pub(crate) fn file_bytes(&self) -> u64 {
-        self.window.file_bytes
+        self.buffer.file_bytes
     }
 
     fn chain_broken(&self) -> JournalError {
@@ -178,12 +186,11 @@ pub(crate) fn segment_name(segment: u64) -> String {
     format!("journal-{segment:08}.log")
 }
 
-/// Name of a segment that is being prepared; it may hold anything.
+/// The name of a segment that is still being written, and may be incomplete.
 pub(crate) fn draft_name(segment: u64) -> String {
     format!("journal-{segment:08}.new")
 }
 
-/// Number of a segment from its name.
 pub(crate) fn segment_number(name: &str) -> Option<u64> {
     let number = name.strip_prefix("journal-")?.strip_suffix(".log")?.parse().ok()?;
     (segment_name(number) == name).then_some(number)
@@ -201,12 +208,12 @@ fn bad_header(name: &str, reason: &'static str) -> JournalError {
     JournalError::BadHeader { file: name.to_owned(), reason }
 }
 
-fn header_error(name: &str, fault: HeaderFault) -> JournalError {
-    match fault {
-        HeaderFault::TooShort => bad_header(name, "the file is too short"),
-        HeaderFault::Magic => bad_header(name, "it has no journal header"),
-        HeaderFault::Checksum => bad_header(name, "header checksum mismatch"),
-        HeaderFault::Version(found) => JournalError::UnsupportedVersion {
+fn header_error(name: &str, error: HeaderError) -> JournalError {
+    match error {
+        HeaderError::TooShort => bad_header(name, "the file is too short"),
+        HeaderError::Magic => bad_header(name, "it has no journal header"),
+        HeaderError::Checksum => bad_header(name, "header checksum mismatch"),
+        HeaderError::Version(found) => JournalError::UnsupportedVersion {
             file: name.to_owned(),
             found,
             supported: frame::VERSION,
@@ -214,16 +221,15 @@ fn header_error(name: &str, fault: HeaderFault) -> JournalError {
     }
 }
 
-/// A part of the file in memory. The file's length is taken once, so a growing file cannot be read
-/// for ever.
-struct Window {
+/// A read-ahead buffer. The file's length is read only once, so that a scan of a growing file ends.
+struct ReadBuffer {
     name: String,
     file_bytes: u64,
     start: u64,
     bytes: Vec<u8>,
 }
 
-impl Window {
+impl ReadBuffer {
     fn new(storage: &dyn ReadStorage, name: &str) -> Result<Self, JournalError> {
         let file_bytes = storage.size(name).map_err(|error| read_error(name, error))?;
         Ok(Self { name: name.to_owned(), file_bytes, start: 0, bytes: Vec::new() })
@@ -238,20 +244,21 @@ impl Window {
     ) -> Result<&[u8], JournalError> {
         let rest = usize::try_from(self.file_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
         let wanted = length.min(rest);
-        let inside =
+        let is_buffered =
             offset >= self.start && offset + wanted as u64 <= self.start + self.bytes.len() as u64;
-        if !inside {
-            self.bytes.resize(wanted.max(WINDOW_BYTES).min(rest), 0);
+        if !is_buffered {
+            self.bytes.resize(wanted.max(READ_AHEAD_BYTES).min(rest), 0);
             let read = storage.read(&self.name, offset, &mut self.bytes);
             let count = read.map_err(|error| read_error(&self.name, error))?;
             self.bytes.truncate(count);
             self.start = offset;
         }
+
         let from = (offset - self.start) as usize;
         Ok(&self.bytes[from..(from + wanted).min(self.bytes.len())])
     }
 
-    /// Offset of the first byte at or behind `from` that is not zero.
+    /// The offset of the first nonzero byte at or after `from`.
     fn next_nonzero(
         &mut self,
         storage: &dyn ReadStorage,
@@ -259,8 +266,8 @@ impl Window {
     ) -> Result<Option<u64>, JournalError> {
         let mut at = from;
         while at < self.file_bytes {
-            let inside = (self.start + self.bytes.len() as u64).saturating_sub(at) as usize;
-            let length = if inside == 0 { WINDOW_BYTES } else { inside };
+            let buffered = (self.start + self.bytes.len() as u64).saturating_sub(at) as usize;
+            let length = if buffered == 0 { READ_AHEAD_BYTES } else { buffered };
             let bytes = self.slice(storage, at, length)?;
             if bytes.is_empty() {
                 return Ok(None);

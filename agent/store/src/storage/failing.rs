@@ -1,8 +1,4 @@
-//! A wrapper that fails chosen calls of any disk, so that a test can name the exact call that goes
-//! wrong.
-//!
-//! It must never fail a call that was not scripted, and never change a byte that the wrapped disk
-//! returns.
+//! Injects failures into chosen calls of another storage, for tests. All other calls pass through.
 
 use super::{ReadStorage, Storage};
 use std::collections::BTreeMap;
@@ -32,8 +28,8 @@ pub enum Op {
 pub struct FailingDisk<S> {
     inner: S,
     calls: BTreeMap<Op, u64>,
-    fail: BTreeMap<(Op, u64), ErrorKind>,
-    short: BTreeMap<u64, usize>,
+    failures: BTreeMap<(Op, u64), ErrorKind>,
+    short_writes: BTreeMap<u64, usize>,
     full_after: Option<u64>,
     written: u64,
 }
@@ -44,8 +40,8 @@ impl<S: Storage> FailingDisk<S> {
         Self {
             inner,
             calls: BTreeMap::new(),
-            fail: BTreeMap::new(),
-            short: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            short_writes: BTreeMap::new(),
             full_after: None,
             written: 0,
         }
@@ -54,19 +50,19 @@ impl<S: Storage> FailingDisk<S> {
     /// The `count`-th call of `op` fails with `kind` and does nothing.
     #[must_use]
     pub fn fail(mut self, op: Op, count: u64, kind: ErrorKind) -> Self {
-        self.fail.insert((op, count), kind);
+        self.failures.insert((op, count), kind);
         self
     }
 
     /// The `count`-th write stores only its first `bytes` bytes and then fails with `WriteZero`.
     #[must_use]
     pub fn short_write(mut self, count: u64, bytes: usize) -> Self {
-        self.short.insert(count, bytes);
+        self.short_writes.insert(count, bytes);
         self
     }
 
-    /// Writes and allocations fail with `StorageFull` once `bytes` bytes were written through this
-    /// wrapper; the write that crosses the line stores what still fits.
+    /// Writes and allocations fail with `StorageFull` once `bytes` bytes have been written. The
+    /// write that reaches the limit stores as much as fits.
     #[must_use]
     pub fn full_after(mut self, bytes: u64) -> Self {
         self.full_after = Some(bytes);
@@ -78,10 +74,11 @@ impl<S: Storage> FailingDisk<S> {
         self.inner
     }
 
-    fn enter(&mut self, op: Op) -> io::Result<u64> {
+    /// Counts a call, and returns its number, or the failure that is scripted for it.
+    fn begin_call(&mut self, op: Op) -> io::Result<u64> {
         let count = self.calls.entry(op).or_default();
         *count += 1;
-        match self.fail.get(&(op, *count)) {
+        match self.failures.get(&(op, *count)) {
             Some(kind) => Err(io::Error::new(*kind, format!("scripted failure of {op:?} {count}"))),
             None => Ok(*count),
         }
@@ -104,15 +101,16 @@ impl<S: Storage> ReadStorage for FailingDisk<S> {
 
 impl<S: Storage> Storage for FailingDisk<S> {
     fn create(&mut self, name: &str) -> io::Result<()> {
-        self.enter(Op::Create)?;
+        self.begin_call(Op::Create)?;
         self.inner.create(name)
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let count = self.enter(Op::Write)?;
+        let count = self.begin_call(Op::Write)?;
         let room = self.full_after.map_or(u64::MAX, |limit| limit.saturating_sub(self.written));
         let fits = usize::try_from(room).unwrap_or(usize::MAX).min(bytes.len());
-        let kept = self.short.get(&count).map_or(fits, |short| fits.min(*short));
+        let kept = self.short_writes.get(&count).map_or(fits, |limit| fits.min(*limit));
+
         self.inner.write(name, offset, &bytes[..kept])?;
         self.written += kept as u64;
         if kept == bytes.len() {
@@ -122,17 +120,17 @@ impl<S: Storage> Storage for FailingDisk<S> {
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        self.enter(Op::Sync)?;
+        self.begin_call(Op::Sync)?;
         self.inner.sync(name)
     }
 
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()> {
-        self.enter(Op::Truncate)?;
+        self.begin_call(Op::Truncate)?;
         self.inner.truncate(name, bytes)
     }
 
     fn allocate(&mut self, name: &str, bytes: u64) -> io::Result<()> {
-        self.enter(Op::Allocate)?;
+        self.begin_call(Op::Allocate)?;
         if self.full_after.is_some_and(|limit| self.written >= limit) {
             return Err(ErrorKind::StorageFull.into());
         }
@@ -140,12 +138,12 @@ impl<S: Storage> Storage for FailingDisk<S> {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        self.enter(Op::Rename)?;
+        self.begin_call(Op::Rename)?;
         self.inner.rename(from, to)
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        self.enter(Op::Remove)?;
+        self.begin_call(Op::Remove)?;
         self.inner.remove(name)
     }
 }

@@ -1,8 +1,7 @@
-//! The journal's only view of a disk: a handful of calls on small file names inside one directory.
+//! The file operations that the journal needs, within one directory.
 //!
-//! Reading and writing are two traits so that an audit, which is handed a [`ReadStorage`], cannot
-//! write by construction. Nothing here knows what a record is. An implementation must never hold
-//! a write back across `sync`, and never retry one.
+//! Reading and writing are separate traits, so that an audit with a [`ReadStorage`] cannot write.
+//! An implementation must not buffer a write beyond `sync`, and must not retry a failed one.
 
 mod failing;
 mod real;
@@ -48,11 +47,11 @@ pub trait Storage: ReadStorage {
     /// be lost even if a second call succeeds, so there must be no second call.
     fn sync(&mut self, name: &str) -> io::Result<()>;
 
-    /// Cuts the file to `bytes`.
+    /// Truncates the file to `bytes`.
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()>;
 
-    /// Reserves space so that writes below `bytes` cannot meet a full disk; new bytes read as zero.
-    /// Fails with `StorageFull` and without effect when the space is not there.
+    /// Reserves space, so that writes below `bytes` cannot fail for a full disk. New bytes read as
+    /// zero. Fails with `StorageFull`, and without effect, if there is not enough space.
     fn allocate(&mut self, name: &str, bytes: u64) -> io::Result<()>;
 
     /// Renames a file, replacing one of the new name.
@@ -62,15 +61,15 @@ pub trait Storage: ReadStorage {
     fn remove(&mut self, name: &str) -> io::Result<()>;
 }
 
-/// Refuses a name that could leave the directory or hide in it.
+/// Refuses a name that could leave the directory, or be that of a hidden file.
 fn check_name(name: &str) -> io::Result<()> {
-    let plain =
+    let is_plain =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b".-".contains(&byte);
-    let good = !name.is_empty()
+    let is_valid = !name.is_empty()
         && name.len() <= MAX_NAME_BYTES
         && !name.starts_with('.')
-        && name.bytes().all(plain);
-    if good {
+        && name.bytes().all(is_plain);
+    if is_valid {
         Ok(())
     } else {
         Err(io::Error::new(

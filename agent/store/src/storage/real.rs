@@ -1,8 +1,7 @@
-//! The real disk: plain files under one directory that only its owner can open.
+//! Storage in real files, in a directory that only its owner can access.
 //!
-//! It must never follow a name out of its directory, never leave a created, renamed or removed name
-//! undurable (each is followed by a flush of the directory), and never hide an error of the
-//! operating system.
+//! The directory is synced after a file is created, renamed or removed, so that the change is
+//! durable.
 
 use super::{ReadStorage, Storage, check_name};
 use fs4::FileExt as _;
@@ -12,9 +11,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt as _, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// Mode of the data directory: nobody but the owner may even list it.
 const DIR_MODE: u32 = 0o700;
-/// Mode of every file in it.
 pub(crate) const FILE_MODE: u32 = 0o600;
 
 /// Read access to a directory that another process may be writing.
@@ -24,7 +21,7 @@ pub struct ReadOnlyDisk {
 }
 
 impl ReadOnlyDisk {
-    /// Looks at `dir` without creating or changing anything.
+    /// Opens `dir` without creating or changing anything.
     pub fn new(dir: &Path) -> Self {
         Self { dir: dir.to_owned() }
     }
@@ -40,10 +37,9 @@ impl ReadStorage for ReadOnlyDisk {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.dir)? {
             let entry = entry?;
-            // Names that are not ours (not even Unicode, or directories) are nobody's business
-            // here.
-            if let (true, Ok(name)) =
-                (entry.file_type()?.is_file(), entry.file_name().into_string())
+            // Directories and names that are not Unicode cannot be our files.
+            if entry.file_type()?.is_file()
+                && let Ok(name) = entry.file_name().into_string()
             {
                 names.push(name);
             }
@@ -80,8 +76,8 @@ pub struct RealDisk {
 }
 
 impl RealDisk {
-    /// Opens `dir`, creating it (and its parents) when missing. A directory that others may enter
-    /// is closed to them, with a warning in the log.
+    /// Opens `dir`, and creates it with its parents if it is missing. If other users have access to
+    /// it, that is removed, with a warning.
     pub fn new(dir: &Path) -> io::Result<Self> {
         if !dir.is_dir() {
             DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir)?;
@@ -89,6 +85,7 @@ impl RealDisk {
                 File::open(parent)?.sync_all()?;
             }
         }
+
         let mode = fs::metadata(dir)?.permissions().mode();
         if mode & 0o077 != 0 {
             tracing::warn!(dir = %dir.display(), "restricting the data directory to its owner");
@@ -156,7 +153,7 @@ impl Storage for RealDisk {
         let missing = bytes.saturating_sub(self.reader.size(name)?);
         let dir = self.reader.dir.clone();
         match self.writable(name)?.allocate(bytes) {
-            // A file system that cannot reserve blocks can at least say what is left.
+            // If the file system cannot preallocate, at least check its free space.
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
                 if fs4::available_space(dir)? < missing {
                     return Err(io::ErrorKind::StorageFull.into());

@@ -1,9 +1,8 @@
-//! A disk in memory that loses power on demand, deterministic from a seed.
+//! A disk in memory that simulates power failures, deterministically from a seed.
 //!
-//! Every file has two images: what a reader sees now, and what survives a crash for certain. A
-//! crash decides sector by sector what became of the bytes in between. It must never touch a byte
-//! that was durable (except through [`SimDisk::flip_bit`]), never read a clock, and always do the
-//! same for the same seed and calls.
+//! Each file has two images: what a reader sees now, and what is certain to survive a crash. A
+//! crash decides for each sector that was written in between whether it is kept, lost or garbled.
+//! Durable bytes change only through [`SimDisk::flip_bit`].
 
 use super::{ReadStorage, Storage, check_name};
 use std::collections::BTreeMap;
@@ -14,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// A sector is written whole or not at all.
 const SECTOR_BYTES: usize = 512;
 
-/// How a crash treats what was not flushed, in percent.
+/// The probabilities with which a crash damages unflushed data.
 #[derive(Debug, Clone, Copy)]
 pub struct SimFaults {
     /// Chance that a crash damages the unflushed bytes of a file at all; otherwise they all
@@ -39,7 +38,7 @@ struct SimFile {
 }
 
 #[derive(Debug, Clone)]
-struct World {
+struct DiskState {
     files: BTreeMap<String, SimFile>,
     random: u64,
     faults: SimFaults,
@@ -54,7 +53,7 @@ struct World {
 /// independent copy.
 #[derive(Debug, Clone)]
 pub struct SimDisk {
-    world: Arc<Mutex<World>>,
+    state: Arc<Mutex<DiskState>>,
 }
 
 impl SimDisk {
@@ -65,7 +64,7 @@ impl SimDisk {
 
     /// An empty disk with unlimited space and chosen faults.
     pub fn with_faults(seed: u64, faults: SimFaults) -> Self {
-        let world = World {
+        let state = DiskState {
             files: BTreeMap::new(),
             random: seed,
             faults,
@@ -75,52 +74,52 @@ impl SimDisk {
             fail_next_sync: false,
             powered: true,
         };
-        Self { world: Arc::new(Mutex::new(world)) }
+        Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    fn world(&self) -> MutexGuard<'_, World> {
-        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, DiskState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Loses power and comes back: unflushed bytes survive, vanish or tear; scripted crashes and
-    /// failures are off.
+    /// Simulates a power failure and a restart. Unflushed bytes may survive, be lost or be garbled.
+    /// Any scripted crash or failure is cancelled.
     pub fn crash(&self) {
-        let world = &mut *self.world();
-        for file in world.files.values_mut() {
-            file.crash(&mut world.random, world.faults);
+        let state = &mut *self.state();
+        for file in state.files.values_mut() {
+            file.crash(&mut state.random, state.faults);
         }
-        world.powered = true;
-        world.crash_at = None;
-        world.fail_next_sync = false;
+        state.powered = true;
+        state.crash_at = None;
+        state.fail_next_sync = false;
     }
 
-    /// Loses power inside the `call`-th changing call from now (1 is the next): that call may or
-    /// may not have taken effect, and it and every later call fail until [`SimDisk::crash`] brings
-    /// the disk back.
+    /// Cuts the power during the `call`-th modifying call from now, where 1 is the next. That call
+    /// may or may not take effect. It and all later ones fail, until [`SimDisk::crash`] restarts
+    /// the disk.
     pub fn crash_at(&self, call: u64) {
-        let mut world = self.world();
-        world.crash_at = Some(world.calls + call);
+        let mut state = self.state();
+        state.crash_at = Some(state.calls + call);
     }
 
-    /// Number of changing calls so far.
+    /// The number of modifying calls so far.
     pub fn calls(&self) -> u64 {
-        self.world().calls
+        self.state().calls
     }
 
     /// The next `sync` reports an error; what it should have flushed stays unflushed.
     pub fn fail_next_sync(&self) {
-        self.world().fail_next_sync = true;
+        self.state().fail_next_sync = true;
     }
 
     /// Limits the sum of all file lengths.
     pub fn set_capacity(&self, bytes: u64) {
-        self.world().capacity = bytes;
+        self.state().capacity = bytes;
     }
 
     /// Flips one bit on the medium, as bit rot would. False when the file has no such byte.
     pub fn flip_bit(&self, name: &str, offset: usize, bit: u8) -> bool {
-        let mut world = self.world();
-        let Some(file) = world.files.get_mut(name) else { return false };
+        let mut state = self.state();
+        let Some(file) = state.files.get_mut(name) else { return false };
         let mask = 1 << (bit % 8);
         if let Some(byte) = file.durable.get_mut(offset) {
             *byte ^= mask;
@@ -130,17 +129,16 @@ impl SimDisk {
 
     /// An independent copy of the disk as it is now: a backup, or a cloned host.
     pub fn snapshot(&self) -> Self {
-        Self { world: Arc::new(Mutex::new(self.world().clone())) }
+        Self { state: Arc::new(Mutex::new(self.state().clone())) }
     }
 
     /// Puts the files of an earlier [`SimDisk::snapshot`] back in place of the present ones.
     pub fn restore(&self, backup: &Self) {
-        let files = backup.world().files.clone();
-        self.world().files = files;
+        let files = backup.state().files.clone();
+        self.state().files = files;
     }
 
-    /// The same disk with the files of another, for starting from a prepared state with other
-    /// faults.
+    /// Copies the files of another disk, to start from a prepared state with different faults.
     #[must_use]
     pub fn with_files_of(self, other: &Self) -> Self {
         self.restore(other);
@@ -149,7 +147,7 @@ impl SimDisk {
 
     /// Bytes of a file as a reader sees them now.
     pub fn contents(&self, name: &str) -> Option<Vec<u8>> {
-        self.world().files.get(name).map(|file| file.current.clone())
+        self.state().files.get(name).map(|file| file.current.clone())
     }
 }
 
@@ -160,23 +158,24 @@ impl SimFile {
     }
 
     fn crash(&mut self, random: &mut u64, faults: SimFaults) {
-        if percent(random, faults.damage_percent) {
-            let after = std::mem::replace(&mut self.current, self.durable.clone());
+        if chance(random, faults.damage_percent) {
+            let written = std::mem::replace(&mut self.current, self.durable.clone());
             // Growth of the file is metadata: it survives or not, as a whole.
-            if percent(random, 50) {
-                self.current.resize(after.len().max(self.durable.len()), 0);
+            if chance(random, 50) {
+                self.current.resize(written.len().max(self.durable.len()), 0);
             }
-            let keep_percent = (draw(random) % 101) as u8;
+
+            let keep_percent = (next_random(random) % 101) as u8;
             for range in std::mem::take(&mut self.pending) {
-                for sector in sectors(range.start, range.end.min(after.len())) {
-                    let kept = percent(random, keep_percent);
-                    let noise = !kept && percent(random, faults.noise_percent);
+                for sector in sectors(range.start, range.end.min(written.len())) {
+                    let kept = chance(random, keep_percent);
+                    let noise = !kept && chance(random, faults.noise_percent);
                     let end = sector.end.min(self.current.len());
                     let Some(bytes) = self.current.get_mut(sector.start..end) else { continue };
                     if kept {
-                        bytes.copy_from_slice(&after[sector.start..end]);
+                        bytes.copy_from_slice(&written[sector.start..end]);
                     } else if noise {
-                        bytes.fill_with(|| draw(random) as u8);
+                        bytes.fill_with(|| next_random(random) as u8);
                     }
                 }
             }
@@ -195,22 +194,22 @@ fn sectors(start: usize, end: usize) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
-impl World {
-    /// Counts a changing call; true when it may take effect. Sets the power off when its time has
-    /// come.
-    fn enter(&mut self) -> io::Result<bool> {
+impl DiskState {
+    /// Counts a modifying call, and cuts the power if that is scripted for it. Returns whether the
+    /// call takes effect.
+    fn begin_call(&mut self) -> io::Result<bool> {
         if !self.powered {
             return Err(io::Error::other("simulated disk has no power"));
         }
         self.calls += 1;
         if self.crash_at == Some(self.calls) {
             self.powered = false;
-            return Ok(percent(&mut self.random, 50));
+            return Ok(chance(&mut self.random, 50));
         }
         Ok(true)
     }
 
-    fn leave(&self) -> io::Result<()> {
+    fn end_call(&self) -> io::Result<()> {
         if self.powered { Ok(()) } else { Err(io::Error::other("simulated power loss")) }
     }
 
@@ -218,7 +217,7 @@ impl World {
         self.files.get_mut(name).ok_or_else(|| ErrorKind::NotFound.into())
     }
 
-    fn check_room(&mut self, name: &str, bytes: u64) -> io::Result<()> {
+    fn check_capacity(&mut self, name: &str, bytes: u64) -> io::Result<()> {
         let own = self.file(name)?.current.len() as u64;
         let used: u64 = self.files.values().map(|file| file.current.len() as u64).sum();
         if used - own + own.max(bytes) > self.capacity {
@@ -230,16 +229,16 @@ impl World {
 
 impl ReadStorage for SimDisk {
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(self.world().files.keys().cloned().collect())
+        Ok(self.state().files.keys().cloned().collect())
     }
 
     fn size(&self, name: &str) -> io::Result<u64> {
-        Ok(self.world().file(name)?.current.len() as u64)
+        Ok(self.state().file(name)?.current.len() as u64)
     }
 
     fn read(&self, name: &str, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut world = self.world();
-        let bytes = &world.file(name)?.current;
+        let mut state = self.state();
+        let bytes = &state.file(name)?.current;
         let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
         let count = buffer.len().min(bytes.len() - start);
         buffer[..count].copy_from_slice(&bytes[start..start + count]);
@@ -250,86 +249,86 @@ impl ReadStorage for SimDisk {
 impl Storage for SimDisk {
     fn create(&mut self, name: &str) -> io::Result<()> {
         check_name(name)?;
-        let mut world = self.world();
-        if world.enter()? {
-            if world.files.contains_key(name) {
+        let mut state = self.state();
+        if state.begin_call()? {
+            if state.files.contains_key(name) {
                 return Err(ErrorKind::AlreadyExists.into());
             }
-            world.files.insert(name.to_owned(), SimFile::default());
+            state.files.insert(name.to_owned(), SimFile::default());
         }
-        world.leave()
+        state.end_call()
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut world = self.world();
-        if world.enter()? {
+        let mut state = self.state();
+        if state.begin_call()? {
             let start = usize::try_from(offset).map_err(|_| ErrorKind::FileTooLarge)?;
             let end = start + bytes.len();
-            world.check_room(name, end as u64)?;
-            let file = world.file(name)?;
+            state.check_capacity(name, end as u64)?;
+            let file = state.file(name)?;
             if file.current.len() < end {
                 file.current.resize(end, 0);
             }
             file.current[start..end].copy_from_slice(bytes);
             file.pending.push(start..end);
         }
-        world.leave()
+        state.end_call()
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        let mut world = self.world();
-        if world.enter()? {
-            if std::mem::take(&mut world.fail_next_sync) {
+        let mut state = self.state();
+        if state.begin_call()? {
+            if std::mem::take(&mut state.fail_next_sync) {
                 return Err(io::Error::other("simulated flush error"));
             }
-            world.file(name)?.sync();
+            state.file(name)?.sync();
         }
-        world.leave()
+        state.end_call()
     }
 
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()> {
-        let mut world = self.world();
-        if world.enter()? {
+        let mut state = self.state();
+        if state.begin_call()? {
             let keep = usize::try_from(bytes).map_err(|_| ErrorKind::FileTooLarge)?;
-            let file = world.file(name)?;
+            let file = state.file(name)?;
             file.current.truncate(keep);
             file.sync();
         }
-        world.leave()
+        state.end_call()
     }
 
     fn allocate(&mut self, name: &str, bytes: u64) -> io::Result<()> {
-        let mut world = self.world();
-        if world.enter()? {
-            world.check_room(name, bytes)?;
+        let mut state = self.state();
+        if state.begin_call()? {
+            state.check_capacity(name, bytes)?;
             let end = usize::try_from(bytes).map_err(|_| ErrorKind::FileTooLarge)?;
-            let file = world.file(name)?;
+            let file = state.file(name)?;
             file.current.resize(end.max(file.current.len()), 0);
         }
-        world.leave()
+        state.end_call()
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
         check_name(to)?;
-        let mut world = self.world();
-        if world.enter()? {
-            let file = world.files.remove(from).ok_or(ErrorKind::NotFound)?;
-            world.files.insert(to.to_owned(), file);
+        let mut state = self.state();
+        if state.begin_call()? {
+            let file = state.files.remove(from).ok_or(ErrorKind::NotFound)?;
+            state.files.insert(to.to_owned(), file);
         }
-        world.leave()
+        state.end_call()
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        let mut world = self.world();
-        if world.enter()? {
-            world.files.remove(name).ok_or(ErrorKind::NotFound)?;
+        let mut state = self.state();
+        if state.begin_call()? {
+            state.files.remove(name).ok_or(ErrorKind::NotFound)?;
         }
-        world.leave()
+        state.end_call()
     }
 }
 
-/// The next number of a splitmix64 stream: small, and the same on every machine and release.
-fn draw(state: &mut u64) -> u64 {
+/// SplitMix64, whose output is the same on every machine and in every release.
+fn next_random(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mut mixed = *state;
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -337,6 +336,6 @@ fn draw(state: &mut u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-fn percent(state: &mut u64, chance: u8) -> bool {
-    draw(state) % 100 < u64::from(chance)
+fn chance(state: &mut u64, percent: u8) -> bool {
+    next_random(state) % 100 < u64::from(percent)
 }

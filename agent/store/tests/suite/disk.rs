@@ -1,7 +1,5 @@
-//! The disks: one contract for all of them, the modes of real files, and what the simulated one
-//! does on a crash.
-//!
-//! They must never depend on the file system the tests run on, except for Unix permissions.
+//! Tests the contract of `Storage` on all its implementations, the permissions of real files, and
+//! simulated crashes.
 
 use debal_store::storage::{Op, SimFaults};
 use debal_store::{FailingDisk, ReadOnlyDisk, ReadStorage, RealDisk, SimDisk, Storage};
@@ -15,8 +13,7 @@ fn read_all(disk: &dyn ReadStorage, name: &str) -> Vec<u8> {
     bytes
 }
 
-/// What every disk must do.
-fn conforms(disk: &mut dyn Storage) {
+fn assert_contract(disk: &mut dyn Storage) {
     assert!(disk.list().unwrap().is_empty());
     disk.create("b").unwrap();
     disk.create("a").unwrap();
@@ -54,17 +51,17 @@ fn conforms(disk: &mut dyn Storage) {
 #[test]
 fn the_real_disk_keeps_the_contract() {
     let dir = tempfile::tempdir().unwrap();
-    conforms(&mut RealDisk::new(&dir.path().join("deep/data")).unwrap());
+    assert_contract(&mut RealDisk::new(&dir.path().join("deep/data")).unwrap());
 }
 
 #[test]
 fn the_simulated_disk_keeps_the_contract() {
-    conforms(&mut SimDisk::new(1));
+    assert_contract(&mut SimDisk::new(1));
 }
 
 #[test]
 fn a_failing_disk_without_a_script_keeps_the_contract() {
-    conforms(&mut FailingDisk::new(SimDisk::new(1)));
+    assert_contract(&mut FailingDisk::new(SimDisk::new(1)));
 }
 
 fn mode(path: &Path) -> u32 {

@@ -1,7 +1,4 @@
-//! History: typed rows in and out, an operator's SQL, migrations, pruning, and damage that stops
-//! nobody.
-//!
-//! Damage must always be named with the way out, and amounts must never change on the way.
+//! Tests the history's rows, queries, migrations and pruning, and its errors for a damaged file.
 
 use debal_store::history::{
     ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, MoveKind, MoveRow, PaymentRow,
@@ -11,15 +8,15 @@ use debal_store::{History, HistoryError};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-struct Place {
+struct TempDatabase {
     _dir: tempfile::TempDir,
     path: PathBuf,
 }
 
-fn place() -> Place {
+fn database() -> TempDatabase {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("history.sqlite");
-    Place { _dir: dir, path }
+    TempDatabase { _dir: dir, path }
 }
 
 fn epoch(epoch: u64) -> EpochRow {
@@ -77,8 +74,8 @@ fn event(at_ms: u64) -> EventRow {
 
 #[test]
 fn every_kind_of_row_comes_back_as_it_went_in() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
     let skipped = EpochRow { leader: None, round: None, ..epoch(2) };
     history.insert(&epoch(1)).unwrap();
     history.insert(&skipped).unwrap();
@@ -101,8 +98,8 @@ fn every_kind_of_row_comes_back_as_it_went_in() {
 
 #[test]
 fn a_repeat_replaces_the_row_of_the_same_key() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
     history.insert(&cycle("c1", 10, None)).unwrap();
     history.insert(&cycle("c1", 10, Some(20))).unwrap();
     assert_eq!(history.count::<CycleRow>().unwrap(), 1);
@@ -110,9 +107,9 @@ fn a_repeat_replaces_the_row_of_the_same_key() {
 }
 
 #[test]
-fn a_range_takes_its_start_and_leaves_its_end() {
-    let place = place();
-    let mut history = History::open(&place.path).unwrap();
+fn a_range_includes_its_start_and_excludes_its_end() {
+    let database = database();
+    let mut history = History::open(&database.path).unwrap();
     let rows: Vec<EpochRow> = (1..=9).map(epoch).collect();
     history.insert_all(&rows).unwrap();
     assert_eq!(history.range::<EpochRow>(3000..6000).unwrap(), rows[2..5]);
@@ -123,8 +120,8 @@ fn a_range_takes_its_start_and_leaves_its_end() {
 
 #[test]
 fn an_open_cycle_is_found_by_when_it_began() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
     history.insert(&cycle("done", 10, Some(50))).unwrap();
     history.insert(&cycle("open", 30, None)).unwrap();
     assert_eq!(history.range::<CycleRow>(20..40).unwrap(), [cycle("open", 30, None)]);
@@ -133,8 +130,8 @@ fn an_open_cycle_is_found_by_when_it_began() {
 
 #[test]
 fn samples_are_found_by_channel_and_time() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
     for at_ms in 0..10 {
         history.insert(&sample("1x1x0", at_ms)).unwrap();
         history.insert(&sample("2x2x0", at_ms)).unwrap();
@@ -147,11 +144,11 @@ fn samples_are_found_by_channel_and_time() {
 
 #[test]
 fn an_operator_can_ask_in_sql() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
     history.insert(&cycle("c1", 10, Some(20))).unwrap();
     history.insert(&event(7)).unwrap();
-    let sql = rusqlite::Connection::open(&place.path).unwrap();
+    let sql = rusqlite::Connection::open(&database.path).unwrap();
     let moved: i64 = sql
         .query_row("SELECT sum(amount_msat) FROM cycles WHERE outcome = 'committed'", [], |row| {
             row.get(0)
@@ -165,8 +162,8 @@ fn an_operator_can_ask_in_sql() {
 
 #[test]
 fn prune_deletes_what_is_older_in_every_table() {
-    let place = place();
-    let mut history = History::open(&place.path).unwrap();
+    let database = database();
+    let mut history = History::open(&database.path).unwrap();
     history.insert(&epoch(1)).unwrap();
     history.insert(&epoch(2)).unwrap();
     history.insert(&cycle("old", 10, Some(1999))).unwrap();
@@ -182,22 +179,22 @@ fn prune_deletes_what_is_older_in_every_table() {
 
 #[test]
 fn rows_survive_a_reopen_and_the_schema_is_made_once() {
-    let place = place();
+    let database = database();
     for n in 1..=3 {
-        let history = History::open(&place.path).unwrap();
+        let history = History::open(&database.path).unwrap();
         history.insert(&epoch(n)).unwrap();
         assert_eq!(history.count::<EpochRow>().unwrap(), n);
         history.check().unwrap();
     }
-    let sql = rusqlite::Connection::open(&place.path).unwrap();
+    let sql = rusqlite::Connection::open(&database.path).unwrap();
     let version: i64 = sql.pragma_query_value(None, "user_version", |row| row.get(0)).unwrap();
     assert_eq!(version, SCHEMA_VERSION);
 }
 
 #[test]
 fn an_amount_that_does_not_fit_is_refused_and_not_changed() {
-    let place = place();
-    let mut history = History::open(&place.path).unwrap();
+    let database = database();
+    let mut history = History::open(&database.path).unwrap();
     let huge = CycleRow { amount_msat: u64::MAX, ..cycle("huge", 1, None) };
     let error = history.insert_all(&[cycle("fits", 1, None), huge]).unwrap_err();
     assert!(matches!(error, HistoryError::OutOfRange { column: "amount_msat", .. }), "{error}");
@@ -206,9 +203,9 @@ fn an_amount_that_does_not_fit_is_refused_and_not_changed() {
 
 #[test]
 fn a_reader_sees_rows_while_the_writer_goes_on() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
-    let reader = History::open_read_only(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
+    let reader = History::open_read_only(&database.path).unwrap();
     for n in 1..=50 {
         history.insert(&epoch(n)).unwrap();
         assert_eq!(reader.count::<EpochRow>().unwrap(), n);
@@ -219,50 +216,52 @@ fn a_reader_sees_rows_while_the_writer_goes_on() {
 
 #[test]
 fn a_reader_makes_no_file() {
-    let place = place();
-    assert!(History::open_read_only(&place.path).is_err());
-    assert!(!place.path.exists());
+    let database = database();
+    assert!(History::open_read_only(&database.path).is_err());
+    assert!(!database.path.exists());
 }
 
 #[test]
-fn a_file_that_is_no_database_is_named_with_the_way_out() {
-    let place = place();
-    std::fs::write(&place.path, "not a database, though longer than a header".repeat(40)).unwrap();
-    let error = History::open(&place.path).unwrap_err();
+fn a_file_that_is_not_a_database_is_refused_with_advice() {
+    let database = database();
+    std::fs::write(&database.path, "not a database, though longer than a header".repeat(40))
+        .unwrap();
+    let error = History::open(&database.path).unwrap_err();
     assert!(matches!(error, HistoryError::Corrupt { .. }), "{error:?}");
     let message = error.to_string();
     assert!(message.contains("move it aside (`mv ") && message.contains("no funds"), "{message}");
-    std::fs::rename(&place.path, place.path.with_extension("damaged")).unwrap();
-    History::open(&place.path).unwrap();
+    std::fs::rename(&database.path, database.path.with_extension("damaged")).unwrap();
+    History::open(&database.path).unwrap();
 }
 
 #[test]
 fn damage_inside_the_file_is_found_by_the_check() {
-    let place = place();
+    let database = database();
     {
-        let mut history = History::open(&place.path).unwrap();
+        let mut history = History::open(&database.path).unwrap();
         history.insert_all(&(1..=2000).map(epoch).collect::<Vec<_>>()).unwrap();
     }
-    let mut bytes = std::fs::read(&place.path).unwrap();
-    let (start, end) = (bytes.len() / 2 / 4096 * 4096, bytes.len());
+    let mut bytes = std::fs::read(&database.path).unwrap();
+    let start = bytes.len() / 2 / 4096 * 4096;
+    let end = bytes.len();
     bytes[start..end.min(start + 8192)].fill(0xA5);
-    std::fs::write(&place.path, bytes).unwrap();
-    let outcome = History::open(&place.path).and_then(|history| history.check());
+    std::fs::write(&database.path, bytes).unwrap();
+    let outcome = History::open(&database.path).and_then(|history| history.check());
     assert!(matches!(outcome, Err(HistoryError::Corrupt { .. })), "{outcome:?}");
 }
 
 #[test]
 fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
     history.insert(&epoch(1)).unwrap();
     drop(history);
     // The tables of version 1: everything but moves and peers.
-    let sql = rusqlite::Connection::open(&place.path).unwrap();
+    let sql = rusqlite::Connection::open(&database.path).unwrap();
     sql.execute_batch("DROP TABLE moves; DROP TABLE channel_peers; PRAGMA user_version = 1;")
         .unwrap();
     drop(sql);
-    let history = History::open(&place.path).unwrap();
+    let history = History::open(&database.path).unwrap();
     let moved = MoveRow {
         transfer_id: "a".to_owned(),
         kind: MoveKind::Cycle,
@@ -280,12 +279,12 @@ fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
 
 #[test]
 fn a_database_of_a_newer_version_is_refused() {
-    let place = place();
-    drop(History::open(&place.path).unwrap());
-    let sql = rusqlite::Connection::open(&place.path).unwrap();
+    let database = database();
+    drop(History::open(&database.path).unwrap());
+    let sql = rusqlite::Connection::open(&database.path).unwrap();
     sql.pragma_update(None, "user_version", SCHEMA_VERSION + 1).unwrap();
     drop(sql);
-    for outcome in [History::open(&place.path), History::open_read_only(&place.path)] {
+    for outcome in [History::open(&database.path), History::open_read_only(&database.path)] {
         assert!(matches!(outcome, Err(HistoryError::Newer { found, known, .. })
             if found == known + 1));
     }
@@ -293,11 +292,11 @@ fn a_database_of_a_newer_version_is_refused() {
 
 #[test]
 fn only_the_owner_can_read_the_database_and_its_side_files() {
-    let place = place();
-    let history = History::open(&place.path).unwrap();
+    let database = database();
+    let history = History::open(&database.path).unwrap();
     history.insert(&epoch(1)).unwrap();
     let mut seen = 0;
-    for entry in std::fs::read_dir(place.path.parent().unwrap()).unwrap() {
+    for entry in std::fs::read_dir(database.path.parent().unwrap()).unwrap() {
         let mode = entry.unwrap().metadata().unwrap().permissions().mode() & 0o777;
         assert_eq!(mode, 0o600);
         seen += 1;

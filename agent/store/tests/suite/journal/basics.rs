@@ -1,6 +1,6 @@
-//! What a journal does when nothing goes wrong, and what it refuses to open.
+//! Tests the journal's normal operation, and the files that it refuses to open.
 //!
-//! The golden test freezes the format: it must never change without a new version number.
+//! `the_format_is_frozen` pins the file format, which may change only with a new version number.
 
 use super::{FIRST, append_all, bytes, filled, open, options, refusal};
 use debal_store::journal::MAX_RECORD_BYTES;
@@ -82,7 +82,7 @@ fn a_flush_of_nothing_touches_no_disk() {
 }
 
 #[test]
-fn a_full_buffer_is_written_but_not_promised() {
+fn a_full_buffer_is_written_but_not_reported_as_flushed() {
     let disk = SimDisk::new(1);
     let (mut journal, _) = open(&disk);
     let before = disk.calls();
@@ -142,7 +142,7 @@ fn an_oversized_record_is_refused_and_stops_the_journal() {
 }
 
 #[test]
-fn a_journal_that_must_exist_is_not_made_up() {
+fn a_journal_that_must_exist_is_not_created() {
     let disk = SimDisk::new(1);
     let result = Journal::open(disk.clone(), OpenOptions { create: false, ..options() });
     assert!(matches!(result, Err(JournalError::Missing)));
@@ -176,7 +176,7 @@ fn an_empty_file_under_a_journals_name_is_damage_not_a_new_journal() {
 }
 
 #[test]
-fn a_format_of_the_future_is_named() {
+fn a_newer_format_is_refused_with_its_version() {
     let disk = filled(&[&["a"]]);
     let mut writer = disk.clone();
     writer.write(FIRST, 8, &2u32.to_le_bytes()).unwrap();

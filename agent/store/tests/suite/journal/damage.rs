@@ -1,8 +1,7 @@
-//! Damage, byte by byte: a shorter sound journal with a reported cut, or a refusal. Never wrong
-//! data.
+//! Damages a journal at every byte. The result must be a valid prefix with a reported truncation,
+//! or a refusal, and never wrong data.
 //!
-//! Every expectation is exact: which records, which offset, which reason. They must never accept
-//! "some error" for a named one.
+//! Each test expects the exact records, offset and reason.
 
 use super::{FIRST, HEAD, HEADER, append_all, bytes, filled, open, refusal, starts};
 use debal_store::{CutReason, CutTail, Journal, JournalError, OpenOptions, SimDisk, Storage};
@@ -96,7 +95,7 @@ fn a_truncation_at_any_byte_gives_the_exact_prefix() {
 }
 
 #[test]
-fn a_group_torn_in_front_of_a_sound_record_is_a_tail() {
+fn a_group_torn_in_front_of_a_valid_record_is_a_tail() {
     // The disk wrote the second record of a flush but not the first: legal until the flush has
     // returned.
     let disk = filled(&GROUPS);
@@ -121,7 +120,7 @@ fn a_lost_group_in_front_of_a_later_flush_is_a_damaged_middle() {
 }
 
 #[test]
-fn a_later_head_alone_proves_the_middle_even_when_its_payload_is_gone() {
+fn a_later_frame_header_proves_damage_even_when_its_payload_is_gone() {
     let disk = filled(&GROUPS);
     let offsets = starts(&ALL);
     disk.flip_bit(FIRST, offsets[0] + HEAD, 0);
@@ -134,7 +133,8 @@ fn a_later_head_alone_proves_the_middle_even_when_its_payload_is_gone() {
 fn a_damaged_middle_is_left_untouched_and_tells_the_operator_what_to_do() {
     let disk = filled(&GROUPS);
     disk.flip_bit(FIRST, HEADER + HEAD, 0);
-    let (before, calls) = (disk.contents(FIRST), disk.calls());
+    let before = disk.contents(FIRST);
+    let calls = disk.calls();
     let message = refusal(&disk).to_string();
     assert_eq!((disk.contents(FIRST), disk.calls()), (before, calls));
     for wanted in
@@ -144,12 +144,12 @@ fn a_damaged_middle_is_left_untouched_and_tells_the_operator_what_to_do() {
     }
 }
 
-/// Stores `bait` in a first record and damages that record's head, so that recovery looks at the
-/// bait.
-fn recover_over_bait(bait: &[u8], filler: usize) -> debal_store::Recovered {
+/// Stores `forgery` as the payload of a first record, and damages that record's header, so that
+/// recovery scans the payload.
+fn recover_with_forgery(forgery: &[u8], filler: usize) -> debal_store::Recovered {
     let victim = SimDisk::new(1);
     let (mut journal, _) = open(&victim);
-    journal.append(&[&vec![b'.'; filler], bait].concat()).unwrap();
+    journal.append(&[&vec![b'.'; filler], forgery].concat()).unwrap();
     journal.flush().unwrap();
     drop(journal);
     victim.flip_bit(FIRST, HEADER, 0);
@@ -162,8 +162,8 @@ fn record_bytes_at_another_place_never_look_like_a_record() {
     // to start.
     let disk = filled(&[&["a"], &["b"], &["c"]]);
     let offsets = starts(&["a", "b", "c"]);
-    let bait = disk.contents(FIRST).unwrap()[offsets[2]..offsets[3]].to_vec();
-    let recovered = recover_over_bait(&bait, 300);
+    let forgery = disk.contents(FIRST).unwrap()[offsets[2]..offsets[3]].to_vec();
+    let recovered = recover_with_forgery(&forgery, 300);
     assert!(recovered.records.is_empty());
     assert_eq!(recovered.cut.unwrap().offset, HEADER as u64);
 }
@@ -179,8 +179,8 @@ fn record_bytes_made_for_this_place_by_a_peer_never_look_like_a_record() {
         journal.flush().unwrap();
     }
     let place = HEADER + HEAD + 500;
-    let bait = theirs.contents(FIRST).unwrap()[place..place + HEAD + 4].to_vec();
-    let recovered = recover_over_bait(&bait, 500);
+    let forgery = theirs.contents(FIRST).unwrap()[place..place + HEAD + 4].to_vec();
+    let recovered = recover_with_forgery(&forgery, 500);
     assert!(recovered.records.is_empty());
     assert_eq!(recovered.cut.unwrap().offset, HEADER as u64);
 }
@@ -226,8 +226,8 @@ fn the_chain_goes_on_after_a_cut() {
 
 #[test]
 fn a_damaged_snapshot_is_never_cut() {
-    // It was durable before its segment got a name, so there is no innocent explanation, even
-    // without a successor.
+    // The snapshot was durable before its segment was renamed, so a crash cannot explain the
+    // damage.
     let sound = filled(&[&["a"]]);
     open(&sound).0.rotate(b"snapshot").unwrap();
     for offset in HEADER..HEADER + HEAD + 8 {

@@ -1,7 +1,6 @@
-//! Failing writes and flushes: the journal stops at the first one and a restart tells what is
-//! there.
+//! Tests that the journal stops at the first failed write or flush, and what a restart then finds.
 //!
-//! A failed flush must never be retried, so every test also checks that no further call reaches the
+//! A failed flush must not be retried, so the tests also check that no further call reaches the
 //! disk.
 
 use super::{append_all, bytes, filled, open, options};
@@ -88,7 +87,7 @@ fn a_failure_while_writing_a_full_buffer_stops_the_journal() {
 }
 
 #[test]
-fn an_open_that_cannot_flush_is_no_open() {
+fn opening_fails_if_the_flush_fails() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk).fail(Op::Sync, 1, ErrorKind::Other);
     let result = Journal::open(failing, options());
@@ -96,7 +95,7 @@ fn an_open_that_cannot_flush_is_no_open() {
 }
 
 #[test]
-fn a_cut_that_fails_is_no_open_and_loses_nothing() {
+fn opening_fails_without_loss_if_the_truncation_fails() {
     let disk = filled(&[&["a"], &["b"]]);
     disk.flip_bit(super::FIRST, super::starts(&["a"])[1], 0);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Truncate, 1, ErrorKind::Other);
@@ -118,7 +117,7 @@ fn every_failure_while_making_a_new_journal_leaves_a_directory_that_opens() {
 }
 
 #[test]
-fn what_an_open_returned_is_durable() {
+fn recovered_records_are_durable() {
     // A killed process leaves written but unflushed bytes with the operating system; a later power
     // loss would take them although the restarted agent has already acted on them.
     for seed in 0..20 {

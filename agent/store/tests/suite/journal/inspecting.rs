@@ -1,8 +1,5 @@
-//! Inspection: an audit sees the whole records of a journal in use, writes nothing, and cries wolf
-//! never.
-//!
-//! The last test runs a writer and an audit at the same time on a real disk. A partial record must
-//! never pass for one.
+//! Tests that an inspection of a journal in use returns only complete records, writes nothing, and
+//! does not mistake a write in progress for damage.
 
 use super::{FIRST, append_all, bytes, filled, open, options, starts};
 use debal_store::journal::{InspectEnd, Inspection, inspect, inspect_dir};
@@ -16,7 +13,8 @@ fn payloads(inspection: &mut Inspection) -> Vec<Vec<u8>> {
 #[test]
 fn an_inspection_returns_what_an_open_would_and_touches_nothing() {
     let disk = filled(&[&["a", "b"], &["c"]]);
-    let (before, calls) = (disk.contents(FIRST), disk.calls());
+    let before = disk.contents(FIRST);
+    let calls = disk.calls();
     let mut inspection = inspect(disk.clone()).unwrap();
     assert_eq!(payloads(&mut inspection), bytes(&["a", "b", "c"]));
     assert_eq!(inspection.end(), Some(InspectEnd::Clean));
@@ -82,13 +80,13 @@ fn a_journal_rotated_away_during_an_inspection_is_named() {
 }
 
 /// Shows an old state of the file to the first read and the present one to every later read.
-struct Racing {
+struct RacingDisk {
     old: SimDisk,
     new: SimDisk,
     read_before: AtomicBool,
 }
 
-impl ReadStorage for Racing {
+impl ReadStorage for RacingDisk {
     fn list(&self) -> std::io::Result<Vec<String>> {
         self.new.list()
     }
@@ -108,7 +106,7 @@ impl ReadStorage for Racing {
 }
 
 #[test]
-fn records_flushed_between_two_reads_are_no_damage() {
+fn records_flushed_between_two_reads_are_not_damage() {
     let new = filled(&[&["a"]]);
     let old = new.snapshot();
     let (mut journal, _) = open(&new);
@@ -116,7 +114,8 @@ fn records_flushed_between_two_reads_are_no_damage() {
         journal.append(&[1; 9000]).unwrap();
         journal.flush().unwrap();
     }
-    let mut inspection = inspect(Racing { old, new, read_before: AtomicBool::new(false) }).unwrap();
+    let mut inspection =
+        inspect(RacingDisk { old, new, read_before: AtomicBool::new(false) }).unwrap();
     assert_eq!(payloads(&mut inspection).len(), 101);
     assert_eq!(inspection.end(), Some(InspectEnd::Clean));
 }

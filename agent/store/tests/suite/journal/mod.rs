@@ -1,7 +1,4 @@
-//! The journal's tests: every fact that the rest of the agent relies on, on simulated, failing and
-//! real disks.
-//!
-//! They must never assert timing and never depend on the order in which they run.
+//! Tests the journal on simulated, failing and real disks. This file has the shared fixtures.
 
 mod basics;
 mod damage;
@@ -33,12 +30,12 @@ pub fn options() -> OpenOptions {
     }
 }
 
-/// Opens what must open.
+/// Opens a journal, which must succeed.
 pub fn open(disk: &SimDisk) -> (Journal, Recovered) {
     Journal::open(disk.clone(), options()).expect("the journal opens")
 }
 
-/// Opens what must not open.
+/// The error with which opening the journal fails.
 pub fn refusal(disk: &SimDisk) -> JournalError {
     Journal::open(disk.clone(), options()).expect_err("the journal must not open")
 }

@@ -1,8 +1,7 @@
-//! Power loss anywhere in any workload: everything promised is there, nothing is invented, the
-//! journal opens.
+//! Cuts the power at random points of random workloads. The journal must then open, with every
+//! flushed record and no invented one.
 //!
-//! Each run prints its seed when it fails; the same seed gives the same run. A failing seed must
-//! never go unprinted.
+//! A run that fails prints its seed, which reproduces it.
 
 use super::options;
 use debal_store::storage::SimFaults;
@@ -17,7 +16,7 @@ enum Step {
     Rotate(usize),
 }
 
-/// What must and what may be in the journal.
+/// The records that must be in the journal, and those that may be.
 struct Model {
     records: Vec<Vec<u8>>,
     promised: usize,
@@ -57,7 +56,7 @@ impl Model {
         Ok(())
     }
 
-    /// Checks what a restart found and goes on from it.
+    /// Checks the records that a restart has recovered, and continues from them.
     fn restart(&mut self, found: Vec<Vec<u8>>) -> Result<(), TestCaseError> {
         let replaced = self.instead.take().is_some_and(|snapshot| found == [snapshot]);
         if !replaced {
@@ -112,7 +111,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn a_power_loss_keeps_every_promise_and_invents_nothing(
+    fn a_power_loss_keeps_every_flushed_record_and_invents_nothing(
         seed in any::<u64>(),
         damage_percent in 80u8..=100,
         noise_percent in 0u8..=100,
@@ -164,7 +163,7 @@ proptest! {
 }
 
 #[test]
-fn a_power_loss_at_every_call_of_a_fixed_workload_keeps_every_promise() {
+fn a_power_loss_at_every_call_of_a_fixed_workload_keeps_every_flushed_record() {
     let workload = [
         Step::Append(10),
         Step::Flush,

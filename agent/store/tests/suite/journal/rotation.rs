@@ -1,7 +1,5 @@
-//! Rotation: a snapshot takes the place of everything before it, whatever goes wrong on the way.
-//!
-//! After any crash the journal holds either all old records or the snapshot: never both, never
-//! neither. They must never rely on a step count written down by hand.
+//! Tests rotation under failures. After any crash, the journal must hold either all old records or
+//! the snapshot.
 
 use super::{FIRST, SECOND, append_all, bytes, filled, open, options};
 use debal_store::journal::MAX_SNAPSHOT_BYTES;
@@ -38,7 +36,7 @@ fn the_chain_runs_through_a_rotation() {
 }
 
 #[test]
-fn what_was_not_flushed_is_flushed_before_a_rotation() {
+fn buffered_records_are_flushed_before_a_rotation() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Create, 1, ErrorKind::StorageFull);
     let (mut journal, _) = Journal::open(failing, options()).unwrap();
@@ -94,7 +92,7 @@ fn a_rotation_that_cannot_prepare_its_segment_leaves_the_journal_going() {
 }
 
 #[test]
-fn a_rotation_that_fails_to_name_its_segment_stops_the_journal() {
+fn a_rotation_that_fails_to_rename_its_segment_stops_the_journal() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Rename, 1, ErrorKind::Other);
     let (mut journal, _) = Journal::open(failing, options()).unwrap();
@@ -153,7 +151,8 @@ fn files_of_others_are_left_alone() {
 
 #[test]
 fn a_power_loss_at_every_step_of_a_rotation_leaves_the_old_or_the_new() {
-    let (mut old, mut new) = (0, 0);
+    let mut old = 0;
+    let mut new = 0;
     for seed in 0..60 {
         let steps = rotation_steps();
         for step in 1..=steps {

@@ -1,7 +1,7 @@
-//! A disk that fills up: it is met early, the reserve finishes open work, and nothing is lost.
+//! Tests that a full disk is noticed early, that the reserve lets open work finish, and that
+//! nothing is lost.
 //!
-//! Sizes follow `options()`: steps and reserve of 4 KiB each. They must never depend on how full
-//! the machine is.
+//! With `options()`, both the allocation step and the reserve are 4 KiB.
 
 use super::{append_all, filled, open, options};
 use debal_store::{Journal, JournalError, OpenOptions, SimDisk, Space};
@@ -21,7 +21,7 @@ fn fill_until(journal: &mut Journal, space: Space) -> usize {
 }
 
 #[test]
-fn a_full_disk_is_met_before_the_reserve_is_touched() {
+fn a_full_disk_is_noticed_before_the_reserve_is_touched() {
     let disk = SimDisk::new(1);
     disk.set_capacity(16 << 10);
     let (mut journal, _) = open(&disk);
@@ -44,7 +44,7 @@ fn open_work_can_be_finished_on_the_reserve() {
 }
 
 #[test]
-fn an_exhausted_reserve_is_named_before_an_append_is_refused() {
+fn an_exhausted_reserve_is_reported_before_an_append_is_refused() {
     let disk = SimDisk::new(1);
     disk.set_capacity(16 << 10);
     let (mut journal, _) = open(&disk);
@@ -64,7 +64,8 @@ fn an_exhausted_reserve_is_named_before_an_append_is_refused() {
     assert!(seen && matches!(error, JournalError::Full { bytes: 104, .. }), "{error}");
     assert!(error.to_string().contains("the disk is full"), "{error}");
     assert!(journal.len() > before + 20, "the reserve was usable");
-    let (appended, flushed) = (journal.appended(), journal.flushed());
+    let appended = journal.appended();
+    let flushed = journal.flushed();
     assert_eq!(appended, flushed, "the refused record left nothing behind");
     assert!(matches!(journal.flush(), Err(JournalError::Poisoned { .. })));
 }
@@ -190,7 +191,7 @@ fn child_on_a_small_disk() {
 }
 
 #[test]
-fn a_real_full_disk_is_met_by_the_allocation_and_loses_nothing() {
+fn a_real_full_disk_is_noticed_by_the_allocation_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let script = "mount -t tmpfs -o size=64k tmpfs \"$1\" || exit 77; shift; exec \"$@\"";
     let output = debal_test_support::command("unshare", dir.path())

@@ -1,6 +1,7 @@
-//! The 32- and 64-byte names of the system, printed as lower-case hex.
+//! Fixed-size public values, such as keys and digests, which are printed as lower-case hex.
 //!
-//! These are public values. A secret must never be given one of these types: they print themselves.
+//! Never store a secret in one of these types, because their `Debug` and `Display` show their
+//! bytes.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,7 +1,7 @@
 //! A member's identity: one seed, two keys derived from it, and the record that binds them.
 //!
-//! The seed and the secret keys must never leave this module except through `sign` and `prove`; the
-//! libp2p shell gets the ed25519 seed once, at start, to build its transport key.
+//! The secret keys stay in this module, with one exception: the network gets the ed25519 seed once,
+//! at its start, to build its transport key.
 
 use crate::bytes::{NodeId, VrfKey};
 use crate::digest::Digest;

@@ -22,7 +22,7 @@ pub enum SeedFileError {
     Io {
         /// The file.
         path: PathBuf,
-        /// The operating system's answer.
+        /// The operating system's error.
         source: std::io::Error,
     },
     /// A seed file exists already; overwriting it would lose the identity.
@@ -64,7 +64,8 @@ impl SeedFile {
     /// [`SeedFileError::Exists`] if there is one already; IO and randomness failures by name.
     pub fn create(&self) -> Result<Identity, SeedFileError> {
         let mut seed = Zeroizing::new([0u8; 32]);
-        getrandom::fill(&mut *seed).map_err(|e| SeedFileError::Randomness(e.to_string()))?;
+        getrandom::fill(&mut *seed)
+            .map_err(|error| SeedFileError::Randomness(error.to_string()))?;
         self.create_from(&seed)
     }
 
@@ -75,14 +76,15 @@ impl SeedFile {
     pub fn create_from(&self, seed: &[u8; 32]) -> Result<Identity, SeedFileError> {
         let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&self.0);
         let mut file = match opened {
-            Err(e) if e.kind() == std::io::ErrorKind::AlreadyExists => {
+            Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
                 return Err(SeedFileError::Exists(self.0.clone()));
             }
-            other => other.map_err(|e| self.io(e))?,
+            other => other.map_err(|error| self.io(error))?,
         };
+
         let line = Zeroizing::new(format!("{}\n", encode_hex(seed)));
-        file.write_all(line.as_bytes()).map_err(|e| self.io(e))?;
-        file.sync_all().map_err(|e| self.io(e))?;
+        file.write_all(line.as_bytes()).map_err(|error| self.io(error))?;
+        file.sync_all().map_err(|error| self.io(error))?;
         Identity::from_seed(seed).map_err(|_| SeedFileError::Damaged(self.0.clone()))
     }
 
@@ -91,11 +93,12 @@ impl SeedFile {
     /// # Errors
     /// [`SeedFileError`] names missing files, open permissions and damaged content.
     pub fn open(&self) -> Result<Identity, SeedFileError> {
-        let file = File::open(&self.0).map_err(|e| self.io(e))?;
-        let mode = file.metadata().map_err(|e| self.io(e))?.permissions().mode() & 0o777;
+        let file = File::open(&self.0).map_err(|error| self.io(error))?;
+        let mode = file.metadata().map_err(|error| self.io(error))?.permissions().mode() & 0o777;
         if mode & 0o077 != 0 {
             return Err(SeedFileError::Permissions { path: self.0.clone(), mode });
         }
+
         let mut text = Zeroizing::new(String::new());
         let mut bounded = file.take(MAX_BYTES.saturating_add(1));
         bounded.read_to_string(&mut text).map_err(|_| SeedFileError::Damaged(self.0.clone()))?;

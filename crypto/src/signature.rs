@@ -61,7 +61,7 @@ impl FromStr for Signature {
 /// Why a signature was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignatureError {
-    /// The 32 bytes are no valid ed25519 public key.
+    /// The 32 bytes are not a valid ed25519 public key.
     #[error("not an ed25519 public key")]
     BadKey,
     /// The signature does not match key and bytes, or is not canonical.

@@ -118,7 +118,7 @@ impl VrfSecret {
     /// Derives the key pair from 32 secret bytes.
     ///
     /// # Errors
-    /// [`VrfError::BadKey`] never happens for 32 bytes; it keeps the signature honest.
+    /// [`VrfError::BadKey`] cannot occur for 32 bytes, but schnorrkel's constructor is fallible.
     pub fn from_seed(seed: &[u8; 32]) -> Result<Self, VrfError> {
         let mini = MiniSecretKey::from_bytes(seed).map_err(|_| VrfError::BadKey)?;
         Ok(Self(mini.expand_to_keypair(MiniSecretKey::ED25519_MODE)))

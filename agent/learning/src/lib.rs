@@ -8,8 +8,8 @@
 //!
 //! [`model`] reads their files, and [`net`] evaluates small dense networks.
 //!
-//! This crate only runs models; `debal-lab` trains them. It must never read a clock or a file,
-//! use randomness, or panic on a bad model.
+//! This crate only runs models; `debal-lab` trains them. It reads no clock or file and uses no
+//! randomness. A bad model causes an error, and never a panic.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -21,7 +21,8 @@ pub mod net;
 /// One whole in parts per million.
 pub const MILLION: u32 = 1_000_000;
 
-/// A share in [0, 1] as parts per million, rounded; what is no number counts as nothing.
+/// Converts a share to parts per million, rounded and clamped to 0 to 1. A value that is not finite
+/// becomes 0.
 pub fn ppm(share: f64) -> u32 {
     let scaled = (share * f64::from(MILLION)).round();
     if scaled.is_finite() { scaled.clamp(0.0, f64::from(MILLION)) as u32 } else { 0 }

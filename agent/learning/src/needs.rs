@@ -18,12 +18,12 @@ pub const OUTPUTS: usize = 2;
 /// The length of [`Observation::recent`].
 pub const RECENT_DAYS: u32 = 2;
 
-/// One payment is no demand, and one that fails costs its sender nothing.
-const LEAST_PAYMENTS: f64 = 2.0 - 1e-9;
+/// A single payment is no evidence of demand, especially as a failed one costs its sender nothing.
+const MIN_PAYMENTS: f64 = 2.0 - 1e-9;
 /// A request is for at most this many weeks of outgoing payments.
-const WEEKS_MAX: f32 = 4.0;
+const MAX_WEEKS: f32 = 4.0;
 /// A lower share of the fee rate buys too little to be worth a route search.
-const VALUE_MIN: f32 = 0.15;
+const MIN_VALUE_SHARE: f32 = 0.15;
 /// The ratios of inflow to outflow at which [`NeedModel::decide_monotone`] evaluates the network.
 const INFLOW_RATIOS: [f64; 7] = [0.125, 0.25, 0.375, 0.5, 0.75, 1.0, 1.25];
 /// At this ratio a channel refills itself. Its request shrinks from a ratio of one half on; a
@@ -35,13 +35,13 @@ const SELF_REFILLING_RATIO: f64 = 1.5;
 pub struct Flow {
     /// Outgoing payments, whether they were forwarded or failed for lack of balance.
     pub out_sat: f64,
-    /// The part of them that failed.
+    /// The part of `out_sat` that failed.
     pub failed_sat: f64,
     /// Incoming forwards.
     pub in_sat: f64,
     /// The sum of the squares of the outgoing amounts.
     pub out_squares: f64,
-    /// The same for incoming amounts.
+    /// The sum of the squares of the incoming amounts.
     pub in_squares: f64,
 }
 
@@ -71,7 +71,8 @@ impl Flow {
         }
     }
 
-    /// The number of equal outgoing payments that would be as regular as these.
+    /// The effective number of outgoing payments: their count if all are equal, and less if a few
+    /// dominate.
     fn effective_count(&self) -> f64 {
         self.out_sat * self.out_sat / self.out_squares.max(1.0)
     }
@@ -84,13 +85,13 @@ pub struct Observation {
     pub capacity_sat: u64,
     /// Local balance.
     pub local_sat: u64,
-    /// The largest amount that it may request.
+    /// The largest amount that the channel may request.
     pub deficit_sat: u64,
     /// The smallest payment.
     pub min_payment_sat: u64,
     /// The fee rate that the rules set now, and at the target balance.
     pub fee_ppm: [u64; 2],
-    /// The length of `flow`.
+    /// The number of days that `flow` covers.
     pub days: u32,
     /// Payments in the last `days`.
     pub flow: Flow,
@@ -110,13 +111,14 @@ pub struct ExpectedFlow {
 }
 
 impl Observation {
-    /// Sets `flow` to the expected payments of a week, or of the longer time in which they would be
-    /// as many as those that were seen. So a proven channel that has sold out keeps its demand.
+    /// Sets `flow` to the expected payments of a week, or of a longer period if the payments seen
+    /// would take that long. This way, a channel with proven demand keeps it while it is empty.
     pub fn expect(&mut self, expected: &ExpectedFlow) {
         let ExpectedFlow { seen, out_sat_per_day, in_sat_per_day } = *expected;
-        if seen.effective_count() < LEAST_PAYMENTS || out_sat_per_day < 1.0 {
+        if seen.effective_count() < MIN_PAYMENTS || out_sat_per_day < 1.0 {
             return;
         }
+
         let days = (seen.out_sat / out_sat_per_day - 1e-6).ceil().max(7.0);
         let out_scale = (days * out_sat_per_day / seen.out_sat).max(1.0);
         let in_scale = days * in_sat_per_day / seen.in_sat.max(1.0);
@@ -139,27 +141,30 @@ impl Observation {
         let [capacity, local, deficit, min_payment] =
             [self.capacity_sat.max(1), self.local_sat, self.deficit_sat, self.min_payment_sat]
                 .map(|sat| sat as f32);
-        let (out, into) = (self.weekly(flow.out_sat), self.weekly(flow.in_sat));
+        let outflow = self.weekly(flow.out_sat);
+        let inflow = self.weekly(flow.in_sat);
         // The standard deviation of a week's net flow, if payments arrive at random.
         let deviation = self.weekly(flow.out_squares + flow.in_squares).sqrt().max(1.0);
         let [fee_now, fee_at_target] = self.fee_ppm.map(|ppm| ppm as f32);
-        let balance = |a: f32, b: f32| (a - b) / (a + b).max(1.0);
+
+        // The relative difference of two amounts, from -1 to 1.
+        let contrast = |a: f32, b: f32| (a - b) / (a + b).max(1.0);
         [
             4.0 * local.min(capacity) / capacity - 1.0,
             4.0 * deficit.min(capacity) / capacity - 1.0,
-            balance(out, into),
-            softsign((out - into) / deviation),
-            balance(local, out),
-            balance(local, deviation),
-            softsign((out - into - local) / deviation),
-            balance(2.0 * self.weekly(flow.failed_sat), out),
+            contrast(outflow, inflow),
+            softsign((outflow - inflow) / deviation),
+            contrast(local, outflow),
+            contrast(local, deviation),
+            softsign((outflow - inflow - local) / deviation),
+            contrast(2.0 * self.weekly(flow.failed_sat), outflow),
             softsign(2.0 * (recent.out_sat - recent.in_sat) as f32 / deviation),
-            balance(7.0 * recent.out_sat as f32 / RECENT_DAYS as f32, out),
-            balance(self.weekly(flow.effective_count()), 8.0),
-            3.0 * balance(fee_at_target, fee_now),
-            balance(fee_now, 600.0),
-            balance(4.0 * min_payment, out),
-            balance(2.0 * out, capacity),
+            contrast(7.0 * recent.out_sat as f32 / RECENT_DAYS as f32, outflow),
+            contrast(self.weekly(flow.effective_count()), 8.0),
+            3.0 * contrast(fee_at_target, fee_now),
+            contrast(fee_now, 600.0),
+            contrast(4.0 * min_payment, outflow),
+            contrast(2.0 * outflow, capacity),
         ]
     }
 }
@@ -169,7 +174,7 @@ impl Observation {
 pub struct Request {
     /// The amount; at most the deficit.
     pub amount_sat: u64,
-    /// Its value; at most the channel's own fee rate.
+    /// The value of the liquidity; at most the channel's own fee rate.
     pub value_ppm: u64,
 }
 
@@ -192,15 +197,15 @@ impl NeedModel {
         Ok(Self::new(&file.name, file.network(Kind::Policy, INPUTS, OUTPUTS)?))
     }
 
-    /// Its name.
+    /// The model's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
     /// The request that the agent makes: the least of those for any inflow up to the channel's.
     ///
-    /// The network by itself can request more when more flows back, although that refills the
-    /// channel for free. Here it sees the inflow only as a share of the outflow.
+    /// The network alone can request more when more flows back, although that refills the channel
+    /// for free. So it is evaluated at several ratios of inflow to outflow.
     pub fn decide_monotone(&self, channel: &Observation) -> Result<Option<Request>, NotFinite> {
         let with_inflow = |ratio: f64| {
             let mut assumed = *channel;
@@ -210,6 +215,7 @@ impl NeedModel {
             }
             self.try_decide(&assumed)
         };
+
         let Some(mut least) = with_inflow(0.0)? else { return Ok(None) };
         let inflow_ratio = channel.flow.in_sat / channel.flow.out_sat.max(1.0);
         for ratio in INFLOW_RATIOS.into_iter().take_while(|ratio| *ratio <= inflow_ratio) {
@@ -217,6 +223,7 @@ impl NeedModel {
             least.amount_sat = least.amount_sat.min(request.amount_sat);
             least.value_ppm = least.value_ppm.min(request.value_ppm);
         }
+
         let share = (SELF_REFILLING_RATIO - inflow_ratio).clamp(0.0, 1.0);
         let smallest_sat = channel.min_payment_sat.min(least.amount_sat);
         least.amount_sat = ((share * least.amount_sat as f64) as u64).max(smallest_sat);
@@ -229,18 +236,21 @@ impl NeedModel {
     }
 
     fn try_decide(&self, channel: &Observation) -> Result<Option<Request>, NotFinite> {
-        if channel.flow.effective_count() < LEAST_PAYMENTS {
+        if channel.flow.effective_count() < MIN_PAYMENTS {
             return Ok(None);
         }
+
         let features = channel.features();
         check_finite(&features)?;
         let [amount, value] = self.net.answer::<OUTPUTS>(&features).map(softsign);
         check_finite(&[amount, value])?;
+
         let share = 0.5 + 0.75 * value;
-        if share < VALUE_MIN {
+        if share < MIN_VALUE_SHARE {
             return Ok(None);
         }
-        let weeks = (0.25 * (1.0 + amount) / (1.0 - amount).max(1e-6)).min(WEEKS_MAX);
+
+        let weeks = (0.25 * (1.0 + amount) / (1.0 - amount).max(1e-6)).min(MAX_WEEKS);
         let wanted_sat = (weeks * channel.weekly(channel.flow.out_sat)) as u64;
         let amount_sat =
             (wanted_sat / 1_000 * 1_000).max(channel.min_payment_sat).min(channel.deficit_sat);

@@ -1,23 +1,23 @@
-//! A small feed-forward network: plain loops over f32.
+//! A small feed-forward neural network over `f32`.
 //!
-//! It must never use a function whose last bit differs between machines: only + - * / and
-//! comparisons, in a fixed order, so one file gives one answer everywhere.
+//! Only basic arithmetic and comparisons are used, in a fixed order, so that a model gives the same
+//! result on every machine.
 
-/// Widest layer.
-pub(crate) const WIDTH_MAX: usize = 256;
+/// The maximum width of a layer.
+pub(crate) const MAX_WIDTH: usize = 256;
 
-/// A matrix, row by row.
+/// A matrix in row-major order.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Tensor {
-    /// Rows.
+    /// The number of rows.
     pub rows: usize,
-    /// Columns.
+    /// The number of columns.
     pub columns: usize,
-    /// rows x columns values, all finite.
+    /// The `rows * columns` values, which are all finite.
     pub values: Vec<f32>,
 }
 
-/// Why tensors are no network.
+/// An error in the shape of a network or of its input graph.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
     /// Tensors must come in pairs: weights (outputs x inputs), biases (outputs x 1).
@@ -26,25 +26,25 @@ pub enum Misfit {
     /// A layer does not fit the one before it, or its own biases.
     #[error("layer {0} has the wrong dimensions")]
     Layer(usize),
-    /// A graph whose channel of this number has an end that is no node.
+    /// The channel with this index refers to a node that does not exist.
     #[error("channel {0} is inconsistent with the graph")]
     Graph(usize),
-    /// The network has other ends than its use.
+    /// The network has the wrong number of inputs or outputs for its use.
     #[error("it has {inputs} inputs and {outputs} outputs")]
     Ends {
-        /// Numbers it takes.
+        /// The network's number of inputs.
         inputs: usize,
-        /// Numbers it gives.
+        /// The network's number of outputs.
         outputs: usize,
     },
 }
 
-/// Layers with softsign between them; the last is linear.
+/// A dense network with softsign activations, and a linear last layer.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Net {
-    /// Numbers in, widths of the layers, numbers out.
+    /// The number of inputs, followed by the width of each layer.
     sizes: Vec<usize>,
-    /// Layer after layer: weights row by row, then biases.
+    /// The parameters of each layer in turn: its weights in row-major order, and then its biases.
     values: Vec<f32>,
 }
 
@@ -54,111 +54,118 @@ pub(crate) fn softsign(x: f32) -> f32 {
 }
 
 impl Net {
-    /// A network of these sizes (numbers in first) with the values given.
+    /// Builds a network from its sizes, beginning with the number of inputs, and its parameters.
     pub fn new(sizes: &[usize], values: Vec<f32>) -> Result<Self, Misfit> {
-        let fit = sizes.len() >= 2
-            && sizes.iter().all(|size| (1..=WIDTH_MAX).contains(size))
+        let is_valid = sizes.len() >= 2
+            && sizes.iter().all(|size| (1..=MAX_WIDTH).contains(size))
             && values.len() == Self::count(sizes);
-        if fit { Ok(Self { sizes: sizes.to_vec(), values }) } else { Err(Misfit::Layer(0)) }
+        if is_valid { Ok(Self { sizes: sizes.to_vec(), values }) } else { Err(Misfit::Layer(0)) }
     }
 
-    /// How many values a network of these sizes has.
+    /// The number of parameters in a network of these sizes.
     pub fn count(sizes: &[usize]) -> usize {
         sizes.windows(2).map(|pair| pair.iter().product::<usize>() + pair[1]).sum()
     }
 
-    /// From a model's tensors, which must take `inputs` and give `outputs` numbers.
+    /// Builds a network from pairs of weights and biases, and checks its numbers of inputs and
+    /// outputs.
     pub fn from_tensors(tensors: &[Tensor], inputs: usize, outputs: usize) -> Result<Self, Misfit> {
         let (pairs, rest) = tensors.as_chunks::<2>();
         if pairs.is_empty() || !rest.is_empty() {
             return Err(Misfit::NotPairs(tensors.len()));
         }
+
         let mut sizes = vec![pairs[0][0].columns];
         let mut values = Vec::new();
         for (index, [weights, biases]) in pairs.iter().enumerate() {
-            let fits = sizes.last() == Some(&weights.columns)
+            let is_valid = sizes.last() == Some(&weights.columns)
                 && (biases.rows, biases.columns) == (weights.rows, 1)
-                && weights.rows <= WIDTH_MAX
-                && weights.columns <= WIDTH_MAX;
-            if !fits {
+                && weights.rows <= MAX_WIDTH
+                && weights.columns <= MAX_WIDTH;
+            if !is_valid {
                 return Err(Misfit::Layer(index));
             }
             sizes.push(weights.rows);
             values.extend(&weights.values);
             values.extend(&biases.values);
         }
-        let (first, last) = (sizes[0], sizes[sizes.len() - 1]);
+
+        let first = sizes[0];
+        let last = sizes[sizes.len() - 1];
         if (first, last) != (inputs, outputs) {
             return Err(Misfit::Ends { inputs: first, outputs: last });
         }
         Self::new(&sizes, values)
     }
 
-    /// As tensors of a model file.
+    /// The weights and biases of each layer, as a model file stores them.
     pub fn tensors(&self) -> Vec<Tensor> {
         let mut tensors = Vec::new();
-        let mut at = 0;
+        let mut offset = 0;
         for pair in self.sizes.windows(2) {
-            let (columns, rows) = (pair[0], pair[1]);
-            let weights = self.values[at..at + rows * columns].to_vec();
-            at += rows * columns;
+            let columns = pair[0];
+            let rows = pair[1];
+            let weights = self.values[offset..offset + rows * columns].to_vec();
+            offset += rows * columns;
             tensors.push(Tensor { rows, columns, values: weights });
-            let biases = self.values[at..at + rows].to_vec();
-            at += rows;
+            let biases = self.values[offset..offset + rows].to_vec();
+            offset += rows;
             tensors.push(Tensor { rows, columns: 1, values: biases });
         }
         tensors
     }
 
-    /// The values, in the order of [`Net::new`].
+    /// The parameters, in the order of [`Net::new`].
     pub fn values(&self) -> &[f32] {
         &self.values
     }
 
-    /// The same network with other values; more are ignored, missing ones stay.
+    /// Overwrites the leading parameters. Any excess of `values` is ignored.
     pub fn set_values(&mut self, values: &[f32]) {
-        for (mine, new) in self.values.iter_mut().zip(values) {
-            *mine = *new;
+        for (value, new) in self.values.iter_mut().zip(values) {
+            *value = *new;
         }
     }
 
-    /// What the network answers. Missing inputs count as nought, further ones are ignored; `OUT`
-    /// further than the last layer is nought.
+    /// Runs a forward pass. Missing inputs are 0, and extra ones are ignored. Outputs beyond the
+    /// last layer's width are 0.
     pub fn answer<const OUT: usize>(&self, inputs: &[f32]) -> [f32; OUT] {
-        let mut buffers = [[0.0_f32; WIDTH_MAX]; 2];
-        let [from, to] = &mut buffers;
-        let (mut from, mut to) = (from, to);
-        for (slot, value) in from.iter_mut().zip(inputs) {
+        let mut current = &mut [0.0_f32; MAX_WIDTH];
+        let mut next = &mut [0.0_f32; MAX_WIDTH];
+        for (slot, value) in current.iter_mut().zip(inputs) {
             *slot = *value;
         }
-        let mut at = 0;
+
+        let mut offset = 0;
         let last = self.sizes.len() - 2;
         for (layer, pair) in self.sizes.windows(2).enumerate() {
-            let (columns, rows) = (pair[0], pair[1]);
-            let (weights, rest) = self.values[at..].split_at(rows * columns);
-            at += rows * columns + rows;
-            let lines = weights.chunks_exact(columns).zip(rest);
-            for (slot, (line, bias)) in to[..rows].iter_mut().zip(lines) {
-                let sum = bias + dot(line, &from[..columns]);
+            let columns = pair[0];
+            let rows = pair[1];
+            let (weights, rest) = self.values[offset..].split_at(rows * columns);
+            offset += rows * columns + rows;
+            let rows_with_bias = weights.chunks_exact(columns).zip(rest);
+            for (slot, (row, bias)) in next[..rows].iter_mut().zip(rows_with_bias) {
+                let sum = bias + dot(row, &current[..columns]);
                 *slot = if layer == last { sum } else { softsign(sum) };
             }
-            std::mem::swap(&mut from, &mut to);
+            std::mem::swap(&mut current, &mut next);
         }
+
         let width = self.sizes[self.sizes.len() - 1];
         let mut out = [0.0; OUT];
-        for (slot, value) in out.iter_mut().zip(&from[..width]) {
+        for (slot, value) in out.iter_mut().zip(&current[..width]) {
             *slot = *value;
         }
         out
     }
 }
 
-/// Sum of products in eight running parts, a fixed order that the compiler may use in parallel.
+/// The dot product with eight accumulators. The order of additions is fixed, but can be vectorised.
 fn dot(a: &[f32], b: &[f32]) -> f32 {
-    let (a_parts, a_rest) = a.as_chunks::<8>();
-    let (b_parts, b_rest) = b.as_chunks::<8>();
+    let (a_chunks, a_rest) = a.as_chunks::<8>();
+    let (b_chunks, b_rest) = b.as_chunks::<8>();
     let mut sums = [0.0_f32; 8];
-    for (x, y) in a_parts.iter().zip(b_parts) {
+    for (x, y) in a_chunks.iter().zip(b_chunks) {
         for (sum, (x, y)) in sums.iter_mut().zip(x.iter().zip(y)) {
             *sum += x * y;
         }

@@ -1,10 +1,10 @@
-//! The GNN on a group's graph: for each direction of a channel, the payments to be forwarded.
+//! Forecasts the payments over each direction of a channel in a group's graph.
 //!
-//! It is the [`Network`] of this module's parent with other inputs, and corrects the estimate from
-//! the members' counts. It reads no fee or `max_htlc`: those can follow the balance, so a cycle
-//! would change the forecast that chose it.
+//! The [`Network`] corrects an estimate from the payments that the members have counted. Its inputs
+//! include no fee or `max_htlc`: those can follow the balance, so a cycle would change the forecast
+//! that chose it.
 
-use super::features::Position;
+use super::features::Centrality;
 use super::math::{exp, ln};
 use super::{ARC_FEATURES, Features, Graph, Network};
 use crate::model::{Kind, ModelFile, Refused};
@@ -17,7 +17,7 @@ pub const NAME: &str = "demand";
 /// The payments that are added to every count, since a direction without any may still get some.
 const PRIOR_PAYMENTS: f64 = 0.3;
 
-/// Zero without a value.
+/// The mean, or 0 if there are no values.
 fn mean(values: impl Iterator<Item = f64> + Clone) -> f64 {
     values.clone().sum::<f64>() / values.count().max(1) as f64
 }
@@ -26,11 +26,12 @@ fn mean_count(counts: &[Option<u32>]) -> f64 {
     mean(counts.iter().flatten().copied().map(f64::from))
 }
 
-/// Each arc's demand over the mean, by the counts alone. An arc without a count has the mean.
+/// Each arc's demand relative to the mean, from the counts alone. An arc without a count gets the
+/// mean.
 pub fn from_counts(counts: &[Option<u32>]) -> Vec<f64> {
-    let usual = mean_count(counts);
+    let average = mean_count(counts);
     let relative = |count: &Option<u32>| {
-        (count.map_or(usual, f64::from) + PRIOR_PAYMENTS) / (usual + PRIOR_PAYMENTS)
+        (count.map_or(average, f64::from) + PRIOR_PAYMENTS) / (average + PRIOR_PAYMENTS)
     };
     counts.iter().map(relative).collect()
 }
@@ -38,18 +39,18 @@ pub fn from_counts(counts: &[Option<u32>]) -> Vec<f64> {
 /// The model's inputs for `counts`, which are by arc. An arc's first input is the logarithm of
 /// [`from_counts`], to which the model's first output is added.
 pub fn features(graph: &Graph, counts: &[Option<u32>]) -> Features {
-    let position = Position::of(graph);
-    let log_ratio = |value: f64, usual: f64| ln((value + 1.0) / (usual + 1.0));
+    let centrality = Centrality::of(graph);
+    let log_ratio = |value: f64, average: f64| ln((value + 1.0) / (average + 1.0));
     let mean_degree = graph.arcs() as f64 / graph.nodes().max(1) as f64;
-    let mean_node_msat = mean(position.capacity_msat.iter().copied());
-    let mean_load = mean(position.load.iter().copied());
-    let history = ln(mean_count(counts) + 0.03);
+    let mean_node_msat = mean(centrality.capacity_msat.iter().copied());
+    let mean_betweenness = mean(centrality.channel_betweenness.iter().copied());
+    let log_mean_count = ln(mean_count(counts) + 0.03);
 
     let node_row = |node: usize| {
         let row = [
             log_ratio(graph.leaving(node).len() as f64, mean_degree),
-            log_ratio(position.capacity_msat[node], mean_node_msat) / 2.0,
-            position.passes[node] / 2.0,
+            log_ratio(centrality.capacity_msat[node], mean_node_msat) / 2.0,
+            centrality.node_betweenness[node] / 2.0,
             log_ratio(mean_degree, 8.0),
             log_ratio(graph.nodes() as f64, 25.0),
             f64::from(graph.leaving(node).len() == 1),
@@ -63,10 +64,10 @@ pub fn features(graph: &Graph, counts: &[Option<u32>]) -> Features {
             f64::from(counts[arc].is_none()),
             f64::from(counts[arc] == Some(0)),
             ln(1.0 + counts[arc].map_or(0.0, f64::from)) / 2.0,
-            history / 2.0,
+            log_mean_count / 2.0,
             log_ratio(capacity_msat, 5e9) / 2.0,
             log_ratio(capacity_msat * mean_degree, mean_node_msat) / 2.0,
-            log_ratio(100.0 * position.load[arc / 2], 100.0 * mean_load),
+            log_ratio(100.0 * centrality.channel_betweenness[arc / 2], 100.0 * mean_betweenness),
         ];
         let mut row = [0.0; ARC_FEATURES];
         row[..values.len()].copy_from_slice(&values.map(|value| value as f32));
@@ -87,7 +88,7 @@ impl DemandGnn {
     /// The model in a file.
     ///
     /// # Errors
-    /// It is a model of something else.
+    /// The file has a different kind of model.
     pub fn new(file: &ModelFile) -> Result<Self, Refused> {
         if file.kind != Kind::Arcs || !file.name.starts_with(NAME) {
             return Err(Refused::OtherKind { found: file.kind.name(), wanted: NAME });
@@ -103,7 +104,7 @@ impl DemandGnn {
         Self::new(&ModelFile::read(MODEL)?)
     }
 
-    /// Each arc's demand over the mean.
+    /// Each arc's demand relative to the mean.
     ///
     /// # Errors
     /// The model's output is not a number.
@@ -116,8 +117,8 @@ impl DemandGnn {
 
         let highest = logits.iter().copied().fold(f32::MIN, f32::max);
         let rates = logits.iter().map(|logit| exp(f64::from(logit - highest)));
-        let usual = mean(rates.clone());
-        Ok(rates.map(|rate| rate / usual).collect())
+        let average = mean(rates.clone());
+        Ok(rates.map(|rate| rate / average).collect())
     }
 }
 
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn no_other_graph_model_stands_in_for_it() {
+    fn the_demand_and_balance_models_are_not_interchangeable() {
         assert!(DemandGnn::new(&ModelFile::read(balances::MODEL).unwrap()).is_err());
         assert!(BalanceModel::new(&ModelFile::read(MODEL).unwrap()).is_err());
     }

@@ -1,92 +1,104 @@
-//! What the network sees of every arc and every node, as numbers about one.
-//!
-//! It must never hold a balance, nor a number whose last bit depends on the machine.
+//! The input features of a GNN, and the centrality measures from which some of them are computed.
 
 use super::Graph;
 use super::math::ln;
 
-/// Numbers about an arc.
+/// The number of input features of an arc.
 pub const ARC_FEATURES: usize = 32;
-/// Numbers about a node.
+/// The number of input features of a node.
 pub const NODE_FEATURES: usize = 6;
-/// Nodes from which the use of arcs by short ways is counted.
+/// The number of source nodes from which betweenness is estimated.
 const LANDMARKS: usize = 24;
 
 /// The inputs of one forward pass.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Features {
-    /// Per arc.
+    /// The features of each arc.
     pub arcs: Vec<[f32; ARC_FEATURES]>,
-    /// Per node.
+    /// The features of each node.
     pub nodes: Vec<[f32; NODE_FEATURES]>,
 }
 
 /// The importance of each channel and node, which follows from the graph alone.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Position {
-    /// How many shortest ways from landmarks use a channel, logarithm.
-    pub(super) load: Vec<f64>,
-    /// The same of a node.
-    pub(super) passes: Vec<f64>,
+pub(super) struct Centrality {
+    /// `ln(1 + x)`, where `x` is the mean number of a landmark's shortest paths that use the
+    /// channel.
+    pub(super) channel_betweenness: Vec<f64>,
+    /// The corresponding measure for paths through a node.
+    pub(super) node_betweenness: Vec<f64>,
+    /// The total capacity of each node's channels.
     pub(super) capacity_msat: Vec<f64>,
 }
 
-impl Position {
-    /// Counts, from each of some nodes spread over the degrees, how many nodes are reached over
-    /// each arc (equally many over equally short ways).
+impl Centrality {
+    /// Estimates betweenness from landmarks that are evenly spaced in the order of degree.
     pub(super) fn of(graph: &Graph) -> Self {
         let nodes = graph.nodes();
         let mut capacity_msat = vec![0.0; nodes];
         for arc in 0..graph.arcs() {
             capacity_msat[graph.tail(arc)] += graph.capacity_msat(arc) as f64;
         }
+
         let mut order: Vec<usize> = (0..nodes).collect();
         order.sort_by_key(|node| (graph.leaving(*node).len(), *node));
         let landmarks = LANDMARKS.min(nodes);
-        let mut load = vec![0.0; graph.arcs() / 2];
-        let mut passes = vec![0.0; nodes];
+        let mut channel_betweenness = vec![0.0; graph.arcs() / 2];
+        let mut node_betweenness = vec![0.0; nodes];
         for index in 0..landmarks {
-            let from = order[(2 * index + 1) * nodes / (2 * landmarks)];
-            count(graph, from, &mut load, &mut passes);
+            let source = order[(2 * index + 1) * nodes / (2 * landmarks)];
+            add_betweenness(graph, source, &mut channel_betweenness, &mut node_betweenness);
         }
+
         let scale = 1.0 / landmarks.max(1) as f64;
-        for value in load.iter_mut().chain(&mut passes) {
+        for value in channel_betweenness.iter_mut().chain(&mut node_betweenness) {
             *value = ln(1.0 + *value * scale);
         }
-        Self { load, passes, capacity_msat }
+        Self { channel_betweenness, node_betweenness, capacity_msat }
     }
 }
 
-/// Adds how many nodes are reached from `from` over each channel and through each node.
-fn count(graph: &Graph, from: usize, load: &mut [f64], passes: &mut [f64]) {
+/// One round of Brandes' algorithm: adds the shortest paths from `source` that use each channel and
+/// node. Equally short paths to one target share a weight of 1.
+fn add_betweenness(
+    graph: &Graph,
+    source: usize,
+    channel_betweenness: &mut [f64],
+    node_betweenness: &mut [f64],
+) {
     let nodes = graph.nodes();
     let mut hops = vec![u32::MAX; nodes];
-    let mut ways = vec![0.0_f64; nodes];
-    let mut queue = vec![from];
-    (hops[from], ways[from]) = (0, 1.0);
+    let mut path_counts = vec![0.0_f64; nodes];
+    let mut queue = vec![source];
+    hops[source] = 0;
+    path_counts[source] = 1.0;
+
+    // Count the shortest paths to each node, by breadth-first search.
     let mut next = 0;
     while let Some(&node) = queue.get(next) {
         next += 1;
         for &arc in graph.leaving(node) {
-            let other = graph.head(arc as usize);
-            if hops[other] == u32::MAX {
-                hops[other] = hops[node] + 1;
-                queue.push(other);
+            let neighbour = graph.head(arc as usize);
+            if hops[neighbour] == u32::MAX {
+                hops[neighbour] = hops[node] + 1;
+                queue.push(neighbour);
             }
-            if hops[other] == hops[node] + 1 {
-                ways[other] += ways[node];
+            if hops[neighbour] == hops[node] + 1 {
+                path_counts[neighbour] += path_counts[node];
             }
         }
     }
-    let mut reached = vec![1.0; nodes];
+
+    // From the farthest node back, divide each one's load among its predecessors.
+    let mut dependency = vec![1.0; nodes];
     for &node in queue.iter().rev() {
-        passes[node] += reached[node] - 1.0;
+        node_betweenness[node] += dependency[node] - 1.0;
         for &arc in graph.leaving(node) {
-            let before = graph.head(arc as usize);
-            if hops[before] != u32::MAX && hops[before] + 1 == hops[node] {
-                let share = reached[node] * ways[before] / ways[node];
-                load[arc as usize / 2] += share;
-                reached[before] += share;
+            let predecessor = graph.head(arc as usize);
+            if hops[predecessor] != u32::MAX && hops[predecessor] + 1 == hops[node] {
+                let share = dependency[node] * path_counts[predecessor] / path_counts[node];
+                channel_betweenness[arc as usize / 2] += share;
+                dependency[predecessor] += share;
             }
         }
     }

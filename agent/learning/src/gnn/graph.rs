@@ -1,16 +1,15 @@
-//! The graph that is scored: channels with capacities and, where they are known, fees.
+//! The input graph of a GNN: channels with their capacities and known fees.
 //!
-//! Arc `2 i + w` leaves end `w` of channel `i`; its way back is arc `(2 i + w) ^ 1`. An end that is
-//! no node must never get past [`Graph::new`].
+//! Arc `2 * i + end` leaves that end of channel `i`. The reverse of an arc `a` is `a ^ 1`.
 
 use crate::net::Misfit;
 
-/// What the owner of an end asks of payments that leave it.
+/// The fee that one end charges for forwarding over a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fee {
-    /// Fixed part.
+    /// The base fee.
     pub base_msat: u32,
-    /// Proportional part.
+    /// The fee rate.
     pub ppm: u32,
 }
 
@@ -21,21 +20,21 @@ pub struct Channel {
     pub ends: [u32; 2],
     /// Capacity.
     pub capacity_msat: u64,
-    /// What each end asks, if it is known.
+    /// The fee of each end, if it is known.
     pub fees: [Option<Fee>; 2],
 }
 
-/// Channels and who has which.
+/// A list of channels, with each node's outgoing arcs in compressed sparse row form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Graph {
     channels: Vec<Channel>,
-    /// Where the arcs of a node begin in `leaving`, and where the last one's end.
+    /// The offset of each node's arcs in `leaving`, followed by the total.
     starts: Vec<usize>,
     leaving: Vec<u32>,
 }
 
 impl Graph {
-    /// A graph of `nodes` nodes; refused if a channel has an end that is none of them.
+    /// Builds a graph of `nodes` nodes. Fails if a channel refers to any other node.
     pub fn new(nodes: u32, channels: Vec<Channel>) -> Result<Self, Misfit> {
         let mut starts = vec![0_usize; nodes as usize + 1];
         if u32::try_from(channels.len()).map_or(true, |count| count > u32::MAX / 2) {
@@ -49,29 +48,32 @@ impl Graph {
                 }
             }
         }
+
+        // Turn the degrees into offsets.
         let mut sum = 0;
         for start in &mut starts {
             sum += *start;
             *start = sum;
         }
+
         let mut next = starts.clone();
         let mut leaving = vec![0; 2 * channels.len()];
         for (index, channel) in (0_u32..).zip(&channels) {
-            for (way, end) in (0_u32..).zip(channel.ends) {
+            for (side, end) in (0_u32..).zip(channel.ends) {
                 let slot = &mut next[end as usize];
-                leaving[*slot] = 2 * index + way;
+                leaving[*slot] = 2 * index + side;
                 *slot += 1;
             }
         }
         Ok(Self { channels, starts, leaving })
     }
 
-    /// How many nodes there are.
+    /// The number of nodes.
     pub fn nodes(&self) -> usize {
         self.starts.len() - 1
     }
 
-    /// How many arcs there are: two a channel.
+    /// The number of arcs, which is two per channel.
     pub fn arcs(&self) -> usize {
         2 * self.channels.len()
     }
@@ -96,12 +98,12 @@ impl Graph {
         self.channels[arc / 2].ends[1 - arc % 2] as usize
     }
 
-    /// What the channel of an arc holds at both ends together.
+    /// The capacity of an arc's channel.
     pub fn capacity_msat(&self, arc: usize) -> u64 {
         self.channels[arc / 2].capacity_msat
     }
 
-    /// What the tail of an arc asks, if it is known.
+    /// The fee of an arc's tail, if it is known.
     pub fn fee(&self, arc: usize) -> Option<Fee> {
         self.channels[arc / 2].fees[arc % 2]
     }

@@ -1,15 +1,15 @@
-//! Logarithm and exponential by + - * / and the exponent's bits alone.
+//! Logarithm and exponential from basic arithmetic.
 //!
-//! The system's own differ in the last bit between machines; these must never.
+//! The system's functions differ in their last bit between machines, and these do not.
 
-/// ln 2.
-const LN_2: f64 = std::f64::consts::LN_2;
+use std::f64::consts::LN_2;
 
 /// The natural logarithm of a finite number above 0 (error below 1e-12); 0 for anything else.
 pub fn ln(x: f64) -> f64 {
     if !x.is_normal() || x < 0.0 {
         return 0.0;
     }
+
     let bits = x.to_bits();
     let mut exponent = ((bits >> 52) & 0x7ff) as i64 - 1_023;
     let mut mantissa = f64::from_bits((bits & ((1 << 52) - 1)) | (1_023 << 52));
@@ -17,7 +17,8 @@ pub fn ln(x: f64) -> f64 {
         mantissa *= 0.5;
         exponent += 1;
     }
-    // 2 artanh((m - 1) / (m + 1)), whose argument is below 0.172.
+
+    // ln(m) = 2 artanh(t) for t = (m - 1) / (m + 1). The series converges fast, as |t| < 0.172.
     let t = (mantissa - 1.0) / (mantissa + 1.0);
     let square = t * t;
     let mut sum = 0.0;
@@ -27,12 +28,14 @@ pub fn ln(x: f64) -> f64 {
     exponent as f64 * LN_2 + 2.0 * t * sum
 }
 
-/// e to the `x` (relative error below 1e-11), held between e^-700 and e^700.
+/// The exponential of `x`, which is clamped to -700 to 700 (relative error below 1e-11). 0 for NaN.
 pub fn exp(x: f64) -> f64 {
     if x.is_nan() {
         return 0.0;
     }
     let x = x.clamp(-700.0, 700.0);
+
+    // e^x = 2^whole * e^rest, with a Taylor series for the small rest.
     let whole = (x / LN_2).round();
     let rest = x - whole * LN_2;
     let mut sum = 1.0;
@@ -48,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn they_are_the_functions_they_are_called() {
+    fn the_results_match_the_standard_library() {
         for step in -6_900..6_900 {
             let x = f64::from(step) / 100.0;
             assert!((exp(x) / x.exp() - 1.0).abs() < 1e-11, "{x}");
@@ -59,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_no_number() {
+    fn every_input_has_a_finite_result() {
         for wrong in [0.0, -1.0, f64::NAN, f64::INFINITY] {
             assert_eq!(ln(wrong), 0.0);
         }

@@ -6,38 +6,36 @@
 
 use super::features::{ARC_FEATURES, Features, NODE_FEATURES};
 use super::graph::Graph;
-use super::rows::{Affine, GROUP, Work, add, each, multiply, relu};
+use super::rows::{Affine, BATCH, Kernel, add, multiply, relu, run_kernel};
 use crate::model::Tensor;
 use crate::net::Misfit;
 
-/// Numbers an arc or a node carries between layers.
+/// The size of an arc's or a node's hidden state.
 pub const WIDTH: usize = 32;
 /// The number of outputs for each arc.
 pub const OUTPUTS: usize = 16;
-/// Most layers a model may have.
-pub(crate) const LAYERS_MAX: usize = 4;
+pub(crate) const MAX_LAYERS: usize = 4;
 
-/// Tensors of one layer.
-const PER_LAYER: usize = 9;
+const TENSORS_PER_LAYER: usize = 9;
 
 type Row = [f32; WIDTH];
-/// A matrix by inputs: row `i` is what input `i` adds to the outputs.
+/// A weight matrix with one row for each input.
 type Square = [Row; WIDTH];
 
 #[derive(Debug, Clone, PartialEq)]
 struct Layer {
-    /// A node from itself, from the arcs that leave it, from those that enter it.
+    /// The weights of a node's own state, of its outgoing arcs, and of its incoming arcs.
     node: [Square; 3],
     node_bias: Row,
-    /// An arc from itself and from its way back: half of the sum and half of the difference of the
-    /// two matrices, see [`Channels`].
+    /// Half of the sum and half of the difference of the weights for an arc and for its reverse.
+    /// See [`ArcUpdate`].
     arc: [Square; 2],
-    /// An arc from its tail and from its head.
+    /// The weights of an arc's tail and of its head.
     ends: [Square; 2],
     arc_bias: Row,
 }
 
-/// The weights.
+/// The weights of a GNN.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Network {
     arc_in: [Row; ARC_FEATURES],
@@ -49,9 +47,9 @@ pub struct Network {
     out_bias: [f32; OUTPUTS],
 }
 
-/// Rows and columns of every tensor of a network of `layers` layers, in their order: arcs in,
-/// nodes in, per layer a node's three and its bias, an arc's two, its ends' two and its bias, then
-/// the readout. A matrix has a row for each input.
+/// The rows and columns of each tensor, in the order of a model file. First come the input weights
+/// and biases of arcs and of nodes. Each layer then has three matrices and a bias for nodes, and
+/// four matrices and a bias for arcs. The readout is last. A matrix has one row for each input.
 pub fn shapes(layers: usize) -> Vec<(usize, usize)> {
     let mut all = vec![(ARC_FEATURES, WIDTH), (1, WIDTH), (NODE_FEATURES, WIDTH), (1, WIDTH)];
     for _ in 0..layers {
@@ -66,19 +64,19 @@ pub fn shapes(layers: usize) -> Vec<(usize, usize)> {
 
 fn matrix<const ROWS: usize, const COLUMNS: usize>(values: &[f32]) -> [[f32; COLUMNS]; ROWS] {
     let mut all = [[0.0; COLUMNS]; ROWS];
-    for (row, line) in all.iter_mut().zip(values.chunks_exact(COLUMNS)) {
-        row.copy_from_slice(line);
+    for (row, values_row) in all.iter_mut().zip(values.chunks_exact(COLUMNS)) {
+        row.copy_from_slice(values_row);
     }
     all
 }
 
 /// (A + B) / 2 and (A - B) / 2.
-fn halves(own: &Square, other: &Square) -> [Square; 2] {
+fn half_sum_and_difference(own: &Square, other: &Square) -> [Square; 2] {
     let mut both = [*own, *own];
-    for (index, line) in other.iter().enumerate() {
-        for (slot, weight) in line.iter().enumerate() {
-            both[0][index][slot] = 0.5 * (own[index][slot] + weight);
-            both[1][index][slot] = 0.5 * (own[index][slot] - weight);
+    for (index, values_row) in other.iter().enumerate() {
+        for (column, weight) in values_row.iter().enumerate() {
+            both[0][index][column] = 0.5 * (own[index][column] + weight);
+            both[1][index][column] = 0.5 * (own[index][column] - weight);
         }
     }
     both
@@ -90,50 +88,54 @@ fn row<const COLUMNS: usize>(values: &[f32]) -> [f32; COLUMNS] {
 }
 
 impl Network {
-    /// From a model's tensors.
+    /// Builds the network from tensors that have the [`shapes`] of some number of layers.
     pub fn from_tensors(tensors: &[Tensor]) -> Result<Self, Misfit> {
-        let layers = tensors.len().saturating_sub(6) / PER_LAYER;
-        let wanted = shapes(layers);
-        if layers > LAYERS_MAX || tensors.len() != wanted.len() {
+        let layers = tensors.len().saturating_sub(6) / TENSORS_PER_LAYER;
+        let expected = shapes(layers);
+        if layers > MAX_LAYERS || tensors.len() != expected.len() {
             return Err(Misfit::Layer(layers));
         }
         let fits = |(tensor, (rows, columns)): (&Tensor, &(usize, usize))| {
             (tensor.rows, tensor.columns) == (*rows, *columns)
                 && tensor.values.len() == rows * columns
         };
-        if let Some(wrong) = tensors.iter().zip(&wanted).position(|pair| !fits(pair)) {
+        if let Some(wrong) = tensors.iter().zip(&expected).position(|pair| !fits(pair)) {
             return Err(Misfit::Layer(wrong));
         }
-        let at = |index: usize| tensors[index].values.as_slice();
+
+        let values = |index: usize| tensors[index].values.as_slice();
         let layer = |index: usize| {
-            let first = 4 + index * PER_LAYER;
+            let first = 4 + index * TENSORS_PER_LAYER;
             Layer {
-                node: [0, 1, 2].map(|offset| matrix(at(first + offset))),
-                node_bias: row(at(first + 3)),
-                arc: halves(&matrix(at(first + 4)), &matrix(at(first + 5))),
-                ends: [6, 7].map(|offset| matrix(at(first + offset))),
-                arc_bias: row(at(first + 8)),
+                node: [0, 1, 2].map(|offset| matrix(values(first + offset))),
+                node_bias: row(values(first + 3)),
+                arc: half_sum_and_difference(
+                    &matrix(values(first + 4)),
+                    &matrix(values(first + 5)),
+                ),
+                ends: [6, 7].map(|offset| matrix(values(first + offset))),
+                arc_bias: row(values(first + 8)),
             }
         };
-        let last = 4 + layers * PER_LAYER;
+        let last = 4 + layers * TENSORS_PER_LAYER;
         Ok(Self {
-            arc_in: matrix(at(0)),
-            arc_in_bias: row(at(1)),
-            node_in: matrix(at(2)),
-            node_in_bias: row(at(3)),
+            arc_in: matrix(values(0)),
+            arc_in_bias: row(values(1)),
+            node_in: matrix(values(2)),
+            node_in_bias: row(values(3)),
             layers: (0..layers).map(layer).collect(),
-            out: matrix(at(last)),
-            out_bias: row(at(last + 1)),
+            out: matrix(values(last)),
+            out_bias: row(values(last + 1)),
         })
     }
 
-    /// The outputs of each arc.
+    /// Runs a forward pass, and returns the outputs of each arc.
     pub fn raw(&self, graph: &Graph, features: &Features) -> Vec<[f32; OUTPUTS]> {
-        self.raw_on(graph, features, 1)
+        self.raw_threaded(graph, features, 1)
     }
 
-    /// [`Network::raw`] on so many threads: the same numbers on any.
-    pub(crate) fn raw_on(
+    /// [`Network::raw`] with several threads, whose number does not affect the result.
+    pub(crate) fn raw_threaded(
         &self,
         graph: &Graph,
         features: &Features,
@@ -142,118 +144,149 @@ impl Network {
         if features.arcs.len() != graph.arcs() || features.nodes.len() != graph.nodes() {
             return vec![self.out_bias; graph.arcs()];
         }
+
         let mut arcs = vec![[0.0; WIDTH]; graph.arcs()];
         let mut nodes = vec![[0.0; WIDTH]; graph.nodes()];
-        let (weights, bias) = (&self.arc_in, &self.arc_in_bias);
-        each(&mut arcs, threads, &Affine { inputs: &features.arcs, weights, bias, cut: true });
-        let (weights, bias) = (&self.node_in, &self.node_in_bias);
-        each(&mut nodes, threads, &Affine { inputs: &features.nodes, weights, bias, cut: true });
-        let mut said = vec![[[0.0; WIDTH]; 2]; graph.nodes()];
+        let embed_arcs = Affine {
+            inputs: &features.arcs,
+            weights: &self.arc_in,
+            bias: &self.arc_in_bias,
+            has_relu: true,
+        };
+        let embed_nodes = Affine {
+            inputs: &features.nodes,
+            weights: &self.node_in,
+            bias: &self.node_in_bias,
+            has_relu: true,
+        };
+        run_kernel(&mut arcs, threads, &embed_arcs);
+        run_kernel(&mut nodes, threads, &embed_nodes);
+
+        let mut messages = vec![[[0.0; WIDTH]; 2]; graph.nodes()];
         for layer in &self.layers {
-            each(&mut nodes, threads, &Nodes { layer, graph, arcs: &arcs });
-            each(&mut said, threads, &Ends { layer, nodes: &nodes });
+            run_kernel(&mut nodes, threads, &NodeUpdate { layer, graph, arcs: &arcs });
+            run_kernel(&mut messages, threads, &NodeMessages { layer, nodes: &nodes });
             let (channels, _) = arcs.as_chunks_mut::<2>();
-            each(channels, threads, &Channels { layer, graph, said: &said });
+            run_kernel(channels, threads, &ArcUpdate { layer, graph, messages: &messages });
         }
+
         let mut out = vec![[0.0; OUTPUTS]; graph.arcs()];
-        let (weights, bias) = (&self.out, &self.out_bias);
-        each(&mut out, threads, &Affine { inputs: &arcs, weights, bias, cut: false });
+        let readout =
+            Affine { inputs: &arcs, weights: &self.out, bias: &self.out_bias, has_relu: false };
+        run_kernel(&mut out, threads, &readout);
         out
     }
 }
 
-/// A node takes the means over its arcs.
-struct Nodes<'a> {
+/// Updates each node from the mean states of its outgoing and incoming arcs.
+struct NodeUpdate<'a> {
     layer: &'a Layer,
     graph: &'a Graph,
     arcs: &'a [Row],
 }
 
-impl Work<Row> for Nodes<'_> {
+impl Kernel<Row> for NodeUpdate<'_> {
     #[inline(always)]
-    fn on(&self, first: usize, group: &mut [Row]) {
+    fn apply(&self, first: usize, batch: &mut [Row]) {
         let Layer { node, node_bias, .. } = self.layer;
-        let (mut out, mut back) = ([[0.0; WIDTH]; GROUP], [[0.0; WIDTH]; GROUP]);
-        let mut own = [[0.0; WIDTH]; GROUP];
-        for (row, node) in group.iter().enumerate() {
+        let mut outgoing = [[0.0; WIDTH]; BATCH];
+        let mut incoming = [[0.0; WIDTH]; BATCH];
+        let mut own = [[0.0; WIDTH]; BATCH];
+        for (row, node) in batch.iter().enumerate() {
             own[row] = *node;
-            means(self.graph, self.arcs, first + row, &mut out[row], &mut back[row]);
+            mean_arc_states(
+                self.graph,
+                self.arcs,
+                first + row,
+                &mut outgoing[row],
+                &mut incoming[row],
+            );
         }
-        let mut sums = multiply([*node_bias; GROUP], own.each_ref(), &node[0]);
-        sums = multiply(sums, out.each_ref(), &node[1]);
-        sums = multiply(sums, back.each_ref(), &node[2]);
-        for (node, sum) in group.iter_mut().zip(sums) {
+
+        let mut sums = multiply([*node_bias; BATCH], own.each_ref(), &node[0]);
+        sums = multiply(sums, outgoing.each_ref(), &node[1]);
+        sums = multiply(sums, incoming.each_ref(), &node[2]);
+        for (node, sum) in batch.iter_mut().zip(sums) {
             add(node, &relu(sum));
         }
     }
 }
 
-/// What a node tells the arcs that leave it, their bias in it, and those that enter it: once a
-/// node, not once an arc.
-struct Ends<'a> {
+/// Computes each node's message to its outgoing arcs, which includes their bias, and to its
+/// incoming arcs. Doing that per node is cheaper than doing it per arc.
+struct NodeMessages<'a> {
     layer: &'a Layer,
     nodes: &'a [Row],
 }
 
-impl Work<[Row; 2]> for Ends<'_> {
+impl Kernel<[Row; 2]> for NodeMessages<'_> {
     #[inline(always)]
-    fn on(&self, first: usize, group: &mut [[Row; 2]]) {
+    fn apply(&self, first: usize, batch: &mut [[Row; 2]]) {
         let Layer { ends, arc_bias, .. } = self.layer;
-        let last = first + group.len() - 1;
-        let own: [&Row; GROUP] = std::array::from_fn(|row| &self.nodes[last.min(first + row)]);
-        let tail = multiply([*arc_bias; GROUP], own, &ends[0]);
-        let head = multiply([[0.0; WIDTH]; GROUP], own, &ends[1]);
-        for (said, told) in group.iter_mut().zip(tail.into_iter().zip(head)) {
-            *said = told.into();
+        let last = first + batch.len() - 1;
+        let own: [&Row; BATCH] = std::array::from_fn(|row| &self.nodes[last.min(first + row)]);
+        let tail = multiply([*arc_bias; BATCH], own, &ends[0]);
+        let head = multiply([[0.0; WIDTH]; BATCH], own, &ends[1]);
+        for (row, message) in batch.iter_mut().zip(tail.into_iter().zip(head)) {
+            *row = message.into();
         }
     }
 }
 
-/// What both arcs of a channel tell each other and themselves, and what their ends say.
+/// Updates both arcs of a channel from each other and from the messages of their ends.
 ///
-/// With A from an arc itself and B from its way back, x A + y B and y A + x B are the sum and the
-/// difference of (x + y) (A + B) / 2 and (x - y) (A - B) / 2: half of the products.
-struct Channels<'a> {
+/// Let x and y be the two states, A the weights for an arc itself, and B those for its reverse.
+/// Then `xA + yB` and `yA + xB` are the sum and the difference of `(x + y)(A + B) / 2` and
+/// `(x - y)(A - B) / 2`, which halves the multiplications.
+struct ArcUpdate<'a> {
     layer: &'a Layer,
     graph: &'a Graph,
-    said: &'a [[Row; 2]],
+    messages: &'a [[Row; 2]],
 }
 
-impl Work<[Row; 2]> for Channels<'_> {
+impl Kernel<[Row; 2]> for ArcUpdate<'_> {
     #[inline(always)]
-    fn on(&self, first: usize, group: &mut [[Row; 2]]) {
-        let (mut sums, mut differences) = ([[0.0; WIDTH]; GROUP], [[0.0; WIDTH]; GROUP]);
-        for (row, [there, back]) in group.iter().enumerate() {
-            for slot in 0..WIDTH {
-                sums[row][slot] = there[slot] + back[slot];
-                differences[row][slot] = there[slot] - back[slot];
+    fn apply(&self, first: usize, batch: &mut [[Row; 2]]) {
+        let mut sums = [[0.0; WIDTH]; BATCH];
+        let mut differences = [[0.0; WIDTH]; BATCH];
+        for (row, [forward, reverse]) in batch.iter().enumerate() {
+            for column in 0..WIDTH {
+                sums[row][column] = forward[column] + reverse[column];
+                differences[row][column] = forward[column] - reverse[column];
             }
         }
+
         let [even, odd] = &self.layer.arc;
-        let even = multiply([[0.0; WIDTH]; GROUP], sums.each_ref(), even);
-        let odd = multiply([[0.0; WIDTH]; GROUP], differences.each_ref(), odd);
-        for (row, [there, back]) in group.iter_mut().enumerate() {
+        let even = multiply([[0.0; WIDTH]; BATCH], sums.each_ref(), even);
+        let odd = multiply([[0.0; WIDTH]; BATCH], differences.each_ref(), odd);
+        for (row, [forward, reverse]) in batch.iter_mut().enumerate() {
             let ends = self.graph.channels()[first + row].ends;
-            let [one, other] = ends.map(|end| &self.said[end as usize]);
-            let (mut sum, mut sum_back) = (one[0], other[0]);
-            for slot in 0..WIDTH {
-                sum[slot] += other[1][slot] + (even[row][slot] + odd[row][slot]);
-                sum_back[slot] += one[1][slot] + (even[row][slot] - odd[row][slot]);
+            let [one, other] = ends.map(|end| &self.messages[end as usize]);
+            let mut sum = one[0];
+            let mut reverse_sum = other[0];
+            for column in 0..WIDTH {
+                sum[column] += other[1][column] + (even[row][column] + odd[row][column]);
+                reverse_sum[column] += one[1][column] + (even[row][column] - odd[row][column]);
             }
-            add(there, &relu(sum));
-            add(back, &relu(sum_back));
+            add(forward, &relu(sum));
+            add(reverse, &relu(reverse_sum));
         }
     }
 }
 
-/// Means over the arcs that leave a node and over those that enter it.
 #[inline(always)]
-fn means(graph: &Graph, arcs: &[Row], node: usize, out: &mut Row, back: &mut Row) {
+fn mean_arc_states(
+    graph: &Graph,
+    arcs: &[Row],
+    node: usize,
+    outgoing: &mut Row,
+    incoming: &mut Row,
+) {
     let leaving = graph.leaving(node);
     for &arc in leaving {
-        add(out, &arcs[arc as usize]);
-        add(back, &arcs[arc as usize ^ 1]);
+        add(outgoing, &arcs[arc as usize]);
+        add(incoming, &arcs[arc as usize ^ 1]);
     }
     let share = 1.0 / leaving.len().max(1) as f32;
-    out.iter_mut().chain(back).for_each(|value| *value *= share);
+    outgoing.iter_mut().chain(incoming).for_each(|value| *value *= share);
 }

@@ -1,4 +1,4 @@
-//! Graphs and layers, with small networks.
+//! Tests the graph and the layers with small networks.
 
 use super::*;
 use crate::model::Tensor;
@@ -22,12 +22,12 @@ fn network(layers: usize, value: impl Fn(usize) -> f32) -> Network {
     Network::from_tensors(&tensors).unwrap()
 }
 
-fn seen(graph: &Graph) -> Features {
+fn features_of(graph: &Graph) -> Features {
     demand::features(graph, &[Some(7), None, None, Some(0), Some(2), None])
 }
 
 #[test]
-fn an_end_that_is_no_node_is_refused() {
+fn a_channel_to_an_unknown_node_is_refused() {
     let channel = Channel { ends: [0, 3], capacity_msat: 1, fees: [None; 2] };
     assert_eq!(Graph::new(3, vec![channel]), Err(Misfit::Graph(0)));
 }
@@ -46,15 +46,16 @@ fn a_wrong_shape_is_named() {
 }
 
 #[test]
-fn a_layer_tells_an_arc_about_arcs_it_does_not_touch() {
+fn a_layer_propagates_features_to_neighbouring_arcs() {
     let graph = triangle();
     let value = |index: usize| ((index * 7_919 % 101) as f32 - 50.0) / 400.0;
-    let features = seen(&graph);
+    let features = features_of(&graph);
     let mut other = features.clone();
     other.arcs[2][0] += 1.0;
     let moved = |layers| {
         let network = network(layers, value);
-        let (one, two) = (network.raw(&graph, &features), network.raw(&graph, &other));
+        let one = network.raw(&graph, &features);
+        let two = network.raw(&graph, &other);
         [0, 2].map(|arc| one[arc] != two[arc])
     };
     assert_eq!(moved(0), [false, true]);
@@ -71,7 +72,8 @@ fn the_numbers_of_nodes_do_not_matter() {
         .map(|channel| Channel { ends: channel.ends.map(|end| (end + 1) % 3), ..*channel });
     let renamed = Graph::new(3, renamed.collect()).unwrap();
     let network = network(2, value);
-    let (one, two) = (network.raw(&graph, &seen(&graph)), network.raw(&renamed, &seen(&renamed)));
+    let one = network.raw(&graph, &features_of(&graph));
+    let two = network.raw(&renamed, &features_of(&renamed));
     for (one, two) in one.iter().flatten().zip(two.iter().flatten()) {
         assert!((one - two).abs() < 1e-5, "{one} {two}");
     }

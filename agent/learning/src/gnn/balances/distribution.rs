@@ -2,7 +2,7 @@
 
 use crate::gnn::OUTPUTS;
 
-/// Bins of a histogram.
+/// The number of bins in a histogram.
 pub const BINS: usize = OUTPUTS;
 /// The bins are symmetric, and narrow near both ends, where depleted channels are.
 const EDGES: [f64; BINS + 1] = [
@@ -11,7 +11,8 @@ const EDGES: [f64; BINS + 1] = [
 ];
 /// This much probability is spread evenly over the bins, so that no balance is ruled out.
 const FLOOR: f32 = 0.01;
-const WHOLE: f64 = u16::MAX as f64;
+/// Cumulative probabilities are stored as integers, with this value for 1.
+const SCALE: f64 = u16::MAX as f64;
 
 /// The distribution of a share between 0 and 1; uniform within each bin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,10 +24,11 @@ impl Distribution {
         let total: f32 = weights.iter().sum();
         let (weights, total) =
             if total.is_normal() { (weights, total) } else { ([1.0; BINS], BINS as f32) };
+
         let (mut cumulative, mut sum) = ([0; BINS + 1], 0.0);
         for (slot, weight) in cumulative[1..].iter_mut().zip(weights) {
             sum += (1.0 - FLOOR) * weight / total + FLOOR / BINS as f32;
-            *slot = (sum * WHOLE as f32) as u16;
+            *slot = (sum * SCALE as f32) as u16;
         }
         cumulative[BINS] = u16::MAX;
         Self(cumulative)
@@ -47,20 +49,21 @@ impl Distribution {
     /// The probability of a bin.
     pub fn mass(&self, bin: usize) -> f64 {
         let pair = self.0.get(bin).zip(self.0.get(bin + 1));
-        pair.map_or(0.0, |(low, high)| f64::from(high.saturating_sub(*low)) / WHOLE)
+        pair.map_or(0.0, |(low, high)| f64::from(high.saturating_sub(*low)) / SCALE)
     }
 
     /// The probability of at most this share.
     pub fn below(&self, share: f64) -> f64 {
-        let (share, bin) = (share.clamp(0.0, 1.0), Self::bin(share));
+        let bin = Self::bin(share);
+        let share = share.clamp(0.0, 1.0);
         let within = (share - EDGES[bin]) / (EDGES[bin + 1] - EDGES[bin]);
-        f64::from(self.0[bin]) / WHOLE + within * self.mass(bin)
+        f64::from(self.0[bin]) / SCALE + within * self.mass(bin)
     }
 
     /// The inverse of [`Self::below`].
     pub fn quantile(&self, probability: f64) -> f64 {
-        let bin = self.0[1..BINS].partition_point(|sum| f64::from(*sum) <= probability * WHOLE);
-        let within = (probability - f64::from(self.0[bin]) / WHOLE) / self.mass(bin);
+        let bin = self.0[1..BINS].partition_point(|sum| f64::from(*sum) <= probability * SCALE);
+        let within = (probability - f64::from(self.0[bin]) / SCALE) / self.mass(bin);
         EDGES[bin] + within.clamp(0.0, 1.0) * (EDGES[bin + 1] - EDGES[bin])
     }
 

@@ -5,15 +5,22 @@
 
 use crate::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES};
 
-/// Positions among an arc's inputs. Those before `KNOWN` follow from the graph alone.
+// Indices of an arc's features. Those before `BOUNDS_START` depend only on the public graph.
+/// Positive if the arc's fee rate is below that of its reverse.
 const CHEAPER: usize = 5;
-const LIMITED: usize = 10;
-const SMALLER: usize = 11;
-const KNOWN: usize = 13;
-const ENDS: usize = 18;
-const GLOBAL: usize = 22;
+/// Positive if the arc's maximum HTLC is below that of its reverse.
+const LOWER_LIMIT: usize = 10;
+/// Positive if the arc's tail has fewer channels than its head.
+const SMALLER_TAIL: usize = 11;
+/// The known bounds of the arc's own balance.
+const BOUNDS_START: usize = 13;
+/// The statistics of the known channels at the arc's two nodes.
+const NODES_START: usize = 18;
+/// The statistics of all known channels.
+const GLOBAL_START: usize = 22;
+
 /// The inputs whose relation to known balances is measured over the whole graph.
-const TRENDS: [usize; 3] = [CHEAPER, LIMITED, SMALLER];
+const TRENDS: [usize; 3] = [CHEAPER, LOWER_LIMIT, SMALLER_TAIL];
 
 /// Bounds on the share of a channel that its first end holds.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -37,7 +44,8 @@ impl Known {
     /// less than a failed one, so means over shares would be biased; means over ranks are not.
     fn ranks(&self) -> (f32, f32) {
         let rank = |share: f32| {
-            let (own, other) = (share.powf(0.45), (1.0 - share).powf(0.45));
+            let own = share.powf(0.45);
+            let other = (1.0 - share).powf(0.45);
             (own - other) / (own + other)
         };
         (rank(self.low), rank(self.high))
@@ -53,14 +61,15 @@ pub struct Topology {
 
 /// A mean of signed evidence, shrunk towards zero while there is little.
 #[derive(Clone, Copy, Default)]
-struct Mean {
+struct ShrunkMean {
     sum: f32,
     weight: f32,
 }
 
-impl Mean {
+impl ShrunkMean {
     fn add(&mut self, value: f32, weight: f32) {
-        (self.sum, self.weight) = (self.sum + value, self.weight + weight);
+        self.sum += value;
+        self.weight += weight;
     }
 
     fn shrunk(self, prior_weight: f32) -> f32 {
@@ -85,28 +94,32 @@ impl Topology {
             let msat = max_htlc_msat.get(arc / 2).map_or(u64::MAX, |ends| ends[arc % 2]);
             (msat as f32 / graph.capacity_msat(arc).max(1) as f32).min(1.0)
         };
-        let (degrees, rates): (Vec<f32>, Vec<f32>) =
-            ((0..graph.nodes()).map(degree).collect(), (0..graph.arcs()).map(rate).collect());
-        let node = |node: usize| {
+        let degrees: Vec<f32> = (0..graph.nodes()).map(degree).collect();
+        let rates: Vec<f32> = (0..graph.arcs()).map(rate).collect();
+
+        let node_features = |node: usize| {
             let arcs = graph.leaving(node);
             let sum: f32 = arcs.iter().map(|arc| rates[*arc as usize]).sum();
             let mut inputs = [0.0; NODE_FEATURES];
-            (inputs[0], inputs[1]) = (degrees[node], sum / arcs.len().max(1) as f32);
+            inputs[0] = degrees[node];
+            inputs[1] = sum / arcs.len().max(1) as f32;
             inputs
         };
-        let nodes: Vec<[f32; NODE_FEATURES]> = (0..graph.nodes()).map(node).collect();
-        let arc = |arc: usize| {
-            let (tail, head) = (graph.tail(arc), graph.head(arc));
+        let nodes: Vec<[f32; NODE_FEATURES]> = (0..graph.nodes()).map(node_features).collect();
+
+        let arc_features = |arc: usize| {
+            let tail = graph.tail(arc);
+            let head = graph.head(arc);
             let capacity = (graph.capacity_msat(arc) as f32 / 3e9).clamp(0.01, 100.0);
-            let dearer_back = rates[arc ^ 1] - rates[arc];
-            let public: [f32; KNOWN] = [
+            let rate_gap = rates[arc ^ 1] - rates[arc];
+            let public: [f32; BOUNDS_START] = [
                 capacity.ln() / 2.0,
                 degrees[tail],
                 degrees[head],
                 rates[arc],
                 rates[arc ^ 1],
-                (dearer_back * 300.0).clamp(-1.0, 1.0),
-                dearer_back / (0.5 + dearer_back.abs()),
+                (rate_gap * 300.0).clamp(-1.0, 1.0),
+                rate_gap / (0.5 + rate_gap.abs()),
                 rates[arc] - nodes[tail][1],
                 limit(arc),
                 limit(arc ^ 1),
@@ -115,10 +128,10 @@ impl Topology {
                 f32::from(graph.fee(arc).is_some_and(|fee| fee.base_msat > 0)),
             ];
             let mut inputs = [0.0; ARC_FEATURES];
-            inputs[..KNOWN].copy_from_slice(&public);
+            inputs[..BOUNDS_START].copy_from_slice(&public);
             inputs
         };
-        let arcs = (0..graph.arcs()).map(arc).collect();
+        let arcs = (0..graph.arcs()).map(arc_features).collect();
         Self { graph, public: Features { arcs, nodes } }
     }
 
@@ -129,51 +142,66 @@ impl Topology {
 
     /// The inputs of one forward pass. Bounds of channels that the graph lacks are left out.
     pub fn features(&self, known: &[Known]) -> Features {
-        let (graph, mut features) = (&self.graph, self.public.clone());
-        let mut fullness = vec![Mean::default(); graph.nodes()];
-        let (mut trends, mut polarity) = ([Mean::default(); TRENDS.len()], Mean::default());
-        for one in known.iter().filter(|one| one.channel < graph.channels().len()) {
-            let (arc, (low, high)) = (2 * one.channel, one.ranks());
-            let (lean, narrow) = (f32::midpoint(low, high), 1.0 - (high - low) / 2.0);
-            let there = [1.0, low, high, lean, narrow];
-            features.arcs[arc][KNOWN..ENDS].copy_from_slice(&there);
-            features.arcs[arc + 1][KNOWN..ENDS].copy_from_slice(&[1.0, -high, -low, -lean, narrow]);
-            fullness[graph.tail(arc)].add(lean, lean * lean);
-            fullness[graph.head(arc)].add(-lean, lean * lean);
+        let graph = &self.graph;
+        let mut features = self.public.clone();
+
+        // Each known channel is evidence for how full its nodes are, for the trends, and for how
+        // close balances are to the ends in general (the polarity).
+        let mut fullness = vec![ShrunkMean::default(); graph.nodes()];
+        let mut trends = [ShrunkMean::default(); TRENDS.len()];
+        let mut polarity = ShrunkMean::default();
+        for bounds in known.iter().filter(|bounds| bounds.channel < graph.channels().len()) {
+            let arc = 2 * bounds.channel;
+            let (low, high) = bounds.ranks();
+            let mid_rank = f32::midpoint(low, high);
+            let precision = 1.0 - (high - low) / 2.0;
+            let forward = [1.0, low, high, mid_rank, precision];
+            features.arcs[arc][BOUNDS_START..NODES_START].copy_from_slice(&forward);
+            features.arcs[arc + 1][BOUNDS_START..NODES_START]
+                .copy_from_slice(&[1.0, -high, -low, -mid_rank, precision]);
+
+            fullness[graph.tail(arc)].add(mid_rank, mid_rank * mid_rank);
+            fullness[graph.head(arc)].add(-mid_rank, mid_rank * mid_rank);
             for (trend, input) in trends.iter_mut().zip(TRENDS) {
-                let signed = lean * features.arcs[arc][input];
+                let signed = mid_rank * features.arcs[arc][input];
                 trend.add(signed, signed * signed);
             }
+
             // The mean distance from the middle rank, which is one half over all channels.
             let spread = (high * high.abs() - low * low.abs()) / (2.0 * (high - low));
-            polarity.add(if high - low > 1e-3 { spread } else { lean.abs() } - 0.5, narrow);
+            polarity.add(if high - low > 1e-3 { spread } else { mid_rank.abs() } - 0.5, precision);
         }
+
         let slopes = trends.map(|trend| trend.shrunk(4.0));
-        let polar = [4.0 * polarity.shrunk(4.0), polarity.confidence(30.0)];
+        let polarity_confidence = polarity.confidence(30.0);
+        let polarity = 4.0 * polarity.shrunk(4.0);
         for (inputs, mean) in features.nodes.iter_mut().zip(&fullness) {
             inputs[2..].copy_from_slice(&[
                 mean.shrunk(2.0),
                 mean.confidence(2.0),
-                polar[0],
-                polar[1],
+                polarity,
+                polarity_confidence,
             ]);
         }
+
         for (arc, inputs) in features.arcs.iter_mut().enumerate() {
-            let (tail, head) = (&features.nodes[graph.tail(arc)], &features.nodes[graph.head(arc)]);
-            inputs[ENDS..GLOBAL].copy_from_slice(&[tail[2], head[2], tail[3], head[3]]);
+            let tail = &features.nodes[graph.tail(arc)];
+            let head = &features.nodes[graph.head(arc)];
+            inputs[NODES_START..GLOBAL_START]
+                .copy_from_slice(&[tail[2], head[2], tail[3], head[3]]);
             let global = [
                 2.0 * slopes[0] * inputs[CHEAPER],
-                2.0 * slopes[1] * inputs[LIMITED],
-                2.0 * slopes[2] * inputs[SMALLER],
+                2.0 * slopes[1] * inputs[LOWER_LIMIT],
+                2.0 * slopes[2] * inputs[SMALLER_TAIL],
                 slopes[0] * inputs[CHEAPER + 1],
-                polar[1] * inputs[CHEAPER],
+                polarity_confidence * inputs[CHEAPER],
                 slopes[0],
                 slopes[1],
-                polar[0],
-                polar[1],
-                polar[0] * polar[1],
+                polarity,
+                polarity_confidence,
+                polarity * polarity_confidence,
             ];
-            inputs[GLOBAL..].copy_from_slice(&global);
+            inputs[GLOBAL_START..].copy_from_slice(&global);
         }
         features
     }

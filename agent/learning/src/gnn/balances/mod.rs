@@ -1,8 +1,8 @@
-//! The GNN on a Lightning graph: for every channel, the distribution of its balance.
+//! Estimates the distribution of each channel's balance in a Lightning graph.
 //!
-//! It is the [`Network`] of this module's parent with other inputs and another readout. The inputs
-//! are public policies and the node's known bounds. The outputs of a channel's two arcs add
-//! up to the logits of one histogram, so the balances of the two directions add up to the capacity.
+//! The inputs of the [`Network`] are the public policies, and the bounds that the node knows. The
+//! outputs of a channel's two arcs are added to form the logits of one histogram, so the balances
+//! of both directions add up to the capacity.
 
 mod distribution;
 mod inputs;
@@ -19,8 +19,8 @@ use crate::{NotFinite, check_finite};
 
 /// The shipped model.
 pub const MODEL: &[u8] = include_bytes!("../../../models/balances.model");
-/// The name of such a model starts with this. Its tensors have the shapes of an arcs model, but
-/// neither can stand in for the other.
+/// The prefix of a balance model's name. Only the name distinguishes it from a demand model, which
+/// has the same shapes.
 pub const NAME: &str = "balances";
 
 /// A trained model of balances.
@@ -31,7 +31,7 @@ impl BalanceModel {
     /// The model in a file.
     ///
     /// # Errors
-    /// It is a model of something else.
+    /// The file has a different kind of model.
     pub fn new(file: &ModelFile) -> Result<Self, Refused> {
         if file.kind != Kind::Arcs || !file.name.starts_with(NAME) {
             return Err(Refused::OtherKind { found: file.kind.name(), wanted: NAME });
@@ -47,14 +47,15 @@ impl BalanceModel {
         Self::new(&ModelFile::read(MODEL)?)
     }
 
-    /// For each channel, the distribution of the share that its first end holds.
+    /// For each channel, the distribution of the share that its first end holds. All bins are
+    /// equally likely if the network's result is not finite.
     pub fn predict(&self, topology: &Topology, known: &[Known]) -> Vec<Distribution> {
         let flat = Distribution::from_weights([1.0; BINS]);
         self.try_predict(topology, known)
             .unwrap_or_else(|NotFinite| vec![flat; topology.graph().channels().len()])
     }
 
-    /// The same for a caller that has a better fallback than equal weights.
+    /// Like [`Self::predict`], for a caller that has its own fallback.
     pub fn try_predict(
         &self,
         topology: &Topology,
@@ -65,11 +66,12 @@ impl BalanceModel {
         check_finite(features.nodes.as_flattened())?;
         let raw = self.0.raw(topology.graph(), &features);
         check_finite(raw.as_flattened())?;
-        let channel = |[there, back]: &[[f32; BINS]; 2]| {
-            let mut logits = *there;
-            logits.iter_mut().zip(back.iter().rev()).for_each(|(sum, logit)| *sum += logit);
-            let top = logits.iter().copied().fold(f32::MIN, f32::max);
-            Distribution::from_weights(logits.map(|logit| (logit - top).exp()))
+
+        let channel = |[forward, reverse]: &[[f32; BINS]; 2]| {
+            let mut logits = *forward;
+            logits.iter_mut().zip(reverse.iter().rev()).for_each(|(sum, logit)| *sum += logit);
+            let max_logit = logits.iter().copied().fold(f32::MIN, f32::max);
+            Distribution::from_weights(logits.map(|logit| (logit - max_logit).exp()))
         };
         Ok(raw.as_chunks::<2>().0.iter().map(channel).collect())
     }
@@ -102,7 +104,8 @@ mod tests {
             let known: Vec<Known> = (0..40).map(|it| Known::new(it * 5, low, high)).collect();
             model.predict(&topology(), &known)[399].below(0.5)
         };
-        let (empty, full) = (below_half(0.0, 0.05), below_half(0.95, 1.0));
+        let empty = below_half(0.0, 0.05);
+        let full = below_half(0.95, 1.0);
         assert!(empty > 0.7 && full < 0.4, "{empty} {full}");
     }
 

@@ -3,11 +3,11 @@
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
-/// Half of all channels count as lying anywhere, the others as pushed to one of their ends: the
-/// usual finding, and how lnd's own bimodal estimator thinks.
-const ANYWHERE: f64 = 0.5;
-/// The typical distance of such a balance from the channel's end, as a share of capacity.
-const NEAR: f64 = 0.05;
+/// The prior is a mixture of a uniform part with this weight, and of exponential peaks at both
+/// ends, like lnd's bimodal estimator.
+const UNIFORM_WEIGHT: f64 = 0.5;
+/// The mean distance of a peak's balances from its end, as a share of the capacity.
+const END_SCALE: f64 = 0.05;
 /// On mainnet, the side with the higher fee rate is the emptier one in this share of channels.
 const DEARER_EMPTY: f64 = 0.8;
 
@@ -33,34 +33,35 @@ impl Bimodal {
 
     /// The probability of at most this share.
     pub fn below(&self, share: f64) -> f64 {
-        let even = even_below(share);
-        2.0 * (self.emptier * even.min(0.5) + (1.0 - self.emptier) * (even - 0.5).max(0.0))
+        let symmetric = symmetric_cdf(share);
+        2.0 * (self.emptier * symmetric.min(0.5)
+            + (1.0 - self.emptier) * (symmetric - 0.5).max(0.0))
     }
 
     /// The inverse of [`Self::below`].
     pub fn quantile(&self, probability: f64) -> f64 {
         let lower = probability.min(self.emptier) / self.emptier;
         let upper = (probability - self.emptier).max(0.0) / (1.0 - self.emptier);
-        even_quantile(f64::midpoint(lower, upper))
+        symmetric_quantile(f64::midpoint(lower, upper))
     }
 }
 
-fn even_below(share: f64) -> f64 {
-    let far = (-1.0 / NEAR).exp();
-    let near = (-share / NEAR).exp();
-    let at_an_end = f64::midpoint(1.0 - near, far / near - far) / (1.0 - far);
-    ANYWHERE * share + (1.0 - ANYWHERE) * at_an_end
+fn symmetric_cdf(share: f64) -> f64 {
+    let far = (-1.0 / END_SCALE).exp();
+    let near = (-share / END_SCALE).exp();
+    let near_ends = f64::midpoint(1.0 - near, far / near - far) / (1.0 - far);
+    UNIFORM_WEIGHT * share + (1.0 - UNIFORM_WEIGHT) * near_ends
 }
 
-/// The inverse of [`even_below`], from a table.
-fn even_quantile(probability: f64) -> f64 {
+/// The inverse of [`symmetric_cdf`], from a table.
+fn symmetric_quantile(probability: f64) -> f64 {
     const STEPS: usize = 2_048;
     static TABLE: LazyLock<Vec<f64>> = LazyLock::new(|| {
         let bisect = |step: usize| {
             let mut range = 0.0..1.0;
             for _ in 0..30 {
                 let middle = f64::midpoint(range.start, range.end);
-                if even_below(middle) * (STEPS as f64) < step as f64 {
+                if symmetric_cdf(middle) * (STEPS as f64) < step as f64 {
                     range.start = middle;
                 } else {
                     range.end = middle;
@@ -70,10 +71,10 @@ fn even_quantile(probability: f64) -> f64 {
         };
         (0..=STEPS).map(bisect).collect()
     });
-    let place = probability * STEPS as f64;
-    let step = place as usize;
+    let position = probability * STEPS as f64;
+    let step = position as usize;
     match TABLE.get(step..) {
-        Some([low, high, ..]) => low + (high - low) * (place - step as f64),
+        Some([low, high, ..]) => low + (high - low) * (position - step as f64),
         _ => 1.0,
     }
 }

@@ -4,14 +4,14 @@
 /// shares at which those tests change their result.
 pub const TESTED_SHARES: [f64; 8] = [0.05, 0.1, 0.25, 0.5, 0.5, 0.75, 0.9, 0.95];
 /// No result counts as less likely than this, as in the agent's own scores.
-const UNLIKELY: f64 = 0.01;
+const MIN_LIKELIHOOD: f64 = 0.01;
 
 /// The mean log loss in nats. `below` has the estimated probability that the first end holds less
 /// than each of [`TESTED_SHARES`].
 pub fn log_loss(below: [f64; TESTED_SHARES.len()], true_share: f64) -> f64 {
     let loss = |(tested, below): (f64, f64)| {
         let likelihood = if true_share < tested { below } else { 1.0 - below };
-        -likelihood.max(UNLIKELY).ln()
+        -likelihood.max(MIN_LIKELIHOOD).ln()
     };
     TESTED_SHARES.into_iter().zip(below).map(loss).sum::<f64>() / TESTED_SHARES.len() as f64
 }

@@ -140,6 +140,7 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
         json!({ "op": "save_notifications", "service": "ntfy", "fields": {} }),
         json!({ "op": "set_fee", "channel": "1x1x1", "fee_ppm": 0, "base_fee_msat": 0 }),
         json!({ "op": "release_fee", "channel": "1x1x1" }),
+        json!({ "op": "revert_held_fee", "id": 1 }),
         json!({ "op": "create_group", "name": "mine" }),
         json!({ "op": "join_group", "invitation": "debal1" }),
         json!({ "op": "leave_group" }),

@@ -40,7 +40,7 @@ impl DaemonApi {
             Op::Approve { which } => self.decide(&which, true),
             Op::Decline { which } => self.decide(&which, false),
             Op::FeeChanges => history::fee_changes(directory).await,
-            Op::RollBackFee { which } => self.roll_back_fee(which).await,
+            Op::RollBackFee { which } => admin.roll_back_fee(which).await,
             Op::BeginRebalance { max_fee_msat, dry_run } => {
                 let grant = manual.begin(max_fee_msat, dry_run).await?;
                 serde_json::to_value(grant).map_err(ApiError::failed)
@@ -125,13 +125,5 @@ impl DaemonApi {
     async fn test_message(&self) -> Result {
         let notifier = self.notifier.borrow().clone();
         common::test_message(notifier.as_ref()).await
-    }
-
-    async fn roll_back_fee(&self, id: i64) -> Result {
-        self.admin.check_revert(id)?;
-
-        let node = self.manager.node().clone();
-        let _sending = self.manager.lock_policies().await;
-        common::roll_back(async move || node.fees().await, &self.directory, id).await
     }
 }

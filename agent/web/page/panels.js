@@ -1,5 +1,6 @@
 // Confirmations, open HTLCs, fee changes and events. What the agent does not support is null here and stays hidden.
 
+import { administer, isAdmin } from "./admin.js";
 import { ask } from "./agent.js";
 import { ago, byId, counted, el, keep, number, put, sat, spaced, withCode } from "./words.js";
 
@@ -79,6 +80,13 @@ export function difference(old, now) {
   return parts.join(", ") || "no change";
 }
 
+/** A fee that was set with the password is reverted only with the password. */
+async function revertHeld(change, peer) {
+  const what = `Revert the fee for ${peer}: ${difference(change.new, change.old)}. It stays set by hand until you release it.`;
+  const reverted = await administer({ op: "revert_held_fee", id: change.id }, what).catch(error => say(error.message));
+  if (reverted) say(`The fee for ${peer} was reverted.`);
+}
+
 /** Changes of fees, each with a way back while it is the channel's newest. */
 export function fees(told, names, held) {
   const all = told?.changes ?? [];
@@ -90,7 +98,9 @@ export function fees(told, names, held) {
     if (change.state === "confirmed") newest.add(change.channel);
     const what = difference(change.old, change.new);
     const peer = names(change.channel);
+    const isHeld = held.includes(change.channel);
     const undo = async event => {
+      if (isHeld) return revertHeld(change, peer);
       if (!(await sure(`Revert the fee for ${peer}: ${difference(change.new, change.old)}?`, "Revert"))) return;
       await decide(event.target, { op: "roll_back_fee", id: change.id }, `The fee for ${peer} was reverted.`);
     };
@@ -99,7 +109,7 @@ export function fees(told, names, held) {
     const by = isManual ? "by hand" : { rules: "by your rules", learning: "as a trial", rollback: "reverted", foreign: "outside DEBAL" }[change.origin] ?? spaced(change.origin);
     return el("li", {}, el("div", {}, el("b", {}, peer), ` ${what}`,
       el("p", { class: "soft" }, `${ago(change.decided_s * 1000)}, ${by}${state}${change.reason && !isManual ? `: ${change.reason}` : ""}`)),
-      latest && change.origin !== "rollback" && !undone.has(change.id) && !held.includes(change.channel)
+      latest && change.origin !== "rollback" && !undone.has(change.id) && (!isHeld || isAdmin())
         ? el("button", { type: "button", "aria-label": `Revert the fee for ${peer}`, onclick: undo }, "Revert") : null);
   });
   keep(byId("fees").querySelector(".items"), cards.length ? cards : [el("li", { class: "soft" }, "None yet.")], JSON.stringify([held, all.map(({ id, state, decided_s }) => [id, state, ago(decided_s * 1000)])]));

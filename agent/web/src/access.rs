@@ -64,6 +64,7 @@ const TABLE: &[(&str, Access)] = &[
     ("join_group", Access::Password),
     ("leave_group", Access::Password),
     ("release_fee", Access::Password),
+    ("revert_held_fee", Access::Password),
     ("save_notifications", Access::Password),
     ("set_fee", Access::Password),
 ];

@@ -86,6 +86,11 @@ pub enum AdminAction {
         /// The channel.
         channel: String,
     },
+    /// Reverts the newest change of a fee that is set by hand. The fee rules still skip the channel.
+    RevertHeldFee {
+        /// The change's number.
+        id: i64,
+    },
     /// The terms of a membership; it changes nothing.
     CheckGroup {
         /// A message with an invitation; `None` for a new group.

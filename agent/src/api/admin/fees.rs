@@ -2,6 +2,7 @@
 
 use super::Admin;
 use super::settings::RULES;
+use crate::api::common;
 use crate::api::history::Result;
 use crate::error::ApiError;
 use crate::init::{self, LEARNED_FEES_NAME};
@@ -204,8 +205,30 @@ impl Admin {
         Ok(json!({}))
     }
 
-    /// A revert needs no password, so it must not end a fee that was set with one.
-    pub(in crate::api) fn check_revert(&self, change: i64) -> Result<()> {
+    /// Reverts a fee change for a client that has not given the password.
+    pub(in crate::api) async fn roll_back_fee(&self, change: i64) -> Result {
+        self.check_revert(change)?;
+        self.revert(change).await
+    }
+
+    /// Reverts a fee that is set by hand. The hold remains, so the rules cannot replace the result.
+    pub(super) async fn revert_held_fee(&self, change: i64) -> Result {
+        let reverted = self.revert(change).await?;
+
+        let channel = reverted["channel"].as_str().unwrap_or_default();
+        self.log(&format!("the fee of {channel} was reverted to {} ppm", reverted["fee_ppm"]));
+        Ok(reverted)
+    }
+
+    async fn revert(&self, change: i64) -> Result {
+        let node = self.manager.node().clone();
+        let _sending = self.manager.lock_policies().await;
+        common::roll_back(async move || node.fees().await, self.store.directory.path(), change)
+            .await
+    }
+
+    /// A revert without the password must not change a fee that was set with it.
+    fn check_revert(&self, change: i64) -> Result<()> {
         let held = self.store.held_fees.channels().map_err(ApiError::failed)?;
         for channel in held {
             let history = FeeHistory::open_read_only(&self.store.directory.fee_history());

@@ -146,17 +146,12 @@ impl Admin {
                 on_thread(async move || self.set_fee(channel, fee_ppm, base_fee_msat).await).await
             }
             AdminAction::ReleaseFee { channel } => self.release_fee(channel_id(&channel)?).await,
+            AdminAction::RevertHeldFee { id } => self.revert_held_fee(id).await,
             AdminAction::CheckGroup { invitation } => {
                 self.check_group(None, invitation.as_deref()).await
             }
-            AdminAction::CreateGroup { name } => {
-                let request = group::Request::Create { name, epoch_ms: None };
-                self.order(None, request, "a group was created").await
-            }
-            AdminAction::JoinGroup { invitation } => {
-                let invitation = find_invitation(&invitation)?.encode();
-                self.order(None, group::Request::Join { invitation }, "a group was joined").await
-            }
+            AdminAction::CreateGroup { name } => self.create_group(name).await,
+            AdminAction::JoinGroup { invitation } => self.join_group(&invitation).await,
             AdminAction::BoundLearnedFees { min_ppm, max_ppm } => {
                 blocking(move || self.bound_learned_fees(&learned::Bounds { min_ppm, max_ppm }))
                     .await
@@ -189,6 +184,16 @@ impl Admin {
                 self.order(group, group::Request::Leave {}, "the group was left").await
             }
         }
+    }
+
+    async fn create_group(&self, name: String) -> Result {
+        let request = group::Request::Create { name, epoch_ms: None };
+        self.order(None, request, "a group was created").await
+    }
+
+    async fn join_group(&self, pasted: &str) -> Result {
+        let invitation = find_invitation(pasted)?.encode();
+        self.order(None, group::Request::Join { invitation }, "a group was joined").await
     }
 
     /// Sends a request to one of the groups, and logs its success.

@@ -33,6 +33,12 @@ fn an_operator_edits_the_list_and_waits_for_its_group() {
     in_browser(&[editing, waiting]);
 }
 
+#[needs(chromium)]
+#[test]
+fn an_operator_needs_only_the_browser() {
+    in_browser(&[reverting_a_held_fee]);
+}
+
 fn count(browser: &mut Browser, page: &Page, selector: &str) -> Value {
     let matches = format!("[...document.querySelectorAll({selector:?})]");
     browser.eval(page, &format!("{matches}.filter(element => element.checkVisibility()).length"))
@@ -170,12 +176,20 @@ struct Listed {
     fake: Fake,
     /// The entries, separated by commas.
     list: Mutex<Option<String>>,
+    held_fees: Mutex<Vec<Value>>,
+    /// The other actions that have arrived with the password.
+    actions: Mutex<Vec<Value>>,
 }
 
 impl Listed {
     fn of_two() -> Arc<Self> {
         let list = Some(format!("{},{}@[::1]:9735", node(0), node(1)));
-        Arc::new(Self { fake: Fake::ring(3), list: Mutex::new(list) })
+        Arc::new(Self {
+            fake: Fake::ring(3),
+            list: Mutex::new(list),
+            held_fees: Mutex::default(),
+            actions: Mutex::default(),
+        })
     }
 
     fn list(&self) -> Option<String> {
@@ -200,7 +214,7 @@ impl Listed {
         ] {
             values[key] = json!({ "value": "1" });
         }
-        json!({ "values": values, "held_fees": [], "has_file": true })
+        json!({ "values": values, "held_fees": *self.held_fees.lock().unwrap(), "has_file": true })
     }
 }
 
@@ -228,12 +242,17 @@ impl Source for Listed {
             return Ok(json!({ "effects": Vec::from_iter(effect) }));
         }
 
-        let AdminAction::SaveSettings { mut changes, .. } = request.action else {
-            return Err(Refusal::absent());
-        };
+        if matches!(request.action, AdminAction::FeeSources {}) {
+            return Ok(json!({ "sources": [] }));
+        }
+
         if !request.has_password {
             return Err(Refusal::new(NEEDS_PASSWORD, "this needs the password"));
         }
+        let AdminAction::SaveSettings { mut changes, .. } = request.action else {
+            self.actions.lock().unwrap().push(json!(request.action));
+            return Ok(json!({}));
+        };
 
         let list = changes.remove(MEMBERS).unwrap();
         *self.list.lock().unwrap() = list;
@@ -255,6 +274,10 @@ fn serve_admin(runtime: &Runtime, agent: &Arc<Listed>) -> Door {
 fn save_list(browser: &mut Browser, page: &Page, text: &str, confirmation: &str) {
     browser.fill(page, "#listed textarea", text);
     browser.click(page, "#limits .main");
+    confirm(browser, page, confirmation);
+}
+
+fn confirm(browser: &mut Browser, page: &Page, confirmation: &str) {
     browser.shows(page, "#confirm", confirmation);
     browser.fill(page, "#confirm [name=password]", PASSWORD);
     browser.click(page, "#confirm [value=yes]");
@@ -311,4 +334,23 @@ fn waiting(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(count(browser, &page, "#alone, #plan, #election, #invite"), 0);
     fits(browser, &page, "phone-waiting");
     is_clean(browser, &page, &door);
+}
+
+fn reverting_a_held_fee(browser: &mut Browser, runtime: &Runtime) {
+    let agent = Listed::of_two();
+    let changes = runtime.block_on(agent.fake.ask(Request::FeeChanges)).unwrap();
+    let change = &changes["changes"][0];
+    let id = change["channel"].as_u64().unwrap();
+    let channel = format!("{}x{}x{}", id >> 40, id >> 16 & 0xff_ffff, id & 0xffff);
+    agent.held_fees.lock().unwrap().push(json!(channel));
+
+    let page = enter(browser, &serve_admin(runtime, &agent), WIDE, false);
+    browser.visit(&page, "fees");
+    browser.shows(&page, "#held", "Release");
+    browser.click(&page, "#fees button");
+    confirm(browser, &page, "stays set by hand until you release it");
+
+    browser.shows(&page, "#said", "was reverted");
+    let revert = json!({ "op": "revert_held_fee", "id": change["id"] });
+    assert_eq!(*agent.actions.lock().unwrap(), [revert]);
 }

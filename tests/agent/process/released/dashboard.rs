@@ -87,3 +87,29 @@ async fn the_dashboards_requests_keep_their_responses() {
     }
     snapshot.finish();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fee_that_is_set_by_hand_is_reverted_only_with_the_password_and_stays_held() {
+    let (lnd, mut agent) = beside_lnd().await;
+    agent.write("debal.toml", &lightning_table(&lnd));
+    agent.start();
+    agent.until("status", |status| !status["channels"][0].is_null());
+    let administer = |action: Value, has_password: bool| {
+        let request = json!({ "op": "administer", "action": action, "has_password": has_password });
+        agent.exchange(request)
+    };
+    let newest_change = || agent.request(json!({ "op": "fee_changes" }))["changes"][0].take();
+
+    let channel = chan_id(2).to_string();
+    let set = json!({ "op": "set_fee", "channel": channel, "fee_ppm": 2_345, "base_fee_msat": 0 });
+    assert_eq!(administer(set, true)["ok"], json!({}));
+    let change = newest_change();
+
+    let by_session = agent.exchange(json!({ "op": "roll_back_fee", "which": change["id"] }));
+    assert_eq!(by_session["error"]["kind"], "refused");
+    let revert = json!({ "op": "revert_held_fee", "id": change["id"] });
+    assert_eq!(administer(revert.clone(), false)["error"]["kind"], "needs_password");
+    assert_eq!(administer(revert, true)["ok"]["fee_ppm"], change["old"]["fee_ppm"]);
+
+    assert_eq!(agent.request(json!({ "op": "settings" }))["held_fees"], json!([change["channel"]]));
+}

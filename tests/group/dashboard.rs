@@ -144,6 +144,7 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
         json!({ "op": "create_group", "name": "mine" }),
         json!({ "op": "join_group", "invitation": "debal1" }),
         json!({ "op": "leave_group" }),
+        json!({ "op": "rejoin_group" }),
         json!({ "op": "group_invite" }),
         json!({ "op": "group_promote", "member": "02" }),
         json!({ "op": "group_remove", "member": "02" }),

@@ -168,6 +168,7 @@ async function aside() {
   if (place.view === "history") answers.push(activity.refresh(status, names));
   await Promise.all(answers);
   panels.happened(events);
+  group.showLastWarning(events);
 }
 
 function receive(name) {
@@ -237,6 +238,7 @@ const hear = {
   events(told) {
     events = [...events, ...told].slice(-EVENTS_MAX);
     panels.happened(events);
+    group.showLastWarning(events);
     if (told.length) soon();
   },
   beat() {

@@ -6,6 +6,7 @@ import * as cycle from "./cycle.js";
 import { hasList } from "./listed.js";
 import { showElection, showMembers } from "./members.js";
 import { confirmed, say, sure } from "./panels.js";
+import { canRejoin } from "./rejoin.js";
 import { selectedLabel } from "./rings.js";
 import * as statement from "./statement.js";
 import { ago, byId, capitalized, counted, el, fillTable, keep, number, put, sat, short, withCode } from "./words.js";
@@ -87,7 +88,7 @@ async function depart(action, group, what) {
 
 byId("group-leave").addEventListener("click", async () => {
   const debts = unsettledMsat >= 1000 ? ` Rebates of ${sat(unsettledMsat)} are open; they stay in the books until they are settled.` : "";
-  const toReturn = isListed ? 'run "debal group rejoin"' : "you need a new invitation";
+  const toReturn = isListed ? "press Rejoin" : "you need a new invitation";
   const group = selectedLabel();
   const left = await depart({ op: "leave_group", group }, group, `Leave the group${group ? ` ${group}` : ""}. To return, ${toReturn}.${debts}`).catch(error => say(error.message));
   if (left) say("Left the group.");
@@ -120,9 +121,17 @@ function showPlan(plan) {
 
 /** A node that waits for its group, or cannot take part in it, has only these sentences. */
 function showProblems(group) {
-  const problems = group?.state === "waiting" ? [...(group.problems ?? []), ...(group.cycles?.lines ?? [])] : [];
+  // The verdict above them has the same news, with a button in place of the command.
+  const problems = group?.state === "waiting" && !canRejoin(group) ? [...(group.problems ?? []), ...(group.cycles?.lines ?? [])] : [];
   const items = problems.map(problem => el("li", {}, el("div", {}, ...withCode(problem.replace(/\.?$/, ".")))));
   keep(part(".problems"), items, JSON.stringify(problems));
+}
+
+/** A node that the voters have removed has no group, so only its last group event can say why. */
+export function showLastWarning(events) {
+  const last = events.findLast(event => ["group", "group_problem"].includes(event.kind));
+  const warning = byId("alone").querySelector(".last-warning");
+  put(warning, last?.kind === "group_problem" ? `${last.text.replace(/\.$/, "")} (${ago(last.at_unix_ms)}).` : "");
 }
 
 function showLastCycle(cycles) {
@@ -146,6 +155,7 @@ export function show({ group, groups, cycles, read_only, todo }, { rebates, plan
   const canJoinBeside = isAdmin() && groups?.length > 0 && groups.every(other => other.ring && other.state === "member");
   byId("alone").hidden = group !== null && !canJoinBeside;
   put(byId("alone-head"), group ? "Join a group by invitation" : "This node is in no group");
+  byId("alone").querySelector(".last-warning").hidden = Boolean(group);
   byId("alone").querySelector(".commands").hidden = isAdmin();
   byId("join").hidden = !isAdmin();
   byId("create").hidden = !isAdmin() || Boolean(group);

@@ -6,6 +6,7 @@ import { standing } from "./channels.js";
 import { openFee } from "./fees.js";
 import { settle } from "./group.js";
 import { changed, decide, say, sure } from "./panels.js";
+import { canRejoin, rejoinButton } from "./rejoin.js";
 import { select } from "./rings.js";
 import { canSet, openSetting } from "./settings.js";
 import { go } from "./views.js";
@@ -133,8 +134,11 @@ const tasksOf = status => (status.read_only ? [] : (status.todo ?? []).filter(it
 /** The alerts stand above every view. The verdict with `shownTitle` has its own card. */
 export function showAlerts(status, shownTitle) {
   const items = (status.todo ?? []).filter(item => isAlert(item) && item.title !== shownTitle);
-  const alert = ({ id, title, detail, peer }) =>
-    el("li", { "data-id": id }, el("b", {}, title), ...withCode(detail ? `: ${detail} ` : " "), peer && peerLink(peer));
+  const alert = ({ id, title, detail, peer }) => {
+    const withdrawn = status.groups?.find(group => canRejoin(group) && group.problems?.includes(detail));
+    const content = withdrawn ? [`: ${withdrawn.verdict.reason}. `, rejoinButton(withdrawn)] : withCode(detail ? `: ${detail} ` : " ");
+    return el("li", { "data-id": id }, el("b", {}, title), ...content, peer && peerLink(peer));
+  };
   keep(byId("alerts"), items.map(alert), JSON.stringify(items));
 }
 

@@ -3,6 +3,7 @@
 import { order } from "./admin.js";
 import { period } from "./failures.js";
 import { confirmed, say } from "./panels.js";
+import { canRejoin, rejoinButton } from "./rejoin.js";
 import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
 
 /**
@@ -76,7 +77,8 @@ export function show({ group, read_only }, view) {
   keep(part(".cause"), withCode(`${reason}.`), reason);
 
   const action = remedy ? [el("b", {}, "What to do: "), ...withCode(command ? `${remedy}: ` : `${remedy}.`)] : [];
-  keep(part(".remedy"), command ? [...action, el("code", {}, command)] : action, `${remedy} ${command}`);
+  const means = canRejoin(group) ? rejoinButton(group) : command && el("code", {}, command);
+  keep(part(".remedy"), means ? [...action, means] : action, `${remedy} ${command}`);
   part("details").hidden = !partner_message;
   put(part("pre"), partner_message ?? "");
   showPayment(group?.ring, read_only ? null : payment);

@@ -63,6 +63,7 @@ const TABLE: &[(&str, Access)] = &[
     ("group_trust", Access::Password),
     ("join_group", Access::Password),
     ("leave_group", Access::Password),
+    ("rejoin_group", Access::Password),
     ("release_fee", Access::Password),
     ("revert_held_fee", Access::Password),
     ("save_notifications", Access::Password),

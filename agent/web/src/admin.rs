@@ -120,6 +120,12 @@ pub enum AdminAction {
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
     },
+    /// Lets a ring's list apply again, after this node has left its group or was removed.
+    RejoinGroup {
+        /// The group, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+    },
     /// Sets the limits in `learned-fees.conf`.
     BoundLearnedFees {
         /// The lowest rate.

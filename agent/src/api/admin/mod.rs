@@ -183,6 +183,10 @@ impl Admin {
             AdminAction::LeaveGroup { group } => {
                 self.order(group, group::Request::Leave {}, "the group was left").await
             }
+            AdminAction::RejoinGroup { group } => {
+                self.order(group, group::Request::Rejoin {}, "a return to the ring was ordered")
+                    .await
+            }
         }
     }
 

@@ -53,6 +53,7 @@ pub fn file(name: &str) -> Option<File> {
         "balances.js" => (SCRIPT, include_str!("../../page/balances.js")),
         "network.js" => (SCRIPT, include_str!("../../page/network.js")),
         "rings.js" => (SCRIPT, include_str!("../../page/rings.js")),
+        "rejoin.js" => (SCRIPT, include_str!("../../page/rejoin.js")),
         "listed.js" => (SCRIPT, include_str!("../../page/listed.js")),
         "panels.js" => (SCRIPT, include_str!("../../page/panels.js")),
         _ => return None,

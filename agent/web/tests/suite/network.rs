@@ -36,7 +36,7 @@ fn an_operator_edits_the_list_and_waits_for_its_group() {
 #[needs(chromium)]
 #[test]
 fn an_operator_needs_only_the_browser() {
-    in_browser(&[reverting_a_held_fee]);
+    in_browser(&[reverting_a_held_fee, rejoining, removed]);
 }
 
 fn count(browser: &mut Browser, page: &Page, selector: &str) -> Value {
@@ -353,4 +353,42 @@ fn reverting_a_held_fee(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#said", "was reverted");
     let revert = json!({ "op": "revert_held_fee", "id": change["id"] });
     assert_eq!(*agent.actions.lock().unwrap(), [revert]);
+}
+
+fn rejoining(browser: &mut Browser, runtime: &Runtime) {
+    let agent = Listed::of_two();
+    let verdict = json!({ "state": "blocked", "cause": "membership", "title": "Ring north is blocked",
+        "reason": "This node has left, or was removed", "remedy": "To return",
+        "command": "debal group rejoin" });
+    let group = json!({ "state": "waiting", "ring": "north", "label": "north", "verdict": verdict,
+        "problems": ["This node has left ring north. `debal group rejoin` lets the list apply"] });
+    agent.fake.set("groups", json!([group]));
+    agent.fake.set("group", group);
+    agent.fake.set("cycles", json!({ "network": null }));
+
+    let page = enter(browser, &serve_admin(runtime, &agent), PHONE, false);
+    browser.visit(&page, "group");
+    browser.shows(&page, "#ring-verdict", "Rejoin");
+    browser.shows(&page, "#alerts", "Rejoin");
+    assert_eq!(browser.eval(&page, "document.body.innerText.includes('debal group')"), false);
+    fits(browser, &page, "phone-rejoin");
+
+    browser.click(&page, "#ring-verdict .remedy button");
+    confirm(browser, &page, "Rejoin the ring north");
+    browser.shows(&page, "#said", "applies again");
+    assert_eq!(*agent.actions.lock().unwrap(), [json!({ "op": "rejoin_group", "group": "north" })]);
+}
+
+fn removed(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::with_channels(3));
+    fake.set("group", Value::Null);
+    fake.report("group_problem", "The voters of group friends have removed this node");
+
+    let page = enter(browser, &serve(runtime, &fake), WIDE, false);
+    browser.visit(&page, "group");
+    browser.shows(&page, "#alone", "have removed this node");
+
+    // The warning is outdated once the node has been in another group.
+    fake.report("group", "Left the group others");
+    browser.until(&page, "!document.querySelector('#alone').innerText.includes('removed')");
 }

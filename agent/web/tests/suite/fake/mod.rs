@@ -177,6 +177,13 @@ impl Fake {
         state.events.push(event);
     }
 
+    /// Adds an event of the given kind.
+    pub fn report(&self, kind: &str, text: &str) {
+        let events = &mut self.state.lock().unwrap().events;
+        let seq = events.len() + 1;
+        events.push(json!({ "seq": seq, "at_unix_ms": now_ms(), "kind": kind, "text": text }));
+    }
+
     /// The operator's orders so far.
     pub fn ordered(&self) -> Vec<Request> {
         self.state.lock().unwrap().ordered.clone()

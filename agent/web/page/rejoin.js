@@ -1,0 +1,16 @@
+// The button with which an administrator returns to a ring that this node has left, or was removed from.
+
+import { administer, isAdmin } from "./admin.js";
+import { say } from "./panels.js";
+import { el } from "./words.js";
+
+/** Whether the page can do what the verdict of this group advises. */
+export const canRejoin = group => isAdmin() && Boolean(group?.verdict?.command?.startsWith("debal group rejoin"));
+
+async function rejoin({ label, ring }) {
+  const what = `Rejoin the ring ${ring}. Its listed nodes can then see this node's balances again.`;
+  const answer = await administer({ op: "rejoin_group", group: label }, what).catch(error => say(error.message));
+  if (answer) say("The ring's list applies again.");
+}
+
+export const rejoinButton = group => el("button", { type: "button", onclick: () => rejoin(group) }, "Rejoin…");

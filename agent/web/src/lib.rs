@@ -25,7 +25,7 @@
 
 mod access;
 mod admin;
-mod desk;
+mod cache;
 pub mod metrics;
 mod money;
 mod number;

@@ -4,7 +4,7 @@
 //! is not taken is not asked for.
 
 use crate::Request;
-use crate::desk::Desk;
+use crate::cache::CachedSource;
 use crate::words::{self, Names};
 use hyper::body::Bytes;
 use serde_json::{Map, Value, json};
@@ -29,11 +29,14 @@ const PAST_MAX: usize = 200;
 const PAGES_MAX: usize = 64;
 
 /// Streams updates until the window is closed, or `logout` changes.
-pub fn follow(desk: Arc<Desk>, mut logout: watch::Receiver<blake3::Hash>) -> mpsc::Receiver<Bytes> {
+pub fn follow(
+    source: Arc<CachedSource>,
+    mut logout: watch::Receiver<blake3::Hash>,
+) -> mpsc::Receiver<Bytes> {
     let (pieces, receiver) = mpsc::channel(PIECES_MAX);
     tokio::spawn(async move {
         let mut window =
-            Window { desk, pieces, status: Value::Null, cursor: 0, earlier: Vec::new() };
+            Window { source, pieces, status: Value::Null, cursor: 0, earlier: Vec::new() };
         tokio::select! {
             _ = window.run() => {}
             _ = logout.changed() => {}
@@ -46,7 +49,7 @@ pub fn follow(desk: Arc<Desk>, mut logout: watch::Receiver<blake3::Hash>) -> mps
 struct Gone;
 
 struct Window {
-    desk: Arc<Desk>,
+    source: Arc<CachedSource>,
     pieces: mpsc::Sender<Bytes>,
     /// What it was shown last.
     status: Value,
@@ -108,7 +111,7 @@ impl Window {
 
     /// Events after the cursor; none where there are none, or no agent.
     async fn page(&mut self) -> Vec<Value> {
-        let Ok(page) = self.desk.read(Request::Events { after: self.cursor }).await else {
+        let Ok(page) = self.source.read(Request::Events { after: self.cursor }).await else {
             return Vec::new();
         };
         if let Some(earlier) = page["earlier"].as_array() {
@@ -131,7 +134,7 @@ impl Window {
 
     /// Shows what changed in the status; whether anything did.
     async fn look(&mut self) -> Result<bool, Gone> {
-        let status = match self.desk.read(Request::Status).await {
+        let status = match self.source.read(Request::Status).await {
             Ok(status) => status,
             Err(refusal) => {
                 self.say("lost", &json!(refusal)).await?;

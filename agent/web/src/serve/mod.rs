@@ -3,17 +3,17 @@
 //! Connections, requests, answers and times are bounded. It must never answer a question without a
 //! valid cookie.
 
+mod auth;
 mod content;
 mod files;
-mod gate;
 mod live;
 mod logins;
 mod routes;
 
-use crate::desk::Desk;
+use crate::cache::CachedSource;
 use crate::secret::Secret;
 use crate::source::Source;
-use gate::Gate;
+use auth::Auth;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -93,13 +93,13 @@ pub enum WebError {
 }
 
 /// What every request can reach.
-pub(crate) struct Shop {
-    gate: Gate,
+pub(crate) struct AppState {
+    auth: Auth,
     admin: bool,
     is_unhealthy: Arc<AtomicBool>,
-    desk: Arc<Desk>,
+    source: Arc<CachedSource>,
     /// One for each of [`Source::members`].
-    members: Vec<Arc<Desk>>,
+    members: Vec<Arc<CachedSource>>,
 }
 
 /// The server, ready to run.
@@ -111,7 +111,7 @@ pub struct Web {
 /// Makes links that let somebody in.
 #[derive(Clone)]
 pub struct Door {
-    shop: Arc<Shop>,
+    state: Arc<AppState>,
     at: SocketAddr,
 }
 
@@ -129,7 +129,7 @@ impl Door {
             at.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
         }
         let base = base.map_or_else(|| format!("http://{at}"), str::to_owned);
-        let token = self.shop.gate.token(now_s())?;
+        let token = self.state.auth.token(now_s())?;
         Ok(format!("{}/#key={token}", base.trim_end_matches('/')))
     }
 
@@ -161,17 +161,17 @@ impl Web {
         let taken = |error| WebError::Bind(setup.listen, error);
         let listener = TcpListener::bind(setup.listen).await.map_err(taken)?;
         let at = listener.local_addr().map_err(taken)?;
-        let gate = Gate::new(key, setup.password.as_ref(), setup.hosts, setup.logins_file);
-        let admin = setup.admin && gate.has_password();
-        let members = source.members().into_iter().map(Desk::new).map(Arc::new).collect();
-        let shop = Arc::new(Shop {
-            gate,
+        let auth = Auth::new(key, setup.password.as_ref(), setup.hosts, setup.logins_file);
+        let admin = setup.admin && auth.has_password();
+        let members = source.members().into_iter().map(CachedSource::new).map(Arc::new).collect();
+        let state = Arc::new(AppState {
+            auth,
             admin,
             is_unhealthy: setup.is_unhealthy,
-            desk: Arc::new(Desk::new(source)),
+            source: Arc::new(CachedSource::new(source)),
             members,
         });
-        Ok(Self { listener, door: Door { shop, at } })
+        Ok(Self { listener, door: Door { state, at } })
     }
 
     /// Makes links, also while the server runs.
@@ -198,9 +198,9 @@ impl Web {
             }
             let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
 
-            let shop = Arc::clone(&self.door.shop);
+            let state = Arc::clone(&self.door.state);
             let trusted = Arc::new(AtomicBool::new(false));
-            let served = connection(stream, shop, Arc::clone(&trusted));
+            let served = connection(stream, state, Arc::clone(&trusted));
             let task = tokio::spawn(async move {
                 served.await;
                 drop(slot);
@@ -222,11 +222,11 @@ impl Stranger {
     }
 }
 
-async fn connection(stream: TcpStream, shop: Arc<Shop>, trusted: Arc<AtomicBool>) {
+async fn connection(stream: TcpStream, state: Arc<AppState>, trusted: Arc<AtomicBool>) {
     let service = service_fn(|request| {
-        let (shop, trusted) = (Arc::clone(&shop), Arc::clone(&trusted));
+        let (state, trusted) = (Arc::clone(&state), Arc::clone(&trusted));
         let trust = move || trusted.store(true, Ordering::Relaxed);
-        async move { Ok::<_, Infallible>(shop.answer(request, trust).await) }
+        async move { Ok::<_, Infallible>(state.answer(request, trust).await) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())

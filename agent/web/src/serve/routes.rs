@@ -3,13 +3,13 @@
 //! Names of files and of `api/...` are looked for at the end of the path, so the page works under
 //! any path that a proxy shows it at.
 
+use super::auth::LoginError;
 use super::content::Content;
 use super::files;
-use super::gate::Closed;
-use super::{Shop, live, now_s};
+use super::{AppState, live, now_s};
 use crate::access::Access;
 use crate::admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
-use crate::desk::Desk;
+use crate::cache::CachedSource;
 use crate::secret::Secret;
 use crate::source::Refusal;
 use http_body_util::{BodyExt, Limited};
@@ -75,7 +75,7 @@ enum Asked {
     One(Value),
 }
 
-impl Shop {
+impl AppState {
     /// Answers a request; `trusted` is called once somebody has shown a cookie.
     pub async fn answer(self: Arc<Self>, request: Request<Incoming>, trusted: impl Fn()) -> Reply {
         let mut reply = self.route(request, trusted).await;
@@ -97,7 +97,7 @@ impl Shop {
             }
             return plain(StatusCode::OK, "ok\n");
         }
-        if !self.gate.is_meant(headers) {
+        if !self.auth.is_known_host(headers) {
             let text = "unknown host name; if it is yours, add it to \
                         `web.hosts` in the agent's configuration\n";
             return plain(StatusCode::MISDIRECTED_REQUEST, text);
@@ -108,12 +108,12 @@ impl Shop {
                 _ => plain(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"),
             };
         }
-        if self.gate.is_foreign(headers) {
+        if self.auth.is_cross_site(headers) {
             return refuse(StatusCode::FORBIDDEN, "foreign", "cross-site requests are not allowed");
         }
         // Before the check, so that no logout falls between the two.
-        let logout = self.gate.logins.subscribe();
-        let known = self.gate.is_logged_in(headers, now_s());
+        let logout = self.auth.logins.subscribe();
+        let known = self.auth.is_logged_in(headers, now_s());
         if known {
             trusted();
         }
@@ -121,7 +121,7 @@ impl Shop {
             (&Method::POST, "enter", _) => self.enter(request).await,
             // Whether this window is open, and whether a password would open it.
             (&Method::GET, "door", open) => {
-                let mut door = json!({ "open": open, "password": self.gate.has_password() });
+                let mut door = json!({ "open": open, "password": self.auth.has_password() });
                 if open && self.admin {
                     door["admin"] = json!(true);
                 }
@@ -136,10 +136,10 @@ impl Shop {
             (&Method::POST, "admin", true) => self.administer(request).await,
             (&Method::POST, "fault", true) if !self.members.is_empty() => self.fault(request).await,
             (&Method::POST, "leave", true) => {
-                if !self.gate.is_from_us(request.headers()) {
+                if !self.auth.is_same_origin(request.headers()) {
                     return not_from_us();
                 }
-                if let Err(error) = self.gate.logins.end_all() {
+                if let Err(error) = self.auth.logins.end_all() {
                     let text = format!("logged out only until the agent restarts: {error}");
                     tracing::warn!("{text}");
                     return refuse(StatusCode::INTERNAL_SERVER_ERROR, "failed", &text);
@@ -151,7 +151,7 @@ impl Shop {
     }
 
     async fn enter(&self, request: Request<Incoming>) -> Reply {
-        if !self.gate.is_from_us(request.headers()) {
+        if !self.auth.is_same_origin(request.headers()) {
             return not_from_us();
         }
         let https = request.headers().get("x-forwarded-proto").is_some_and(|by| by == "https");
@@ -161,24 +161,24 @@ impl Shop {
         };
         let now_s = now_s();
         let tried = match &key {
-            Key::Link(token) => self.gate.by_link(token, now_s),
-            Key::Password(password) => self.gate.by_password(password, now_s),
+            Key::Link(token) => self.auth.redeem_token(token, now_s),
+            Key::Password(password) => self.auth.check_password(password, now_s),
         };
         let status = StatusCode::FORBIDDEN;
         match tried {
             Ok(()) => {}
-            Err(Closed::Link) => {
+            Err(LoginError::InvalidLink) => {
                 let text =
                     "this link was already used or has expired; `debal web-link` prints a new one";
                 return refuse(status, "link", text);
             }
-            Err(Closed::Password) => return refuse(status, "password", "wrong password"),
-            Err(Closed::Wait) => {
+            Err(LoginError::WrongPassword) => return refuse(status, "password", "wrong password"),
+            Err(LoginError::TooManyAttempts) => {
                 let text = "too many wrong passwords; wait a minute, or use `debal web-link`";
                 return refuse(StatusCode::TOO_MANY_REQUESTS, "wait", text);
             }
         }
-        let cookie = self.gate.cookie(now_s, https).ok();
+        let cookie = self.auth.cookie(now_s, https).ok();
         let Some(cookie) = cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) else {
             let text = "the random number generator failed; try again";
             return refuse(StatusCode::INTERNAL_SERVER_ERROR, "failed", text);
@@ -189,14 +189,15 @@ impl Shop {
     }
 
     /// Whom a request is about: the source itself, unless it names one of its members.
-    fn desk_for(&self, request: &Request<Incoming>) -> Arc<Desk> {
+    fn source_for(&self, request: &Request<Incoming>) -> Arc<CachedSource> {
         let number = |query: &str| query.strip_prefix("node=")?.parse::<usize>().ok();
         let member = request.uri().query().and_then(number).and_then(|at| self.members.get(at));
-        Arc::clone(member.unwrap_or(&self.desk))
+        Arc::clone(member.unwrap_or(&self.source))
     }
 
     fn live(&self, request: &Request<Incoming>, logout: watch::Receiver<blake3::Hash>) -> Reply {
-        let mut reply = Response::new(Content::Live(live::follow(self.desk_for(request), logout)));
+        let mut reply =
+            Response::new(Content::Live(live::follow(self.source_for(request), logout)));
         let headers = reply.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
         // nginx collects answers otherwise, and news would come in heaps.
@@ -205,15 +206,15 @@ impl Shop {
     }
 
     async fn ask(self: Arc<Self>, request: Request<Incoming>) -> Reply {
-        if !self.gate.is_from_us(request.headers()) {
+        if !self.auth.is_same_origin(request.headers()) {
             return not_from_us();
         }
-        let desk = self.desk_for(&request);
+        let source = self.source_for(&request);
         match body(request).await {
             Err(reply) => reply,
             Ok(Asked::One(question)) => json_reply(
                 StatusCode::OK,
-                &Self::one(Arc::clone(&desk), question, self.admin).await,
+                &Self::one(Arc::clone(&source), question, self.admin).await,
             ),
             Ok(Asked::Many(questions)) if questions.len() > QUESTIONS_MAX => {
                 let text = format!("at most {QUESTIONS_MAX} requests at once");
@@ -221,7 +222,7 @@ impl Shop {
             }
             Ok(Asked::Many(questions)) => {
                 let each = questions.into_iter().map(|question| {
-                    tokio::spawn(Self::one(Arc::clone(&desk), question, self.admin))
+                    tokio::spawn(Self::one(Arc::clone(&source), question, self.admin))
                 });
                 let mut answers = Vec::new();
                 for answer in each.collect::<Vec<_>>() {
@@ -234,7 +235,7 @@ impl Shop {
     }
 
     async fn administer(&self, request: Request<Incoming>) -> Reply {
-        if !self.gate.is_from_us(request.headers()) {
+        if !self.auth.is_same_origin(request.headers()) {
             return not_from_us();
         }
         if !self.admin {
@@ -245,9 +246,9 @@ impl Shop {
             Ok(body) => body,
             Err(reply) => return reply,
         };
-        let checked = password.map(|password| self.gate.by_password(password.reveal(), now_s()));
+        let checked = password.map(|password| self.auth.check_password(password.reveal(), now_s()));
         let answer = match checked {
-            Some(Err(Closed::Wait)) => {
+            Some(Err(LoginError::TooManyAttempts)) => {
                 let text = "too many wrong passwords; wait a minute";
                 return refuse(StatusCode::TOO_MANY_REQUESTS, "wait", text);
             }
@@ -255,7 +256,7 @@ impl Shop {
                 tracing::warn!("dashboard action refused: wrong password");
                 return refuse(StatusCode::FORBIDDEN, "password", "wrong password");
             }
-            _ => self.desk.administer(AdminRequest { action, has_password: checked.is_some() }),
+            _ => self.source.administer(AdminRequest { action, has_password: checked.is_some() }),
         };
         let answer = match answer.await {
             Ok(ok) => json!({ "ok": ok }),
@@ -265,36 +266,36 @@ impl Shop {
     }
 
     async fn fault(&self, request: Request<Incoming>) -> Reply {
-        if !self.gate.is_from_us(request.headers()) {
+        if !self.auth.is_same_origin(request.headers()) {
             return not_from_us();
         }
         let FaultBody { name } = match body(request).await {
             Ok(body) => body,
             Err(reply) => return reply,
         };
-        let answer = match self.desk.inject_fault(&name).await {
+        let answer = match self.source.inject_fault(&name).await {
             Ok(ok) => json!({ "ok": ok }),
             Err(refusal) => json!({ "error": refusal }),
         };
         json_reply(StatusCode::OK, &answer)
     }
 
-    async fn one(desk: Arc<Desk>, question: Value, is_admin: bool) -> Value {
+    async fn one(source: Arc<CachedSource>, question: Value, is_admin: bool) -> Value {
         let answer = match crate::Request::deserialize(&question) {
             Err(error) => Err(Refusal::new("invalid", error.to_string())),
             Ok(ask) if is_admin && Access::of(&ask) != Access::Session => {
                 match AdminAction::deserialize(json!(ask)) {
                     Ok(action) => {
-                        desk.administer(AdminRequest { action, has_password: false }).await
+                        source.administer(AdminRequest { action, has_password: false }).await
                     }
                     Err(_) => Err(Refusal::new(NEEDS_PASSWORD, "this request needs the password")),
                 }
             }
             Ok(ask) if ask.is_order() => {
                 tracing::info!(?ask, "dashboard action");
-                desk.now(ask).await
+                source.send(ask).await
             }
-            Ok(ask) => desk.read(ask).await.map(|answer| Value::clone(&answer)),
+            Ok(ask) => source.read(ask).await.map(|answer| Value::clone(&answer)),
         };
         match answer {
             Ok(ok) => json!({ "ok": ok }),

@@ -131,7 +131,7 @@ function showProblems(group) {
 export function showLastWarning(events) {
   const last = events.findLast(event => ["group", "group_problem"].includes(event.kind));
   const warning = byId("alone").querySelector(".last-warning");
-  put(warning, last?.kind === "group_problem" ? `${last.text.replace(/\.$/, "")} (${ago(last.at_unix_ms)}).` : "");
+  put(warning, last?.kind === "group_problem" ? `Last warning, ${ago(last.at_unix_ms)}: ${last.text}` : "");
 }
 
 function showLastCycle(cycles) {

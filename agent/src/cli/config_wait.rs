@@ -1,18 +1,17 @@
-//! `debal agent --wait-for-config`. The owner of a box sees no exit code, only the app's page.
+//! `debal agent --wait-for-config`, which waits for a valid configuration instead of exiting.
+//!
+//! An app store's user sees no exit code, so a notice is served on the dashboard's port meanwhile.
 
 use super::Failure;
 use super::node_books::block_on;
 use crate::shutdown::Signals;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{interval, timeout};
+use tokio::net::TcpListener;
+use tokio::time::interval;
 
-const RETRY_EVERY: Duration = Duration::from_secs(2);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-const REQUEST_MAX_BYTES: u64 = 16 * 1024;
-/// Nobody has logged in, so it must not quote the error, which can quote the file.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// The notice needs no login, so it omits the error, which can quote the configuration file.
 const NOTICE: &str = "DEBAL is not running, because its configuration cannot be used.\n\n\
     The app's log names the error. Correct debal.toml in the app's data directory, or replace it \
     with last-config.toml, the last file that was in force. DEBAL then starts by itself.\n";
@@ -29,7 +28,9 @@ pub(super) fn until_valid<T>(
     block_on(async {
         let Ok(listener) = TcpListener::bind(address).await else { return Err(failure) };
         let Ok(mut signals) = Signals::install() else { return Err(failure) };
-        let mut retries = interval(RETRY_EVERY);
+        let mut server = std::pin::pin!(debal_web::serve_unavailable(listener, NOTICE));
+
+        let mut retries = interval(RETRY_INTERVAL);
         let mut logged = String::new();
         loop {
             if failure.message != logged {
@@ -39,10 +40,7 @@ pub(super) fn until_valid<T>(
             }
             tokio::select! {
                 _ = signals.next() => return Err(failure),
-                Ok((stream, _)) = listener.accept() => {
-                    // A browser that has gone needs no notice.
-                    let _ = timeout(REQUEST_TIMEOUT, send_notice(stream)).await;
-                }
+                () = &mut server => return Err(failure),
                 _ = retries.tick() => match load() {
                     Ok(loaded) => return Ok(loaded),
                     Err(again) => failure = again,
@@ -50,16 +48,4 @@ pub(super) fn until_valid<T>(
             }
         }
     })
-}
-
-async fn send_notice(mut stream: TcpStream) -> std::io::Result<()> {
-    let mut request = Vec::new();
-    let mut head = (&mut stream).take(REQUEST_MAX_BYTES);
-    while !request.ends_with(b"\r\n\r\n") && head.read_buf(&mut request).await? > 0 {}
-    let response = format!(
-        "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\
-         Refresh: 5\r\nConnection: close\r\n\r\n{NOTICE}",
-        NOTICE.len()
-    );
-    stream.write_all(response.as_bytes()).await
 }

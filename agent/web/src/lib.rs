@@ -26,6 +26,7 @@
 mod access;
 mod admin;
 mod cache;
+mod http;
 pub mod metrics;
 mod money;
 mod number;
@@ -40,6 +41,7 @@ pub mod words;
 
 pub use access::Access;
 pub use admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
+pub use http::serve_unavailable;
 pub use money::date;
 pub use request::{Activity, Request};
 pub use secret::Secret;

@@ -6,7 +6,7 @@
 
 use super::logins::Logins;
 use crate::secret::Secret;
-use hyper::header::{COOKIE, HOST, HeaderMap, HeaderName, ORIGIN};
+use axum::http::header::{COOKIE, HOST, HeaderMap, HeaderName, ORIGIN};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,25 +1,44 @@
-//! The page's files, as they are in the folder `page`. Nothing else can be asked for.
+//! Serves the files of the directory `page`, which are compiled into the program.
 
-/// A file.
-#[derive(Debug)]
-pub struct File {
-    /// Its media type.
-    pub kind: &'static str,
-    /// What is in it.
-    pub text: &'static str,
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+
+struct File {
+    content_type: &'static str,
+    text: &'static str,
 }
 
 const HTML: &str = "text/html; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
-const PICTURE: &str = "image/svg+xml";
+const SVG: &str = "image/svg+xml";
 
-/// The file of that name; the page itself has none.
-pub fn file(name: &str) -> Option<File> {
-    let (kind, text) = match name {
+/// Responds with a file, or with the status 304 if the browser has cached its current version.
+pub(super) async fn serve(uri: Uri, headers: HeaderMap) -> Response {
+    let Some(file) = find(uri.path().trim_start_matches('/')) else {
+        return (StatusCode::NOT_FOUND, "not found\n").into_response();
+    };
+
+    let digest = blake3::hash(file.text.as_bytes()).to_hex();
+    let etag = format!("\"{}\"", digest.get(..16).unwrap_or_default());
+    let response_headers = [
+        (header::CONTENT_TYPE, file.content_type),
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::ETAG, &etag),
+    ];
+
+    if headers.get(header::IF_NONE_MATCH).is_some_and(|cached| *cached == etag) {
+        (StatusCode::NOT_MODIFIED, response_headers).into_response()
+    } else {
+        (response_headers, file.text).into_response()
+    }
+}
+
+fn find(name: &str) -> Option<File> {
+    let (content_type, text) = match name {
         "" | "index.html" => (HTML, include_str!("../../page/index.html")),
         "style.css" => (STYLE, include_str!("../../page/style.css")),
-        "icon.svg" => (PICTURE, include_str!("../../page/icon.svg")),
+        "icon.svg" => (SVG, include_str!("../../page/icon.svg")),
         "app.js" => (SCRIPT, include_str!("../../page/app.js")),
         "agent.js" => (SCRIPT, include_str!("../../page/agent.js")),
         "words.js" => (SCRIPT, include_str!("../../page/words.js")),
@@ -58,5 +77,5 @@ pub fn file(name: &str) -> Option<File> {
         "panels.js" => (SCRIPT, include_str!("../../page/panels.js")),
         _ => return None,
     };
-    Some(File { kind, text })
+    Some(File { content_type, text })
 }

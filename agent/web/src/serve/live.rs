@@ -1,150 +1,161 @@
-//! News for one window: the status, then what changed in it, and what happened.
+//! Streams the status and new events to one browser tab, as server-sent events.
 //!
-//! Each window has its own task, which ends with it. It must never run ahead of a slow window: what
-//! is not taken is not asked for.
+//! Each connection has its own task. Its channel is bounded, so a slow client delays that task's
+//! queries to the agent instead of filling a buffer.
 
 use crate::Request;
 use crate::cache::CachedSource;
 use crate::words::{self, Names};
-use hyper::body::Bytes;
+use axum::response::sse::Event;
+use futures::stream::{self, Stream, StreamExt};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-/// Pieces on their way to a window.
-const PIECES_MAX: usize = 4;
-/// The status is looked at so often.
-const LOOK: Duration = Duration::from_secs(2);
-/// A source that does not wait for news is asked no more often than this.
-const PAUSE: Duration = Duration::from_millis(700);
-/// A sign of life: windows take longer silence for a lost connection.
-const BEAT: Duration = Duration::from_secs(10);
-/// A window that takes nothing for so long is gone.
-const STUCK: Duration = Duration::from_secs(60);
-/// What happened before the window was opened, at most so many.
-const PAST_MAX: usize = 200;
-/// Answers read to get there.
-const PAGES_MAX: usize = 64;
+/// The number of messages that can be queued for one client.
+const MAX_QUEUED_MESSAGES: usize = 4;
+const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The agent holds a request for events until there are some, but other sources answer at once.
+const MIN_EVENT_POLL_INTERVAL: Duration = Duration::from_millis(700);
+/// The interval must stay well below `SILENCE_MS` in `page/agent.js`, after which the page reports
+/// a lost connection.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+/// One message has at most this many events. Older ones are dropped.
+const MAX_EVENTS: usize = 200;
+/// The number of requests with which a new connection reads past events.
+const MAX_HISTORY_PAGES: usize = 64;
 
-/// Streams updates until the window is closed, or `logout` changes.
-pub fn follow(
+/// Streams updates until the client disconnects, or `logout` changes.
+pub(super) fn stream(
     source: Arc<CachedSource>,
     mut logout: watch::Receiver<blake3::Hash>,
-) -> mpsc::Receiver<Bytes> {
-    let (pieces, receiver) = mpsc::channel(PIECES_MAX);
+) -> impl Stream<Item = Result<Event, Infallible>> {
+    let (sender, mut receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
+    let mut events =
+        EventStream { source, sender, status: Value::Null, cursor: 0, earlier_events: Vec::new() };
     tokio::spawn(async move {
-        let mut window =
-            Window { source, pieces, status: Value::Null, cursor: 0, earlier: Vec::new() };
         tokio::select! {
-            _ = window.run() => {}
+            _ = events.run() => {}
             _ = logout.changed() => {}
         }
     });
-    receiver
+
+    stream::poll_fn(move |context| receiver.poll_recv(context)).map(Ok)
 }
 
-/// Nobody listens any more.
-struct Gone;
+/// The client has closed the connection, or its queue has been full for `SEND_TIMEOUT`.
+struct Disconnected;
 
-struct Window {
+struct EventStream {
     source: Arc<CachedSource>,
-    pieces: mpsc::Sender<Bytes>,
-    /// What it was shown last.
+    sender: mpsc::Sender<Event>,
+    /// The status that the client has, or null before the first one.
     status: Value,
     cursor: u64,
     /// The events of the agent's earlier runs, which come with the first page.
-    earlier: Vec<Value>,
+    earlier_events: Vec<Value>,
 }
 
-impl Window {
-    async fn run(&mut self) -> Result<(), Gone> {
-        self.look().await?;
-        self.past().await?;
-        let (mut looked, mut said) = (Instant::now(), Instant::now());
-        while !self.pieces.is_closed() {
-            let since = Instant::now();
-            let news = self.news(PAST_MAX).await?;
-            if news || looked.elapsed() >= LOOK {
-                looked = Instant::now();
-                if self.look().await? || news {
-                    said = Instant::now();
+impl EventStream {
+    async fn run(&mut self) -> Result<(), Disconnected> {
+        self.send_status().await?;
+        self.send_history().await?;
+
+        let mut last_status_poll = Instant::now();
+        let mut last_message = Instant::now();
+        while !self.sender.is_closed() {
+            let started = Instant::now();
+            let had_events = self.send_new_events().await?;
+            if had_events || last_status_poll.elapsed() >= STATUS_POLL_INTERVAL {
+                last_status_poll = Instant::now();
+                if self.send_status().await? || had_events {
+                    last_message = Instant::now();
                 }
             }
-            if said.elapsed() >= BEAT {
-                said = Instant::now();
-                self.say("beat", &json!({})).await?;
+
+            if last_message.elapsed() >= HEARTBEAT_INTERVAL {
+                last_message = Instant::now();
+                self.send("beat", &json!({})).await?;
             }
-            if !news {
-                sleep(PAUSE.saturating_sub(since.elapsed())).await;
+            if !had_events {
+                sleep(MIN_EVENT_POLL_INTERVAL.saturating_sub(started.elapsed())).await;
             }
         }
         Ok(())
     }
 
-    /// What is still known of the time before.
-    async fn past(&mut self) -> Result<(), Gone> {
-        let mut past: Vec<Value> = Vec::new();
-        for _ in 0..PAGES_MAX {
-            let mut page = self.page().await;
+    /// Sends the newest events from before the connection.
+    async fn send_history(&mut self) -> Result<(), Disconnected> {
+        let mut history = Vec::new();
+        for _ in 0..MAX_HISTORY_PAGES {
+            let mut page = self.fetch_events().await;
             if page.is_empty() {
                 break;
             }
-            past.append(&mut page);
-            past.drain(..past.len().saturating_sub(PAST_MAX));
+            history.append(&mut page);
+            keep_newest(&mut history);
         }
-        past.splice(..0, std::mem::take(&mut self.earlier));
-        past.drain(..past.len().saturating_sub(PAST_MAX));
-        self.tell(past).await
+
+        history.splice(..0, std::mem::take(&mut self.earlier_events));
+        self.send_events(history).await
     }
 
-    async fn news(&mut self, most: usize) -> Result<bool, Gone> {
-        let mut page = self.page().await;
-        page.drain(..page.len().saturating_sub(most));
-        let news = !page.is_empty();
-        if news {
-            self.tell(page).await?;
+    /// Returns whether there were new events.
+    async fn send_new_events(&mut self) -> Result<bool, Disconnected> {
+        let events = self.fetch_events().await;
+        if events.is_empty() {
+            return Ok(false);
         }
-        Ok(news)
+        self.send_events(events).await?;
+        Ok(true)
     }
 
-    /// Events after the cursor; none where there are none, or no agent.
-    async fn page(&mut self) -> Vec<Value> {
+    /// Reads the events after the cursor, and advances it. An agent that is down has no events.
+    async fn fetch_events(&mut self) -> Vec<Value> {
         let Ok(page) = self.source.read(Request::Events { after: self.cursor }).await else {
             return Vec::new();
         };
         if let Some(earlier) = page["earlier"].as_array() {
-            self.earlier.clone_from(earlier);
+            self.earlier_events.clone_from(earlier);
         }
-        // A cursor that went back is that of an agent started anew.
+
+        // The cursor moves backwards when the agent has restarted.
         self.cursor = page["cursor"].as_u64().unwrap_or(self.cursor);
         page["events"].as_array().cloned().unwrap_or_default()
     }
 
-    async fn tell(&self, mut events: Vec<Value>) -> Result<(), Gone> {
+    async fn send_events(&self, mut events: Vec<Value>) -> Result<(), Disconnected> {
+        keep_newest(&mut events);
+
         let names = Names::of(&self.status);
         for event in &mut events {
-            let said = words::event(event, &names);
-            event["text"] = json!(said.text);
-            event["weight"] = json!(said.weight);
+            let description = words::event(event, &names);
+            event["text"] = json!(description.text);
+            event["weight"] = json!(description.weight);
         }
-        self.say("events", &json!(events)).await
+        self.send("events", &Value::Array(events)).await
     }
 
-    /// Shows what changed in the status; whether anything did.
-    async fn look(&mut self) -> Result<bool, Gone> {
+    /// Sends the whole status the first time, and later only its changes. Returns whether the
+    /// client's status was updated.
+    async fn send_status(&mut self) -> Result<bool, Disconnected> {
         let status = match self.source.read(Request::Status).await {
             Ok(status) => status,
             Err(refusal) => {
-                self.say("lost", &json!(refusal)).await?;
+                self.send("lost", &json!(refusal)).await?;
                 return Ok(false);
             }
         };
+
         if self.status.is_null() {
-            self.say("status", &status).await?;
+            self.send("status", &status).await?;
         } else if let Some(changes) = changes(&self.status, &status) {
-            self.say("changes", &changes).await?;
+            self.send("changes", &changes).await?;
         } else {
             return Ok(false);
         }
@@ -152,36 +163,48 @@ impl Window {
         Ok(true)
     }
 
-    async fn say(&self, kind: &str, what: &Value) -> Result<(), Gone> {
-        let piece = Bytes::from(format!("event: {kind}\ndata: {what}\n\n"));
-        timeout(STUCK, self.pieces.send(piece)).await.map_err(|_| Gone)?.map_err(|_| Gone)
+    async fn send(&self, kind: &str, data: &Value) -> Result<(), Disconnected> {
+        let event = Event::default().event(kind).data(data.to_string());
+        self.sender.send_timeout(event, SEND_TIMEOUT).await.map_err(|_| Disconnected)
     }
 }
 
-/// What differs between two statuses: fields, and channels by name. Thousands of channels need not
-/// go to a window over Tor because one of them moved.
+fn keep_newest(events: &mut Vec<Value>) {
+    events.drain(..events.len().saturating_sub(MAX_EVENTS));
+}
+
+/// The difference between two statuses, or `None` if there is none. Channels are compared one by
+/// one, so that one payment does not send thousands of them over a slow connection such as Tor.
 fn changes(old: &Value, new: &Value) -> Option<Value> {
-    /// What the process uses changes always and tells an operator nothing.
-    const NOISE: [&str; 2] = ["rss_bytes", "channels"];
-    let none = Map::new();
-    let (before, after) = (old.as_object().unwrap_or(&none), new.as_object().unwrap_or(&none));
-    let told = |name: &&String| !NOISE.contains(&name.as_str());
-    let mut fields = Map::new();
-    for name in after.keys().filter(told).filter(|name| before.get(*name) != after.get(*name)) {
-        fields.insert(name.clone(), after.get(name).cloned().unwrap_or_default());
-    }
-    for name in before.keys().filter(told).filter(|name| !after.contains_key(*name)) {
-        fields.insert(name.clone(), Value::Null);
-    }
-    let (was, is) = (by_name(old), by_name(new));
-    let changed = is.iter().filter(|(name, channel)| was.get(*name) != Some(*channel));
-    let changed: Vec<&Value> = changed.map(|(_, channel)| *channel).collect();
-    let gone: Vec<&str> = was.keys().filter(|name| !is.contains_key(*name)).copied().collect();
-    let any = !fields.is_empty() || !changed.is_empty() || !gone.is_empty();
-    any.then(|| json!({ "fields": fields, "channels": changed, "gone": gone }))
+    let fields = changed_fields(old, new);
+
+    let old_channels = channels_by_id(old);
+    let new_channels = channels_by_id(new);
+    let changed: Vec<&Value> = new_channels
+        .iter()
+        .filter(|(id, channel)| old_channels.get(*id) != Some(*channel))
+        .map(|(_, channel)| *channel)
+        .collect();
+    let closed: Vec<&str> =
+        old_channels.keys().filter(|id| !new_channels.contains_key(*id)).copied().collect();
+
+    let has_changes = !fields.is_empty() || !changed.is_empty() || !closed.is_empty();
+    has_changes.then(|| json!({ "fields": fields, "channels": changed, "gone": closed }))
 }
 
-fn by_name(status: &Value) -> std::collections::BTreeMap<&str, &Value> {
+/// The top-level fields that differ, with their new values. A removed field becomes null.
+fn changed_fields(old: &Value, new: &Value) -> Map<String, Value> {
+    // The memory use changes all the time, and the channels are compared separately.
+    const IGNORED: [&str; 2] = ["rss_bytes", "channels"];
+
+    let names = [new, old].into_iter().filter_map(Value::as_object).flat_map(Map::keys);
+    names
+        .filter(|name| !IGNORED.contains(&name.as_str()) && old.get(name) != new.get(name))
+        .map(|name| (name.clone(), new[name].clone()))
+        .collect()
+}
+
+fn channels_by_id(status: &Value) -> BTreeMap<&str, &Value> {
     let channels = status["channels"].as_array().into_iter().flatten();
     channels.filter_map(|channel| Some((channel["channel"].as_str()?, channel))).collect()
 }
@@ -191,21 +214,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_changed_is_told() {
+    fn only_changed_fields_and_channels_are_sent() {
         let status = |epoch: u64, rss: u64, moved: u64| {
             json!({ "epoch": epoch, "rss_bytes": rss, "channels": [
                 { "channel": "1x1x1", "local_msat": 5 }, { "channel": "2x2x2", "local_msat": moved },
             ]})
         };
         assert_eq!(changes(&status(1, 10, 7), &status(1, 20, 7)), None);
-        let told = changes(&status(1, 10, 7), &status(2, 10, 8)).unwrap();
-        assert_eq!(told["fields"], json!({ "epoch": 2 }));
-        assert_eq!(told["channels"], json!([{ "channel": "2x2x2", "local_msat": 8 }]));
+        let diff = changes(&status(1, 10, 7), &status(2, 10, 8)).unwrap();
+        assert_eq!(diff["fields"], json!({ "epoch": 2 }));
+        assert_eq!(diff["channels"], json!([{ "channel": "2x2x2", "local_msat": 8 }]));
         let closed = json!({ "epoch": 1, "channels": [{ "channel": "1x1x1", "local_msat": 5 }] });
-        let told = changes(&status(1, 10, 7), &closed).unwrap();
-        assert_eq!(told["gone"], json!(["2x2x2"]));
+        let diff = changes(&status(1, 10, 7), &closed).unwrap();
+        assert_eq!(diff["gone"], json!(["2x2x2"]));
         let leader = json!({ "leader": "ab", "channels": [] });
-        let told = changes(&leader, &json!({ "channels": [] })).unwrap();
-        assert_eq!(told["fields"], json!({ "leader": null }));
+        let diff = changes(&leader, &json!({ "channels": [] })).unwrap();
+        assert_eq!(diff["fields"], json!({ "leader": null }));
     }
 }

@@ -1,24 +1,25 @@
-//! The page's server: HTTP/1.1 on this machine alone, unless the configuration says otherwise.
+//! The dashboard's HTTP server, which listens on the loopback interface by default.
 //!
-//! Connections, requests, answers and times are bounded. It must never answer a question without a
-//! valid cookie.
+//! This file accepts and limits connections. `routes` maps requests to the handlers in `api` and
+//! `files`, and makes sure that no data of the node is served without a valid session cookie.
 
+mod api;
 mod auth;
-mod content;
 mod files;
 mod live;
 mod logins;
 mod routes;
 
 use crate::cache::CachedSource;
+use crate::http;
 use crate::secret::Secret;
 use crate::source::Source;
 use auth::Auth;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use axum::Router;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -29,37 +30,32 @@ use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-/// Connections at once. A further one replaces the oldest without a login, or else waits.
-const CONNECTIONS_MAX: usize = 64;
-/// Largest head of a request.
-const HEAD_MAX_BYTES: usize = 16 * 1024;
-/// Headers of a request.
-const HEADERS_MAX: usize = 64;
-/// A request's head has to be there by then.
-const HEAD_WITHIN: Duration = Duration::from_secs(15);
-/// A connection on which nobody shows a cookie.
-const STRANGER_FOR: Duration = Duration::from_secs(30);
-/// Any other; browsers connect again by themselves.
-const GUEST_FOR: Duration = Duration::from_secs(3_600);
-/// Shortest password.
+/// A further connection replaces the oldest anonymous one, and waits if there is none.
+const MAX_CONNECTIONS: usize = 64;
+/// The lifetime of a connection on which no request has had a valid cookie.
+const ANONYMOUS_LIFETIME: Duration = Duration::from_secs(30);
+/// The additional lifetime of any other connection. Browsers reconnect automatically.
+const AUTHENTICATED_LIFETIME: Duration = Duration::from_secs(3_600);
+/// The minimum length of the password, in characters.
 pub const PASSWORD_MIN: usize = 10;
 
-/// How the page is served.
+/// The settings of the dashboard's server.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Where; port 0 takes any that is free.
+    /// The address to listen on. Port 0 selects a free port.
     pub listen: SocketAddr,
-    /// Names under which a proxy or Tor shows the page, with the port if it is not the usual one.
+    /// The host names under which a proxy or Tor serves the page, with any non-default port.
     pub hosts: Vec<String>,
-    /// Lets in as well as a link does.
+    /// A password that logs in, as an alternative to a link.
     pub password: Option<Secret>,
-    /// Signs the cookies: with the same key and password they outlive a restart. Drawn if absent.
+    /// The key that signs cookies, or `None` for a random one. Sessions survive a restart with the
+    /// same key and password.
     pub key: Option<[u8; 32]>,
-    /// With this file, a logout lasts beyond a restart.
+    /// The file that makes a logout last beyond a restart.
     pub logins_file: Option<PathBuf>,
     /// Whether logins may send an [`crate::AdminAction`]. It has no effect without a password.
     pub admin: bool,
-    /// While this is set, `/health` fails.
+    /// While this flag is set, `/health` fails.
     pub is_unhealthy: Arc<AtomicBool>,
 }
 
@@ -78,170 +74,179 @@ impl Default for Setup {
     }
 }
 
-/// Why the page is not served.
+/// The reason why the server cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum WebError {
-    /// The port.
+    /// The address is in use or not available.
     #[error("the dashboard cannot listen on {0}: {1}; set another port in `web.listen`")]
     Bind(SocketAddr, std::io::Error),
-    /// Too easy to guess.
+    /// The password is too short.
     #[error("`web.password` needs at least {PASSWORD_MIN} characters")]
     Password,
-    /// No randomness.
+    /// No signing key could be generated.
     #[error("the random number generator failed: {0}")]
     Random(#[from] getrandom::Error),
 }
 
-/// What every request can reach.
-pub(crate) struct AppState {
+/// The state that all handlers share.
+struct AppState {
     auth: Auth,
+    /// Whether `api/admin` is enabled.
     admin: bool,
     is_unhealthy: Arc<AtomicBool>,
     source: Arc<CachedSource>,
-    /// One for each of [`Source::members`].
+    /// One source for each of [`Source::members`].
     members: Vec<Arc<CachedSource>>,
 }
 
-/// The server, ready to run.
+/// The dashboard's server, which is listening but not yet running.
 pub struct Web {
     listener: TcpListener,
-    door: Door,
+    links: Door,
 }
 
-/// Makes links that let somebody in.
+/// Issues login links for a server.
 #[derive(Clone)]
 pub struct Door {
     state: Arc<AppState>,
-    at: SocketAddr,
+    address: SocketAddr,
 }
 
 impl Door {
-    /// A link to the page that works once, within a quarter of an hour. `base` is where a proxy
-    /// shows the page; without it the link is for this machine.
+    /// A login link that works once, within 15 minutes. `base` is the page's URL behind a proxy;
+    /// without it, the link has the server's own address.
     ///
-    /// What lets in stands behind the `#`: no browser sends that part, so no log has it.
+    /// The token is in the URL's fragment, which browsers do not send, so no access log has it.
     ///
     /// # Errors
-    /// The machine has no randomness to give.
+    /// The random number generator failed.
     pub fn link(&self, base: Option<&str>) -> Result<String, getrandom::Error> {
-        let mut at = self.at;
-        if at.ip().is_unspecified() {
-            at.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
+        let mut address = self.address;
+        if address.ip().is_unspecified() {
+            address.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
         }
-        let base = base.map_or_else(|| format!("http://{at}"), str::to_owned);
+        let base = base.map_or_else(|| format!("http://{address}"), str::to_owned);
+
         let token = self.state.auth.token(now_s())?;
         Ok(format!("{}/#key={token}", base.trim_end_matches('/')))
     }
 
-    /// Where the page is served.
+    /// The address that the server listens on.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
-        self.at
+        self.address
     }
 }
 
 impl Web {
-    /// Takes the port.
+    /// Binds the server's address.
     ///
     /// # Errors
-    /// The port is taken, or the password too short.
+    /// The address is not available, or the password is too short.
     pub async fn open(setup: Setup, source: Arc<dyn Source>) -> Result<Self, WebError> {
-        let short = |password: &Secret| password.reveal().chars().count() < PASSWORD_MIN;
-        if setup.password.as_ref().is_some_and(short) {
+        let is_short = |password: &Secret| password.reveal().chars().count() < PASSWORD_MIN;
+        if setup.password.as_ref().is_some_and(is_short) {
             return Err(WebError::Password);
         }
-        let key = match setup.key {
-            Some(key) => key,
-            None => {
-                let mut key = [0; 32];
-                getrandom::fill(&mut key)?;
-                key
-            }
-        };
-        let taken = |error| WebError::Bind(setup.listen, error);
-        let listener = TcpListener::bind(setup.listen).await.map_err(taken)?;
-        let at = listener.local_addr().map_err(taken)?;
+        let key = setup.key.map_or_else(random_key, Ok)?;
+
+        let bind_error = |error| WebError::Bind(setup.listen, error);
+        let listener = TcpListener::bind(setup.listen).await.map_err(bind_error)?;
+        let address = listener.local_addr().map_err(bind_error)?;
+
         let auth = Auth::new(key, setup.password.as_ref(), setup.hosts, setup.logins_file);
-        let admin = setup.admin && auth.has_password();
-        let members = source.members().into_iter().map(CachedSource::new).map(Arc::new).collect();
         let state = Arc::new(AppState {
+            admin: setup.admin && auth.has_password(),
             auth,
-            admin,
             is_unhealthy: setup.is_unhealthy,
+            members: source.members().into_iter().map(CachedSource::new).map(Arc::new).collect(),
             source: Arc::new(CachedSource::new(source)),
-            members,
         });
-        Ok(Self { listener, door: Door { state, at } })
+        Ok(Self { listener, links: Door { state, address } })
     }
 
-    /// Makes links, also while the server runs.
+    /// A handle that issues login links, also while the server runs.
     #[must_use]
     pub fn door(&self) -> Door {
-        self.door.clone()
+        self.links.clone()
     }
 
-    /// Serves until the task is dropped.
+    /// Accepts connections until the future is dropped.
     pub async fn run(self) {
-        let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        let mut strangers = VecDeque::<Stranger>::new();
+        let router = routes::router(&self.links.state);
+        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let mut anonymous = VecDeque::<Connection>::new();
         loop {
-            let Ok((stream, _)) = self.listener.accept().await else {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            };
+            let stream = http::accept(&self.listener).await;
 
-            strangers.retain(Stranger::is_waiting);
-            if slots.available_permits() == 0
-                && let Some(oldest) = strangers.pop_front()
+            // Clients without a login must not be able to lock the operator out.
+            anonymous.retain(Connection::is_open_and_anonymous);
+            if permits.available_permits() == 0
+                && let Some(oldest) = anonymous.pop_front()
             {
                 oldest.task.abort();
             }
-            let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
+            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
 
-            let state = Arc::clone(&self.door.state);
-            let trusted = Arc::new(AtomicBool::new(false));
-            let served = connection(stream, state, Arc::clone(&trusted));
+            let authenticated = Authenticated::default();
+            let serving = serve_connection(stream, router.clone(), authenticated.clone());
             let task = tokio::spawn(async move {
-                served.await;
-                drop(slot);
+                serving.await;
+                drop(permit);
             });
-            strangers.push_back(Stranger { task: task.abort_handle(), trusted });
+            anonymous.push_back(Connection { task: task.abort_handle(), authenticated });
         }
     }
 }
 
-/// A connection that had shown no login when it was last checked.
-struct Stranger {
+/// Whether any request on a connection has had a valid cookie. Each request has its connection's
+/// flag as an extension.
+#[derive(Clone, Default)]
+struct Authenticated(Arc<AtomicBool>);
+
+impl Authenticated {
+    fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+struct Connection {
     task: AbortHandle,
-    trusted: Arc<AtomicBool>,
+    authenticated: Authenticated,
 }
 
-impl Stranger {
-    fn is_waiting(&self) -> bool {
-        !self.task.is_finished() && !self.trusted.load(Ordering::Relaxed)
+impl Connection {
+    fn is_open_and_anonymous(&self) -> bool {
+        !self.task.is_finished() && !self.authenticated.is_set()
     }
 }
 
-async fn connection(stream: TcpStream, state: Arc<AppState>, trusted: Arc<AtomicBool>) {
-    let service = service_fn(|request| {
-        let (state, trusted) = (Arc::clone(&state), Arc::clone(&trusted));
-        let trust = move || trusted.store(true, Ordering::Relaxed);
-        async move { Ok::<_, Infallible>(state.answer(request, trust).await) }
+async fn serve_connection(stream: TcpStream, router: Router, authenticated: Authenticated) {
+    let router = TowerToHyperService::new(router);
+    let service = service_fn(|mut request: hyper::Request<_>| {
+        request.extensions_mut().insert(authenticated.clone());
+        router.call(request)
     });
-    let served = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_WITHIN)
-        .max_buf_size(HEAD_MAX_BYTES)
-        .max_headers(HEADERS_MAX)
-        .serve_connection(TokioIo::new(stream), service);
-    tokio::pin!(served);
-    // How a connection ends is the browser's business; a stranger must not keep one for long.
-    if timeout(STRANGER_FOR, &mut served).await.is_err() && trusted.load(Ordering::Relaxed) {
-        let _ = timeout(GUEST_FOR, served).await;
+    let connection = http::connection_builder().serve_connection(TokioIo::new(stream), service);
+    tokio::pin!(connection);
+
+    // A connection's error concerns only its client, and is ignored.
+    if timeout(ANONYMOUS_LIFETIME, &mut connection).await.is_err() && authenticated.is_set() {
+        let _ = timeout(AUTHENTICATED_LIFETIME, connection).await;
     }
 }
 
-/// Unix seconds.
+fn random_key() -> Result<[u8; 32], getrandom::Error> {
+    let mut key = [0; 32];
+    getrandom::fill(&mut key)?;
+    Ok(key)
+}
+
+/// The current Unix time in seconds.
 fn now_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }

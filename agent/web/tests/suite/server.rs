@@ -94,6 +94,30 @@ async fn the_page_tells_strangers_nothing_and_takes_nothing_from_elsewhere() {
     assert!(door.ends_with(r#"{"ok":{"open":false,"password":true}}"#), "{door}");
 }
 
+#[tokio::test]
+async fn a_file_is_sent_again_only_if_the_browser_lacks_its_version() {
+    let site = site().await;
+    let first = site.get("/debal/app.js?v=1", "").await;
+    let etag = first.lines().find_map(|line| line.strip_prefix("etag: ")).unwrap();
+
+    let second = site.get("/app.js", &format!("If-None-Match: {etag}\r\n")).await;
+    assert!(second.starts_with("HTTP/1.1 304") && second.ends_with("\r\n\r\n"), "{second}");
+    assert!(site.post("/app.js", &site.ours(), "").await.starts_with("HTTP/1.1 405"));
+}
+
+#[tokio::test]
+async fn a_full_server_drops_its_oldest_anonymous_connection() {
+    let site = site().await;
+    let mut idle = Vec::new();
+    for _ in 0..64 {
+        idle.push(TcpStream::connect(site.door.address()).await.unwrap());
+    }
+
+    let response = tokio::time::timeout(std::time::Duration::from_secs(10), site.get("/", ""));
+    assert!(response.await.unwrap().starts_with("HTTP/1.1 200"));
+    assert_eq!(idle[0].read(&mut [0]).await.unwrap(), 0);
+}
+
 #[test]
 fn no_script_matches_a_message_or_lets_the_browser_parse_a_number() {
     let texts = ["explanation", "next", "message", "text", "title", "detail", "state", "what"];

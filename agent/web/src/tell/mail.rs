@@ -2,9 +2,7 @@
 //!
 //! A password is only ever sent over an encrypted connection, or to this machine itself.
 
-use super::post::{Proxy, encrypt};
-use super::way::connect;
-use super::{Fault, Mail, Message, Security};
+use super::{Fault, Mail, Message, Security, connect};
 use lettre::Address;
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
@@ -22,7 +20,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const CLIENT: ClientId = ClientId::Ipv4(Ipv4Addr::LOCALHOST);
 
 /// Submits one mail.
-pub async fn send(to: &Mail, message: &Message, proxy: Proxy<'_>, now_s: u64) -> Result<(), Fault> {
+pub async fn send(
+    to: &Mail,
+    message: &Message,
+    proxy: Option<&str>,
+    now_s: u64,
+) -> Result<(), Fault> {
     let mail = compose(to, message, now_s)?;
     if to.password.is_some() && to.user.is_none() {
         return Err(Fault::new("tell.mail.password needs tell.mail.user"));
@@ -65,16 +68,16 @@ fn compose(to: &Mail, message: &Message, now_s: u64) -> Result<lettre::Message, 
 }
 
 /// Connects, through the proxy if there is one, and encrypts the session as configured.
-async fn open(to: &Mail, proxy: Proxy<'_>) -> Result<AsyncSmtpConnection, Fault> {
+async fn open(to: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection, Fault> {
     let (host, port) = to.server.rsplit_once(':').unwrap_or((&to.server, "587"));
     let port: u16 = port.parse().map_err(|_| Fault::new("tell.mail.server must be HOST:PORT"))?;
     let security =
         to.security.unwrap_or(if port == 465 { Security::Tls } else { Security::Starttls });
-    let stream = connect(proxy, host, port).await?;
+    let stream = connect::tcp(proxy, host, port).await?;
     let peer = stream.peer_addr().map_err(failed)?;
     let local = proxy.is_none() && peer.ip().is_loopback();
     let stream: Box<dyn AsyncTokioStream> = match security {
-        Security::Tls => Box::new(Unbuffered(encrypt(host, stream).await?, peer)),
+        Security::Tls => Box::new(Unbuffered(connect::tls(host, stream).await?, peer)),
         Security::None if !local => {
             return Err(Fault::new(
                 "security = \"none\" is only allowed for a mail server on this machine",
@@ -85,7 +88,7 @@ async fn open(to: &Mail, proxy: Proxy<'_>) -> Result<AsyncSmtpConnection, Fault>
     let mut smtp =
         AsyncSmtpConnection::connect_with_transport(stream, &CLIENT).await.map_err(failed)?;
     if matches!(security, Security::Starttls) {
-        let name = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+        let name = connect::without_brackets(host).to_owned();
         smtp.starttls(TlsParameters::new(name).map_err(failed)?, &CLIENT).await.map_err(failed)?;
     }
     Ok(smtp)

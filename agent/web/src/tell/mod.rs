@@ -5,6 +5,7 @@
 
 mod capacity;
 mod config;
+mod connect;
 mod format;
 mod mail;
 mod outbox;
@@ -13,7 +14,6 @@ mod recipient;
 mod retry;
 mod state;
 mod watch;
-mod way;
 
 pub use config::{Mail, Ntfy, Quiet, Security, Telegram, Telling, Webhook};
 

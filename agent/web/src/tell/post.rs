@@ -1,38 +1,25 @@
-//! Messages by HTTP: Telegram, ntfy, webhooks.
+//! Sends notifications over HTTP: to Telegram, ntfy and webhooks.
 //!
-//! One request, one answer. Addresses can hold secrets, so no error repeats one.
+//! A URL can contain a secret, so errors name at most its host and port.
 
-use super::way::connect;
-use super::{Fault, Message, Ntfy, Rejection, Telegram, Webhook, fields, format, now_s, retry};
+use super::{
+    Fault, Message, Ntfy, Rejection, Telegram, Webhook, connect, fields, format, now_s, retry,
+};
 use crate::secret::Secret;
-use crate::words::Weight;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
-use hyper::{Request, Uri, header};
-use hyper_util::rt::TokioIo;
+use crate::words::{self, Weight};
+use reqwest::{Response, Url, header};
 use serde_json::{Value, json};
-use std::sync::Arc;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+use std::error::Error;
 
-/// Longest answer read.
-const ANSWER_MAX_BYTES: usize = 16 * 1024;
-/// What of an answer is shown.
-const SHOWN_MAX: usize = 200;
+/// A longer body of an error response is ignored.
+const MAX_ERROR_BODY_BYTES: usize = 16 * 1024;
+/// The length of the quotation from that body in an error message.
+const MAX_QUOTED_CHARS: usize = 200;
 /// Discord's message flag that keeps links from being previewed.
 const SUPPRESS_EMBEDS: u32 = 1 << 2;
 
-/// Where a proxy listens, if there is one.
-pub type Proxy<'a> = Option<&'a str>;
-
 /// Writes to a Telegram chat.
-pub async fn telegram(to: &Telegram, message: &Message, proxy: Proxy<'_>) -> Result<(), Fault> {
+pub async fn telegram(to: &Telegram, message: &Message, proxy: Option<&str>) -> Result<(), Fault> {
     let text = format::telegram(message);
     let api = to.api.trim_end_matches('/');
     let url = Secret::new(format!("{api}/bot{}/sendMessage", to.token.reveal()));
@@ -44,7 +31,7 @@ pub async fn telegram(to: &Telegram, message: &Message, proxy: Proxy<'_>) -> Res
 }
 
 /// Publishes to a topic of ntfy.
-pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Proxy<'_>) -> Result<(), Fault> {
+pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Option<&str>) -> Result<(), Fault> {
     // ntfy also takes a login as `?auth=`.
     let url = to.url.reveal();
     let (url, query) = url.split_at(url.find('?').unwrap_or(url.len()));
@@ -70,7 +57,7 @@ pub async fn webhook(
     to: &Webhook,
     message: &Message,
     data: super::Data,
-    proxy: Proxy<'_>,
+    proxy: Option<&str>,
 ) -> Result<(), Fault> {
     let mut body = fields(message);
     for (name, value) in data {
@@ -88,93 +75,79 @@ async fn post(
     url: &Secret,
     token: Option<&Secret>,
     body: &Value,
-    proxy: Proxy<'_>,
+    proxy: Option<&str>,
 ) -> Result<(), Fault> {
-    let uri: Uri = url.reveal().parse().map_err(|_| Fault::new("the address is not a URL"))?;
-    let host = uri.host().ok_or_else(|| Fault::new("the URL has no host"))?.to_owned();
-    let https = match uri.scheme_str() {
-        Some("https") => true,
-        Some("http") => false,
-        _ => return Err(Fault::new("the URL must begin with https:// or http://")),
-    };
-    let port = uri.port_u16().unwrap_or(if https { 443 } else { 80 });
-    let authority = uri.authority().map_or("", |authority| authority.as_str());
-    let (login, server) = authority.rsplit_once('@').unzip();
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let mut request = Request::post(path)
-        .header(header::HOST, server.unwrap_or(authority))
+    let mut url = parse_url(url)?;
+    if token.is_some() {
+        // reqwest would send the URL's login in a second `Authorization` header.
+        let _ = url.set_username("");
+        let _ = url.set_password(None);
+    }
+
+    let mut request = connect::http_client(&url, proxy)?
+        .post(url.clone())
         .header(header::CONTENT_TYPE, "application/json")
-        .header(header::USER_AGENT, "debal");
-    let bearer = token.map(|token| format!("Bearer {}", token.reveal()));
-    if let Some(authorization) = bearer.or(login.map(basic)) {
-        request = request.header(header::AUTHORIZATION, authorization);
+        .body(body.to_string());
+    if let Some(token) = token {
+        request = request.bearer_auth(token.reveal());
     }
-    let request = request.body(Full::new(Bytes::from(body.to_string())));
-    let request = request.map_err(|_| Fault::new("the URL or the token has invalid characters"))?;
-    let stream = connect(proxy, &host, port).await?;
-    if https {
-        exchange(encrypt(&host, stream).await?, request).await
-    } else {
-        exchange(stream, request).await
+
+    let response = request.send().await.map_err(|error| transport_error(error, &url, proxy))?;
+    if response.status().is_success() { Ok(()) } else { Err(rejection(response).await) }
+}
+
+fn parse_url(url: &Secret) -> Result<Url, Fault> {
+    let url = Url::parse(url.reveal()).ok().filter(|url| matches!(url.scheme(), "https" | "http"));
+    url.ok_or_else(|| Fault::new("the address must be a URL that begins with https:// or http://"))
+}
+
+/// Describes a request that got no response.
+fn transport_error(error: reqwest::Error, url: &Url, proxy: Option<&str>) -> Fault {
+    if error.is_builder() {
+        return Fault::new("the URL or the token has invalid characters");
+    }
+    if !error.is_connect() {
+        // hyper's errors can quote the request.
+        return Fault::new("the connection was closed without a response");
+    }
+
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn Error), |&error| error.source());
+    let root_cause = causes.last().map(ToString::to_string).unwrap_or_default();
+
+    let host = url.host_str().unwrap_or_default();
+    let port = url.port_or_known_default().unwrap_or_default();
+    let route = proxy.map(|proxy| format!(" through tell.proxy {proxy}")).unwrap_or_default();
+    Fault::new(format!("cannot connect to {host}:{port}{route}: {root_cause}"))
+}
+
+/// Describes an error response, with the delay that it requests.
+async fn rejection(response: Response) -> Fault {
+    let status = response.status();
+    let retry_header = response.headers().get(header::RETRY_AFTER).cloned();
+    let retry_header = retry_header.as_ref().and_then(|value| value.to_str().ok());
+    let body = read_error_body(response).await.unwrap_or_default();
+
+    let quotation = words::line(&String::from_utf8_lossy(&body));
+    let quotation: String = quotation.chars().take(MAX_QUOTED_CHARS).collect();
+    let fields: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let new_chat = fields["parameters"]["migrate_to_chat_id"].as_i64();
+
+    Fault {
+        text: format!("refused with {status}: {quotation}"),
+        retry_after: retry::requested(retry_header, &body, now_s()),
+        rejection: Some(Rejection { http_status: status.as_u16(), new_chat }),
     }
 }
 
-/// The `Authorization` for the percent-encoded `user:password` of a URL.
-fn basic(login: &str) -> String {
-    let mut bytes: Vec<u8> = percent_encoding::percent_decode_str(login).collect();
-    bytes.extend((!login.contains(':')).then_some(b':'));
-    format!("Basic {}", STANDARD.encode(bytes))
-}
-
-/// Encrypts a connection; the certificate must be one that this machine trusts.
-pub(crate) async fn encrypt(host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, Fault> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    if roots.is_empty() {
-        return Err(Fault::new("no root certificates were found: install ca-certificates"));
-    }
-    #[allow(deprecated, reason = "ring stays; see decision 015")]
-    let provider = Arc::new(crypto::ring::default_provider());
-    let config =
-        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let config = config.map_err(|error| Fault::new(error.to_string()))?;
-    let config = config.with_root_certificates(roots).with_no_client_auth();
-    let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-    let name =
-        ServerName::try_from(bare).map_err(|_| Fault::new("the host name is not valid for TLS"))?;
-    let refused = |error| Fault::new(format!("{host}: TLS handshake failed: {error}"));
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(refused)
-}
-
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    request: Request<Full<Bytes>>,
-) -> Result<(), Fault> {
-    // Hyper's own errors can quote what was sent.
-    let lost = |_| Fault::new("the connection was closed without a response");
-    let connection = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-    let (mut sender, connection) = connection.map_err(lost)?;
-    let driven = tokio::spawn(connection);
-    let answer = sender.send_request(request).await;
-    let result = match answer {
-        Err(error) => Err(lost(error)),
-        Ok(answer) if answer.status().is_success() => Ok(()),
-        Ok(answer) => {
-            let status = answer.status();
-            let wait = answer.headers().get(header::RETRY_AFTER).cloned();
-            let body = Limited::new(answer.into_body(), ANSWER_MAX_BYTES).collect().await;
-            let bytes = body.map(|body| body.to_bytes()).unwrap_or_default();
-            let text = crate::words::line(&String::from_utf8_lossy(&bytes));
-            let text: String = text.chars().take(SHOWN_MAX).collect();
-            let wait = wait.as_ref().and_then(|value| value.to_str().ok());
-            let retry_after = retry::requested(wait, &bytes, now_s());
-            let fields: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-            let new_chat = fields["parameters"]["migrate_to_chat_id"].as_i64();
-            let rejection = Some(Rejection { http_status: status.as_u16(), new_chat });
-            let text = format!("refused with {status}: {text}");
-            Err(Fault { text, retry_after, rejection })
+/// Returns `None` if the body is too long or incomplete.
+async fn read_error_body(mut response: Response) -> Option<Vec<u8>> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.ok()? {
+        if body.len() + chunk.len() > MAX_ERROR_BODY_BYTES {
+            return None;
         }
-    };
-    driven.abort();
-    result
+        body.extend_from_slice(&chunk);
+    }
+    Some(body)
 }

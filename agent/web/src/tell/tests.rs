@@ -115,6 +115,48 @@ async fn a_refusal_names_its_cause_and_no_secret() {
     assert!(no_topic.unwrap_err().to_string().contains("needs a topic"));
 }
 
+#[tokio::test]
+async fn a_failed_connection_names_the_host_and_port_but_not_the_rest_of_the_url() {
+    // The socket is bound but does not listen, so connections to it are refused.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap();
+    let webhook = json!({ "url": format!("http://me:secret@{address}/secret?secret") });
+
+    for proxy in [None, Some(address.to_string())] {
+        let error = tested(json!({ "proxy": proxy, "webhook": webhook })).await.unwrap_err().text;
+        assert!(error.starts_with(&format!("cannot connect to {address}")), "{error}");
+        assert!(!error.contains("secret"), "{error}");
+        assert!(proxy.is_some() || error.contains("refused"), "{error}");
+        assert_eq!(error.contains("tell.proxy"), proxy.is_some(), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_redirect_is_not_followed() {
+    let (url, _heard) = server("307 Temporary Redirect\r\nlocation: /elsewhere").await;
+    let error = tested(json!({ "webhook": { "url": url } })).await.unwrap_err();
+    assert!(error.text.starts_with("refused with 307"), "{error}");
+}
+
+#[tokio::test]
+async fn an_invalid_proxy_is_not_bypassed() {
+    let (url, _heard) = server("200 OK").await;
+    for proxy in ["", ":9050", "127.0.0.1", "socks5://127.0.0.1:9050", "a b:1", "a%20b:1"] {
+        let result = tested(json!({ "proxy": proxy, "webhook": { "url": url } })).await;
+        assert_eq!(result.unwrap_err().text, "tell.proxy must be HOST:PORT", "{proxy}");
+    }
+}
+
+#[tokio::test]
+async fn a_token_replaces_the_login_in_the_url() {
+    let (url, heard) = server("200 OK").await;
+    let webhook = json!({ "url": url.replace("//", "//me:pw@"), "token": "tk_1" });
+    assert_eq!(tested(json!({ "webhook": webhook })).await, Ok(()));
+    let (head, _) = heard.await.unwrap();
+    assert!(head.contains("Bearer tk_1") && !head.contains("Basic"), "{head}");
+}
+
 /// A mail server that takes everything and tells what it heard.
 async fn mail_server(logins: &'static str) -> (String, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

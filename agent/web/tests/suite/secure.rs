@@ -34,6 +34,9 @@ fn send(ports: &str, trusted: &std::path::Path) -> String {
     let home = tempfile::tempdir().unwrap();
     let mut sender = debal_test_support::command(std::env::current_exe().unwrap(), home.path());
     sender.args(["--exact", "secure::sender", "--nocapture"]).env(PORTS, ports);
+    // The webhook fails if these variables are honoured, because its own server is no proxy.
+    let own_server = format!("http://127.0.0.1:{}", ports.split(',').next().unwrap());
+    sender.env("HTTPS_PROXY", &own_server).env("ALL_PROXY", &own_server).env("NO_PROXY", "");
     let output = sender.env("SSL_CERT_FILE", trusted).output().unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
@@ -124,7 +127,7 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
         assert_eq!(heard.starts_with("POST /hook HTTP/1.1"), is_trusted, "{said}");
         assert_eq!(mailed.contains("AUTH PLAIN AG1lAHB3"), is_trusted, "{said}");
         assert_eq!(said.matches("Ok(())").count(), if is_trusted { 2 } else { 0 }, "{said}");
-        assert!(is_trusted || said.contains("TLS handshake failed"), "{said}");
+        assert!(is_trusted || said.matches("invalid peer certificate").count() == 2, "{said}");
     }
 
     let (ports, trusted) = (format!("{ports},starttls"), files[0].0.clone());

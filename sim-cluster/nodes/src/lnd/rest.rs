@@ -1,28 +1,45 @@
-//! A node's REST interface without TLS, as these nodes have it: on a chain whose coins are worth
-//! nothing, and never beyond this machine.
+//! A client for the REST interface of a regtest lnd node. It uses plain HTTP, because these nodes
+//! listen only on the loopback interface and their coins have no value.
 
 use crate::lnd::{Failed, Result, failed};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::Request;
-use hyper::body::Bytes;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use reqwest::{Client, Method, redirect};
 use serde_json::{Value, json};
+use std::error::Error;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
-/// Longest answer read: all payments of a run, with their attempts.
-const MAX_BYTES: usize = 256 << 20;
-/// Time of every question but payments.
-const LIMIT: Duration = Duration::from_secs(60);
-/// A payment may take so much longer than its time for new routes: the last part has to end.
-const PAY_MORE: Duration = Duration::from_secs(60);
-/// Parts that `lncli` lets a payment have.
-const PARTS_MAX: u32 = 16;
+/// The largest response lists all payments of a run, with their attempts.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
+/// The timeout of every request except a payment.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that a payment's last part gets to resolve, after lnd has stopped trying new routes.
+const PAYMENT_GRACE: Duration = Duration::from_secs(60);
+/// The default of `lncli payinvoice`.
+const MAX_PAYMENT_PARTS: u32 = 16;
+
+/// The client keeps no idle connections, because nodes restart and callers use several runtimes.
+static CLIENT: LazyLock<Result<Client>> = LazyLock::new(|| {
+    #[allow(deprecated, reason = "ring stays; see decision 015")]
+    let provider = Arc::new(crypto::ring::default_provider());
+    let unused_tls = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(failed)?
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth();
+
+    Client::builder()
+        .tls_backend_preconfigured(unused_tls)
+        .redirect(redirect::Policy::none())
+        .no_proxy()
+        .pool_max_idle_per_host(0)
+        .build()
+        .map_err(failed)
+});
 
 /// One node's REST interface.
 #[derive(Clone, Debug)]
@@ -31,72 +48,76 @@ pub struct Rest {
     macaroon: PathBuf,
 }
 
-/// What a payer needs.
+/// An invoice that a node has issued.
 #[derive(Clone, Debug)]
 pub struct Invoice {
-    /// In BOLT 11's letters.
+    /// The BOLT 11 payment request.
     pub request: String,
-    /// Payment hash.
+    /// The payment hash.
     pub hash: [u8; 32],
-    /// What the payee's node demands beside it.
+    /// The payment secret, which lnd calls the payment address.
     pub address: [u8; 32],
 }
 
-/// How a payment ended.
+/// The result of a payment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Paid {
-    /// Whether the payee has the amount.
+    /// Whether the payee has received the amount.
     pub succeeded: bool,
-    /// Why not, in lnd's words.
+    /// lnd's reason for a failure, in lower case.
     pub reason: Option<String>,
-    /// Fees paid to the nodes between.
+    /// The routing fees.
     pub fee_msat: u64,
-    /// Most hops of a part that arrived.
+    /// The number of hops of the longest successful part.
     pub hops: usize,
-    /// Parts that failed on the way.
+    /// The number of failed parts.
     pub failed_parts: usize,
 }
 
 impl Rest {
-    /// The node on this port, with the macaroon in this file. Nothing is read or dialled yet.
+    /// A client for the node on a local port. The macaroon's file is read for each request.
     #[must_use]
     pub fn new(port: u16, macaroon: PathBuf) -> Self {
         Self { address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)), macaroon }
     }
 
-    /// Reads something.
+    /// Sends a GET request.
     ///
     /// # Errors
-    /// What lnd says, or that it says nothing.
+    /// lnd returns an error, or does not respond.
     pub async fn get(&self, path: &str) -> Result<Value> {
-        self.ask("GET", path, None, LIMIT).await
+        self.call(Method::GET, path, None, TIMEOUT).await
     }
 
-    /// Has something done.
+    /// Sends a POST request.
     ///
     /// # Errors
-    /// What lnd says, or that it says nothing: then it may have been done.
-    pub async fn post(&self, path: &str, words: &Value) -> Result<Value> {
-        self.ask("POST", path, Some(words), LIMIT).await
+    /// lnd returns an error, or does not respond. In the second case it may have acted.
+    pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
+        self.call(Method::POST, path, Some(body), TIMEOUT).await
     }
 
-    async fn ask(
+    async fn call(
         &self,
-        verb: &str,
+        method: Method,
         path: &str,
-        words: Option<&Value>,
-        limit: Duration,
+        body: Option<&Value>,
+        timeout: Duration,
     ) -> Result<Value> {
-        let named = |why: String| Failed(format!("{path}: {why}"));
-        let asked = tokio::time::timeout(limit, self.exchange(verb, path, words)).await;
-        let late = |_| named(format!("no response within {} s", limit.as_secs()));
-        let body = asked.map_err(late)?.map_err(|error| named(error.0))?;
-        // A stream has a line for each step; the last one tells how it ended.
-        let last = body.split(|byte| *byte == b'\n').rfind(|line| !line.trim_ascii().is_empty());
-        let answer: Value = serde_json::from_slice(last.unwrap_or_default()).map_err(failed)?;
+        let with_path = |reason: String| Failed(format!("{path}: {reason}"));
+        let response = tokio::time::timeout(timeout, self.fetch(method, path, body))
+            .await
+            .map_err(|_| with_path(format!("no response within {} s", timeout.as_secs())))?
+            .map_err(|error| with_path(error.0))?;
+
+        // A streaming call has a line for each update, and the last one has the result.
+        let mut lines = response.split(|byte| *byte == b'\n');
+        let last_line = lines.rfind(|line| !line.trim_ascii().is_empty()).unwrap_or_default();
+        let answer: Value = serde_json::from_slice(last_line).map_err(failed)?;
+
         let error = answer.get("error").filter(|error| error.is_object()).unwrap_or(&answer);
-        if let (Some(_), Some(why)) = (error.get("code"), error.get("message")) {
-            return Err(named(why.as_str().unwrap_or("refused").to_owned()));
+        if let (Some(_), Some(message)) = (error.get("code"), error.get("message")) {
+            return Err(with_path(message.as_str().unwrap_or("refused").to_owned()));
         }
         Ok(answer.get("result").cloned().unwrap_or(answer))
     }
@@ -106,111 +127,118 @@ impl Rest {
         Ok(hex::encode(macaroon))
     }
 
-    async fn exchange(&self, verb: &str, path: &str, words: Option<&Value>) -> Result<Bytes> {
-        let text = words.map(Value::to_string).unwrap_or_default();
-        let request = Request::builder()
-            .method(verb)
-            .uri(path)
-            .header("host", self.address.to_string())
+    /// Returns the response's body, whatever its status.
+    async fn fetch(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Vec<u8>> {
+        let request = CLIENT
+            .clone()?
+            .request(method, format!("http://{}{path}", self.address))
             .header("grpc-metadata-macaroon", self.macaroon_hex()?)
-            .body(Full::new(Bytes::from(text)))
-            .map_err(failed)?;
-        let stream = TcpStream::connect(self.address).await.map_err(failed)?;
-        stream.set_nodelay(true).map_err(failed)?;
-        let (mut sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
-        // It ends with the connection; its error reaches the request that waits on it.
-        tokio::spawn(driver);
-        let answer = sender.send_request(request).await.map_err(failed)?;
-        let body = Limited::new(answer.into_body(), MAX_BYTES).collect().await;
-        Ok(body.map_err(failed)?.to_bytes())
+            .body(body.map(Value::to_string).unwrap_or_default());
+        let mut response = request.send().await.map_err(root_cause)?;
+
+        let mut bytes = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(root_cause)? {
+            if bytes.len() + chunk.len() > MAX_RESPONSE_BYTES {
+                return Err(failed("the response is too large"));
+            }
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok(bytes)
     }
 
-    /// An invoice of this node; what it brings is claimed at once.
+    /// Creates an invoice that the node settles as soon as it is paid.
     ///
     /// # Errors
-    /// What lnd says.
+    /// As for [`Self::post`].
     pub async fn invoice(&self, amount_msat: u64) -> Result<Invoice> {
-        let made = self.post("/v1/invoices", &json!({ "value_msat": amount_msat })).await?;
+        let added = self.post("/v1/invoices", &json!({ "value_msat": amount_msat })).await?;
         let bytes = |name: &str| {
-            let decoded = BASE64.decode(text(&made, name)).ok();
+            let decoded = BASE64.decode(text(&added, name)).ok();
             let bytes = decoded.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
             bytes.ok_or_else(|| Failed(format!("the invoice has no {name}")))
         };
-        let request = text(&made, "payment_request").to_owned();
+        let request = text(&added, "payment_request").to_owned();
         Ok(Invoice { request, hash: bytes("r_hash")?, address: bytes("payment_addr")? })
     }
 
-    /// Tells mission control what passes from one node to another; keys are in hex.
+    /// Tells mission control that `msat.start` has passed from the first node to the second, and
+    /// that `msat.end` has failed. The keys are in hex.
     ///
     /// # Errors
-    /// The node refuses.
+    /// A key is not hex, or lnd returns an error.
     pub async fn hint(&self, pair: [&str; 2], msat: std::ops::Range<u64>) -> Result<()> {
-        let [from, to] = pair.map(|key| hex::decode(key).map(|key| BASE64.encode(key)));
+        let [from, to] =
+            pair.map(|key| hex::decode(key).map(|key| BASE64.encode(key)).map_err(failed));
         let now = std::time::UNIX_EPOCH.elapsed().map_err(failed)?.as_secs();
         let history = json!({
             "fail_time": now,
             "fail_amt_msat": msat.end,
             "success_time": now,
-            // lnd refuses a success of nothing.
+            // lnd refuses a successful amount of zero.
             "success_amt_msat": msat.start.max(1),
         });
-        let (from, to) = (from.map_err(failed)?, to.map_err(failed)?);
-        let pair = json!({ "node_from": from, "node_to": to, "history": history });
-        let words = json!({ "pairs": [pair], "force": true });
-        self.post("/v2/router/x/importhistory", &words).await.map(drop)
+        let pair = json!({ "node_from": from?, "node_to": to?, "history": history });
+        let body = json!({ "pairs": [pair], "force": true });
+        self.post("/v2/router/x/importhistory", &body).await.map(drop)
     }
 
-    /// Withdraws an invoice; parts that wait for the rest go back.
+    /// Cancels an invoice, and fails back the parts of an incomplete payment.
     ///
     /// # Errors
-    /// What lnd says, as of one that is paid.
+    /// lnd refuses, for example because the invoice is paid.
     pub async fn withdraw(&self, invoice: &Invoice) -> Result<()> {
-        let words = json!({ "payment_hash": BASE64.encode(invoice.hash) });
-        self.post("/v2/invoices/cancel", &words).await.map(drop)
+        let body = json!({ "payment_hash": BASE64.encode(invoice.hash) });
+        self.post("/v2/invoices/cancel", &body).await.map(drop)
     }
 
-    /// Pays an invoice; lnd looks for new routes and may split the amount until the time is over.
+    /// Pays an invoice. lnd tries new routes, and may split the amount, until `limit` has passed.
     ///
     /// # Errors
-    /// What lnd says, or that it says nothing: then it may have been paid.
+    /// lnd returns an error, or does not respond. In the second case the invoice may be paid.
     pub async fn pay(&self, request: &str, limit: Duration, max_fee_msat: u64) -> Result<Paid> {
-        let words = json!({
+        let body = json!({
             "payment_request": request,
             "timeout_seconds": limit.as_secs(),
             "fee_limit_msat": max_fee_msat,
-            "max_parts": PARTS_MAX,
+            "max_parts": MAX_PAYMENT_PARTS,
             "no_inflight_updates": true,
         });
-        let limit = limit.saturating_add(PAY_MORE);
-        let ended = self.ask("POST", "/v2/router/send", Some(&words), limit).await?;
-        let succeeded = text(&ended, "status") == "SUCCEEDED";
-        let reason = text(&ended, "failure_reason").trim_start_matches("FAILURE_REASON_");
-        let arrived = list(&ended, "htlcs").filter(|part| text(part, "status") == "SUCCEEDED");
-        let failed = list(&ended, "htlcs").filter(|part| text(part, "status") == "FAILED");
-        let hops = arrived.map(|part| part.get("route").map_or(0, |r| list(r, "hops").count()));
+        let timeout = limit.saturating_add(PAYMENT_GRACE);
+        let payment = self.call(Method::POST, "/v2/router/send", Some(&body), timeout).await?;
+
+        let succeeded = text(&payment, "status") == "SUCCEEDED";
+        let reason = text(&payment, "failure_reason").trim_start_matches("FAILURE_REASON_");
+        let parts = |status| list(&payment, "htlcs").filter(move |it| text(it, "status") == status);
+        let hop_counts = parts("SUCCEEDED").map(|part| list(&part["route"], "hops").count());
         Ok(Paid {
             succeeded,
             reason: (!succeeded).then(|| reason.to_lowercase()),
-            fee_msat: if succeeded { number(&ended, "fee_msat") } else { 0 },
-            hops: hops.max().unwrap_or_default(),
-            failed_parts: failed.count(),
+            fee_msat: if succeeded { number(&payment, "fee_msat") } else { 0 },
+            hops: hop_counts.max().unwrap_or_default(),
+            failed_parts: parts("FAILED").count(),
         })
     }
 }
 
-/// A text of an answer; empty if it has none.
+/// The innermost cause of an error. reqwest's own message says only that a request has failed.
+fn root_cause(error: reqwest::Error) -> Failed {
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn Error), |&error| error.source());
+    failed(causes.last().unwrap_or(&error))
+}
+
+/// A string field of a response, or an empty string if it is missing.
 pub fn text<'a>(answer: &'a Value, name: &str) -> &'a str {
     answer.get(name).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// A number of an answer, 0 if it has none. lnd writes long ones as texts.
+/// An integer field of a response, or 0 if it is missing. lnd writes 64-bit integers as strings.
 pub fn number(answer: &Value, name: &str) -> u64 {
-    let value = answer.get(name);
-    let written = || value.and_then(Value::as_str).and_then(|text| text.parse().ok());
-    value.and_then(Value::as_u64).or_else(written).unwrap_or_default()
+    let from_string = || text(answer, name).parse().ok();
+    answer.get(name).and_then(Value::as_u64).or_else(from_string).unwrap_or_default()
 }
 
-/// The entries of a list.
+/// The entries of an array field of a response.
 pub fn list<'a>(answer: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
     answer.get(name).and_then(Value::as_array).into_iter().flatten()
 }

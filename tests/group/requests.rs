@@ -115,7 +115,9 @@ fn a_request_is_served_by_the_group() {
 
     // The dashboard's own requests.
     let request = |request: debal_web::Request| harness.agents[ROUTER].request(json!(request));
-    assert!(request(debal_web::Request::GroupInvite { group: None })["invitation"].is_string());
+    let invite =
+        debal_web::Request::GroupInvite { group: None, expires_in_s: None, addresses: Vec::new() };
+    assert!(request(invite)["invitation"].is_string());
     assert!(request(debal_web::Request::SettleRebates {})["accounts"].is_array());
 }
 

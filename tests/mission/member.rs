@@ -7,10 +7,10 @@ use debal_lightning::ldk::wire::{ChannelFields, Hop};
 use debal_liquidity::status::{GroupStatus, Status};
 use debal_protocol::cycles::Scorer;
 use debal_types::{ChannelId, NodeKey};
+use debal_web::{ControlClient, ControlRequest};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use sim_cluster::control::Client;
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use tokio::runtime::Runtime;
@@ -85,36 +85,35 @@ impl Member {
 
 /// Calls to the agent.
 impl Member {
-    fn call<T: DeserializeOwned>(&self, operation: &str, parameters: Value) -> T {
-        let response = RUNTIME.block_on(async {
-            Client::connect(&self.socket).await?.call(operation, parameters, LIMIT).await
-        });
+    fn call<T: DeserializeOwned>(&self, request: ControlRequest) -> T {
+        let response = RUNTIME.block_on(ControlClient::new(&self.socket).call(&request, LIMIT));
         response.unwrap_or_else(|error| panic!("the agent of {}: {error}", self.alias))
     }
 
     pub fn is_running(&self) -> bool {
-        std::os::unix::net::UnixStream::connect(&self.socket).is_ok()
+        ControlClient::new(&self.socket).is_listening()
     }
 
     pub fn status(&self) -> Status {
-        self.call("status", Value::Null)
+        self.call(ControlRequest::Status)
     }
 
     pub fn group_status(&self) -> GroupStatus {
-        self.call("group_status", Value::Null)
+        self.call(ControlRequest::GroupStatus { group: None })
     }
 
     pub fn plan(&self) -> Plan {
-        self.call("group_plan", Value::Null)
+        self.call(ControlRequest::GroupPlan { group: None })
     }
 
     pub fn certificate(&self, epoch: u64) -> String {
-        let response: Value = self.call("certificate", json!({ "epoch": epoch }));
+        let response: Value =
+            self.call(ControlRequest::Certificate { group: None, epoch: Some(epoch) });
         response["file"].as_str().unwrap().to_owned()
     }
 
     pub fn cycles(&self) -> Vec<Cycle> {
-        let response: Value = self.call("group_cycles", json!({ "last": 1_000 }));
+        let response: Value = self.call(ControlRequest::GroupCycles { last: Some(1_000) });
         Vec::deserialize(&response["cycles"]).unwrap()
     }
 

@@ -1,83 +1,134 @@
 //! Passes each request of the control socket to the part of the daemon that answers it.
 
 use super::history::{self, Result};
-use super::op::Request;
-use super::{ApiError, DaemonApi, Op, common, dashboard};
+use super::line::bad_request;
+use super::{ApiError, DaemonApi, common, dashboard};
+use crate::config::RingName;
+use crate::liquidity::manual::Order;
 use crate::liquidity::{overdue_message, wait_for_queue};
 use crate::store::DataDir;
 use crate::{events, group};
+use debal_web::ControlRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 impl DaemonApi {
-    pub(super) async fn answer(self: Arc<Self>, request: Request) -> Result {
-        let Request { op, group } = request;
-        if !op.is_urgent() {
+    pub(super) async fn answer(self: Arc<Self>, request: ControlRequest) -> Result {
+        use ControlRequest::{Events, SetRebalancing, Stop};
+
+        // These are answered even while the liquidity manager hangs.
+        if !matches!(request, Events { .. } | SetRebalancing { .. } | Stop) {
             wait_for_queue(self.manager.approvals()).await?;
         }
 
-        self.dispatch(op, group.as_deref()).await
+        self.dispatch(request).await
     }
 
-    async fn dispatch(&self, op: Op, group: Option<&str>) -> Result {
+    async fn dispatch(&self, request: ControlRequest) -> Result {
+        use ControlRequest::*;
         let Self { manager, cycles, directory, .. } = self;
         let admin = Arc::clone(&self.admin);
         let manual = Arc::clone(manager.manual());
 
-        match op {
-            Op::Status => Ok(json!(self.status().await)),
-            Op::Why { channel } => Ok(json!(self.why(&channel).await?)),
-            Op::HeldBack {} => Ok(dashboard::held_back(manager)),
-            Op::Events { after } => Ok(self.events_after(after).await),
-            Op::Audit => self.open_transfers(),
-            Op::Privacy => self.privacy(),
-            Op::SetRebalancing { enabled } => self.set_paused(!enabled).map(|()| json!({})),
-            Op::Drain { on } => Ok(self.drain(on)),
-            Op::Stop => Ok(self.request_stop()),
-            Op::TestMessage => self.test_message().await,
-            Op::WebLink { at } => common::web_link(self.door.as_ref(), at.as_deref()),
-            Op::Approvals => Ok(json!(manager.proposals())),
-            Op::Approve { which } => self.decide(&which, true),
-            Op::Decline { which } => self.decide(&which, false),
-            Op::FeeChanges => history::fee_changes(directory).await,
-            Op::RollBackFee { which } => admin.roll_back_fee(which).await,
-            Op::BeginRebalance { max_fee_msat, dry_run } => {
+        match request {
+            Status => Ok(json!(self.status().await)),
+            Why { channel } => Ok(json!(self.why(&channel).await?)),
+            HeldBack {} => Ok(dashboard::held_back(manager)),
+            Events { after } => Ok(self.events_after(after).await),
+            Audit => self.open_transfers(),
+            Privacy => self.privacy(),
+            SetRebalancing { enabled } => self.set_paused(!enabled).map(|()| json!({})),
+            Drain { on } => Ok(self.drain(on)),
+            Stop => Ok(self.request_stop()),
+            TestMessage => self.test_message().await,
+            WebLink { at } => common::web_link(self.door.as_ref(), at.as_deref()),
+
+            Approvals => Ok(json!(manager.proposals())),
+            Approve { id } => self.decide(&id, true),
+            Decline { id } => self.decide(&id, false),
+            FeeChanges => history::fee_changes(directory).await,
+            RollBackFee { id } => admin.roll_back_fee(id).await,
+
+            BeginRebalance { max_fee_msat, dry_run } => {
                 let grant = manual.begin(max_fee_msat, dry_run).await?;
                 serde_json::to_value(grant).map_err(ApiError::failed)
             }
-            Op::FinishRebalance { reservation } => manual.finish(reservation).map(|()| json!({})),
-            Op::RunRebalance(order) => Ok(json!(manual.order(order).await?)),
-            Op::BalanceRing { ring, amount_sat, max_fee_sat } => {
+            FinishRebalance { reservation } => manual.finish(reservation).map(|()| json!({})),
+            RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
+                Ok(json!(manual.order(Order { from, to, amount_sat, max_ppm, dry_run }).await?))
+            }
+            BalanceRing { ring, amount_sat, max_fee_sat } => {
                 admin.balance_ring(&ring, amount_sat, max_fee_sat).await
             }
-            Op::Money { days } => history::money(directory, days).await,
-            Op::Returns { days } => history::returns(directory, days).await,
-            Op::Activity { kind, channel, limit } => {
+
+            Money { days } => history::money(directory, days).await,
+            Returns { days } => history::returns(directory, days).await,
+            Activity { kind, channel, limit } => {
                 dashboard::newest_rows(directory, kind, channel.as_deref(), limit).await
             }
-            Op::ChannelTimeline { channel, days } => {
+            ChannelTimeline { channel, days } => {
                 dashboard::timeline(manager, directory, &channel, days).await
             }
-            Op::Settings {} => history::blocking(move || admin.settings()).await,
-            Op::ChannelSettings { channel } => dashboard::settings(manual, &channel, None).await,
-            Op::SetChannelSettings { channel, changes } => {
+
+            Settings {} => history::blocking(move || admin.settings()).await,
+            ChannelSettings { channel } => dashboard::settings(manual, &channel, None).await,
+            SetChannelSettings { channel, changes } => {
                 dashboard::settings(manual, &channel, Some(changes)).await
             }
-            Op::Administer { action, has_password } => admin.answer(action, has_password).await,
-            Op::Certificate { epoch } => self.groups().certificate(group, epoch).await,
-            Op::GroupCycles { last } => Ok(cycles.status.cycles(last.unwrap_or(usize::MAX))),
-            Op::GroupPlan {} => self.groups().plan(group),
-            Op::GroupStatement { days } => history::recent_group_statement(directory, days).await,
-            Op::GroupTrust { member, revoke } => self.groups().set_trust(group, member, revoke),
-            Op::Rebates { settle, clear } => cycles.rebates(settle, clear.as_deref()).await,
-            Op::SettleRebates {} => cycles.rebates(true, None).await,
-            Op::EndRing { ring } => admin.end_ring(&ring).await,
-            Op::PreviewDeparture {} => admin.preview_departure(group, false),
-            Op::Membership(group::Request::Check { invitation }) => {
-                admin.check_group(group, invitation.as_deref()).await
+            Administer { action, has_password } => admin.answer(action, has_password).await,
+            ReadNumber { .. } => Err(bad_request("only the dashboard answers read_number")),
+
+            GroupCycles { last } => Ok(cycles.status.cycles(last.unwrap_or(usize::MAX))),
+            GroupStatement { days } => history::recent_group_statement(directory, days).await,
+            Rebates { settle, clear } => cycles.rebates(settle, clear.as_deref()).await,
+            SettleRebates {} => cycles.rebates(true, None).await,
+            EndRing { ring } => {
+                admin.end_ring(&ring.parse::<RingName>().map_err(bad_request)?).await
             }
-            Op::Membership(group::Request::Status {}) => self.groups().status(group).await,
-            Op::Membership(request) => self.group.answer_in(group, request).await,
+            request => self.dispatch_in_group(request).await,
+        }
+    }
+
+    /// Answers the requests that can name one of the node's groups.
+    async fn dispatch_in_group(&self, request: ControlRequest) -> Result {
+        use ControlRequest::*;
+        let execute = async |name: Option<String>, request: group::Request| {
+            self.group.answer_in(name.as_deref(), request).await
+        };
+
+        match request {
+            GroupCreate { group, name, epoch_ms } => {
+                execute(group, group::Request::Create { name, epoch_ms }).await
+            }
+            GroupInvite { group, expires_in_s, addresses } => {
+                execute(group, group::Request::Invite { expires_in_s, addresses }).await
+            }
+            GroupJoin { group, invitation } => {
+                execute(group, group::Request::Join { invitation: invitation.0 }).await
+            }
+            GroupPromote { group, member } => {
+                execute(group, group::Request::Promote { member }).await
+            }
+            GroupRemove { group, member } => {
+                execute(group, group::Request::Remove { member }).await
+            }
+            GroupLeave { group } => execute(group, group::Request::Leave {}).await,
+            GroupRejoin { group } => execute(group, group::Request::Rejoin {}).await,
+
+            GroupCheck { group, invitation } => {
+                let invitation = invitation.as_ref().map(|text| text.0.as_str());
+                self.admin.check_group(group.as_deref(), invitation).await
+            }
+            PreviewDeparture { group } => self.admin.preview_departure(group.as_deref(), false),
+            GroupStatus { group } => self.groups().status(group.as_deref()).await,
+            GroupPlan { group } => self.groups().plan(group.as_deref()),
+            Certificate { group, epoch } => {
+                self.groups().certificate(group.as_deref(), epoch).await
+            }
+            GroupTrust { group, member, revoke } => {
+                self.groups().set_trust(group.as_deref(), member, revoke)
+            }
+            _ => Err(bad_request("this agent has no handler for the request")),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The control API, a Unix socket in the data directory that only the owner can open.
 //!
-//! Everything a client can do goes through [`Op`]; nothing here may reach around it.
+//! `serve` reads lines from the socket, `line` parses each as a [`debal_web::ControlRequest`], and
+//! `answer` passes it to the part of the daemon that handles it.
 
 mod admin;
 mod answer;
@@ -10,7 +11,7 @@ mod dashboard;
 mod groups;
 mod history;
 mod invitation;
-mod op;
+mod line;
 mod request;
 mod serve;
 
@@ -20,6 +21,6 @@ pub(crate) use admin::{Admin, Term};
 pub(crate) use daemon::{DaemonApi, PAUSED};
 pub(crate) use history::{group_statement, last_days};
 pub(crate) use invitation::find_invitation;
-pub(crate) use op::channel_id;
+pub(crate) use line::channel_id;
 pub(crate) use request::Op;
 pub(crate) use serve::bind;

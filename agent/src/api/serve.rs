@@ -3,10 +3,11 @@
 //! Only the owner can open it. Lines, requests in flight and connections are bounded; a client that
 //! sends too much is answered and cut, never buffered.
 
-use super::op::{self, Request};
+use super::line::{self, answer_line};
 use super::{ApiError, SOCKET_NAME};
 use crate::supervisor::panic_message;
 use crate::task;
+use debal_web::ControlRequest;
 use futures::FutureExt as _;
 use serde_json::Value;
 use std::io;
@@ -50,7 +51,7 @@ pub fn bind(directory: &Path) -> io::Result<(UnixListener, PathBuf)> {
 /// Answers each request with `answer`, until the task is dropped.
 pub(super) async fn serve<F>(
     listener: UnixListener,
-    answer: impl Fn(Request) -> F + Clone + Send + 'static,
+    answer: impl Fn(ControlRequest) -> F + Clone + Send + 'static,
 ) where
     F: Future<Output = Result<Value, ApiError>> + Send + 'static,
 {
@@ -70,7 +71,7 @@ pub(super) async fn serve<F>(
     }
 }
 
-async fn connection<F>(stream: UnixStream, answer: impl Fn(Request) -> F) -> io::Result<()>
+async fn connection<F>(stream: UnixStream, answer: impl Fn(ControlRequest) -> F) -> io::Result<()>
 where
     F: Future<Output = Result<Value, ApiError>> + Send + 'static,
 {
@@ -94,7 +95,7 @@ where
                 let text = format!("the request exceeds {LINE_MAX_BYTES} bytes");
                 let error = ApiError::new("too_long", text);
                 // The connection ends here either way.
-                let _ = answers.send(op::answer_line(0, Err(error))).await;
+                let _ = answers.send(answer_line(0, Err(error))).await;
                 break;
             }
         };
@@ -102,7 +103,7 @@ where
             continue;
         }
 
-        let op::Line { id, request } = op::parse(&line);
+        let line::Line { id, request } = line::parse(&line);
         let work = request.map(&answer);
         let answers = answers.clone();
         task::spawn(async move {
@@ -111,7 +112,7 @@ where
             let answer =
                 answer.unwrap_or_else(|panic| Err(ApiError::failed(panic_message(&*panic))));
             // A client that went away does not want the answer.
-            let _ = answers.send(op::answer_line(id, answer)).await;
+            let _ = answers.send(answer_line(id, answer)).await;
             drop(slot);
         });
     }

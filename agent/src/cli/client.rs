@@ -1,125 +1,111 @@
-//! One request to a running agent over its control socket.
-//!
-//! It must never try again by itself: a payment asked for twice could be paid twice.
+//! Finds the control socket of a running agent, and makes blocking calls to it for the commands.
 
 use super::args::Target;
 use super::{Failure, locate};
 use crate::config::volume::data_dir_in;
 use crate::config::{AgentConfig, Sources};
 use crate::store::SOCKET_NAME;
+use debal_web::{ControlClient, ControlError, ControlRequest};
 use serde::Serialize;
-use serde_json::{Value, json};
-use std::io::{ErrorKind, IsTerminal, Read, Write};
-use std::os::unix::net::UnixStream;
+use serde_json::Value;
+use std::io::{ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Longest answer accepted.
-const ANSWER_MAX_BYTES: usize = 64 << 20;
-/// After this long without an answer, a person is told that the agent is still at it.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// While the agent has not responded, a terminal shows the elapsed time at this interval.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The kind of the failure after which the agent may still carry the request out.
 pub(super) const TIMED_OUT: &str = "timeout";
 
 /// The longest wait for a response. Each exceeds the agent's own limits for that request.
-fn timeout(op: &str) -> Duration {
-    Duration::from_secs(match op {
-        "status" | "why" | "approvals" | "audit" | "set_rebalancing" | "drain" | "stop" => 20,
-        "group_create" | "group_join" | "group_leave" | "end_ring" | "rebates" | "test_message" => {
-            300
-        }
+const fn timeout(request: &ControlRequest) -> Duration {
+    use ControlRequest::*;
+    Duration::from_secs(match request {
+        Status | Why { .. } | Approvals | Audit | SetRebalancing { .. } | Drain { .. } | Stop => 20,
+        GroupCreate { .. }
+        | GroupJoin { .. }
+        | GroupLeave { .. }
+        | EndRing { .. }
+        | Rebates { .. }
+        | TestMessage => 300,
         _ => 60,
     })
 }
 
-/// Sends `op` to the agent that `target` names and returns its answer.
+/// Sends a request to the agent that `target` names, and returns its answer.
 ///
 /// # Errors
 /// [`Failure`] with the next step.
-pub fn ask(target: &Target, op: &impl Serialize) -> Result<Value, Failure> {
-    ask_within(target, op, Duration::MAX)
+pub fn ask(target: &Target, request: &impl Serialize) -> Result<Value, Failure> {
+    ask_within(target, request, Duration::MAX)
 }
 
-/// Sends `op` like [`ask`], but waits no longer than `limit`.
+/// Sends a request like [`ask`], but waits no longer than `limit`.
 pub(super) fn ask_within(
     target: &Target,
-    op: &impl Serialize,
+    request: &impl Serialize,
     limit: Duration,
 ) -> Result<Value, Failure> {
-    let path = socket_of(target)?;
-    let mut stream = UnixStream::connect(&path).map_err(|error| no_agent(&path, &error))?;
-    let mut request = serde_json::to_value(op).map_err(|e| Failure::failed(e.to_string()))?;
-    request["id"] = json!(1);
-    let timeout = timeout(request["op"].as_str().unwrap_or_default()).min(limit);
-    let lost = |error: std::io::Error| {
-        if matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock) {
+    let request = serde_json::to_value(request).and_then(serde_json::from_value);
+    let request = &request.map_err(|error| Failure::failed(error.to_string()))?;
+    let client = ControlClient::new(socket_of(target)?);
+    let call = with_progress(client.call(request, timeout(request).min(limit)));
+
+    // The call gets its own thread, because some commands are already running in a runtime.
+    let run = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| Failure::failed(error.to_string()))?;
+        runtime.block_on(call).map_err(failure)
+    };
+    std::thread::scope(|scope| scope.spawn(run).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Whether an agent is listening on the socket that `target` names.
+///
+/// # Errors
+/// The socket cannot be located.
+pub fn runs(target: &Target) -> Result<bool, Failure> {
+    Ok(ControlClient::new(socket_of(target)?).is_listening())
+}
+
+async fn with_progress<T>(call: impl Future<Output = T>) -> T {
+    if !std::io::stderr().is_terminal() {
+        return call.await;
+    }
+
+    let started = Instant::now();
+    let mut call = std::pin::pin!(call);
+    let mut is_progress_shown = false;
+    loop {
+        if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut call).await {
+            if is_progress_shown {
+                eprintln!();
+            }
+            return result;
+        }
+        eprint!("\rwaiting for the agent ... {} s", started.elapsed().as_secs());
+        is_progress_shown = true;
+    }
+}
+
+fn failure(error: ControlError) -> Failure {
+    match error {
+        ControlError::Connect { path, error } => no_agent(&path, &error),
+        ControlError::Refused { refusal, .. } => Failure::of_kind(&refusal.kind, refusal.message),
+        ControlError::Timeout { timeout, .. } => {
             let text = format!(
                 "the agent did not respond within {} s, but may still carry out the request; \
                  check its log, and restart it",
                 timeout.as_secs()
             );
-            return Failure::of_kind(TIMED_OUT, text);
+            Failure::of_kind(TIMED_OUT, text)
         }
-        Failure::failed(format!(
+        ControlError::Closed { error, .. } => Failure::failed(format!(
             "lost the connection to the agent: {error}; check its log and `debal status`"
-        ))
-    };
-    stream.set_write_timeout(Some(timeout)).map_err(lost)?;
-    stream.write_all(format!("{request}\n").as_bytes()).map_err(lost)?;
-    let line = read_line(&mut stream, timeout).map_err(lost)?;
-    let mut answer: Value = serde_json::from_slice(&line)
-        .map_err(|error| Failure::failed(format!("invalid response from the agent: {error}")))?;
-    if let Some(error) = answer.get("error") {
-        let text = |name: &str| error[name].as_str().unwrap_or("unknown").to_owned();
-        return Err(Failure::of_kind(&text("kind"), text("message")));
-    }
-    Ok(answer["ok"].take())
-}
-
-/// Whether an agent still answers there.
-///
-/// # Errors
-/// As [`ask`], if it is not known where.
-pub fn runs(target: &Target) -> Result<bool, Failure> {
-    Ok(UnixStream::connect(socket_of(target)?).is_ok())
-}
-
-fn read_line(stream: &mut UnixStream, timeout: Duration) -> std::io::Result<Vec<u8>> {
-    stream.set_read_timeout(Some(PATIENCE.min(timeout)))?;
-    let started = Instant::now();
-    let shown = std::io::stderr().is_terminal();
-    let mut line = Vec::new();
-    let mut has_waited = false;
-    let mut chunk = [0; 16 * 1024];
-    loop {
-        match stream.read(&mut chunk) {
-            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-            Ok(read) => line.extend_from_slice(chunk.get(..read).unwrap_or_default()),
-            Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                has_waited = true;
-                let waited = started.elapsed();
-                let remaining = timeout.saturating_sub(waited);
-                if shown {
-                    let end = if remaining.is_zero() { "\n" } else { "" };
-                    eprint!("\rwaiting for the agent ... {} s{end}", waited.as_secs());
-                }
-                if remaining.is_zero() {
-                    return Err(ErrorKind::TimedOut.into());
-                }
-                stream.set_read_timeout(Some(PATIENCE.min(remaining)))?;
-                continue;
-            }
-            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            Err(error) => return Err(error),
-        }
-        if line.ends_with(b"\n") {
-            if shown && has_waited {
-                eprintln!();
-            }
-            return Ok(line);
-        }
-        if line.len() > ANSWER_MAX_BYTES {
-            return Err(std::io::Error::other("the response is too large"));
+        )),
+        ControlError::Malformed { error, .. } => {
+            Failure::failed(format!("invalid response from the agent: {error}"))
         }
     }
 }
@@ -178,9 +164,14 @@ fn no_agent(path: &Path, error: &std::io::Error) -> Failure {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_wait_for_a_silent_agent_ends() {
-        let (mut client, _agent) = UnixStream::pair().unwrap();
-        assert_eq!(read_line(&mut client, PATIENCE).unwrap_err().kind(), ErrorKind::TimedOut);
+    #[tokio::test]
+    async fn the_wait_for_a_silent_agent_ends_even_inside_a_runtime() {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join(SOCKET_NAME);
+        let _agent = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+
+        let target = Target { socket: Some(socket), data_dir: None, config: None };
+        let answer = ask_within(&target, &ControlRequest::Status, Duration::from_millis(20));
+        assert_eq!(answer.unwrap_err().kind, TIMED_OUT);
     }
 }

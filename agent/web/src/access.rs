@@ -1,134 +1,202 @@
-//! The credential that each request of the dashboard needs, on every route.
+//! Which requests a browser may send, and the credential that each needs.
+//!
+//! Both tables match exhaustively, so a new request does not compile until it is classified.
 
-use serde::Serialize;
+use crate::control::{AdminAction, ControlRequest};
 
-/// The credential of a request with `web.admin`.
-///
-/// Without `web.admin`, `api/admin` is closed, and a session is enough for all of `api/ask`.
+/// The credential that an [`AdminAction`] needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// A login.
     Session,
-    /// The password, unless the agent finds that the request spends and allows nothing more.
+    /// The password, unless the agent finds that the action spends and allows nothing more.
     PasswordToLoosen,
     /// The password.
     Password,
 }
 
-const TABLE: &[(&str, Access)] = &[
-    // These only read.
-    ("activity", Access::Session),
-    ("approvals", Access::Session),
-    ("certificate", Access::Session),
-    ("channel_settings", Access::Session),
-    ("channel_timeline", Access::Session),
-    ("check_group", Access::Session),
-    ("events", Access::Session),
-    ("fee_changes", Access::Session),
-    ("fee_sources", Access::Session),
-    ("group_cycles", Access::Session),
-    ("group_plan", Access::Session),
-    ("group_statement", Access::Session),
-    ("held_back", Access::Session),
-    ("money", Access::Session),
-    ("place_ring", Access::Session),
-    ("preview_departure", Access::Session),
-    ("preview_fees", Access::Session),
-    ("preview_rings", Access::Session),
-    ("read_members", Access::Session),
-    ("read_number", Access::Session),
-    ("rebates", Access::Session),
-    ("returns", Access::Session),
-    ("settings", Access::Session),
-    ("status", Access::Session),
-    ("why", Access::Session),
-    // These stay within the limits that the password has set. SECURITY.md lists them.
-    ("approve", Access::Session),
-    ("decline", Access::Session),
-    ("roll_back_fee", Access::Session),
-    ("set_rebalancing", Access::Session),
-    ("settle_rebates", Access::Session),
-    ("test_message", Access::Session),
-    // A dry run and a stricter setting are harmless.
-    ("run_rebalance", Access::PasswordToLoosen),
-    ("save_settings", Access::PasswordToLoosen),
-    ("set_channel_settings", Access::PasswordToLoosen),
-    ("balance_ring", Access::Password),
-    ("bound_learned_fees", Access::Password),
-    ("create_group", Access::Password),
-    ("end_ring", Access::Password),
-    ("group_invite", Access::Password),
-    ("group_promote", Access::Password),
-    ("group_remove", Access::Password),
-    ("group_trust", Access::Password),
-    ("join_group", Access::Password),
-    ("leave_group", Access::Password),
-    ("rejoin_group", Access::Password),
-    ("release_fee", Access::Password),
-    ("revert_held_fee", Access::Password),
-    ("save_notifications", Access::Password),
-    ("set_fee", Access::Password),
-];
+impl Access {
+    /// The credential for `action`.
+    #[must_use]
+    pub fn of(action: &AdminAction) -> Self {
+        use AdminAction::*;
+        match action {
+            Approve { id } if is_debt(id) => Self::Password,
+            Approve { .. } => Self::Session,
 
-fn is_rebate(id: &str) -> bool {
-    id.starts_with("rebate-")
+            // These only read.
+            CheckGroup { .. }
+            | FeeSources {}
+            | PlaceRing { .. }
+            | PreviewDeparture { .. }
+            | PreviewFees { .. }
+            | PreviewRings { .. }
+            | ReadMembers { .. } => Self::Session,
+
+            // A dry run and a stricter setting are harmless.
+            RunRebalance { .. } | SaveSettings { .. } | SetChannelSettings { .. } => {
+                Self::PasswordToLoosen
+            }
+
+            BalanceRing { .. }
+            | BoundLearnedFees { .. }
+            | CreateGroup { .. }
+            | EndRing { .. }
+            | GroupInvite { .. }
+            | GroupPromote { .. }
+            | GroupRemove { .. }
+            | GroupTrust { .. }
+            | JoinGroup { .. }
+            | LeaveGroup { .. }
+            | RejoinGroup { .. }
+            | ReleaseFee { .. }
+            | RevertHeldFee { .. }
+            | SaveNotifications { .. }
+            | SetFee { .. } => Self::Password,
+        }
+    }
 }
 
-impl Access {
-    /// The row of a parsed request. One without a row needs the password.
-    pub fn of(request: &impl Serialize) -> Self {
-        // The parser accepts other spellings than the one that it writes, such as a list.
-        let written = serde_json::to_value(request).unwrap_or_default();
-        // No budget limits the payment of a debt that the agent cannot verify.
-        if written["op"] == "approve" && written["id"].as_str().is_some_and(is_rebate) {
-            return Self::Password;
-        }
+/// Whether a proposal is the payment of a debt that the agent cannot verify. No budget limits that.
+fn is_debt(proposal_id: &str) -> bool {
+    proposal_id.starts_with("rebate-")
+}
 
-        let row = TABLE.iter().find(|(op, _)| written["op"] == *op);
-        row.map_or(Self::Password, |(_, access)| *access)
+/// How `api/ask` treats a request from a browser that is logged in.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Permission {
+    /// The request only reads, and its answer can be cached.
+    Read,
+    /// The request stays within the limits that the password has set. SECURITY.md lists these.
+    Write,
+    /// A session suffices without `web.admin`. With it, the request is sent as this action, for
+    /// which the agent may demand the password.
+    Admin(AdminAction),
+    /// The request is only for the owner of the control socket.
+    Denied,
+}
+
+impl Permission {
+    pub(crate) fn of(request: &ControlRequest) -> Self {
+        use ControlRequest::*;
+        match request.clone() {
+            Activity { .. }
+            | Approvals
+            | Certificate { .. }
+            | ChannelSettings { .. }
+            | ChannelTimeline { .. }
+            | Events { .. }
+            | FeeChanges
+            | GroupCycles { .. }
+            | GroupPlan { .. }
+            | GroupStatement { .. }
+            | HeldBack {}
+            | Money { .. }
+            | ReadNumber { .. }
+            | Rebates { settle: false, clear: None }
+            | Returns { .. }
+            | Settings {}
+            | Status
+            | Why { .. } => Self::Read,
+
+            Decline { .. }
+            | RollBackFee { .. }
+            | SetRebalancing { .. }
+            | SettleRebates {}
+            | TestMessage => Self::Write,
+
+            Approve { id } if is_debt(&id) => Self::Admin(AdminAction::Approve { id }),
+            Approve { .. } => Self::Write,
+            BalanceRing { ring, amount_sat, max_fee_sat } => {
+                Self::Admin(AdminAction::BalanceRing { ring, amount_sat, max_fee_sat })
+            }
+            GroupInvite { group, expires_in_s: None, addresses } if addresses.is_empty() => {
+                Self::Admin(AdminAction::GroupInvite { group })
+            }
+            GroupPromote { group, member } => {
+                Self::Admin(AdminAction::GroupPromote { group, member })
+            }
+            RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
+                Self::Admin(AdminAction::RunRebalance { from, to, amount_sat, max_ppm, dry_run })
+            }
+            SetChannelSettings { channel, changes } => {
+                Self::Admin(AdminAction::SetChannelSettings { channel, changes })
+            }
+
+            Administer { .. }
+            | Audit
+            | BeginRebalance { .. }
+            | Drain { .. }
+            | EndRing { .. }
+            | FinishRebalance { .. }
+            | GroupCheck { .. }
+            | GroupCreate { .. }
+            | GroupInvite { .. }
+            | GroupJoin { .. }
+            | GroupLeave { .. }
+            | GroupRejoin { .. }
+            | GroupRemove { .. }
+            | GroupStatus { .. }
+            | GroupTrust { .. }
+            | PreviewDeparture { .. }
+            | Privacy
+            | Rebates { .. }
+            | Stop
+            | WebLink { .. } => Self::Denied,
+        }
+    }
+}
+
+impl ControlRequest {
+    /// Whether the request is anything but one of the dashboard's reads. Such a request is never
+    /// answered from a cache.
+    #[must_use]
+    pub fn is_order(&self) -> bool {
+        Permission::of(self) != Permission::Read
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{AdminAction, Request};
-    use std::collections::BTreeSet;
+    use serde_json::{Value, json};
 
-    /// serde lists all variants when it refuses an unknown one.
-    fn ops<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
-        let error = serde_json::from_str::<T>(r#"{"op":"?"}"#).err().unwrap().to_string();
-        error.split('`').skip(3).step_by(2).map(str::to_owned).collect()
+    fn permission(request: Value) -> Permission {
+        Permission::of(&serde_json::from_value(request).unwrap())
     }
 
     #[test]
     fn only_the_approval_of_a_debt_needs_the_password() {
-        let access = |id: &str| Access::of(&Request::Approve { id: id.to_owned() });
-        assert_eq!(["r1", "rebate-02ab"].map(access), [Access::Session, Access::Password]);
-    }
+        assert_eq!(permission(json!({ "op": "approve", "id": "r1" })), Permission::Write);
 
-    #[test]
-    fn every_request_of_every_route_has_exactly_one_row() {
-        let all = &ops::<Request>() | &ops::<AdminAction>();
-        let mut rows: Vec<&str> = TABLE.iter().map(|(op, _)| *op).collect();
-        rows.sort_unstable();
-        assert_eq!(rows, Vec::from_iter(all));
-    }
-
-    #[test]
-    fn a_request_that_can_need_the_password_has_a_route_that_takes_it() {
-        for (op, _) in TABLE.iter().filter(|(_, access)| *access != Access::Session) {
-            assert!(ops::<AdminAction>().contains(*op), "{op}");
+        let debt = AdminAction::Approve { id: "rebate-02ab".to_owned() };
+        assert_eq!(Access::of(&debt), Access::Password);
+        for field in ["id", "which"] {
+            let request = json!({ "op": "approve", field: "rebate-02ab" });
+            assert_eq!(permission(request), Permission::Admin(debt.clone()));
         }
     }
 
     #[test]
-    fn naming_a_group_neither_avoids_the_password_nor_opens_another_order() {
-        let order = |op: &str| serde_json::json!({ "op": op, "group": "north", "member": "bob" });
-        let promotion = serde_json::from_value::<Request>(order("group_promote")).unwrap();
-        assert_eq!(serde_json::json!(promotion), order("group_promote"));
-        assert_eq!(Access::of(&promotion), Access::Password);
-        assert!(promotion.is_order());
-        assert!(serde_json::from_value::<Request>(order("group_remove")).is_err());
+    fn a_browser_cannot_use_the_socket_owners_fields_of_a_permitted_request() {
+        assert_eq!(permission(json!({ "op": "rebates" })), Permission::Read);
+        for request in [
+            json!({ "op": "rebates", "settle": true }),
+            json!({ "op": "rebates", "clear": "bob" }),
+            json!({ "op": "group_invite", "expires_in_s": 9 }),
+            json!({ "op": "group_invite", "addresses": ["a:1"] }),
+        ] {
+            assert_eq!(permission(request), Permission::Denied);
+        }
+    }
+
+    #[test]
+    fn naming_a_group_neither_avoids_the_password_nor_permits_another_request() {
+        let vote = |op: &str| json!({ "op": op, "group": "north", "member": "bob" });
+        let Permission::Admin(action) = permission(vote("group_promote")) else { panic!() };
+        assert_eq!(json!(action), vote("group_promote"));
+        assert_eq!(Access::of(&action), Access::Password);
+
+        assert_eq!(permission(vote("group_remove")), Permission::Denied);
     }
 }

@@ -3,10 +3,9 @@
 //! The answer to a read is cached briefly, so many open tabs cost little more than one. A request
 //! that changes something is never cached or retried, and clears the cache.
 
-use crate::admin::AdminRequest;
-use crate::request::Request;
+use crate::ControlRequest;
 use crate::source::{Answer, Refusal, Source};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -33,7 +32,8 @@ impl CachedAnswer {
 pub struct CachedSource {
     source: Arc<dyn Source>,
     permits: Semaphore,
-    cache: Mutex<BTreeMap<Request, CachedAnswer>>,
+    /// The key is the request as JSON.
+    cache: Mutex<BTreeMap<String, CachedAnswer>>,
 }
 
 impl CachedSource {
@@ -41,17 +41,18 @@ impl CachedSource {
         Self { source, permits: Semaphore::new(MAX_CONCURRENT_REQUESTS), cache: Mutex::default() }
     }
 
-    fn cache(&self) -> MutexGuard<'_, BTreeMap<Request, CachedAnswer>> {
+    fn cache(&self) -> MutexGuard<'_, BTreeMap<String, CachedAnswer>> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Answers a read, from the cache if possible. Refusals are not cached.
-    pub async fn read(&self, request: Request) -> Result<Arc<Value>, Refusal> {
-        if let Some(cached) = self.cache().get(&request).filter(|cached| cached.is_fresh()) {
+    pub async fn read(&self, request: ControlRequest) -> Result<Arc<Value>, Refusal> {
+        let key = json!(request).to_string();
+        if let Some(cached) = self.cache().get(&key).filter(|cached| cached.is_fresh()) {
             return Ok(Arc::clone(&cached.answer));
         }
 
-        let answer = tokio::time::timeout(READ_TIMEOUT, self.send(request.clone())).await;
+        let answer = tokio::time::timeout(READ_TIMEOUT, self.send(request)).await;
         let timed_out = |_| Refusal::new("busy", "the agent did not respond in time");
         let answer = Arc::new(answer.map_err(timed_out)??);
 
@@ -59,18 +60,18 @@ impl CachedSource {
         cache.retain(|_, cached| cached.is_fresh());
         if cache.len() < MAX_CACHED_ANSWERS {
             let answer = Arc::clone(&answer);
-            cache.insert(request, CachedAnswer { received: Instant::now(), answer });
+            cache.insert(key, CachedAnswer { received: Instant::now(), answer });
         }
         Ok(answer)
     }
 
     /// Sends a request to the source, without a timeout and without consulting the cache.
-    pub async fn send(&self, request: Request) -> Answer {
+    pub async fn send(&self, request: ControlRequest) -> Answer {
         let closed = |_| Refusal::new("stopped", "the agent is stopping");
         let permit = self.permits.acquire().await.map_err(closed)?;
         let is_write = request.is_order();
         let mut answer = match request {
-            Request::ReadNumber { text, unit, old } => {
+            ControlRequest::ReadNumber { text, unit, old } => {
                 crate::number::read(&text, &unit, old.as_deref())
             }
             request => self.source.ask(request).await,
@@ -89,15 +90,6 @@ impl CachedSource {
     /// Passes on a fault for a test network.
     pub async fn inject_fault(&self, name: &str) -> Answer {
         let answer = self.source.inject_fault(name).await;
-        self.cache().clear();
-        answer
-    }
-
-    /// Passes on an administrator's request.
-    pub async fn administer(&self, request: AdminRequest) -> Answer {
-        let closed = |_| Refusal::new("stopped", "the agent is stopping");
-        let _permit = self.permits.acquire().await.map_err(closed)?;
-        let answer = self.source.administer(request).await;
         self.cache().clear();
         answer
     }
@@ -126,7 +118,6 @@ fn short_id(id: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     #[derive(Default)]
@@ -134,7 +125,7 @@ mod tests {
 
     #[async_trait::async_trait]
     impl Source for Counting {
-        async fn ask(&self, _: Request) -> Answer {
+        async fn ask(&self, _: ControlRequest) -> Answer {
             let asked = self.0.fetch_add(1, Ordering::Relaxed);
             Ok(json!({ "asked": asked, "changes": [{ "channel": 879_609_302_548_480u64 }] }))
         }
@@ -143,13 +134,13 @@ mod tests {
     #[tokio::test]
     async fn reads_are_cached_and_a_write_clears_the_cache() {
         let source = CachedSource::new(Arc::new(Counting::default()));
-        let first = source.read(Request::Status).await.unwrap();
+        let first = source.read(ControlRequest::Status).await.unwrap();
         assert_eq!(first["changes"][0]["channel"], "800x5x0");
-        assert_eq!(source.read(Request::Status).await.unwrap()["asked"], 0);
-        assert_eq!(source.read(Request::Approvals).await.unwrap()["asked"], 1);
-        let decline = Request::Decline { id: "7".to_owned() };
+        assert_eq!(source.read(ControlRequest::Status).await.unwrap()["asked"], 0);
+        assert_eq!(source.read(ControlRequest::Approvals).await.unwrap()["asked"], 1);
+        let decline = ControlRequest::Decline { id: "7".to_owned() };
         assert_eq!(source.send(decline.clone()).await.unwrap()["asked"], 2);
         assert_eq!(source.send(decline).await.unwrap()["asked"], 3);
-        assert_eq!(source.read(Request::Status).await.unwrap()["asked"], 4);
+        assert_eq!(source.read(ControlRequest::Status).await.unwrap()["asked"], 4);
     }
 }

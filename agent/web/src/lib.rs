@@ -8,12 +8,12 @@
 //! shows what its source reports, and passes on the decisions of an operator who has a session.
 //!
 //! ```no_run
-//! use debal_web::{Setup, Socket, Web};
+//! use debal_web::{ControlClient, Setup, Web};
 //! use std::sync::Arc;
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! // An agent in another process; inside one, its own type is the source.
-//! let source = Arc::new(Socket::new("debal-data/control.sock"));
+//! let source = Arc::new(ControlClient::new("debal-data/control.sock"));
 //! let web = Web::open(Setup::default(), source).await?;
 //! println!("open {}", web.door().link(None)?);
 //! web.run().await;
@@ -24,29 +24,29 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod access;
-mod admin;
 mod cache;
+mod control;
 mod http;
 pub mod metrics;
 mod money;
 mod number;
-mod request;
 mod secret;
 mod serve;
-mod socket;
 mod source;
 pub mod tell;
 mod top;
 pub mod words;
 
 pub use access::Access;
-pub use admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
+pub use control::{
+    Activity, AdminAction, ControlClient, ControlError, ControlRequest, InvitationText,
+    NEEDS_PASSWORD,
+};
+pub use control::{ControlClient as Socket, ControlRequest as Request};
 pub use http::serve_unavailable;
 pub use money::date;
-pub use request::{Activity, Request};
 pub use secret::Secret;
 pub use serve::PASSWORD_MIN;
 pub use serve::{Door, Setup, Web, WebError};
-pub use socket::Socket;
 pub use source::{Answer, Refusal, Source};
 pub use top::top;

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// The earnings and all costs of the node, a channel or a day in an answer to
-/// [`crate::Request::Money`].
+/// [`crate::ControlRequest::Money`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sums {
     pub(crate) income_msat: i64,

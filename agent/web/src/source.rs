@@ -29,8 +29,7 @@
 //! | `status` | `group`, `cycles` | members and leader of a group; what its cycles saved |
 //! | an event | `weight` | `info`, `notice`, `warning`, `alarm`, for kinds that are new |
 
-use crate::admin::AdminRequest;
-use crate::request::Request;
+use crate::ControlRequest;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -73,12 +72,7 @@ pub type Answer = Result<Value, Refusal>;
 #[async_trait]
 pub trait Source: Send + Sync + 'static {
     /// Answers, or carries out what was decided.
-    async fn ask(&self, ask: Request) -> Answer;
-
-    /// The same for a request that needs `web.admin`.
-    async fn administer(&self, _request: AdminRequest) -> Answer {
-        Err(Refusal::absent())
-    }
+    async fn ask(&self, ask: ControlRequest) -> Answer;
 
     /// Injects a fault by name. Only a test network has any.
     async fn inject_fault(&self, _name: &str) -> Answer {

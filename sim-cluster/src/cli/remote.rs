@@ -1,11 +1,10 @@
 //! The control socket of a running cluster, and the commands that use it. It speaks the line
 //! protocol of an agent's socket.
 
-use crate::control::{Client, ControlError};
 use crate::error::ClusterError;
 use crate::fault::{Fault, FaultHandle};
 use clap::{Args, Subcommand};
-use debal_web::Door;
+use debal_web::{ControlClient, ControlError, Door};
 use serde::Deserialize;
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt as _;
@@ -47,11 +46,12 @@ pub(super) struct Target {
 }
 
 impl Target {
-    async fn connect(&self) -> Result<Client, ClusterError> {
+    fn client(&self) -> Result<ControlClient, ClusterError> {
         let defaults = || vec![UP_DIRECTORY.into(), RUN_DIRECTORY.into()];
         let directories = self.out.clone().map_or_else(defaults, |out| vec![out]);
         for directory in &directories {
-            if let Ok(client) = Client::connect(&directory.join(SOCKET_NAME)).await {
+            let client = ControlClient::new(directory.join(SOCKET_NAME));
+            if client.is_listening() {
                 return Ok(client);
             }
         }
@@ -64,14 +64,14 @@ impl Target {
 
 impl RemoteCommand {
     pub(super) async fn run(&self) -> Result<(), ClusterError> {
-        let (target, op, fields) = match self {
-            Self::Fault { fault, target } => (target, "fault", json!({ "fault": fault })),
-            Self::Link { target } => (target, "link", json!({})),
+        let (target, request) = match self {
+            Self::Fault { fault, target } => (target, json!({ "op": "fault", "fault": fault })),
+            Self::Link { target } => (target, json!({ "op": "link" })),
         };
-        match target.connect().await?.call::<String>(op, fields, ANSWER_LIMIT).await {
+        match target.client()?.call_json::<String>(request, ANSWER_LIMIT).await {
             Ok(answer) => println!("{answer}"),
-            Err(ControlError::Refused { message, .. }) => {
-                return Err(ClusterError::Failed(message));
+            Err(ControlError::Refused { refusal, .. }) => {
+                return Err(ClusterError::Failed(refusal.message));
             }
             Err(error) => return Err(ClusterError::Failed(error.to_string())),
         }

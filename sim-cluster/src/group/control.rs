@@ -1,6 +1,5 @@
 //! The control requests of a group's member, with the fields that a cluster reads.
 
-use crate::control::ControlError;
 use crate::launch::{Agent, READ_LIMIT};
 use crate::nodes::{Hop, Htlc};
 use debal_lightning::ldk::wire::routing::RouteHtlc;
@@ -9,9 +8,9 @@ use debal_liquidity::status::{
 };
 use debal_protocol::cycles::Scorer;
 use debal_types::ChannelId;
+use debal_web::{ControlError, ControlRequest, InvitationText};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::time::Duration;
 
 /// Joining waits for the founder's answer.
@@ -252,51 +251,58 @@ impl Agent {
         struct Invited {
             invitation: String,
         }
-        let request = json!({ "expires_in_s": INVITATION_S });
-        Ok(self.call::<Invited>("group_invite", request, READ_LIMIT).await?.invitation)
+        let request = ControlRequest::GroupInvite {
+            group: None,
+            expires_in_s: Some(INVITATION_S),
+            addresses: Vec::new(),
+        };
+        Ok(self.call::<Invited>(request, READ_LIMIT).await?.invitation)
     }
 
     pub(crate) async fn join(&self, invitation: &str) -> Result<()> {
-        let request = json!({ "invitation": invitation });
-        self.call::<IgnoredAny>("group_join", request, JOIN_LIMIT).await.map(drop)
+        let invitation = InvitationText(invitation.to_owned());
+        let request = ControlRequest::GroupJoin { group: None, invitation };
+        self.call::<IgnoredAny>(request, JOIN_LIMIT).await.map(drop)
     }
 
     /// Fails unless that member is on the agent's roster.
     pub(crate) async fn trust(&self, member: &str) -> Result<()> {
-        let request = json!({ "member": member });
-        self.call::<IgnoredAny>("group_trust", request, READ_LIMIT).await.map(drop)
+        let member = Some(member.to_owned());
+        let request = ControlRequest::GroupTrust { group: None, member, revoke: false };
+        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
     }
 
     pub(crate) async fn revoke_trust(&self, member: &str) -> Result<()> {
-        let request = json!({ "member": member, "revoke": true });
-        self.call::<IgnoredAny>("group_trust", request, READ_LIMIT).await.map(drop)
+        let member = Some(member.to_owned());
+        let request = ControlRequest::GroupTrust { group: None, member, revoke: true };
+        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
     }
 
     /// Writes off a member's disputed and overdue rebates.
     pub(crate) async fn clear_rebates(&self, member: &str) -> Result<()> {
-        let request = json!({ "settle": false, "clear": member });
-        self.call::<IgnoredAny>("rebates", request, READ_LIMIT).await.map(drop)
+        let request = ControlRequest::Rebates { settle: false, clear: Some(member.to_owned()) };
+        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
     }
 
     pub(crate) async fn group_status(&self) -> Result<GroupStatus> {
-        self.call("group_status", (), READ_LIMIT).await
+        self.call(ControlRequest::GroupStatus { group: None }, READ_LIMIT).await
     }
 
     pub(crate) async fn lone_status(&self) -> Result<LoneStatus> {
-        self.call("status", (), READ_LIMIT).await
+        self.call(ControlRequest::Status, READ_LIMIT).await
     }
 
     /// The status as every view gets it.
     pub(crate) async fn shown_status(&self) -> Result<debal_liquidity::status::Status> {
-        self.call("status", (), READ_LIMIT).await
+        self.call(ControlRequest::Status, READ_LIMIT).await
     }
 
     pub(crate) async fn explain(&self, channel: ChannelId) -> Result<Explanation> {
-        self.call("why", json!({ "channel": channel.to_string() }), READ_LIMIT).await
+        self.call(ControlRequest::Why { channel: channel.to_string() }, READ_LIMIT).await
     }
 
     pub(crate) async fn group_plan(&self) -> Result<EpochPlan> {
-        self.call("group_plan", (), READ_LIMIT).await
+        self.call(ControlRequest::GroupPlan { group: None }, READ_LIMIT).await
     }
 
     pub(crate) async fn web_link(&self) -> Result<String> {
@@ -304,7 +310,7 @@ impl Agent {
         struct Login {
             link: String,
         }
-        Ok(self.call::<Login>("web_link", (), READ_LIMIT).await?.link)
+        Ok(self.call::<Login>(ControlRequest::WebLink { at: None }, READ_LIMIT).await?.link)
     }
 
     pub(crate) async fn group_cycles(&self) -> Result<Vec<CycleRow>> {
@@ -316,13 +322,13 @@ impl Agent {
         struct Listed {
             cycles: Vec<CycleRow>,
         }
-        let request = json!({ "last": count });
-        Ok(self.call::<Listed>("group_cycles", request, READ_LIMIT).await?.cycles)
+        let request = ControlRequest::GroupCycles { last: Some(count) };
+        Ok(self.call::<Listed>(request, READ_LIMIT).await?.cycles)
     }
 
     /// The member's accounts. With `settle`, all its debts and claims fall due now.
     pub(crate) async fn rebates(&self, settle: bool) -> Result<Rebates> {
         let limit = if settle { SETTLE_LIMIT } else { READ_LIMIT };
-        self.call("rebates", json!({ "settle": settle }), limit).await
+        self.call(ControlRequest::Rebates { settle, clear: None }, limit).await
     }
 }

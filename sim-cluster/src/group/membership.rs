@@ -4,8 +4,8 @@ use super::control::GroupStatus;
 use super::failed;
 use crate::error::ClusterError;
 use crate::launch::{Agent, READ_LIMIT};
+use debal_web::ControlRequest;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,42 +28,47 @@ impl Membership {
 
     async fn call<T: DeserializeOwned>(
         &self,
-        op: &str,
-        mut request: Value,
+        request: ControlRequest,
         limit: Duration,
     ) -> Result<T> {
-        if let Some(ring) = &self.ring {
-            request["group"] = json!(ring);
-        }
-        self.agent.call(op, request, limit).await.map_err(failed(&self.agent))
+        self.agent.call(request, limit).await.map_err(failed(&self.agent))
     }
 
-    async fn command(&self, op: &str, request: Value) -> Result<()> {
-        self.call::<IgnoredAny>(op, request, READ_LIMIT).await.map(drop)
+    async fn command(&self, request: ControlRequest) -> Result<()> {
+        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
     }
 
     pub(super) async fn create(&self, epoch_ms: u64) -> Result<()> {
-        self.command("group_create", json!({ "name": "cluster", "epoch_ms": epoch_ms })).await
+        let request = ControlRequest::GroupCreate {
+            group: self.ring.clone(),
+            name: "cluster".to_owned(),
+            epoch_ms: Some(epoch_ms),
+        };
+        self.command(request).await
     }
 
     pub(super) async fn promote(&self, member: &str) -> Result<()> {
-        self.command("group_promote", json!({ "member": member })).await
+        let member = member.to_owned();
+        self.command(ControlRequest::GroupPromote { group: self.ring.clone(), member }).await
     }
 
     pub(crate) async fn trust_members(&self) -> Result<()> {
-        self.command("group_trust", json!({})).await
+        let request =
+            ControlRequest::GroupTrust { group: self.ring.clone(), member: None, revoke: false };
+        self.command(request).await
     }
 
     pub(crate) async fn leave(&self) -> Result<()> {
-        self.call::<IgnoredAny>("group_leave", json!({}), LEAVE_LIMIT).await.map(drop)
+        let request = ControlRequest::GroupLeave { group: self.ring.clone() };
+        self.call::<IgnoredAny>(request, LEAVE_LIMIT).await.map(drop)
     }
 
     /// Lets the list apply again after a departure.
     pub(crate) async fn rejoin(&self) -> Result<()> {
-        self.command("group_rejoin", json!({})).await
+        self.command(ControlRequest::GroupRejoin { group: self.ring.clone() }).await
     }
 
     pub(crate) async fn status(&self) -> Result<GroupStatus> {
-        self.call("group_status", json!({}), READ_LIMIT).await
+        self.call(ControlRequest::GroupStatus { group: self.ring.clone() }, READ_LIMIT).await
     }
 }

@@ -19,10 +19,10 @@ pub(crate) use membership::Membership;
 pub(crate) use settings::{AgentSettings, Goal, RecordedSettings, RouteScorer};
 pub(crate) use setup::{Links, Preset, Setup, Tuning};
 
-use crate::control::ControlError;
 use crate::error::ClusterError;
 use crate::launch::{Agent, Cluster, NodeSpec, Starter};
 use debal_liquidity::status::GroupState;
+use debal_web::ControlError;
 use futures::future::{join_all, try_join_all};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,16 +1,13 @@
-//! One agent as the launcher talks to it: typed calls over a control connection that is made when
-//! needed and made again after a restart.
+//! Typed calls from the launcher to one agent, over its control socket.
 //!
 //! An agent may be dead, stopped or cut off at any moment; every call returns within its limit.
 
-use crate::control::{Client, ControlError, EventPage, Status};
-use serde::Serialize;
+use crate::control::{EventPage, Status};
+use debal_web::{ControlClient, ControlError, ControlRequest};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 
 /// Limit of calls that only read.
 pub(crate) const READ_LIMIT: Duration = Duration::from_secs(30);
@@ -21,15 +18,14 @@ const EVENTS_LIMIT: Duration = Duration::from_secs(30);
 pub struct Agent {
     index: usize,
     node: String,
-    socket: PathBuf,
-    client: Mutex<Option<Arc<Client>>>,
+    client: ControlClient,
 }
 
 impl Agent {
     /// The agent of node `index` behind `socket`; nothing is connected yet.
     #[must_use]
     pub fn new(index: usize, node: String, socket: PathBuf) -> Self {
-        Self { index, node, socket, client: Mutex::new(None) }
+        Self { index, node, client: ControlClient::new(socket) }
     }
 
     /// Node number in the graph.
@@ -47,34 +43,15 @@ impl Agent {
     /// Its control socket.
     #[must_use]
     pub fn socket(&self) -> &std::path::Path {
-        &self.socket
+        self.client.path()
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
-        op: &str,
-        parameters: impl Serialize,
+        request: ControlRequest,
         limit: Duration,
     ) -> Result<T, ControlError> {
-        let client = {
-            let mut slot = self.client.lock().await;
-            match slot.as_ref() {
-                Some(client) => Arc::clone(client),
-                None => {
-                    let client = Arc::new(Client::connect(&self.socket).await?);
-                    *slot = Some(Arc::clone(&client));
-                    client
-                }
-            }
-        };
-        let answer = client.call(op, parameters, limit).await;
-        if matches!(answer, Err(ControlError::Closed(_))) {
-            let mut slot = self.client.lock().await;
-            if slot.as_ref().is_some_and(|current| Arc::ptr_eq(current, &client)) {
-                *slot = None;
-            }
-        }
-        answer
+        self.client.call(&request, limit).await
     }
 
     /// Asks for the agent's state.
@@ -82,7 +59,7 @@ impl Agent {
     /// # Errors
     /// [`ControlError`].
     pub async fn status(&self) -> Result<Status, ControlError> {
-        self.call("status", Value::Null, READ_LIMIT).await
+        self.call(ControlRequest::Status, READ_LIMIT).await
     }
 
     /// Switches taking part in rebalancing on or off.
@@ -90,8 +67,7 @@ impl Agent {
     /// # Errors
     /// [`ControlError`].
     pub(crate) async fn set_rebalancing(&self, enabled: bool) -> Result<(), ControlError> {
-        let fields = json!({ "enabled": enabled });
-        self.call::<Value>("set_rebalancing", fields, READ_LIMIT).await.map(drop)
+        self.call::<Value>(ControlRequest::SetRebalancing { enabled }, READ_LIMIT).await.map(drop)
     }
 
     /// Events after `cursor`; waits up to about a second for the first.
@@ -99,7 +75,7 @@ impl Agent {
     /// # Errors
     /// [`ControlError`].
     pub(crate) async fn events(&self, cursor: u64) -> Result<EventPage, ControlError> {
-        self.call("events", json!({ "after": cursor }), EVENTS_LIMIT).await
+        self.call(ControlRequest::Events { after: cursor }, EVENTS_LIMIT).await
     }
 
     /// Asks the agent to leave.
@@ -107,6 +83,6 @@ impl Agent {
     /// # Errors
     /// [`ControlError`]; an agent may be gone before it answers.
     pub(crate) async fn stop(&self) -> Result<(), ControlError> {
-        self.call::<Value>("stop", Value::Null, READ_LIMIT).await.map(drop)
+        self.call::<Value>(ControlRequest::Stop, READ_LIMIT).await.map(drop)
     }
 }

@@ -19,6 +19,7 @@ pub(crate) use process::is_launcher_key;
 pub use process::{Running, Signal, Starter};
 
 use crate::error::ClusterError;
+use debal_web::ControlRequest;
 use serde::de::IgnoredAny;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -147,7 +148,7 @@ impl Cluster {
         let deadline = Instant::now() + READY_LIMIT;
         loop {
             let member = self.member(index)?;
-            let status = member.agent.call::<IgnoredAny>("status", (), READ_LIMIT).await;
+            let status = member.agent.call::<IgnoredAny>(ControlRequest::Status, READ_LIMIT).await;
             let Err(error) = status else { return Ok(()) };
             let exited = member.running.as_mut().and_then(|running| running.exited());
             let problem = match exited {

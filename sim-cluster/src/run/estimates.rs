@@ -8,6 +8,7 @@ use crate::scenario::{Scenario, economy};
 use debal_plan::topology::Channel;
 use debal_rebalance::search::estimator::{BalanceEstimate, Prediction};
 use debal_types::ChannelId;
+use debal_web::ControlRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -141,7 +142,8 @@ fn leader_of(testbed: &Testbed<'_>, record: &EpochRecord) -> Option<usize> {
 /// `None` if the agent has not led yet, or has been killed.
 async fn query(testbed: &Testbed<'_>, leader: usize) -> Option<LeaderEstimates> {
     let agent = testbed.running_agents().into_iter().find(|agent| agent.index() == leader)?;
-    agent.call::<PlanResponse>("group_plan", (), READ_LIMIT).await.ok()?.estimates
+    let request = ControlRequest::GroupPlan { group: None };
+    agent.call::<PlanResponse>(request, READ_LIMIT).await.ok()?.estimates
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@
 
 use super::auth::LoginError;
 use super::{AppState, Authenticated, live, now_s};
-use crate::Request;
-use crate::access::Access;
-use crate::admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
+use crate::ControlRequest;
+use crate::access::Permission;
 use crate::cache::CachedSource;
+use crate::control::AdminAction;
 use crate::secret::Secret;
 use crate::source::{Answer, Refusal};
 use axum::Extension;
@@ -182,23 +182,30 @@ pub(super) async fn ask(
 }
 
 async fn answer_one(source: Arc<CachedSource>, request: Value, is_admin: bool) -> Value {
-    let answer = match Request::deserialize(&request) {
+    let answer = match ControlRequest::deserialize(&request) {
+        Ok(request) => forward(&source, request, is_admin).await,
         Err(error) => Err(Refusal::new("invalid", error.to_string())),
-        Ok(ask) if is_admin && Access::of(&ask) != Access::Session => {
-            match AdminAction::deserialize(json!(ask)) {
-                Ok(action) => source.administer(AdminRequest { action, has_password: false }).await,
-                Err(_) => Err(Refusal::new(NEEDS_PASSWORD, "this request needs the password")),
-            }
-        }
-        Ok(ask) if ask.is_order() => {
-            tracing::info!(?ask, "dashboard action");
-            source.send(ask).await
-        }
-        Ok(ask) => source.read(ask).await.map(Arc::unwrap_or_clone),
     };
 
     // The page hides a feature that is refused as `unsupported`.
     envelope(answer.map_err(|error| if error.is_absent() { Refusal::absent() } else { error }))
+}
+
+/// Passes a request on to the agent, if a browser may send it.
+async fn forward(source: &CachedSource, request: ControlRequest, is_admin: bool) -> Answer {
+    match Permission::of(&request) {
+        Permission::Denied => {
+            Err(Refusal::new("invalid", "the dashboard cannot send this request"))
+        }
+        Permission::Read => source.read(request).await.map(Arc::unwrap_or_clone),
+        Permission::Admin(action) if is_admin => {
+            source.send(ControlRequest::Administer { action, has_password: false }).await
+        }
+        Permission::Admin(_) | Permission::Write => {
+            tracing::info!(ask = ?request, "dashboard action");
+            source.send(request).await
+        }
+    }
 }
 
 /// Checks the password, if there is one, and leaves it to the agent whether the action needs it.
@@ -222,7 +229,9 @@ pub(super) async fn administer(State(state): State<Arc<AppState>>, body: Body) -
             return Err(HttpError::forbidden("password", "wrong password"));
         }
     };
-    json_response(&envelope(state.source.administer(AdminRequest { action, has_password }).await))
+    json_response(&envelope(
+        state.source.send(ControlRequest::Administer { action, has_password }).await,
+    ))
 }
 
 /// Injects a fault into a test network. A single agent's dashboard does not have this route.

@@ -3,7 +3,7 @@
 //! Each connection has its own task. Its channel is bounded, so a slow client delays that task's
 //! queries to the agent instead of filling a buffer.
 
-use crate::Request;
+use crate::ControlRequest;
 use crate::cache::CachedSource;
 use crate::words::{self, Names};
 use axum::response::sse::Event;
@@ -117,7 +117,7 @@ impl EventStream {
 
     /// Reads the events after the cursor, and advances it. An agent that is down has no events.
     async fn fetch_events(&mut self) -> Vec<Value> {
-        let Ok(page) = self.source.read(Request::Events { after: self.cursor }).await else {
+        let Ok(page) = self.source.read(ControlRequest::Events { after: self.cursor }).await else {
             return Vec::new();
         };
         if let Some(earlier) = page["earlier"].as_array() {
@@ -144,7 +144,7 @@ impl EventStream {
     /// Sends the whole status the first time, and later only its changes. Returns whether the
     /// client's status was updated.
     async fn send_status(&mut self) -> Result<bool, Disconnected> {
-        let status = match self.source.read(Request::Status).await {
+        let status = match self.source.read(ControlRequest::Status).await {
             Ok(status) => status,
             Err(refusal) => {
                 self.send("lost", &json!(refusal)).await?;

@@ -156,7 +156,7 @@ impl Notifier {
         results
     }
 
-    /// The same as the answer to [`crate::Request::TestMessage`].
+    /// The same as the answer to [`crate::ControlRequest::TestMessage`].
     ///
     /// # Errors
     /// The error of each service that failed.

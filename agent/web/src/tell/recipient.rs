@@ -7,7 +7,7 @@ use super::retry::Backoff;
 use super::state::{ServiceState, StateFile};
 use super::watch::{self, Watch};
 use super::{Data, Fault, Message, Notifier, now_s};
-use crate::Request;
+use crate::ControlRequest;
 use crate::source::Source;
 use crate::words::{self, Names, Said, Weight};
 use debal_liquidity::capacity::Direction;
@@ -71,7 +71,8 @@ impl Recipient {
         loop {
             if week < watch::week(now_s()) {
                 week = watch::week(now_s());
-                let money = source.ask(Request::Money { days: 30 }).await.unwrap_or_default();
+                let money =
+                    source.ask(ControlRequest::Money { days: 30 }).await.unwrap_or_default();
                 if let Some(said) = watch::earnings(&money) {
                     self.outbox.hear(said, now_s());
                 }
@@ -113,7 +114,8 @@ impl Recipient {
     }
 
     async fn read_events(&mut self, source: &dyn Source) {
-        let page = source.ask(Request::Events { after: self.cursor }).await.unwrap_or_default();
+        let page =
+            source.ask(ControlRequest::Events { after: self.cursor }).await.unwrap_or_default();
         self.cursor = page["cursor"].as_u64().unwrap_or(self.cursor);
         for event in page["events"].as_array().into_iter().flatten() {
             let is_new = event["at_unix_ms"].as_u64().is_some_and(|at_ms| at_ms >= self.since_ms);
@@ -135,7 +137,7 @@ impl Recipient {
 
     async fn read_status(&mut self, source: &dyn Source) {
         self.polled_s = now_s();
-        let answer = source.ask(crate::Request::Status).await;
+        let answer = source.ask(crate::ControlRequest::Status).await;
         let mut status = Status::default();
         if let Ok(answer) = &answer {
             self.names = Names::of(answer);
@@ -165,7 +167,7 @@ impl Recipient {
             }
         }
         self.outbox.retain_conditions(&self.watch.told);
-        if let Ok(changes) = source.ask(Request::FeeChanges).await {
+        if let Ok(changes) = source.ask(ControlRequest::FeeChanges).await {
             for said in self.watch.rollbacks(&changes) {
                 self.outbox.hear(said, now_s());
             }

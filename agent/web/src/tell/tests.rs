@@ -1,7 +1,7 @@
 //! Every service, with a server of our own on this machine in its place.
 
 use super::*;
-use crate::Request;
+use crate::ControlRequest;
 use debal_liquidity::status::{Status, todo::Findings};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
@@ -85,7 +85,7 @@ struct FullShop;
 
 #[async_trait::async_trait]
 impl Source for FullShop {
-    async fn ask(&self, _: Request) -> crate::Answer {
+    async fn ask(&self, _: ControlRequest) -> crate::Answer {
         Ok(json!({ "node": "02ab", "alias": "shop\r\n", "can_receive_msat": 1_000,
             "capacity_warnings": [{ "id": "w1",
             "direction": "receive", "available_sat": 1, "amount_sat": 7, "channels": ["1x2x3"],
@@ -296,18 +296,18 @@ struct Happening;
 
 #[async_trait::async_trait]
 impl Source for Happening {
-    async fn ask(&self, ask: Request) -> crate::Answer {
+    async fn ask(&self, ask: ControlRequest) -> crate::Answer {
         let now_ms = now_s() * 1_000 + 1_000;
         let event = |at_ms, channel| {
             json!({ "at_unix_ms": at_ms, "kind": "funds_at_risk", "weight": "alarm",
                 "text": format!("An HTLC in {channel} expires soon") })
         };
         match ask {
-            Request::Events { after: 0 } => {
+            ControlRequest::Events { after: 0 } => {
                 Ok(json!({ "cursor": 2, "events": [event(1, "1x1x1"), event(now_ms, "2x2x2")] }))
             }
-            Request::Events { after } => Ok(json!({ "cursor": after, "events": [] })),
-            Request::Status => Ok(json!({})),
+            ControlRequest::Events { after } => Ok(json!({ "cursor": after, "events": [] })),
+            ControlRequest::Status => Ok(json!({})),
             _ => Err(crate::Refusal::absent()),
         }
     }
@@ -404,7 +404,7 @@ struct DeletedWebhook;
 
 #[async_trait::async_trait]
 impl Source for DeletedWebhook {
-    async fn ask(&self, _: Request) -> crate::Answer {
+    async fn ask(&self, _: ControlRequest) -> crate::Answer {
         let mut status = Status::default();
         status.refusing_services.insert("webhook".to_owned(), 404);
         status.build_todo(&Findings::default());

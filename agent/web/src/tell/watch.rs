@@ -145,7 +145,7 @@ pub(super) const fn week(at_s: u64) -> u64 {
     (at_s / 86_400 + 3) / 7
 }
 
-/// The weekly report, from an answer to [`crate::Request::Money`].
+/// The weekly report, from an answer to [`crate::ControlRequest::Money`].
 pub(super) fn earnings(money: &Value) -> Option<Said> {
     let sums = Sums::of(money)?;
     let mut text = format!(

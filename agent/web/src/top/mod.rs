@@ -6,7 +6,7 @@
 mod draw;
 mod model;
 
-use crate::Request;
+use crate::ControlRequest;
 use crate::source::Source;
 use model::{Key, Model, News, Then};
 use ratatui::Terminal;
@@ -128,19 +128,19 @@ async fn fetch(
 ) {
     let (mut cursor, mut money) = (0, Value::Null);
     for round in (0..MONEY_EVERY).cycle() {
-        let mut news = News { status: source.ask(Request::Status).await, ..News::default() };
-        let events = source.ask(Request::Events { after: cursor }).await.unwrap_or_default();
+        let mut news = News { status: source.ask(ControlRequest::Status).await, ..News::default() };
+        let events = source.ask(ControlRequest::Events { after: cursor }).await.unwrap_or_default();
         cursor = events["cursor"].as_u64().unwrap_or(cursor);
         news.events = events["events"].as_array().cloned().unwrap_or_default();
         let given = |answer: crate::Answer| answer.unwrap_or(Value::Null);
         if round == 0 {
-            money = given(source.ask(Request::Money { days: 30 }).await);
+            money = given(source.ask(ControlRequest::Money { days: 30 }).await);
         }
         news.money = money.clone();
-        news.changes = given(source.ask(Request::FeeChanges).await);
+        news.changes = given(source.ask(ControlRequest::FeeChanges).await);
         let channels = wants.borrow().clone();
         for channel in channels {
-            if let Ok(why) = source.ask(Request::Why { channel: channel.clone() }).await {
+            if let Ok(why) = source.ask(ControlRequest::Why { channel: channel.clone() }).await {
                 news.whys.push((channel, why));
             }
         }

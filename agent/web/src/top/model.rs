@@ -1,6 +1,6 @@
 //! What is on the screen, and what keys do to it. It draws nothing and asks nobody.
 
-use crate::Request;
+use crate::ControlRequest;
 use crate::money::Sums;
 use crate::source::Refusal;
 use crate::words::{self, Names, Said, plain, sat};
@@ -33,7 +33,7 @@ pub enum Key {
 pub enum Then {
     GoOn,
     Quit,
-    Do(Request),
+    Do(ControlRequest),
 }
 
 /// What the agent told.
@@ -129,7 +129,7 @@ pub struct Model {
     pub said: String,
     pub events: Vec<Said>,
     /// A question that `y` answers.
-    pub question: Option<(String, Request)>,
+    pub question: Option<(String, ControlRequest)>,
     whys: BTreeMap<String, Explanation>,
     /// The channel that is open.
     open: String,
@@ -325,12 +325,15 @@ impl Model {
                 };
                 match (letter, item.needs_approval()) {
                     ('y', true) => {
-                        Some((format!("Approve{price}: {title}?"), Request::Approve { id }))
+                        Some((format!("Approve{price}: {title}?"), ControlRequest::Approve { id }))
                     }
-                    ('n', true) => Some((format!("Decline: {title}?"), Request::Decline { id })),
-                    ('n', false) if item.dismissible => {
-                        Some((format!("Hide for a month: {title}?"), Request::Decline { id }))
+                    ('n', true) => {
+                        Some((format!("Decline: {title}?"), ControlRequest::Decline { id }))
                     }
+                    ('n', false) if item.dismissible => Some((
+                        format!("Hide for a month: {title}?"),
+                        ControlRequest::Decline { id },
+                    )),
                     _ => None,
                 }
             }
@@ -340,12 +343,12 @@ impl Model {
                 let channel = text(&change["channel"]);
                 let fee = &change["old"]["fee_ppm"];
                 let question = format!("Revert the fee of {channel} to {fee} ppm?");
-                Some((question, Request::RollBackFee { id }))
+                Some((question, ControlRequest::RollBackFee { id }))
             }
             (_, 'p') => self.status.rebalancing.map(|on| {
                 let question =
                     if on { "Pause rebalancing and fee changes?" } else { "Resume rebalancing?" };
-                (question.to_owned(), Request::SetRebalancing { enabled: !on })
+                (question.to_owned(), ControlRequest::SetRebalancing { enabled: !on })
             }),
             _ => None,
         };

@@ -100,12 +100,15 @@ fn nothing_is_decided_without_a_second_key() {
     assert_eq!(typed(&mut model, "y"), Then::GoOn);
     assert!(screen(&mut model).contains("[y/N] Approve: Raise a fee?"));
     assert_eq!(typed(&mut model, "x"), Then::GoOn);
-    assert_eq!(typed(&mut model, "yy"), Then::Do(Request::Approve { id: "7".to_owned() }));
-    assert_eq!(typed(&mut model, "ny"), Then::Do(Request::Decline { id: "7".to_owned() }));
+    assert_eq!(typed(&mut model, "yy"), Then::Do(ControlRequest::Approve { id: "7".to_owned() }));
+    assert_eq!(typed(&mut model, "ny"), Then::Do(ControlRequest::Decline { id: "7".to_owned() }));
     typed(&mut model, "mjj\n");
     assert!(screen(&mut model).contains("500 -> 620 ppm"));
-    assert_eq!(typed(&mut model, "ry"), Then::Do(Request::RollBackFee { id: 3 }));
-    assert_eq!(typed(&mut model, "py"), Then::Do(Request::SetRebalancing { enabled: false }));
+    assert_eq!(typed(&mut model, "ry"), Then::Do(ControlRequest::RollBackFee { id: 3 }));
+    assert_eq!(
+        typed(&mut model, "py"),
+        Then::Do(ControlRequest::SetRebalancing { enabled: false })
+    );
 }
 
 #[test]

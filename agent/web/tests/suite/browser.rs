@@ -5,7 +5,7 @@
 use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE};
 use debal_test_support::needs;
-use debal_web::{Answer, Door, Refusal, Request, Setup, Source, Web};
+use debal_web::{Answer, ControlRequest, Door, Refusal, Setup, Source, Web};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -206,7 +206,7 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(browser.nameless(&page), Vec::<String>::new());
     browser.click(&page, "#todo .main");
     browser.until(&page, "!document.querySelector('#todo li')");
-    assert_eq!(fake.ordered(), [Request::Approve { id: "r-17".to_owned() }]);
+    assert_eq!(fake.ordered(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
 
     browser.visit(&page, "fees");
     browser.click(&page, "#fees button");
@@ -215,7 +215,7 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(fake.ordered().len(), 1, "nothing is set back before it is confirmed");
     browser.eval(&page, "document.querySelector('#sure [value=yes]').click()");
     browser.until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
-    assert_eq!(fake.ordered().last(), Some(&Request::RollBackFee { id: 3 }));
+    assert_eq!(fake.ordered().last(), Some(&ControlRequest::RollBackFee { id: 3 }));
 
     is_clean(browser, &page, &door);
 }
@@ -262,7 +262,10 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(fake.ordered(), []);
     browser.click(&page, "#sure [value=yes]");
     browser.until(&page, "!document.querySelector('#todo li')");
-    assert_eq!(fake.ordered(), ["r1", "r2", "f1"].map(|id| Request::Approve { id: id.to_owned() }));
+    assert_eq!(
+        fake.ordered(),
+        ["r1", "r2", "f1"].map(|id| ControlRequest::Approve { id: id.to_owned() })
+    );
 
     browser.visit(&page, "channels");
     browser.click(&page, "[data-channel='800000x10x0'] .name");
@@ -333,7 +336,10 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(invitation, "debal1example");
     assert_eq!(
         fake.ordered()[1..],
-        [Request::SettleRebates {}, Request::GroupInvite { group: None }]
+        [
+            ControlRequest::SettleRebates {},
+            ControlRequest::GroupInvite { group: None, expires_in_s: None, addresses: Vec::new() }
+        ]
     );
     browser.shoot(&page, "invitation");
     is_clean(browser, &page, &door);
@@ -380,7 +386,7 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.shows(page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
     let order = |dry_run| {
         let to = "800000x10x0".to_owned();
-        Request::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }
+        ControlRequest::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }
     };
     assert!(fake.ordered().ends_with(&[true, false].map(order)));
     browser.click(page, "#rebalance [value=close]");
@@ -481,7 +487,7 @@ struct Cluster;
 
 #[async_trait::async_trait]
 impl Source for Cluster {
-    async fn ask(&self, ask: Request) -> Answer {
+    async fn ask(&self, ask: ControlRequest) -> Answer {
         let arm = json!({ "name": "on", "elapsed_ms": 1, "total_ms": 2, "payments": 8,
             "succeeded": 7, "succeeded_at_once": 6,
             "imbalance_over_time": [{ "at_ms": 0, "msat": 25, "irreducible_msat": 0, "max_msat": 100 }],
@@ -493,7 +499,7 @@ impl Source for Cluster {
             "cycles": [{ "id": "c", "path": [0, 1], "amount_msat": 5_000 }],
         });
         let status = json!({ "channels": [], "read_only": true, "cluster": cluster });
-        if ask == Request::Status { Ok(status) } else { Err(Refusal::absent()) }
+        if ask == ControlRequest::Status { Ok(status) } else { Err(Refusal::absent()) }
     }
 
     fn members(&self) -> Vec<Arc<dyn Source>> {

@@ -5,8 +5,7 @@ use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE, node};
 use debal_test_support::needs;
 use debal_web::{
-    AdminAction, AdminRequest, Answer, Door, NEEDS_PASSWORD, Refusal, Request, Secret, Setup,
-    Source, Web,
+    AdminAction, Answer, ControlRequest, Door, NEEDS_PASSWORD, Refusal, Secret, Setup, Source, Web,
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -147,7 +146,10 @@ fn several_rings(browser: &mut Browser, runtime: &Runtime) {
             browser.click(&page, "#invite");
             browser.click(&page, "#sure [value=yes]");
             browser.shows(&page, "#invitation", "Send this privately");
-            assert_eq!(fake.ordered(), [Request::GroupInvite { group: Some("ring-2".to_owned()) }]);
+            let group = Some("ring-2".to_owned());
+            let invite =
+                ControlRequest::GroupInvite { group, expires_in_s: None, addresses: Vec::new() };
+            assert_eq!(fake.ordered(), [invite]);
         }
         is_clean(browser, &page, &door);
         browser.close(page);
@@ -220,15 +222,20 @@ impl Listed {
 
 #[async_trait::async_trait]
 impl Source for Listed {
-    async fn ask(&self, request: Request) -> Answer {
+    async fn ask(&self, request: ControlRequest) -> Answer {
         match request {
-            Request::Settings {} => Ok(self.settings()),
+            ControlRequest::Settings {} => Ok(self.settings()),
+            ControlRequest::Administer { action, has_password } => {
+                self.administer(action, has_password)
+            }
             other => self.fake.ask(other).await,
         }
     }
+}
 
-    async fn administer(&self, request: AdminRequest) -> Answer {
-        if let AdminAction::ReadMembers { text } = &request.action {
+impl Listed {
+    fn administer(&self, action: AdminAction, has_password: bool) -> Answer {
+        if let AdminAction::ReadMembers { text } = &action {
             if text.contains("bob") {
                 return Err(Refusal::new("invalid", "group.members must list full node keys"));
             }
@@ -237,20 +244,20 @@ impl Source for Listed {
             return Ok(json!({ "entries": Vec::from_iter(entries), "notes": [] }));
         }
 
-        if let AdminAction::PreviewRings { changes } = &request.action {
+        if let AdminAction::PreviewRings { changes } = &action {
             let effect = changes[MEMBERS].as_ref().map(|_| "The ring keeps its group.");
             return Ok(json!({ "effects": Vec::from_iter(effect) }));
         }
 
-        if matches!(request.action, AdminAction::FeeSources {}) {
+        if matches!(action, AdminAction::FeeSources {}) {
             return Ok(json!({ "sources": [] }));
         }
 
-        if !request.has_password {
+        if !has_password {
             return Err(Refusal::new(NEEDS_PASSWORD, "this needs the password"));
         }
-        let AdminAction::SaveSettings { mut changes, .. } = request.action else {
-            self.actions.lock().unwrap().push(json!(request.action));
+        let AdminAction::SaveSettings { mut changes, .. } = action else {
+            self.actions.lock().unwrap().push(json!(action));
             return Ok(json!({}));
         };
 
@@ -338,7 +345,7 @@ fn waiting(browser: &mut Browser, runtime: &Runtime) {
 
 fn reverting_a_held_fee(browser: &mut Browser, runtime: &Runtime) {
     let agent = Listed::of_two();
-    let changes = runtime.block_on(agent.fake.ask(Request::FeeChanges)).unwrap();
+    let changes = runtime.block_on(agent.fake.ask(ControlRequest::FeeChanges)).unwrap();
     let change = &changes["changes"][0];
     let id = change["channel"].as_u64().unwrap();
     let channel = format!("{}x{}x{}", id >> 40, id >> 16 & 0xff_ffff, id & 0xffff);

@@ -1,7 +1,7 @@
 //! The server as strangers, other sites and slow clients meet it, over real connections.
 
 use crate::fake::Fake;
-use debal_web::{Door, Request, Secret, Setup, Web};
+use debal_web::{ControlRequest, Door, Secret, Setup, Web};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -201,7 +201,7 @@ async fn decisions_need_the_cookie_and_our_own_page() {
     assert_eq!(site.fake.ordered(), []);
     let answer = site.post("/api/ask", &window, APPROVE).await;
     assert!(answer.ends_with(r#"{"ok":{}}"#), "{answer}");
-    assert_eq!(site.fake.ordered(), [Request::Approve { id: "r-17".to_owned() }]);
+    assert_eq!(site.fake.ordered(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
 }
 
 const LEAVE_GROUP: &str = r#"{"action":{"op":"leave_group"}}"#;
@@ -252,7 +252,7 @@ async fn with_web_admin_no_spelling_of_an_order_gets_around_the_password() {
         let orders = [
             r#"{"op":"group_invite"}"#,
             r#"[{"op":"group_promote","member":"02"}]"#,
-            r#"[["group_invite"]]"#,
+            r#"[["group_promote",null,"02"]]"#,
             r#"{"op":"set_channel_settings","channel":"1x1x1","changes":{"target":"0"}}"#,
             r#"{"op":"run_rebalance","to":"1x1x1","amount_sat":1,"max_ppm":1,"dry_run":false}"#,
         ];
@@ -261,6 +261,27 @@ async fn with_web_admin_no_spelling_of_an_order_gets_around_the_password() {
             assert_eq!(answer.contains(r#""has_password":false"#), admin, "{answer}");
         }
         assert_eq!(site.fake.ordered().len(), if admin { 0 } else { orders.len() });
+    }
+}
+
+#[tokio::test]
+async fn no_request_of_the_sockets_owner_reaches_the_agent() {
+    for admin in [false, true] {
+        let site = site_with("node.example.org", admin).await;
+        let window = site.enter().await;
+        for request in [
+            r#"{"op":"stop"}"#,
+            r#"[["stop"]]"#,
+            r#"{"op":"web_link"}"#,
+            r#"{"op":"group_leave"}"#,
+            r#"{"op":"rebates","clear":"bob"}"#,
+            r#"{"op":"begin_rebalance","max_fee_msat":0,"dry_run":true}"#,
+            r#"{"op":"administer","action":{"op":"leave_group"},"has_password":true}"#,
+        ] {
+            let answer = site.post("/api/ask", &window, request).await;
+            assert!(answer.contains("the dashboard cannot send this request"), "{answer}");
+        }
+        assert_eq!(site.fake.ordered(), []);
     }
 }
 

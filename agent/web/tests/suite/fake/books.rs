@@ -1,7 +1,7 @@
 //! Example data: a member of a group, its books, its settings and manual rebalances.
 
 use super::{Fake, State, drawn, node, now_ms};
-use debal_web::{Activity, Answer, Refusal, Request};
+use debal_web::{Activity, Answer, ControlRequest, Refusal};
 use serde_json::{Value, json};
 
 /// Made-up aliases. The first is the node's own, the next six are its peers.
@@ -129,24 +129,24 @@ fn cycles() -> Value {
     ]})
 }
 
-pub(super) fn answer(state: &State, request: Request) -> Answer {
+pub(super) fn answer(state: &State, request: ControlRequest) -> Answer {
     Ok(match request {
-        Request::Activity { kind, channel, limit } => {
+        ControlRequest::Activity { kind, channel, limit } => {
             activity(state, kind, channel.as_deref(), limit)
         }
-        Request::GroupCycles { .. } => cycles(),
-        Request::GroupStatement { days } => statement(days),
-        Request::GroupPlan { .. } => {
+        ControlRequest::GroupCycles { .. } => cycles(),
+        ControlRequest::GroupStatement { days } => statement(days),
+        ControlRequest::GroupPlan { .. } => {
             let loan = json!({ "alias": "alice", "channel": "800000x10x0", "lent_sat": 120_000 });
             json!({ "planned": true, "cycles": cycles()["cycles"], "loans": [loan], "members": [
                 { "alias": "alice", "offers": { "bid_sat": 250_000, "highest_bid_ppm": 300 } },
             ]})
         }
-        Request::Returns { .. } => json!({
+        ControlRequest::Returns { .. } => json!({
             "capital_msat": 21_000_000_000_u64, "net_yield_ppm": 3_600, "channels": [],
             "payback": { "bought_msat": 8, "sold_msat": 4, "cost_msat": 400_000, "sold_for_msat": 300_000 },
         }),
-        Request::ChannelTimeline { .. } => {
+        ControlRequest::ChannelTimeline { .. } => {
             let step = |day: u64| {
                 json!({ "at_unix_ms": day * 86_400_000, "local_msat": day * 20_000_000,
                     "fee_ppm": (day > 3).then_some(100 + day), "sold_msat": day, "earned_msat": 0,
@@ -154,27 +154,29 @@ pub(super) fn answer(state: &State, request: Request) -> Answer {
             };
             json!({ "steps": (0..30).map(step).collect::<Value>() })
         }
-        Request::GroupInvite { .. } => {
+        ControlRequest::GroupInvite { .. } => {
             json!({ "invitation": "debal1example", "expires_in_s": 86_400 })
         }
-        Request::GroupPromote { .. } => {
+        ControlRequest::GroupPromote { .. } => {
             json!({ "role": "guest", "promotion_votes": 1, "majority": 2 })
         }
-        Request::SettleRebates {} => {
+        ControlRequest::SettleRebates {} => {
             let unsettled = json!({ "reason": "offline", "text": "its agent does not respond" });
             json!({ "accounts": [{ "alias": "alice", "net_msat": 12_000, "unsettled": unsettled }] })
         }
-        Request::Rebates {} => json!({ "accounts": [
+        ControlRequest::Rebates { .. } => json!({ "accounts": [
             { "member": node(1), "alias": "alice", "net_msat": 12_000, "disputed_msat": 2_000 },
             { "member": node(4), "alias": "dave", "net_msat": -4_000, "settling": true },
         ]}),
-        Request::SetChannelSettings { changes, .. } if changes.contains_key("floor") => {
+        ControlRequest::SetChannelSettings { changes, .. } if changes.contains_key("floor") => {
             return Err(Refusal::new("invalid", "floor is set by a --set flag"));
         }
-        Request::ChannelSettings { .. } | Request::SetChannelSettings { .. } => json!({
-            "file": "debal.toml", "own": { "target_sat": "500000" }, "inherited": { "fee_max_ppm": "1000" },
-        }),
-        Request::RunRebalance { amount_sat, dry_run, .. } => json!({
+        ControlRequest::ChannelSettings { .. } | ControlRequest::SetChannelSettings { .. } => {
+            json!({
+                "file": "debal.toml", "own": { "target_sat": "500000" }, "inherited": { "fee_max_ppm": "1000" },
+            })
+        }
+        ControlRequest::RunRebalance { amount_sat, dry_run, .. } => json!({
             "dry_run": dry_run, "moved_sat": amount_sat, "fee_msat": amount_sat / 10, "ppm": 100,
             "channels": [], "limited_by": null,
             "payments": [{ "sat": amount_sat, "via": ["bob", "grace", "alice"], "outcome": "paid" }],

@@ -6,7 +6,7 @@ mod ring;
 
 use debal_liquidity::status::Status;
 use debal_liquidity::status::todo::Findings;
-use debal_web::{AdminRequest, Answer, Refusal, Request, Source};
+use debal_web::{Answer, ControlRequest, Refusal, Source};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -39,7 +39,7 @@ struct State {
     events: Vec<Value>,
     approvals: Vec<Value>,
     changes: Vec<Value>,
-    ordered: Vec<Request>,
+    ordered: Vec<ControlRequest>,
     /// Whether it has money, approvals and changes at all.
     full: bool,
 }
@@ -185,7 +185,7 @@ impl Fake {
     }
 
     /// The operator's orders so far.
-    pub fn ordered(&self) -> Vec<Request> {
+    pub fn ordered(&self) -> Vec<ControlRequest> {
         self.state.lock().unwrap().ordered.clone()
     }
 }
@@ -261,36 +261,36 @@ fn money(state: &State) -> Value {
 
 #[async_trait::async_trait]
 impl Source for Fake {
-    async fn administer(&self, request: AdminRequest) -> Answer {
-        Ok(json!({ "has_password": request.has_password }))
-    }
+    async fn ask(&self, ask: ControlRequest) -> Answer {
+        if let ControlRequest::Administer { has_password, .. } = ask {
+            return Ok(json!({ "has_password": has_password }));
+        }
 
-    async fn ask(&self, ask: Request) -> Answer {
         let mut state = self.state.lock().unwrap();
         if ask.is_order() {
             state.ordered.push(ask.clone());
         }
         let full = state.full;
         Ok(match ask {
-            Request::Status => status_with_todo(&state),
-            Request::Why { channel } => return why(&state, &channel),
-            Request::Events { after } => {
+            ControlRequest::Status => status_with_todo(&state),
+            ControlRequest::Why { channel } => return why(&state, &channel),
+            ControlRequest::Events { after } => {
                 let new: Vec<&Value> = state.events.iter().skip(after as usize).collect();
                 json!({ "cursor": state.events.len(), "missed": 0, "events": new })
             }
-            Request::Certificate { .. } if full => json!({ "file": "DEBAL certificate\n" }),
-            Request::Certificate { .. } => {
+            ControlRequest::Certificate { .. } if full => json!({ "file": "DEBAL certificate\n" }),
+            ControlRequest::Certificate { .. } => {
                 return Err(Refusal::new("not_found", "no certificate is known here yet"));
             }
-            Request::SetRebalancing { enabled } => {
+            ControlRequest::SetRebalancing { enabled } => {
                 state.status["rebalancing"] = json!(enabled);
                 json!({})
             }
             _ if !full => return Err(Refusal::new("bad_request", "unknown variant")),
-            Request::Money { .. } => money(&state),
-            Request::FeeChanges => json!({ "changes": state.changes }),
+            ControlRequest::Money { .. } => money(&state),
+            ControlRequest::FeeChanges => json!({ "changes": state.changes }),
 
-            Request::Approve { id } | Request::Decline { id } => {
+            ControlRequest::Approve { id } | ControlRequest::Decline { id } => {
                 let before = state.approvals.len();
                 state.approvals.retain(|waits| waits["id"] != id.as_str());
                 if state.approvals.len() == before {
@@ -298,7 +298,7 @@ impl Source for Fake {
                 }
                 json!({})
             }
-            Request::RollBackFee { id } => {
+            ControlRequest::RollBackFee { id } => {
                 let change = state.changes.iter().find(|change| change["id"] == id).cloned();
                 let mut change =
                     change.ok_or_else(|| Refusal::new("not_found", "no such change"))?;
@@ -309,7 +309,7 @@ impl Source for Fake {
                 state.changes.insert(0, change);
                 json!({})
             }
-            Request::TestMessage => json!({ "sent": ["telegram", "mail"] }),
+            ControlRequest::TestMessage => json!({ "sent": ["telegram", "mail"] }),
             other => return books::answer(&state, other),
         })
     }

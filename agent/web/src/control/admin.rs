@@ -1,7 +1,6 @@
-//! The requests that need `web.admin`.
+//! The dashboard's actions that need `web.admin`.
 //!
-//! They have a type and a route of their own, so that no ordinary login can reach them. None has a
-//! `Debug` form, because invitations and notification tokens are secrets.
+//! They have their own type and route, so that an ordinary session cannot reach them.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,7 +8,8 @@ use std::collections::BTreeMap;
 /// The kind of the refusal with which an agent asks for the password.
 pub const NEEDS_PASSWORD: &str = "needs_password";
 
-/// An action of an administrator.
+/// An action of an administrator. Its `Debug` form is redacted, because some actions contain an
+/// invitation or a notification token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub enum AdminAction {
@@ -133,7 +133,7 @@ pub enum AdminAction {
         /// The highest rate.
         max_ppm: u32,
     },
-    /// See [`crate::Request::SetChannelSettings`]. With `web.admin` it arrives here from either
+    /// See [`crate::ControlRequest::SetChannelSettings`]. With `web.admin` it arrives here from either
     /// route, like the remaining requests.
     SetChannelSettings {
         /// The channel.
@@ -141,7 +141,7 @@ pub enum AdminAction {
         /// New values by key; `None` removes the key.
         changes: BTreeMap<String, Option<String>>,
     },
-    /// See [`crate::Request::RunRebalance`].
+    /// See [`crate::ControlRequest::RunRebalance`].
     RunRebalance {
         /// The source channel.
         from: Option<String>,
@@ -154,7 +154,7 @@ pub enum AdminAction {
         /// Only find routes and their price.
         dry_run: bool,
     },
-    /// See [`crate::Request::BalanceRing`].
+    /// See [`crate::ControlRequest::BalanceRing`].
     BalanceRing {
         /// The ring's name.
         ring: String,
@@ -163,13 +163,13 @@ pub enum AdminAction {
         /// The fee that the operator has accepted.
         max_fee_sat: u64,
     },
-    /// See [`crate::Request::GroupInvite`].
+    /// See [`crate::ControlRequest::GroupInvite`].
     GroupInvite {
         /// The group, if the node has several.
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
     },
-    /// See [`crate::Request::GroupPromote`].
+    /// See [`crate::ControlRequest::GroupPromote`].
     GroupPromote {
         /// The group, if the node has several.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -189,13 +189,8 @@ pub enum AdminAction {
     },
 }
 
-/// An action, as the dashboard passes it to the agent.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "op", rename = "administer")]
-pub struct AdminRequest {
-    /// The action.
-    pub action: AdminAction,
-    /// Whether the right password came with it. Only the agent knows the settings in force, so it
-    /// decides whether the action needs that.
-    pub has_password: bool,
+impl std::fmt::Debug for AdminAction {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AdminAction(..)")
+    }
 }

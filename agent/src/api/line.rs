@@ -1,27 +1,19 @@
-//! The lines of the control socket: one JSON object each.
-//!
-//! Unknown fields are refused: a slip in an amount must not be ignored.
+//! Parses the control socket's requests and formats its responses, which are one JSON line each.
 
-use super::{ApiError, Op};
-use crate::group;
+use super::ApiError;
 use debal_types::ChannelId;
+use debal_web::ControlRequest;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 /// A parsed line.
 pub(super) struct Line {
-    /// The client's number for the request, which the answer repeats. It is 0 if there is none.
+    /// The client's number for the request, which the response repeats. It is 0 if there is none.
     pub(super) id: u64,
-    pub(super) request: Result<Request, ApiError>,
+    pub(super) request: Result<ControlRequest, ApiError>,
 }
 
-pub(super) struct Request {
-    pub(super) op: Op,
-    /// The client's choice among several groups.
-    pub(super) group: Option<String>,
-}
-
-fn bad_request(reason: impl ToString) -> ApiError {
+pub(super) fn bad_request(reason: impl ToString) -> ApiError {
     ApiError::new("bad_request", reason.to_string())
 }
 
@@ -37,23 +29,18 @@ pub(super) fn parse(line: &[u8]) -> Line {
     }
 }
 
-fn parse_request(mut object: Map<String, Value>) -> Result<Request, ApiError> {
+fn parse_request(mut object: Map<String, Value>) -> Result<ControlRequest, ApiError> {
+    // serde ignores the fields of a request without any, but `stop` must refuse a `group`.
     let group = object.remove("group").unwrap_or_default();
     let group = Option::<String>::deserialize(group).map_err(bad_request)?;
 
-    let object = Value::Object(object);
-    let op = match group::Request::deserialize(&object) {
-        Ok(request) => Op::Membership(request),
-        Err(_) => Op::deserialize(&object).map_err(bad_request)?,
-    };
-    if group.is_some() && !op.takes_group() {
-        return Err(bad_request("this request takes no group"));
+    let mut request = ControlRequest::deserialize(Value::Object(object)).map_err(bad_request)?;
+    if let Some(name) = group {
+        request.set_group(&name).map_err(bad_request)?;
     }
-
-    Ok(Request { op, group })
+    Ok(request)
 }
 
-/// The line of an answer.
 pub(super) fn answer_line(id: u64, answer: Result<Value, ApiError>) -> String {
     let answer = match answer {
         Ok(ok) => json!({ "id": id, "ok": ok }),
@@ -83,11 +70,10 @@ mod tests {
     fn a_request_is_read_with_its_number_and_group() {
         let Line { id, request } = parse(br#"{"id":7,"op":"why","channel":"1x2x3"}"#);
         assert_eq!(id, 7);
-        assert!(matches!(request.unwrap().op, Op::Why { channel } if channel == "1x2x3"));
+        assert_eq!(request.unwrap(), ControlRequest::Why { channel: "1x2x3".to_owned() });
 
         let request = parse(br#"{"id":1,"op":"group_leave","group":"east"}"#).request.unwrap();
-        assert!(matches!(request.op, Op::Membership(group::Request::Leave {})));
-        assert_eq!(request.group.as_deref(), Some("east"));
+        assert_eq!(request, ControlRequest::GroupLeave { group: Some("east".to_owned()) });
     }
 
     #[test]
@@ -106,17 +92,21 @@ mod tests {
 
     #[test]
     fn a_request_is_read_as_it_was_written() {
-        for op in [
-            Op::Privacy,
-            Op::Events { after: 3 },
-            Op::SetRebalancing { enabled: false },
-            Op::Approve { which: "r7".to_owned() },
-            Op::RollBackFee { which: 7 },
+        for request in [
+            ControlRequest::Privacy,
+            ControlRequest::Events { after: 3 },
+            ControlRequest::SetRebalancing { enabled: false },
+            ControlRequest::Approve { id: "r7".to_owned() },
+            ControlRequest::RollBackFee { id: 7 },
+            ControlRequest::GroupJoin {
+                group: Some("east".to_owned()),
+                invitation: debal_web::InvitationText("debal1".to_owned()),
+            },
         ] {
-            let mut line = json!(op);
+            let mut line = json!(request);
             line["id"] = json!(5);
             let read = parse(line.to_string().as_bytes()).request.unwrap();
-            assert_eq!(json!(read.op), json!(op));
+            assert_eq!(read, request);
         }
     }
 }

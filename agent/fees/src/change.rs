@@ -6,7 +6,7 @@
 
 use crate::decision::{Decision, PolicyUpdate, Status, Target};
 use crate::facts::Facts;
-use crate::state::{Channel, Lack};
+use crate::state::{Channel, UnsupportedFeature};
 
 /// The smallest changes that justify an update, in ppm.
 #[derive(Debug, Clone, Copy)]
@@ -94,7 +94,7 @@ pub(crate) fn drop_unsupported(
     decision: &mut Decision,
 ) -> Option<i128> {
     let unsupported = &mut decision.unsupported;
-    if facts.lacks(Lack::TimeLockDelta)
+    if facts.lacks(UnsupportedFeature::TimeLockDelta)
         && let Some(delta) = target.time_lock_delta.take()
         && delta != i128::from(channel.local_policy.time_lock_delta)
     {
@@ -102,7 +102,7 @@ pub(crate) fn drop_unsupported(
         unsupported.push(format!("time_lock_delta {delta}: {reason}"));
     }
 
-    if !facts.lacks(Lack::InboundFees) {
+    if !facts.lacks(UnsupportedFeature::InboundFees) {
         return inbound_level_ppm;
     }
 

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 pub(crate) use traffic::Traffic;
 use traffic::{Flows, Positions};
 
-use crate::state::{Channel, Lack, NodeState, Peer, Policy, Transaction};
+use crate::state::{Channel, NodeState, Peer, Policy, Transaction, UnsupportedFeature};
 use crate::worth::Activity;
 
 /// A state with its indices.
@@ -108,7 +108,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Whether the node's implementation lacks a feature in all versions.
-    pub fn lacks(&self, lack: Lack) -> bool {
+    pub fn lacks(&self, lack: UnsupportedFeature) -> bool {
         self.state.node.lacks.contains(&lack)
     }
 

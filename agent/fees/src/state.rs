@@ -65,13 +65,13 @@ pub struct Node {
     pub failed_forwards: Vec<FailedForward>,
     /// The features that the node's implementation lacks in all versions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub lacks: BTreeSet<Lack>,
+    pub lacks: BTreeSet<UnsupportedFeature>,
 }
 
 /// A per-channel feature that a node implementation may lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Lack {
+pub enum UnsupportedFeature {
     /// Inbound fees.
     InboundFees,
     /// A time lock delta for each channel, instead of one for the whole node.

@@ -16,7 +16,7 @@ use crate::decision::{RollbackKeys, Safety, Target};
 use crate::fault::{Fault, Place};
 use crate::names::{Property, Strategy};
 use crate::select::Settings;
-use crate::state::Lack;
+use crate::state::UnsupportedFeature;
 
 /// A strategy's result, before the thresholds and the channel's limits are applied.
 #[derive(Debug, Clone, Default)]
@@ -156,7 +156,7 @@ impl StrategyContext<'_> {
     }
 
     fn disable(&self) -> Result<Proposal, Fault> {
-        if self.subject.facts.lacks(Lack::Switch) {
+        if self.subject.facts.lacks(UnsupportedFeature::Switch) {
             return Err(self.fault("strategy disable: this node cannot disable a channel"));
         }
         if !self.subject.facts.at_least(0, 13) {

@@ -9,7 +9,7 @@
 
 pub use crate::net::Tensor;
 
-use crate::net::{Misfit, Net};
+use crate::net::{Net, ShapeError};
 
 /// The size limit of a model file.
 pub const FILE_MAX_BYTES: usize = 256 * 1_024;
@@ -46,7 +46,7 @@ impl Kind {
 
 /// An error in a model file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum ModelError {
     /// The file exceeds [`FILE_MAX_BYTES`].
     #[error("the model file is too large ({0} bytes)")]
     TooLong(usize),
@@ -81,7 +81,7 @@ pub enum Refused {
     NotFinite,
     /// The tensors do not form a network of this kind.
     #[error("invalid network shape: {0}")]
-    Shape(#[from] Misfit),
+    Shape(#[from] ShapeError),
 }
 
 /// The content of a model file.
@@ -101,21 +101,21 @@ pub struct ModelFile {
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, count: usize) -> Result<&'a [u8], Refused> {
-        let (head, tail) = self.0.split_at_checked(count).ok_or(Refused::Body)?;
+    fn take(&mut self, count: usize) -> Result<&'a [u8], ModelError> {
+        let (head, tail) = self.0.split_at_checked(count).ok_or(ModelError::Body)?;
         self.0 = tail;
         Ok(head)
     }
 
-    fn array<const BYTES: usize>(&mut self) -> Result<[u8; BYTES], Refused> {
-        self.take(BYTES)?.try_into().map_err(|_| Refused::Body)
+    fn array<const BYTES: usize>(&mut self) -> Result<[u8; BYTES], ModelError> {
+        self.take(BYTES)?.try_into().map_err(|_| ModelError::Body)
     }
 
-    fn length(&mut self) -> Result<usize, Refused> {
+    fn length(&mut self) -> Result<usize, ModelError> {
         Ok(usize::from(u16::from_le_bytes(self.array()?)))
     }
 
-    fn tensor(&mut self) -> Result<Tensor, Refused> {
+    fn tensor(&mut self) -> Result<Tensor, ModelError> {
         let rows = self.length()?;
         let columns = self.length()?;
         // Taking the bytes first limits the allocation to the size of the file.
@@ -123,26 +123,26 @@ impl<'a> Reader<'a> {
         let (words, _) = bytes.as_chunks::<4>();
         let values: Vec<f32> = words.iter().map(|word| f32::from_le_bytes(*word)).collect();
         let is_finite = values.iter().all(|value| value.is_finite());
-        if is_finite { Ok(Tensor { rows, columns, values }) } else { Err(Refused::NotFinite) }
+        if is_finite { Ok(Tensor { rows, columns, values }) } else { Err(ModelError::NotFinite) }
     }
 }
 
 impl ModelFile {
     /// Parses and validates a model file.
-    pub fn read(bytes: &[u8]) -> Result<Self, Refused> {
+    pub fn read(bytes: &[u8]) -> Result<Self, ModelError> {
         if bytes.len() > FILE_MAX_BYTES {
-            return Err(Refused::TooLong(bytes.len()));
+            return Err(ModelError::TooLong(bytes.len()));
         }
-        let body = bytes.strip_prefix(MAGIC).ok_or(Refused::NotAModel)?;
-        let format: [u8; 2] = Reader(body).array().map_err(|_| Refused::NotAModel)?;
+        let body = bytes.strip_prefix(MAGIC).ok_or(ModelError::NotAModel)?;
+        let format: [u8; 2] = Reader(body).array().map_err(|_| ModelError::NotAModel)?;
         if u16::from_le_bytes(format) != FORMAT {
-            return Err(Refused::Format(u16::from_le_bytes(format)));
+            return Err(ModelError::Format(u16::from_le_bytes(format)));
         }
 
-        let hash_offset = bytes.len().checked_sub(HASH_BYTES).ok_or(Refused::Checksum)?;
-        let (content, hash) = bytes.split_at_checked(hash_offset).ok_or(Refused::Checksum)?;
+        let hash_offset = bytes.len().checked_sub(HASH_BYTES).ok_or(ModelError::Checksum)?;
+        let (content, hash) = bytes.split_at_checked(hash_offset).ok_or(ModelError::Checksum)?;
         if blake3::hash(content).as_bytes() != hash {
-            return Err(Refused::Checksum);
+            return Err(ModelError::Checksum);
         }
 
         let mut reader = Reader(content);
@@ -150,25 +150,25 @@ impl ModelFile {
         let [kind] = reader.array()?;
         let [length] = reader.array()?;
         let name = reader.take(usize::from(length))?;
-        let name = std::str::from_utf8(name).map_err(|_| Refused::Body)?.to_owned();
+        let name = std::str::from_utf8(name).map_err(|_| ModelError::Body)?.to_owned();
         if !name.is_ascii() || name.len() > MAX_NAME_BYTES {
-            return Err(Refused::Body);
+            return Err(ModelError::Body);
         }
         if RETIRED_NAMES.iter().any(|retired| name.starts_with(retired)) {
-            return Err(Refused::Retired);
+            return Err(ModelError::Retired);
         }
 
         let known = Kind::ALL.into_iter().find(|known| *known as u8 == kind);
-        let kind = known.ok_or(Refused::UnknownKind(kind))?;
+        let kind = known.ok_or(ModelError::UnknownKind(kind))?;
         let version = u32::from_le_bytes(reader.array()?);
         let count = reader.length()?;
         if count > MAX_TENSORS {
-            return Err(Refused::Body);
+            return Err(ModelError::Body);
         }
 
         let tensors = (0..count).map(|_| reader.tensor()).collect::<Result<Vec<_>, _>>()?;
         if !reader.0.is_empty() {
-            return Err(Refused::Body);
+            return Err(ModelError::Body);
         }
         Ok(Self { kind, name, version, tensors })
     }
@@ -198,9 +198,9 @@ impl ModelFile {
 
     /// Builds the dense network, if the model has this kind and these numbers of inputs and
     /// outputs.
-    pub fn network(&self, kind: Kind, inputs: usize, outputs: usize) -> Result<Net, Refused> {
+    pub fn network(&self, kind: Kind, inputs: usize, outputs: usize) -> Result<Net, ModelError> {
         if self.kind != kind {
-            return Err(Refused::OtherKind { found: self.kind.name(), wanted: kind.name() });
+            return Err(ModelError::OtherKind { found: self.kind.name(), wanted: kind.name() });
         }
         Ok(Net::from_tensors(&self.tensors, inputs, outputs)?)
     }
@@ -258,26 +258,26 @@ pub(crate) mod tests {
     fn each_fault_has_its_own_error() {
         let bytes = file().write();
         let body = bytes[..bytes.len() - HASH_BYTES].to_vec();
-        assert_eq!(ModelFile::read(b"hello"), Err(Refused::NotAModel));
+        assert_eq!(ModelFile::read(b"hello"), Err(ModelError::NotAModel));
         let long = vec![0; FILE_MAX_BYTES + 1];
-        assert_eq!(ModelFile::read(&long), Err(Refused::TooLong(FILE_MAX_BYTES + 1)));
+        assert_eq!(ModelFile::read(&long), Err(ModelError::TooLong(FILE_MAX_BYTES + 1)));
         let mut other = body.clone();
         other[8] = 9;
-        assert_eq!(ModelFile::read(&with_checksum(other)), Err(Refused::Format(9)));
+        assert_eq!(ModelFile::read(&with_checksum(other)), Err(ModelError::Format(9)));
         let mut other = body.clone();
         other[10] = 77;
-        assert_eq!(ModelFile::read(&with_checksum(other)), Err(Refused::UnknownKind(77)));
+        assert_eq!(ModelFile::read(&with_checksum(other)), Err(ModelError::UnknownKind(77)));
         let mut longer = body.clone();
         longer.push(0);
-        assert_eq!(ModelFile::read(&with_checksum(longer)), Err(Refused::Body));
+        assert_eq!(ModelFile::read(&with_checksum(longer)), Err(ModelError::Body));
         // Rows said to be 65,535: refused before anything is allocated.
         let mut wide = body.clone();
         wide[22..26].fill(0xff);
-        assert_eq!(ModelFile::read(&with_checksum(wide)), Err(Refused::Body));
+        assert_eq!(ModelFile::read(&with_checksum(wide)), Err(ModelError::Body));
         let mut infinite = body.clone();
         infinite[26..30].copy_from_slice(&f32::INFINITY.to_le_bytes());
-        assert_eq!(ModelFile::read(&with_checksum(infinite)), Err(Refused::NotFinite));
-        let wanted = Refused::OtherKind { found: "policy", wanted: "arcs" };
+        assert_eq!(ModelFile::read(&with_checksum(infinite)), Err(ModelError::NotFinite));
+        let wanted = ModelError::OtherKind { found: "policy", wanted: "arcs" };
         assert_eq!(file().network(Kind::Arcs, 2, 1), Err(wanted));
     }
 }

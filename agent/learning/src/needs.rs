@@ -5,7 +5,7 @@
 //! model serves nodes of any size. Whatever its weights, a model cannot request more than the
 //! deficit, or value liquidity above the channel's own fee rate.
 
-use crate::model::{Kind, ModelFile, Refused};
+use crate::model::{Kind, ModelError, ModelFile};
 use crate::net::{Net, softsign};
 use crate::{NotFinite, check_finite};
 
@@ -192,7 +192,7 @@ impl NeedModel {
     }
 
     /// The policy in a model file.
-    pub fn read(bytes: &[u8]) -> Result<Self, Refused> {
+    pub fn read(bytes: &[u8]) -> Result<Self, ModelError> {
         let file = ModelFile::read(bytes)?;
         Ok(Self::new(&file.name, file.network(Kind::Policy, INPUTS, OUTPUTS)?))
     }

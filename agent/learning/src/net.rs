@@ -19,7 +19,7 @@ pub struct Tensor {
 
 /// An error in the shape of a network or of its input graph.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Misfit {
+pub enum ShapeError {
     /// Tensors must come in pairs: weights (outputs x inputs), biases (outputs x 1).
     #[error("{0} tensors are not pairs of weights and biases")]
     NotPairs(usize),
@@ -55,11 +55,15 @@ pub(crate) fn softsign(x: f32) -> f32 {
 
 impl Net {
     /// Builds a network from its sizes, beginning with the number of inputs, and its parameters.
-    pub fn new(sizes: &[usize], values: Vec<f32>) -> Result<Self, Misfit> {
+    pub fn new(sizes: &[usize], values: Vec<f32>) -> Result<Self, ShapeError> {
         let is_valid = sizes.len() >= 2
             && sizes.iter().all(|size| (1..=MAX_WIDTH).contains(size))
             && values.len() == Self::count(sizes);
-        if is_valid { Ok(Self { sizes: sizes.to_vec(), values }) } else { Err(Misfit::Layer(0)) }
+        if is_valid {
+            Ok(Self { sizes: sizes.to_vec(), values })
+        } else {
+            Err(ShapeError::Layer(0))
+        }
     }
 
     /// The number of parameters in a network of these sizes.
@@ -69,10 +73,14 @@ impl Net {
 
     /// Builds a network from pairs of weights and biases, and checks its numbers of inputs and
     /// outputs.
-    pub fn from_tensors(tensors: &[Tensor], inputs: usize, outputs: usize) -> Result<Self, Misfit> {
+    pub fn from_tensors(
+        tensors: &[Tensor],
+        inputs: usize,
+        outputs: usize,
+    ) -> Result<Self, ShapeError> {
         let (pairs, rest) = tensors.as_chunks::<2>();
         if pairs.is_empty() || !rest.is_empty() {
-            return Err(Misfit::NotPairs(tensors.len()));
+            return Err(ShapeError::NotPairs(tensors.len()));
         }
 
         let mut sizes = vec![pairs[0][0].columns];
@@ -83,7 +91,7 @@ impl Net {
                 && weights.rows <= MAX_WIDTH
                 && weights.columns <= MAX_WIDTH;
             if !is_valid {
-                return Err(Misfit::Layer(index));
+                return Err(ShapeError::Layer(index));
             }
             sizes.push(weights.rows);
             values.extend(&weights.values);
@@ -93,7 +101,7 @@ impl Net {
         let first = sizes[0];
         let last = sizes[sizes.len() - 1];
         if (first, last) != (inputs, outputs) {
-            return Err(Misfit::Ends { inputs: first, outputs: last });
+            return Err(ShapeError::Ends { inputs: first, outputs: last });
         }
         Self::new(&sizes, values)
     }
@@ -196,11 +204,11 @@ mod tests {
             values: vec![0.0; rows * columns],
         };
         let lone = [tensor(2, 2)];
-        assert_eq!(Net::from_tensors(&lone, 2, 2), Err(Misfit::NotPairs(1)));
+        assert_eq!(Net::from_tensors(&lone, 2, 2), Err(ShapeError::NotPairs(1)));
         let gap = [tensor(2, 2), tensor(2, 1), tensor(1, 3), tensor(1, 1)];
-        assert_eq!(Net::from_tensors(&gap, 2, 1), Err(Misfit::Layer(1)));
+        assert_eq!(Net::from_tensors(&gap, 2, 1), Err(ShapeError::Layer(1)));
         let ends = [tensor(2, 2), tensor(2, 1)];
-        let wrong = Misfit::Ends { inputs: 2, outputs: 2 };
+        let wrong = ShapeError::Ends { inputs: 2, outputs: 2 };
         assert_eq!(Net::from_tensors(&ends, 3, 2), Err(wrong));
     }
 }

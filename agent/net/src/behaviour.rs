@@ -9,9 +9,7 @@ use crate::{
     codec::DirectCodec,
     config::{NetConfig, NetError},
     gossip::{self, Gossip},
-    limits::{
-        IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_DEADLINE, STREAMS_PER_CONNECTION,
-    },
+    limits::{IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_TIMEOUT, STREAMS_PER_CONNECTION},
     prefix_limiter::PrefixLimiter,
     topic::ProtocolNames,
 };
@@ -64,7 +62,7 @@ impl NetBehaviour {
             direct: request_response::Behaviour::new(
                 [(protocol(names.direct())?, request_response::ProtocolSupport::Full)],
                 request_response::Config::default()
-                    .with_request_timeout(STREAM_DEADLINE)
+                    .with_request_timeout(STREAM_TIMEOUT)
                     .with_max_concurrent_streams(STREAMS_PER_CONNECTION),
             ),
             identify: identify::Behaviour::new(

@@ -46,8 +46,8 @@ pub(crate) const GOSSIP_CONTROL_MESSAGES: usize = 700;
 pub(crate) const GOSSIP_PEER_QUEUE: usize = 512;
 
 /// The timeout of a direct message, from opening its stream to the acknowledgement.
-pub const STREAM_DEADLINE: Duration = Duration::from_secs(15);
-/// The timeout for reading a direct message. It is shorter than [`STREAM_DEADLINE`], because libp2p
+pub const STREAM_TIMEOUT: Duration = Duration::from_secs(15);
+/// The timeout for reading a direct message. It is shorter than [`STREAM_TIMEOUT`], because libp2p
 /// does not report a stream that it closes before the request is complete.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(12);
 /// The timeout for authenticating and multiplexing a new socket. That takes four round trips, and

@@ -57,7 +57,7 @@ fn parse(path: &Path, text: &str) -> Result<Value, String> {
 /// parser's message does.
 fn lookalike_in_line(text: &str, number: usize) -> Option<String> {
     let line = text.lines().nth(number.saturating_sub(1))?;
-    debal_text::odd_letter(line).map(|problem| format!("line {number}: {problem}"))
+    debal_text::find_lookalike(line).map(|problem| format!("line {number}: {problem}"))
 }
 
 /// Decides by the file's extension, or by its content if that is neither `toml` nor `json`.

@@ -56,7 +56,7 @@ impl Books {
         self.add_transfers(channel, &mut steps, step_ms)?;
 
         let now_s = (now_ms / 1_000).cast_signed();
-        let rates = self.reader.fee_history().map(|history| history.reigns(channel.0, now_s));
+        let rates = self.reader.fee_history().map(|history| history.periods(channel.0, now_s));
         let rates = rates.transpose()?.unwrap_or_default();
         let capacity_msat = row.map_or(u64::MAX, |row| row.capacity_msat);
         let mut balance_msat = i128::from(local_msat);

@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
             let start = error.span().map_or(0, |span| span.start);
             let before = text.get(..start).unwrap_or(text).rfind('\n').map_or(0, |end| end + 1);
             let line = text.get(before..).and_then(|rest| rest.lines().next()).unwrap_or_default();
-            let odd = debal_text::odd_letter(line);
+            let odd = debal_text::find_lookalike(line);
             let message = odd.unwrap_or_else(|| error.message().to_owned());
             ConfigError::Syntax { place: self.place(start), message }
         })

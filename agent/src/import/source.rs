@@ -102,7 +102,7 @@ fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
     let parsed = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = lines.line(start);
-        let odd = text.lines().nth(line - 1).and_then(debal_text::odd_letter);
+        let odd = text.lines().nth(line - 1).and_then(debal_text::find_lookalike);
         let problem = odd.unwrap_or_else(|| error.message().to_owned());
         TextError::at(line, problem, "correct the line")
     })?;

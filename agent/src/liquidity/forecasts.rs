@@ -1,7 +1,7 @@
 //! When each channel will be depleted or full, by the demand model or by a new drain.
 
 use super::drains::RecentForwards;
-use debal_fees::learn::traffic::{NodeDemand, Outlook, Passage};
+use debal_fees::learn::traffic::{DepletionTimes, NodeDemand, Outlook};
 use debal_fees_manager::history::ForwardRow;
 use debal_rebalance::engine::node::LocalChannel;
 use serde::Serialize;
@@ -168,9 +168,11 @@ impl Forecasts {
 
     fn modelled(&self, channel: u64) -> Option<DepletionForecast> {
         let Outlook { depletion, saturation, .. } = &self.channels.get(&channel)?.outlook;
-        let times_s = |passage: &Passage| QUANTILES.map(|quantile| passage.quantile_s(quantile));
-        let odds_ppm =
-            |passage: &Passage| AHEAD_S.map(|ahead_s| (1e6 * passage.probability(ahead_s)) as u32);
+        let times_s =
+            |passage: &DepletionTimes| QUANTILES.map(|quantile| passage.quantile_s(quantile));
+        let odds_ppm = |passage: &DepletionTimes| {
+            AHEAD_S.map(|ahead_s| (1e6 * passage.probability(ahead_s)) as u32)
+        };
         Some(DepletionForecast {
             depletion_s: times_s(depletion),
             saturation_s: times_s(saturation),

@@ -8,7 +8,7 @@ use super::forwards::ForwardCopier;
 use super::{LiquidityService, Shared};
 use crate::clock;
 use debal_fees_manager::history::{FailedForward, INSUFFICIENT_BALANCE};
-use debal_fees_manager::{FeeNode, Heard};
+use debal_fees_manager::{FailureEvent, FeeNode};
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::LocalChannel;
@@ -64,7 +64,11 @@ impl<'a> RequestWatcher<'a> {
     }
 
     /// Passes the node's failed forwards on to the history, and notes those that start a pass.
-    pub(super) async fn relay(&self, mut from: mpsc::Receiver<Heard>, to: mpsc::Sender<Heard>) {
+    pub(super) async fn relay(
+        &self,
+        mut from: mpsc::Receiver<FailureEvent>,
+        to: mpsc::Sender<FailureEvent>,
+    ) {
         let limits = &self.shared.limits;
         let is_doubtful = |forward: &FailedForward| {
             forward.reason == HTLC_EXCEEDS_MAX
@@ -74,14 +78,15 @@ impl<'a> RequestWatcher<'a> {
         let mut batch = Vec::new();
         while from.recv_many(&mut batch, FAILURES_PER_READ).await > 0 {
             let asked = Instant::now();
-            let needs_reading =
-                batch.iter().any(|heard| matches!(heard, Heard::Failed(one) if is_doubtful(one)));
+            let needs_reading = batch
+                .iter()
+                .any(|heard| matches!(heard, FailureEvent::Failed(one) if is_doubtful(one)));
             let channels = if needs_reading { self.present_channels().await } else { Vec::new() };
             let pause = asked.elapsed().saturating_mul(PAUSE_PER_READ).min(READ_EVERY);
 
             let judge = FailureJudge { limits, channels: &channels };
             for mut heard in batch.drain(..) {
-                if let Heard::Failed(forward) = &mut heard {
+                if let FailureEvent::Failed(forward) = &mut heard {
                     let id = ChannelId(forward.channel_out);
                     if needs_reading
                         && is_doubtful(forward)

@@ -58,7 +58,7 @@ async fn manage(
     let mut last = Last::default();
     last.graph = context.node.graph.clone();
     let history = FeeHistory::open_read_only(&context.store.directory.fee_history());
-    if let Ok(Some(_)) = history.and_then(|history| history.state_kept_s()) {
+    if let Ok(Some(_)) = history.and_then(|history| history.state_stored_s()) {
         last.note_restart();
     }
     let keeper = LiquidityManager {
@@ -76,7 +76,7 @@ async fn manage(
         let poll = async {
             loop {
                 tokio::time::sleep(RETRY_AFTER).await;
-                fees.look_again().await;
+                fees.poll_sync_status().await;
             }
         };
         let (heard_tx, heard_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);

@@ -6,7 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use debal_store::{Journal, OpenOptions, RealDisk};
+use debal_store::{AppendLog, OpenOptions, RealDisk};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -23,11 +23,11 @@ fn scratch() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
-fn journal(dir: &Path) -> Journal {
+fn journal(dir: &Path) -> AppendLog {
     let disk = RealDisk::new(dir).unwrap();
     let options =
         OpenOptions { allocate_step_bytes: 64 << 20, ..OpenOptions::new([1; 16]).create() };
-    Journal::open(disk, options).unwrap().0
+    AppendLog::open(disk, options).unwrap().0
 }
 
 /// One write at the end of an allocated file and one data flush: the least any journal can do.
@@ -51,7 +51,7 @@ impl RawFile {
     }
 }
 
-fn commit(journal: &mut Journal, group: usize) {
+fn commit(journal: &mut AppendLog, group: usize) {
     for _ in 0..group {
         journal.append(&[7; RECORD_BYTES]).unwrap();
     }

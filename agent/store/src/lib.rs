@@ -1,6 +1,6 @@
 //! An agent's files: an append-only journal, a directory lock and an SQLite history.
 //!
-//! Start with [`Journal`], the only file that guards funds: the agent acts on a record only after
+//! Start with [`AppendLog`], the only file that guards funds: the agent acts on a record only after
 //! it is durable there. The journal uses a [`Storage`], which tests replace by [`SimDisk`] to
 //! simulate crashes. [`DirLock`] ensures that only one process writes to a data directory. The
 //! [`history`] serves reports, and can be deleted at any time.
@@ -32,7 +32,7 @@ pub mod storage;
 
 pub use history::{History, HistoryError};
 pub use journal::{
-    CutReason, CutTail, Journal, JournalError, OpenOptions, Position, Recovered, Space,
+    AppendLog, CutReason, CutTail, JournalError, OpenOptions, Position, Recovered, Space,
 };
 pub use lock::{DirLock, LockError};
 pub use storage::{FailingDisk, ReadOnlyDisk, ReadStorage, RealDisk, SimDisk, Storage};

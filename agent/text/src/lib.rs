@@ -26,7 +26,7 @@ pub use json::check_json_size;
 pub use lines::{LineIndex, stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
 pub use replace::replace;
-pub use sanitize::{is_hidden, odd_letter, printable, shell_word, visible};
+pub use sanitize::{find_lookalike, is_hidden, printable, shell_word, visible};
 pub use table::{
     CheckedRow, Columns, DigitGrouping, Header, Row, RowNotes, Table, ambiguous_mark, column_key,
     rows, stream_rows,

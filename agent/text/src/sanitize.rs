@@ -81,7 +81,7 @@ fn is_invisible(character: char) -> bool {
 /// assert_eq!(debal_text::odd_letter("log = \"info\" # \u{201c}"), None);
 /// ```
 #[must_use]
-pub fn odd_letter(line: &str) -> Option<String> {
+pub fn find_lookalike(line: &str) -> Option<String> {
     let without_comment = line.split('#').next().unwrap_or_default();
     let mut unquoted = without_comment.split('"').step_by(2).flat_map(str::chars);
     unquoted.find_map(describe_lookalike)

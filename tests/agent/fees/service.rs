@@ -271,7 +271,7 @@ fn sixty_days(operator: &Operator) {
     let start_s = now.as_secs() as i64 - 60 * DAY_S;
     let mut history = FeeHistory::open(&operator.path("debal-fees.db")).unwrap();
     let policy = |fee_ppm| Policy { fee_ppm, ..Policy::default() };
-    history.first_seen(start_s, &[(chan_id(0), policy(100))]).unwrap();
+    history.store_first_policies(start_s, &[(chan_id(0), policy(100))]).unwrap();
     let fee_at = |day: i64| [100, 200, 400][(day / 5 % 3) as usize];
     let market = Market::draw(Kind::Elastic, 60, 4);
     market.play(100, |view| {
@@ -305,7 +305,7 @@ fn sixty_days(operator: &Operator) {
         history.add_samples(&[sample]).unwrap();
         let (old, new) = (policy(fee_at(day - 1)), policy(fee_at(day)));
         if old != new && day < 60 {
-            history.found_foreign(channel, at_s, (old, new), "digest").unwrap();
+            history.record_foreign_change(channel, at_s, (old, new), "digest").unwrap();
         }
         fee_at(day) as u32
     });

@@ -5,7 +5,7 @@ use crate::history::{FeeHistory, HistoryError};
 use crate::lineage::Lineage;
 use crate::{FeeManager, Reading};
 use debal_fees::learn::DAY_S;
-use debal_fees::learn::demand::Reign;
+use debal_fees::learn::demand::RatePeriod;
 use debal_fees::learn::span::Span;
 use debal_fees::learn::traffic::{
     DemandModel, History, NodeDemand, RecordedHistory, Records, Transfer,
@@ -57,7 +57,7 @@ impl History for StoredHistory<'_> {
     fn records(&self, channel: u64, period: Span) -> Result<Records, HistoryError> {
         let Ok(mut records) = self.failures.records(channel, period);
         for id in self.lineage.ids(channel) {
-            records.outgoing.extend(self.history.out_of(id, period)?);
+            records.outgoing.extend(self.history.outgoing_forwards(id, period)?);
             let incoming = self.history.incoming_forwards(id, period)?.into_iter();
             records
                 .incoming
@@ -68,7 +68,7 @@ impl History for StoredHistory<'_> {
             // replaced at once.
             if let Some((at_s, policy)) = self.history.first_policy(id)? {
                 let fee_ppm = u32::try_from(policy.fee_ppm).unwrap_or(0);
-                records.rates.push(Reign { span: Span { from_s: at_s, to_s: at_s }, fee_ppm });
+                records.rates.push(RatePeriod { span: Span { from_s: at_s, to_s: at_s }, fee_ppm });
             }
             records.rates.extend(self.history.periods(id, period.to_s)?);
         }

@@ -22,7 +22,7 @@ const RETENTION_S: i64 = 90 * DAY_S;
 
 /// An event of the subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Heard {
+pub enum FailureEvent {
     /// The stream is open.
     Open,
     /// A forward failed.
@@ -39,7 +39,7 @@ pub enum Heard {
 /// Sends the subscription's events to `heard`, until its receiver is dropped. A full channel pauses
 /// the stream, so no event is lost. A lost stream is reopened after `first_delay`, with exponential
 /// backoff.
-pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first_delay: Duration) {
+pub async fn listen(node: &dyn FeeNode, heard: Sender<FailureEvent>, first_delay: Duration) {
     if node.keeps_failures() {
         return heard.closed().await;
     }
@@ -50,13 +50,13 @@ pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first_delay: Durat
         let error = match node.failures().await {
             Err(error) => error,
             Ok(mut failures) => {
-                let mut sent = heard.send(Heard::Open).await;
+                let mut sent = heard.send(FailureEvent::Open).await;
                 loop {
                     if sent.is_err() {
                         return;
                     }
                     sent = match failures.next().await {
-                        Some(Ok(failed)) => heard.send(Heard::Failed(failed)).await,
+                        Some(Ok(failed)) => heard.send(FailureEvent::Failed(failed)).await,
                         Some(Err(error)) => break error,
                         None => break NodeError::Unavailable("the stream ended".to_owned()),
                     };
@@ -68,7 +68,7 @@ pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first_delay: Durat
             delay = first_delay;
         }
         let again = (!matches!(error, NodeError::Refused(_))).then_some(delay);
-        if heard.send(Heard::Lost { why: error.to_string(), again }).await.is_err() {
+        if heard.send(FailureEvent::Lost { why: error.to_string(), again }).await.is_err() {
             return;
         }
         let Some(retry_in) = again else { return std::future::pending().await };
@@ -80,7 +80,7 @@ pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first_delay: Durat
 /// Stores the subscription's events in the history.
 #[derive(Debug)]
 pub struct Listener {
-    heard: Receiver<Heard>,
+    heard: Receiver<FailureEvent>,
     /// The time at which the stream opened, in Unix seconds; `None` while it is closed.
     since_s: Option<i64>,
     taken: u64,
@@ -89,7 +89,7 @@ pub struct Listener {
 impl Listener {
     /// Takes the receiver for the events of [`listen`].
     #[must_use]
-    pub const fn new(heard: Receiver<Heard>) -> Self {
+    pub const fn new(heard: Receiver<FailureEvent>) -> Self {
         Self { heard, since_s: None, taken: 0 }
     }
 
@@ -120,12 +120,12 @@ impl Listener {
         let mut log_lines = Vec::new();
         while let Ok(heard) = self.heard.try_recv() {
             match heard {
-                Heard::Failed(forward) => failed.push(forward),
-                Heard::Open => {
+                FailureEvent::Failed(forward) => failed.push(forward),
+                FailureEvent::Open => {
                     log_lines.push(opened_message(manager.history(), now_s)?);
                     self.since_s = Some(now_s);
                 }
-                Heard::Lost { why, again } => {
+                FailureEvent::Lost { why, again } => {
                     self.record_coverage(manager.history(), now_s)?;
                     self.since_s = None;
                     log_lines.push(lost_message(&why, again));

@@ -23,7 +23,7 @@ pub struct Target<'a> {
 
 /// A position in the node's list of settled forwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct ForwardsCursor {
     /// The Unix second from which to read, if `after` is `None`.
     pub from_s: i64,
     /// The node's index of the last forward that was read.
@@ -36,7 +36,7 @@ pub struct Page {
     /// The forwards.
     pub forwards: Vec<ForwardRow>,
     /// The position from which to continue, now or in the next pass.
-    pub next: Place,
+    pub next: ForwardsCursor,
     /// Whether more forwards may be available now.
     pub more: bool,
 }
@@ -67,7 +67,7 @@ pub trait FeeNode: Send + Sync {
     ///
     /// # Errors
     /// [`NodeError`]; the same page can be asked for again.
-    async fn forwards_page(&self, from: Place, to_s: i64) -> Result<Page, NodeError> {
+    async fn forwards_page(&self, from: ForwardsCursor, to_s: i64) -> Result<Page, NodeError> {
         let forwards = self.forwards(from.from_s, to_s).await?;
         Ok(Page { forwards, next: from, more: false })
     }
@@ -83,7 +83,7 @@ pub trait FeeNode: Send + Sync {
 
     /// Polls transient conditions, such as not being synced to the chain. Call it every few seconds
     /// between passes.
-    async fn look_again(&self) {}
+    async fn poll_sync_status(&self) {}
 
     /// The node's key, if it is known without a call.
     fn key(&self) -> Option<String> {

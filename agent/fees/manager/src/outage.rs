@@ -26,7 +26,7 @@ impl FeeManager<'_> {
         state: &NodeState,
         now_s: i64,
     ) -> Result<(), HistoryError> {
-        let Some(seen_s) = self.history.state_kept_s()? else { return Ok(()) };
+        let Some(seen_s) = self.history.state_stored_s()? else { return Ok(()) };
         let gap_s = now_s.saturating_sub(seen_s);
         if gap_s < HOUR_S {
             return Ok(());

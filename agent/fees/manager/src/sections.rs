@@ -100,7 +100,7 @@ impl<'a> Records<'a> {
             channels.map(|channel| (channel.chan_id, reserve_msat(channel))).collect();
 
         // Later forwards may not have been recorded, and would look like a loss.
-        let to_s = history.state_kept_s()?.unwrap_or(i64::MIN);
+        let to_s = history.state_stored_s()?.unwrap_or(i64::MIN);
         let span = Span { from_s: baseline_from_s(oldest, &Watch::default()), to_s };
         let node = node_past(history, span, |channel| reserves_msat.contains_key(&channel))?;
         Ok(Self { history, span, node, reserves_msat })

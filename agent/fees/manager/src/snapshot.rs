@@ -4,7 +4,7 @@
 use crate::FeeManager;
 use crate::error::{ManagerError, NodeError};
 use crate::history::{FailedForward, OpeningRow, Owner, Policy, SampleRow};
-use crate::node::Place;
+use crate::node::ForwardsCursor;
 use crate::policy::{changed, opening};
 use crate::trials::add_fee_trials;
 use debal_fees::Needs;
@@ -105,9 +105,9 @@ impl FeeManager<'_> {
             Some(newest_s) => {
                 let after =
                     self.history.mark(READ_AFTER)?.and_then(|index| u64::try_from(index).ok());
-                Place { from_s: newest_s - OVERLAP_S, after }
+                ForwardsCursor { from_s: newest_s - OVERLAP_S, after }
             }
-            None => Place { from_s: begin_s, after: None },
+            None => ForwardsCursor { from_s: begin_s, after: None },
         };
         cursor.from_s = cursor.from_s.max(0);
 
@@ -217,7 +217,7 @@ impl FeeManager<'_> {
             let is_unknown = is_marked(last.max_htlc_msat.unsigned_abs());
             let max_htlc_msat = if is_unknown { now.max_htlc_msat } else { last.max_htlc_msat };
             if changed(&Policy { max_htlc_msat, ..last }, &now) {
-                self.history.found_foreign(channel.chan_id, now_s, (last, now), digest)?;
+                self.history.record_foreign_change(channel.chan_id, now_s, (last, now), digest)?;
                 found.push(channel.chan_id);
             }
         }
@@ -264,9 +264,9 @@ impl FeeManager<'_> {
             .filter(|channel| !channel.switches.absent_from_graph)
             .map(|channel| (channel.chan_id, channel.local_policy))
             .collect();
-        self.history.first_seen(now_s, &policies)?;
+        self.history.store_first_policies(now_s, &policies)?;
 
-        let kept_s = self.history.state_kept_s()?;
+        let kept_s = self.history.state_stored_s()?;
         if kept_s
             .is_none_or(|kept_s| !(0..SNAPSHOT_INTERVAL_S).contains(&now_s.saturating_sub(kept_s)))
         {

@@ -3,7 +3,7 @@
 //! The two baselines are tuned on separate markets from those on which they are measured, and the
 //! learner uses its defaults. The learner sees only what a real node would know.
 
-use crate::learn::demand::Reign;
+use crate::learn::demand::RatePeriod;
 use crate::learn::learner::{Learner, Past};
 use crate::learn::market::{Earned, Kind, Market};
 use crate::learn::span::Span;
@@ -142,7 +142,7 @@ fn proportional(market: &Market, (full, empty): (u32, u32)) -> Earned {
 /// Runs the learner on a market, with one decision a day.
 #[must_use]
 pub fn learned(learner: &Learner, market: &Market, channel: u64) -> Earned {
-    let mut periods = vec![Reign { span: Span { from_s: 0, to_s: 0 }, fee_ppm: FIRST_PPM }];
+    let mut periods = vec![RatePeriod { span: Span { from_s: 0, to_s: 0 }, fee_ppm: FIRST_PPM }];
     market.play(FIRST_PPM, |view| {
         if let Some(last) = periods.last_mut() {
             last.span.to_s = view.now_s;
@@ -157,7 +157,7 @@ pub fn learned(learner: &Learner, market: &Market, channel: u64) -> Earned {
 
         let Some(choice) = learner.decide(&past, channel) else { return view.fee_ppm };
         let span = Span { from_s: view.now_s, to_s: view.now_s };
-        periods.push(Reign { span, fee_ppm: choice.fee_ppm });
+        periods.push(RatePeriod { span, fee_ppm: choice.fee_ppm });
         choice.fee_ppm
     })
 }

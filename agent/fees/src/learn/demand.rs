@@ -29,7 +29,7 @@ const PRIOR_DAYS: f64 = 0.05;
 
 /// A period in which a channel had one fee rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reign {
+pub struct RatePeriod {
     /// The period.
     pub span: Span,
     /// The fee rate, ppm.
@@ -66,13 +66,13 @@ impl Default for TrialOptions {
 #[must_use]
 pub fn trials(
     reading: &TrialOptions,
-    periods: &[Reign],
+    periods: &[RatePeriod],
     forwards: &[Forward],
     samples: &[Sample],
     now_s: i64,
 ) -> Vec<Trial> {
     let half_life = reading.half_life_s.max(1) as f64;
-    let trial = |period: &Reign| {
+    let trial = |period: &RatePeriod| {
         let middle_s = period.span.from_s + period.span.length_s() / 2;
         let weight = (-((now_s - middle_s).max(0) as f64) / half_life).exp2();
         let sent: f64 =
@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn time_without_liquidity_is_not_counted() {
         let span = Span { from_s: 0, to_s: 10 * DAY_S };
-        let periods = [Reign { span, fee_ppm: 100 }];
+        let periods = [RatePeriod { span, fee_ppm: 100 }];
         let forwards = [Forward { at_s: 1, amount_msat: 7, fee_msat: 1 }];
         let samples = [
             Sample { at_s: 0, outbound_msat: 20_000_000, active: true },

@@ -5,7 +5,7 @@
 //! throughout.
 
 use crate::learn::choose::{Bounds, Choice, Motive};
-use crate::learn::demand::{Demand, Reign, TrialOptions, grain_msat, trials};
+use crate::learn::demand::{Demand, RatePeriod, TrialOptions, grain_msat, trials};
 use crate::learn::pricing::{
     Anchor, AnchorKind, AnchoredChannel, Peer, RateCurve, Tuning, rate_curves,
 };
@@ -62,7 +62,7 @@ impl Default for Learner {
 #[derive(Debug, Clone, Copy)]
 pub struct Past<'a> {
     /// The channel's fee rates. The last one still applies.
-    pub periods: &'a [Reign],
+    pub periods: &'a [RatePeriod],
     /// Forwards out through the channel.
     pub forwards: &'a [Forward],
     /// The incoming forwards, and the capacity.
@@ -221,14 +221,14 @@ impl Learner {
 
 /// Splits the rate periods before `end_s` into hold periods, so that the older part of a long
 /// period loses its weight first.
-fn pieces(periods: &[Reign], hold_s: i64, end_s: i64) -> Vec<Reign> {
+fn pieces(periods: &[RatePeriod], hold_s: i64, end_s: i64) -> Vec<RatePeriod> {
     let mut pieces = Vec::new();
     for period in periods {
         let to_s = period.span.to_s.min(end_s);
         let mut from_s = period.span.from_s;
         while from_s < to_s {
             let cut_s = from_s.saturating_add(hold_s).min(to_s);
-            pieces.push(Reign { span: Span { from_s, to_s: cut_s }, ..*period });
+            pieces.push(RatePeriod { span: Span { from_s, to_s: cut_s }, ..*period });
             from_s = cut_s;
         }
     }
@@ -249,7 +249,7 @@ mod tests {
 
     fn verdict_at(learner: &Learner, forwards: &[Forward], now_s: i64) -> Verdict {
         let span = Span { from_s: 0, to_s: now_s };
-        let periods = [Reign { span, fee_ppm: 200 }];
+        let periods = [RatePeriod { span, fee_ppm: 200 }];
         let inbound = Inbound { capacity_msat: 1_000_000_000, incoming: &[] };
         let past = Past { periods: &periods, forwards, inbound, samples: &[], now_s };
         learner.judge(&past, 7).unwrap()
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn long_rate_periods_are_split_without_losing_time() {
-        let period = |from_s, to_s, fee_ppm| Reign { span: Span { from_s, to_s }, fee_ppm };
+        let period = |from_s, to_s, fee_ppm| RatePeriod { span: Span { from_s, to_s }, fee_ppm };
         let cut = pieces(&[period(5, 25, 1), period(25, 30, 2), period(30, 99, 3)], 8, 40);
         let spans: Vec<(i64, i64, u32)> =
             cut.iter().map(|piece| (piece.span.from_s, piece.span.to_s, piece.fee_ppm)).collect();

@@ -127,7 +127,7 @@ impl ChannelModel {
         let span = Span { from_s: first.span.from_s, to_s: past.now_s };
         let supply = supply_msat_per_day(&past.inbound, past.samples, span, learner.stock_days);
         let length = (span.length_s().max(1)) as f64;
-        let share = |fee: &crate::learn::demand::Reign| {
+        let share = |fee: &crate::learn::demand::RatePeriod| {
             (f64::from(fee.fee_ppm), fee.span.length_s() as f64 / length)
         };
 
@@ -310,17 +310,17 @@ fn gamma(rng: &mut ChaCha8Rng, shape: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::learn::DAY_S;
-    use crate::learn::demand::Reign;
+    use crate::learn::demand::RatePeriod;
     use crate::learn::market::{Kind, Market, View};
     use crate::learn::supply::Inbound;
 
     /// Fees of 100, 200 and 400 ppm, ten days each, in turn.
     const TURNS: [u32; 3] = [100, 200, 400];
 
-    fn periods_of(days: i64) -> Vec<Reign> {
+    fn periods_of(days: i64) -> Vec<RatePeriod> {
         let turn = |index: i64| {
             let span = Span { from_s: index * 10 * DAY_S, to_s: (index + 1) * 10 * DAY_S };
-            Reign { span, fee_ppm: TURNS[(index % 3) as usize] }
+            RatePeriod { span, fee_ppm: TURNS[(index % 3) as usize] }
         };
         (0..days / 10).map(turn).collect()
     }

@@ -8,7 +8,7 @@ use crate::learn::pricing::{Anchor, Tuning};
 use crate::learn::traffic::ChannelDemand;
 use crate::learning_start::LearningStart;
 use crate::rules::Rules;
-use crate::state::{Channel, Lack, Node, NodeState};
+use crate::state::{Channel, Node, NodeState, UnsupportedFeature};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -197,7 +197,7 @@ fn competitors_ppm(node: &Node, peer: &str) -> Option<u32> {
 impl Enrolled<'_> {
     /// lnd's default is 1 ppm, Core Lightning's 10, and LDK's 0.
     fn began_at_default(&self, node: &Node) -> bool {
-        let is_lnd = !node.lacks.contains(&Lack::InboundFees);
+        let is_lnd = !node.lacks.contains(&UnsupportedFeature::InboundFees);
         let defaults: &[u32] = if is_lnd { &[1] } else { &[0, 10] };
         self.operator_rate.origin == RateOrigin::Initial
             && defaults.contains(&self.operator_rate.fee_ppm)

@@ -7,7 +7,7 @@ mod reinstall;
 use super::*;
 use crate::demand::{channel_state, record_forward};
 use crate::evaluate_advised;
-use crate::learn::demand::Reign;
+use crate::learn::demand::RatePeriod;
 use crate::learn::span::{Sample, Span};
 use crate::learn::traffic::{DemandModel, RecordedHistory, Transfer};
 use crate::rules::Options;
@@ -150,7 +150,7 @@ impl TestNode {
             policy.fee_ppm = decision.update.map_or(policy.fee_ppm, |update| update.fee_ppm as i64);
             let records = self.history.channels.entry(channel.chan_id).or_default();
             let span = Span { from_s: at_s, to_s: i64::MAX };
-            records.rates.push(Reign { span, fee_ppm: policy.fee_ppm as u32 });
+            records.rates.push(RatePeriod { span, fee_ppm: policy.fee_ppm as u32 });
             let outbound_msat = channel.funds.local_balance.unsigned_abs() * 1_000;
             records.samples.push(Sample { at_s, outbound_msat, active: true });
         }

@@ -8,7 +8,7 @@ use crate::fault::{Fault, Place};
 use crate::names::{Property, Strategy};
 use crate::rules::{Rules, Section, Setting};
 use crate::select::{Settings, Trace};
-use crate::state::{Channel, Lack, NodeState};
+use crate::state::{Channel, NodeState, UnsupportedFeature};
 use crate::strategy::table_has_discount;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -189,7 +189,7 @@ impl Rules {
     pub fn unused_discounts(&self, state: &NodeState, decisions: &[Decision]) -> Vec<Fault> {
         let facts = Facts::new(state);
         // Each decision already reports that the node has no inbound fees.
-        if facts.lacks(Lack::InboundFees) {
+        if facts.lacks(UnsupportedFeature::InboundFees) {
             return Vec::new();
         }
 

@@ -10,7 +10,7 @@ use crate::criteria::{
 use crate::fault::{Fault, Place};
 use crate::names::{Kind, Property, Strategy};
 use crate::rules::{Section, Setting};
-use crate::state::{Lack, Node};
+use crate::state::{Node, UnsupportedFeature};
 use crate::{number, scid};
 
 /// The widest range of time lock deltas that any version of LND accepts, in blocks.
@@ -247,7 +247,8 @@ fn check_inbound(section: &Section, node: Option<&Node>, findings: &mut Findings
             continue;
         }
         let name = property.name();
-        let lacks_inbound_fees = node.is_some_and(|node| node.lacks.contains(&Lack::InboundFees));
+        let lacks_inbound_fees =
+            node.is_some_and(|node| node.lacks.contains(&UnsupportedFeature::InboundFees));
         match node.map(|node| node.accept_positive_inbound_fees || lacks_inbound_fees) {
             Some(true) => {}
             Some(false) => {
@@ -302,8 +303,8 @@ fn check_missing_features(
     node: &Node,
     findings: &mut Findings,
 ) {
-    let lacks = |lack: Lack| node.lacks.contains(&lack);
-    if strategy == Some(Strategy::Disable) && lacks(Lack::Switch) {
+    let lacks = |lack: UnsupportedFeature| node.lacks.contains(&lack);
+    if strategy == Some(Strategy::Disable) && lacks(UnsupportedFeature::Switch) {
         let place =
             section.setting(Property::Strategy).map_or(&section.place, |setting| &setting.place);
         let message = "strategy disable: this node cannot disable a channel";
@@ -311,8 +312,10 @@ fn check_missing_features(
     }
 
     let inbound = [Property::InboundFee, Property::InboundBaseFee, Property::InboundLevel];
-    let inbound = inbound.map(|property| (property, Lack::InboundFees, "no inbound fees"));
-    let delta = (Property::TimeLockDelta, Lack::TimeLockDelta, "one delta for all channels");
+    let inbound =
+        inbound.map(|property| (property, UnsupportedFeature::InboundFees, "no inbound fees"));
+    let delta =
+        (Property::TimeLockDelta, UnsupportedFeature::TimeLockDelta, "one delta for all channels");
     for (property, _, why) in inbound.into_iter().chain([delta]).filter(|(_, lack, _)| lacks(*lack))
     {
         if let Some(setting) = section.setting(property) {

@@ -365,9 +365,14 @@ fn an_error_never_changes_a_channels_status() {
 
 #[test]
 fn unsupported_settings_are_reported_and_the_rest_applies() {
-    use debal_fees::state::Lack;
+    use debal_fees::state::UnsupportedFeature;
     let mut node = state(vec![channel(0)]);
-    node.node.lacks = [Lack::InboundFees, Lack::TimeLockDelta, Lack::Switch].into();
+    node.node.lacks = [
+        UnsupportedFeature::InboundFees,
+        UnsupportedFeature::TimeLockDelta,
+        UnsupportedFeature::Switch,
+    ]
+    .into();
     let text = "[default]\nstrategy = static\nfee_ppm = 70\ninbound_fee_ppm = -9\n\
                 time_lock_delta = 99\n";
     let decision = decide(text, &node).remove(0);

@@ -7,7 +7,7 @@
 use super::features::Centrality;
 use super::math::{exp, ln};
 use super::{ARC_FEATURES, Features, Graph, Network};
-use crate::model::{Kind, ModelFile, Refused};
+use crate::model::{Kind, ModelError, ModelFile};
 use crate::{NotFinite, check_finite};
 
 /// The shipped model.
@@ -89,9 +89,9 @@ impl DemandGnn {
     ///
     /// # Errors
     /// The file has a different kind of model.
-    pub fn new(file: &ModelFile) -> Result<Self, Refused> {
+    pub fn new(file: &ModelFile) -> Result<Self, ModelError> {
         if file.kind != Kind::Arcs || !file.name.starts_with(NAME) {
-            return Err(Refused::OtherKind { found: file.kind.name(), wanted: NAME });
+            return Err(ModelError::OtherKind { found: file.kind.name(), wanted: NAME });
         }
         Ok(Self(Box::new(Network::from_tensors(&file.tensors)?)))
     }
@@ -100,7 +100,7 @@ impl DemandGnn {
     ///
     /// # Errors
     /// None in a tested build.
-    pub fn shipped() -> Result<Self, Refused> {
+    pub fn shipped() -> Result<Self, ModelError> {
         Self::new(&ModelFile::read(MODEL)?)
     }
 

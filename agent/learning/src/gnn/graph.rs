@@ -2,7 +2,7 @@
 //!
 //! Arc `2 * i + end` leaves that end of channel `i`. The reverse of an arc `a` is `a ^ 1`.
 
-use crate::net::Misfit;
+use crate::net::ShapeError;
 
 /// The fee that one end charges for forwarding over a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,16 +35,16 @@ pub struct Graph {
 
 impl Graph {
     /// Builds a graph of `nodes` nodes. Fails if a channel refers to any other node.
-    pub fn new(nodes: u32, channels: Vec<Channel>) -> Result<Self, Misfit> {
+    pub fn new(nodes: u32, channels: Vec<Channel>) -> Result<Self, ShapeError> {
         let mut starts = vec![0_usize; nodes as usize + 1];
         if u32::try_from(channels.len()).map_or(true, |count| count > u32::MAX / 2) {
-            return Err(Misfit::Graph(channels.len()));
+            return Err(ShapeError::Graph(channels.len()));
         }
         for (index, channel) in channels.iter().enumerate() {
             for end in channel.ends {
                 match starts.get_mut(end as usize + 1) {
                     Some(count) => *count += 1,
-                    None => return Err(Misfit::Graph(index)),
+                    None => return Err(ShapeError::Graph(index)),
                 }
             }
         }

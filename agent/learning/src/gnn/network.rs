@@ -8,7 +8,7 @@ use super::features::{ARC_FEATURES, Features, NODE_FEATURES};
 use super::graph::Graph;
 use super::rows::{Affine, BATCH, Kernel, add, multiply, relu, run_kernel};
 use crate::model::Tensor;
-use crate::net::Misfit;
+use crate::net::ShapeError;
 
 /// The size of an arc's or a node's hidden state.
 pub const WIDTH: usize = 32;
@@ -89,18 +89,18 @@ fn row<const COLUMNS: usize>(values: &[f32]) -> [f32; COLUMNS] {
 
 impl Network {
     /// Builds the network from tensors that have the [`shapes`] of some number of layers.
-    pub fn from_tensors(tensors: &[Tensor]) -> Result<Self, Misfit> {
+    pub fn from_tensors(tensors: &[Tensor]) -> Result<Self, ShapeError> {
         let layers = tensors.len().saturating_sub(6) / TENSORS_PER_LAYER;
         let expected = shapes(layers);
         if layers > MAX_LAYERS || tensors.len() != expected.len() {
-            return Err(Misfit::Layer(layers));
+            return Err(ShapeError::Layer(layers));
         }
         let fits = |(tensor, (rows, columns)): (&Tensor, &(usize, usize))| {
             (tensor.rows, tensor.columns) == (*rows, *columns)
                 && tensor.values.len() == rows * columns
         };
         if let Some(wrong) = tensors.iter().zip(&expected).position(|pair| !fits(pair)) {
-            return Err(Misfit::Layer(wrong));
+            return Err(ShapeError::Layer(wrong));
         }
 
         let values = |index: usize| tensors[index].values.as_slice();

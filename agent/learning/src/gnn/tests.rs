@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::model::Tensor;
-use crate::net::Misfit;
+use crate::net::ShapeError;
 
 fn triangle() -> Graph {
     let channel = |ends, capacity_msat| Channel { ends, capacity_msat, fees: [None; 2] };
@@ -29,7 +29,7 @@ fn features_of(graph: &Graph) -> Features {
 #[test]
 fn a_channel_to_an_unknown_node_is_refused() {
     let channel = Channel { ends: [0, 3], capacity_msat: 1, fees: [None; 2] };
-    assert_eq!(Graph::new(3, vec![channel]), Err(Misfit::Graph(0)));
+    assert_eq!(Graph::new(3, vec![channel]), Err(ShapeError::Graph(0)));
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn arcs_leave_the_end_that_has_their_number() {
 #[test]
 fn a_wrong_shape_is_named() {
     let lone = Tensor { rows: 1, columns: 1, values: vec![0.0] };
-    assert_eq!(Network::from_tensors(&[lone]), Err(Misfit::Layer(0)));
+    assert_eq!(Network::from_tensors(&[lone]), Err(ShapeError::Layer(0)));
 }
 
 #[test]

@@ -147,7 +147,8 @@ pub(crate) fn deserialize<T: DeserializeOwned>(
         }
 
         let first_character: String = unparsed.chars().take(1).collect();
-        let problem = debal_text::odd_letter(&first_character).unwrap_or_else(|| error.to_string());
+        let problem =
+            debal_text::find_lookalike(&first_character).unwrap_or_else(|| error.to_string());
         InputError::new(file, place, problem, fix)
     };
 

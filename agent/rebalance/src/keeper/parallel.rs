@@ -4,7 +4,7 @@
 
 use crate::engine::node::LocalChannel;
 use crate::keeper::survey::Survey;
-use debal_fees::state::Lack;
+use debal_fees::state::UnsupportedFeature;
 use debal_liquidity::{ChannelState, Deficit, Need, Origin, Policy, Reason};
 use debal_types::NodeKey;
 use std::cmp::Reverse;
@@ -37,7 +37,7 @@ struct Pool {
 impl Survey<'_> {
     fn pool_of(&self, id: u64, peer: NodeKey) -> Pool {
         // See `best_channel` in its `lightningd/peer_htlcs.c`.
-        let is_core_lightning = self.state.node.lacks.contains(&Lack::InboundFees);
+        let is_core_lightning = self.state.node.lacks.contains(&UnsupportedFeature::InboundFees);
         let policy = self.local_policy(id).filter(|_| is_core_lightning);
         Pool {
             peer,

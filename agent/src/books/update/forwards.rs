@@ -6,7 +6,7 @@ use crate::store::DataDir;
 use crate::store::reader::signed;
 use debal_fees_manager::history::books::Forwards;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
-use debal_fees_manager::{FeeNode, NodeError, Place};
+use debal_fees_manager::{FeeNode, ForwardsCursor, NodeError};
 
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
 /// The agent's first pass reads this far back.
@@ -29,13 +29,14 @@ pub(crate) enum NewForwards {
 /// The forwards of a time, page by page.
 pub(super) struct Pages<'a> {
     node: &'a dyn FeeNode,
-    next: Option<Place>,
+    next: Option<ForwardsCursor>,
     until_s: i64,
 }
 
 impl<'a> Pages<'a> {
     pub(super) fn new(node: &'a dyn FeeNode, from_s: u64, until_s: u64) -> Self {
-        let next = (from_s < until_s).then_some(Place { from_s: signed(from_s), after: None });
+        let next =
+            (from_s < until_s).then_some(ForwardsCursor { from_s: signed(from_s), after: None });
         Self { node, next, until_s: signed(until_s) }
     }
 

@@ -264,7 +264,7 @@ async fn update_for_ever(
     on_update: &dyn Fn(&Updated, &Identity),
 ) {
     // The first pass creates the fee history and reads the recent forwards, and must not be raced.
-    let has_state = || FeeHistory::open_read_only(&directory.fee_history())?.state_kept_s();
+    let has_state = || FeeHistory::open_read_only(&directory.fee_history())?.state_stored_s();
     while !matches!(has_state(), Ok(Some(_))) {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }

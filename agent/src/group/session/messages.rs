@@ -4,7 +4,7 @@ use super::roll_call::{PROBE, RollCallMessage};
 use super::{Observed, Session};
 use crate::group::link::{Inbound, Outbound};
 use debal_crypto::NodeId;
-use debal_net::limits::STREAM_DEADLINE;
+use debal_net::limits::STREAM_TIMEOUT;
 use debal_net::{NetEvent, PeerKey, SendFailure, Topic};
 use debal_protocol::cycles::{Capability, Extension as _};
 use debal_protocol::group::{Effect, MemberStatus, Verdict};
@@ -67,7 +67,7 @@ impl Session {
             NetEvent::Listening(address) => tracing::info!(%address, "listening for members"),
             NetEvent::SendFailed { to, reason: SendFailure::Timeout } => {
                 tracing::debug!(%to, "a member has not acknowledged a message");
-                self.roll_call.missed(NodeId(to.0), STREAM_DEADLINE, Instant::now());
+                self.roll_call.missed(NodeId(to.0), STREAM_TIMEOUT, Instant::now());
             }
             NetEvent::SendFailed { .. } | NetEvent::Warning(_) => tracing::debug!(?event),
         }

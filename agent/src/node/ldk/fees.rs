@@ -5,7 +5,7 @@
 use crate::clock;
 use async_trait::async_trait;
 use debal_fees::state::{
-    Channel, Constraints, Funds, Lack, Node, NodeState, PendingHtlc, Policy, Switches,
+    Channel, Constraints, Funds, Node, NodeState, PendingHtlc, Policy, Switches, UnsupportedFeature,
 };
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_manager::history::{FailedForward, ForwardRow, INSUFFICIENT_BALANCE};
@@ -124,7 +124,7 @@ impl FeeNode for LdkFees {
             peers: BTreeMap::new(),
             forwards: Vec::new(),
             failed_forwards: Vec::new(),
-            lacks: [Lack::InboundFees, Lack::Switch].into(),
+            lacks: [UnsupportedFeature::InboundFees, UnsupportedFeature::Switch].into(),
         };
         let channels = channels.into_iter().map(channel).collect();
         Ok(NodeState { node, channels, circuitbreaker: None })

@@ -1,6 +1,6 @@
 //! An append-only log of opaque records, which are hash-chained and flushed in groups.
 //!
-//! A record is durable only once [`Journal::flush`] has returned its position. After a failed
+//! A record is durable only once [`AppendLog::flush`] has returned its position. After a failed
 //! append or flush, the journal refuses all further writes: the file's content is unknown, and a
 //! second flush could report success for lost bytes. Recovery truncates only a tail for which there
 //! is no evidence that it was flushed.
@@ -51,7 +51,7 @@ pub struct OpenOptions {
     pub allocate_step_bytes: u64,
     /// Space kept reserved ahead, for finishing open work when the disk is full. Default 1 MiB.
     pub reserve_bytes: u64,
-    /// The size from which [`Journal::wants_rotation`] is true. Default 64 MiB.
+    /// The size from which [`AppendLog::wants_rotation`] is true. Default 64 MiB.
     pub segment_bytes: u64,
 }
 
@@ -89,7 +89,7 @@ pub enum Space {
 }
 
 /// A journal that is open for writing. The caller must hold a [`crate::DirLock`] on its directory.
-pub struct Journal {
+pub struct AppendLog {
     storage: Box<dyn Storage>,
     options: OpenOptions,
     header: SegmentHeader,
@@ -112,8 +112,8 @@ pub struct Journal {
     poisoned: Option<String>,
 }
 
-impl Journal {
-    /// Appends a record, which is not durable before [`Journal::flush`]. Any error stops the
+impl AppendLog {
+    /// Appends a record, which is not durable before [`AppendLog::flush`]. Any error stops the
     /// journal permanently.
     pub fn append(&mut self, payload: &[u8]) -> Result<Position, JournalError> {
         self.check_not_poisoned()?;
@@ -267,7 +267,7 @@ impl Journal {
     }
 }
 
-impl fmt::Debug for Journal {
+impl fmt::Debug for AppendLog {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The buffer can hold secrets, so only counts are shown.
         out.debug_struct("Journal")

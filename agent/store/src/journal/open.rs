@@ -7,7 +7,7 @@
 use super::error::JournalError;
 use super::frame::{self, Digest, FrameLocation, SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::recover::{self, CutReason, ReadResult, SegmentReader};
-use super::{Journal, OpenOptions, Position, reserved_end};
+use super::{AppendLog, OpenOptions, Position, reserved_end};
 use crate::storage::Storage;
 use std::io;
 
@@ -38,7 +38,7 @@ pub struct Recovered {
     pub cut: Option<CutTail>,
 }
 
-impl Journal {
+impl AppendLog {
     /// Opens the journal in `storage`, and returns it with its records. A damaged journal is left
     /// unchanged, except that the drafts of unfinished rotations are removed.
     pub fn open(

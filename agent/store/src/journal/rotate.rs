@@ -8,9 +8,9 @@ use super::error::JournalError;
 use super::frame::{MAX_SNAPSHOT_BYTES, SegmentHeader};
 use super::open::{self, write_draft};
 use super::recover::{draft_name, segment_name};
-use super::{Journal, Position};
+use super::{AppendLog, Position};
 
-impl Journal {
+impl AppendLog {
     /// Replaces all records by `snapshot`, which takes the next position and becomes the first
     /// record of a new segment. After `RotationRefused` or `TooLarge`, the journal continues as
     /// before. Any other error stops it permanently.

@@ -3,7 +3,7 @@
 use crate::train::keeper::TERMS;
 use debal_fees::demand::{channel_state, failures, record_forward};
 use debal_fees::learn::DAY_S;
-use debal_fees::learn::demand::Reign;
+use debal_fees::learn::demand::RatePeriod;
 use debal_fees::learn::pricing::Tuning;
 use debal_fees::learn::span::{Sample, Span};
 use debal_fees::learn::traffic::{DemandModel, History, NodeDemand, RecordedHistory, Records};
@@ -59,7 +59,7 @@ impl FeeHistory {
         let rates = &mut self.records.channels.entry(channel).or_default().rates;
         if rates.last().is_none_or(|last| last.fee_ppm != fee_ppm) {
             let span = Span { from_s: now_s.cast_signed(), to_s: i64::MAX };
-            rates.push(Reign { span, fee_ppm });
+            rates.push(RatePeriod { span, fee_ppm });
         }
     }
 

@@ -125,7 +125,7 @@ pub fn run(
         let sync_poll = async {
             loop {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                node.look_again().await;
+                node.poll_sync_status().await;
             }
         };
 

@@ -14,7 +14,7 @@ use crate::history::FeeHistory;
 use crate::learn_from_history;
 use comfy_table::Cell;
 use debal_fees::learn::DAY_S;
-use debal_fees::learn::demand::Reign;
+use debal_fees::learn::demand::RatePeriod;
 use debal_fees::learn::learner::{Learner, Past};
 use debal_fees::learn::replay::{BALANCES, Case, Estimate, Method};
 use debal_fees::learn::span::{Forward, Sample, Span};
@@ -42,7 +42,7 @@ type Rates = BTreeMap<u64, [u32; BALANCES]>;
 /// A channel's recorded history.
 struct ChannelRecords {
     channel: u64,
-    periods: Vec<Reign>,
+    periods: Vec<RatePeriod>,
     forwards: Vec<Forward>,
     incoming: Vec<(i64, u64)>,
     samples: Vec<Sample>,
@@ -147,11 +147,11 @@ fn read(history: &FeeHistory, days: u32) -> Result<Vec<ChannelRecords>, Failure>
     for newest in samples {
         let channel = newest.channel;
         let known = history.periods(channel, end_s).map_err(to_failure)?;
-        let within = |period: &Reign| Reign {
+        let within = |period: &RatePeriod| RatePeriod {
             span: Span { from_s: period.span.from_s.max(span.from_s), ..period.span },
             ..*period
         };
-        let periods: Vec<Reign> =
+        let periods: Vec<RatePeriod> =
             known.iter().map(within).filter(|period| period.span.length_s() > 0).collect();
         let Some(first) = periods.first() else { continue };
         let span = Span { from_s: first.span.from_s, ..span };

@@ -9,12 +9,12 @@ mod missed;
 
 use crate::error::NodeError;
 use crate::history::ForwardRow;
-use crate::node::{FeeNode, Page, Place, Target};
+use crate::node::{FeeNode, ForwardsCursor, Page, Target};
 use async_trait::async_trait;
 use debal_fees::ids::Fundings;
 use debal_fees::state::{
-    Alternative, Channel, Constraints, FailedForward, Funds, Lack, Node, NodeState, Peer,
-    PendingHtlc, Policy, Switches,
+    Alternative, Channel, Constraints, FailedForward, Funds, Node, NodeState, Peer, PendingHtlc,
+    Policy, Switches, UnsupportedFeature,
 };
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_lightning::cln::ListedChannels;
@@ -126,7 +126,12 @@ impl ClnNode {
             peers: self.peers(channels, needs).await?,
             forwards: Vec::new(),
             failed_forwards: self.failed(channels, needs, now_s).await?,
-            lacks: [Lack::InboundFees, Lack::TimeLockDelta, Lack::Switch].into(),
+            lacks: [
+                UnsupportedFeature::InboundFees,
+                UnsupportedFeature::TimeLockDelta,
+                UnsupportedFeature::Switch,
+            ]
+            .into(),
         })
     }
 
@@ -334,7 +339,7 @@ impl FeeNode for ClnNode {
     }
 
     /// The node indexes forwards in the order of their settlement, so only new ones are read.
-    async fn forwards_page(&self, from: Place, _to_s: i64) -> Result<Page, NodeError> {
+    async fn forwards_page(&self, from: ForwardsCursor, _to_s: i64) -> Result<Page, NodeError> {
         let after = match from.after {
             Some(after) => after,
             None => {
@@ -343,7 +348,7 @@ impl FeeNode for ClnNode {
             }
         };
         let page = self.cln.settled_after(after).await?;
-        let next = Place { after: Some(page.last), ..from };
+        let next = ForwardsCursor { after: Some(page.last), ..from };
         Ok(Page { forwards: page.forwards.iter().map(row).collect(), next, more: page.more })
     }
 

@@ -149,7 +149,7 @@ impl FeeHistory {
     }
 
     /// Records a change that was made outside DEBAL.
-    pub fn found_foreign(
+    pub fn record_foreign_change(
         &self,
         channel: u64,
         at_s: i64,

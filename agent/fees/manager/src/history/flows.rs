@@ -5,7 +5,7 @@
 use crate::history::rows::id;
 use crate::history::{Earning, FeeHistory, ForwardRow, HistoryError, SampleRow};
 use debal_fees::learn::DAY_S;
-use debal_fees::learn::demand::Reign;
+use debal_fees::learn::demand::RatePeriod;
 use debal_fees::learn::span::{Forward, Sample, Span};
 use rusqlite::{Row, Transaction, params};
 use std::collections::BTreeMap;
@@ -129,7 +129,11 @@ impl FeeHistory {
     }
 
     /// Forwards out through a channel, ascending by time.
-    pub fn out_of(&self, channel: u64, span: Span) -> Result<Vec<Forward>, HistoryError> {
+    pub fn outgoing_forwards(
+        &self,
+        channel: u64,
+        span: Span,
+    ) -> Result<Vec<Forward>, HistoryError> {
         let sql = "SELECT timestamp_ns, out_msat, fee_msat FROM forwards WHERE channel_out = ?1 \
                    AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns";
         self.forwards(sql, params![id(channel), ns(span.from_s), ns(span.to_s)])
@@ -202,7 +206,7 @@ impl FeeHistory {
 
     /// A channel's known rate periods, oldest first. The first begins when the channel was first
     /// seen, and the last ends at `now_s`.
-    pub fn periods(&self, channel: u64, now_s: i64) -> Result<Vec<Reign>, HistoryError> {
+    pub fn periods(&self, channel: u64, now_s: i64) -> Result<Vec<RatePeriod>, HistoryError> {
         let sql = "SELECT at_s, fee_ppm, 0 FROM first_seen WHERE channel = ?1 UNION ALL \
                    SELECT ended_s, new_fee_ppm, change_id FROM changes WHERE channel = ?1 \
                    AND state = 'confirmed' ORDER BY 1, 3";
@@ -214,12 +218,12 @@ impl FeeHistory {
 
         let starts = self.wrap(all())?;
         let ends = starts.iter().skip(1).map(|(at_s, _)| *at_s).chain([now_s]);
-        let periods = starts.iter().zip(ends).map(|((from_s, fee_ppm), to_s)| Reign {
+        let periods = starts.iter().zip(ends).map(|((from_s, fee_ppm), to_s)| RatePeriod {
             span: Span { from_s: *from_s, to_s },
             fee_ppm: u32::try_from((*fee_ppm).max(0)).unwrap_or(u32::MAX),
         });
         // Merge periods with the same rate, as after a change of only a limit or the status.
-        Ok(periods.fold(Vec::new(), |mut kept: Vec<Reign>, period| {
+        Ok(periods.fold(Vec::new(), |mut kept: Vec<RatePeriod>, period| {
             match kept.last_mut().filter(|last| last.fee_ppm == period.fee_ppm) {
                 Some(last) => last.span.to_s = period.span.to_s,
                 None if period.span.length_s() > 0 || period.span.to_s >= now_s => {

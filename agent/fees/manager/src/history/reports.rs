@@ -53,7 +53,7 @@ impl FeeHistory {
     pub fn last_read_s(&self) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT began_s FROM runs WHERE NOT dry_run ORDER BY run_id DESC LIMIT 1";
         let run_s = self.wrap(self.connection.query_row(sql, [], |row| row.get(0)).optional())?;
-        Ok(self.state_kept_s()?.max(run_s))
+        Ok(self.state_stored_s()?.max(run_s))
     }
 
     /// The section behind each change that the rules have brought into force since a Unix second.

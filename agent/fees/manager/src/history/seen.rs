@@ -9,7 +9,11 @@ use rusqlite::{OptionalExtension, params, params_from_iter};
 
 impl FeeHistory {
     /// Stores the policy of each channel that has not been seen before.
-    pub fn first_seen(&mut self, at_s: i64, all: &[(u64, Policy)]) -> Result<(), HistoryError> {
+    pub fn store_first_policies(
+        &mut self,
+        at_s: i64,
+        all: &[(u64, Policy)],
+    ) -> Result<(), HistoryError> {
         let placeholders = (1..=10).map(|index| format!("?{index}")).collect::<Vec<_>>().join(", ");
         let sql = format!("INSERT OR IGNORE INTO first_seen VALUES ({placeholders})");
         let result = (|| {
@@ -48,7 +52,7 @@ impl FeeHistory {
     }
 
     /// The time of the stored snapshot, in Unix seconds.
-    pub fn state_kept_s(&self) -> Result<Option<i64>, HistoryError> {
+    pub fn state_stored_s(&self) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT at_s FROM newest_state";
         self.wrap(self.connection.query_row(sql, [], |row| row.get(0)).optional())
     }

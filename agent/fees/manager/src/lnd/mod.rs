@@ -9,7 +9,7 @@ mod max_htlc;
 use crate::behind::SyncTracker;
 use crate::error::NodeError;
 use crate::history::ForwardRow;
-use crate::node::{Failures, FeeNode, Page, Place, Settlements, Target};
+use crate::node::{Failures, FeeNode, ForwardsCursor, Page, Settlements, Target};
 use async_trait::async_trait;
 use convert::{
     constraints, funds, graph_id, is_rejected_forward, missed, policy, row, signed, stream_error,
@@ -88,7 +88,7 @@ impl LndNode {
 
     /// Configures a single pass. If the rules use `synced_to_chain` and the node is not synced, it
     /// is polled until it is, or until `grace_period` is over. Without this, the node counts as
-    /// unsynced once [`FeeNode::look_again`] has found it so for five minutes.
+    /// unsynced once [`FeeNode::poll_sync_status`] has found it so for five minutes.
     #[must_use]
     pub fn with_sync_timeout(mut self, grace_period: Duration) -> Self {
         self.sync.grace_period = grace_period;
@@ -368,7 +368,7 @@ impl FeeNode for LndNode {
 
     /// Pages by time, because lnd would walk over every record that an offset skips. The last
     /// second of a page is returned again in the next.
-    async fn forwards_page(&self, from: Place, to_s: i64) -> Result<Page, NodeError> {
+    async fn forwards_page(&self, from: ForwardsCursor, to_s: i64) -> Result<Page, NodeError> {
         let start_s = from.from_s.max(0).unsigned_abs();
         let query = HistoryQuery::between(start_s, to_s.max(0).unsigned_abs());
         let query = HistoryQuery { page_size: PAGE_SIZE, ..query };
@@ -379,7 +379,7 @@ impl FeeNode for LndNode {
         let last_s = page.last().map_or(start_s, |last| last.settled_ns / 1_000_000_000);
         // Skip a second that fills a whole page, or the reading would never end.
         let next_s = if more && last_s <= start_s { start_s + 1 } else { last_s };
-        let next = Place { from_s: signed(next_s), after: None };
+        let next = ForwardsCursor { from_s: signed(next_s), after: None };
         Ok(Page { forwards: self.rows(&page).await?, next, more })
     }
 
@@ -396,7 +396,7 @@ impl FeeNode for LndNode {
         Ok(ours.map(|transaction| signed(transaction.fee_sat)))
     }
 
-    async fn look_again(&self) {
+    async fn poll_sync_status(&self) {
         // An unavailable node is noticed by the next pass.
         if self.sync.is_unsynced()
             && let Ok(identity) = self.lnd.get_info().await

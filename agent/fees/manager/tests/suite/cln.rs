@@ -2,7 +2,7 @@
 //! lost responses.
 
 use crate::{compiled, outcomes};
-use debal_fees::state::{Lack, NodeState};
+use debal_fees::state::{NodeState, UnsupportedFeature};
 use debal_fees::{Needs, Options, Severity, lint};
 use debal_fees_manager::history::{FeeHistory, Origin};
 use debal_fees_manager::{Applied, ClnNode, FeeManager, FeeNode, ManagerError, Outcome, Pace};
@@ -97,7 +97,7 @@ async fn the_state_converts_the_nodes_msat_to_sat() {
     );
     let opening = &state.node.transactions[0];
     assert_eq!((opening.block_height, opening.total_fees_sat), (800_000, 1_500));
-    assert!(state.node.lacks.contains(&Lack::Switch));
+    assert!(state.node.lacks.contains(&UnsupportedFeature::Switch));
 
     // A state that is serialised and read again gives the same decisions.
     let read = NodeState::from_json(&serde_json::to_string(&state).unwrap()).unwrap();

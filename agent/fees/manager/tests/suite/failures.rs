@@ -3,7 +3,7 @@
 use crate::{compiled, connected};
 use debal_fees::learn::span::Span;
 use debal_fees_manager::history::FeeHistory;
-use debal_fees_manager::{FeeManager, Heard, Listener, Outcome, Pace, listen};
+use debal_fees_manager::{FailureEvent, FeeManager, Listener, Outcome, Pace, listen};
 use debal_tests::lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
@@ -102,7 +102,7 @@ async fn the_gap_is_reported_when_the_stream_is_reopened() {
     let mut manager = FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
     let (sender, queue) = mpsc::channel(100);
     let mut listener = Listener::new(queue);
-    sender.send(Heard::Open).await.unwrap();
+    sender.send(FailureEvent::Open).await.unwrap();
     listener.take(&mut manager, NOW_S, true).unwrap();
     listener.take(&mut manager, NOW_S + 600, true).unwrap();
     drop((manager, listener));
@@ -111,11 +111,11 @@ async fn the_gap_is_reported_when_the_stream_is_reopened() {
     let mut manager = FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
     let (sender, queue) = mpsc::channel(100);
     let mut listener = Listener::new(queue);
-    sender.send(Heard::Open).await.unwrap();
+    sender.send(FailureEvent::Open).await.unwrap();
     let log = listener.take(&mut manager, NOW_S + 600 + 7_230, true).unwrap();
     assert!(log[0].contains("the gap of 120 min 30 s are lost"), "{log:?}");
 
-    let lost = Heard::Lost { why: "it has none".to_owned(), again: None };
+    let lost = FailureEvent::Lost { why: "it has none".to_owned(), again: None };
     sender.send(lost).await.unwrap();
     let log = listener.take(&mut manager, NOW_S + 9_000, true).unwrap();
     assert!(log[0].contains("the recorded ones") && !listener.is_open(), "{log:?}");

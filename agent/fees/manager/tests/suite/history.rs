@@ -91,7 +91,7 @@ fn a_rollback_refers_to_the_change_that_it_reverts() {
     history.ended(back, ChangeState::Refused, 21, None).unwrap();
     assert!(!history.is_undone(change).unwrap(), "a refused one may be tried again");
 
-    history.found_foreign(CHANNEL, 30, (policy(200), policy(7)), "abc").unwrap();
+    history.record_foreign_change(CHANNEL, 30, (policy(200), policy(7)), "abc").unwrap();
     let newest = &history.confirmed(CHANNEL, 1).unwrap()[0];
     assert_eq!((newest.origin, newest.new.fee_ppm), (Origin::Foreign, 7));
     let fees: Vec<(i64, i64, u32)> = history
@@ -122,7 +122,7 @@ fn a_duplicate_forward_counts_once_and_daily_sums_add_up() {
     assert_eq!(history.newest_forward_ns().unwrap(), Some(2 * DAY_S * 1_000_000_000 + 5));
 
     let span = Span { from_s: 0, to_s: 2 * DAY_S };
-    let out = history.out_of(CHANNEL, span).unwrap();
+    let out = history.outgoing_forwards(CHANNEL, span).unwrap();
     assert_eq!(out.len(), 3);
     assert_eq!(out[0], Forward { at_s: 10, amount_msat: 1_000, fee_msat: 50 });
     let all = history.out_by_channel(span).unwrap();
@@ -350,12 +350,12 @@ fn failed_forwards_are_counted_once_kept_within_a_bound_and_forgotten_in_time() 
 #[test]
 fn a_fee_is_known_since_its_channel_was_first_seen() {
     let (_directory, mut history) = history();
-    history.first_seen(5, &[(CHANNEL, policy(100))]).unwrap();
-    history.first_seen(9, &[(CHANNEL, policy(777)), (ALIAS, policy(1))]).unwrap();
+    history.store_first_policies(5, &[(CHANNEL, policy(100))]).unwrap();
+    history.store_first_policies(9, &[(CHANNEL, policy(777)), (ALIAS, policy(1))]).unwrap();
     assert_eq!(history.first_policy(CHANNEL).unwrap(), Some((5, policy(100))));
     let fees = |history: &FeeHistory| {
         let periods = history.periods(CHANNEL, 50).unwrap();
-        let of = |period: &debal_fees::learn::demand::Reign| {
+        let of = |period: &debal_fees::learn::demand::RatePeriod| {
             (period.span.from_s, period.span.to_s, period.fee_ppm)
         };
         periods.iter().map(of).collect::<Vec<_>>()
@@ -372,7 +372,7 @@ fn a_fee_is_known_since_its_channel_was_first_seen() {
 
     history.store_state(7, "{}").unwrap();
     history.store_state(8, "{\"x\":1}").unwrap();
-    assert_eq!(history.state_kept_s().unwrap(), Some(8));
+    assert_eq!(history.state_stored_s().unwrap(), Some(8));
     assert_eq!(history.newest_state().unwrap().as_deref(), Some("{\"x\":1}"));
 }
 
@@ -493,7 +493,7 @@ fn fee_and_status_changes_are_counted_separately_and_the_last_run_is_found() {
     assert_eq!(found(), [switch, other]);
 
     // One of the channels has been changed outside DEBAL since.
-    history.found_foreign(ALIAS, 30, (policy(400), policy(5)), "").unwrap();
+    history.record_foreign_change(ALIAS, 30, (policy(400), policy(5)), "").unwrap();
     assert_eq!(found(), [switch]);
 }
 

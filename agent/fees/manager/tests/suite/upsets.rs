@@ -54,7 +54,7 @@ async fn a_node_counts_as_unsynced_only_after_the_grace_period() {
             .iter()
             .all(|outcome| *outcome == Outcome::Unchanged)
     );
-    world.node.look_again().await;
+    world.node.poll_sync_status().await;
 
     // A single run polls until the node is synced.
     world.node = connected(&world.fake).await.with_sync_timeout(Duration::from_secs(30));

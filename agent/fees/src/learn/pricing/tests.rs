@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::learn::DAY_S;
-use crate::learn::demand::Reign;
+use crate::learn::demand::RatePeriod;
 use crate::learn::span::{Forward, Sample, Span};
 use crate::learn::traffic::{ChannelState, DemandModel, RecordedHistory, Records, Transfer};
 use rand::seq::IndexedRandom;
@@ -82,7 +82,7 @@ impl TestNode {
         };
         for from_s in [opened_s, opened_s.midpoint(NOW_S)] {
             let span = Span { from_s, to_s: NOW_S };
-            records.rates.push(Reign { span, fee_ppm: one_of(rng, family.rates_ppm) });
+            records.rates.push(RatePeriod { span, fee_ppm: one_of(rng, family.rates_ppm) });
             records.samples.push(Sample {
                 at_s: from_s,
                 outbound_msat: local_sat * 1_000,

@@ -33,13 +33,13 @@ const OWN_BURSTS_MAX: f64 = 48.0;
 
 /// The distribution of the time at which one side of a channel runs out, within a week.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Passage {
+pub struct DepletionTimes {
     /// Ascending, with one entry for each simulated week in which the side ran out.
     times_s: Vec<u32>,
     weeks: usize,
 }
 
-impl Passage {
+impl DepletionTimes {
     /// The probability that the side runs out within `within_s`, which is at most a week.
     #[must_use]
     pub fn probability(&self, within_s: u64) -> f64 {
@@ -58,9 +58,9 @@ impl Passage {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Outlook {
     /// The local balance runs out.
-    pub depletion: Passage,
+    pub depletion: DepletionTimes,
     /// The remote balance runs out.
-    pub saturation: Passage,
+    pub saturation: DepletionTimes,
 }
 
 /// One side of the channel, in one simulated week.
@@ -183,7 +183,7 @@ impl NodeDemand {
 
         let bursts = DAYS * (local.bursts_per_day + remote.bursts_per_day);
         let weeks = (SIMULATED_BURSTS / bursts).clamp(MIN_WEEKS, MAX_WEEKS) as usize;
-        let passage = Passage { times_s: Vec::new(), weeks };
+        let passage = DepletionTimes { times_s: Vec::new(), weeks };
         let mut outlook = Outlook { depletion: passage.clone(), saturation: passage };
         let rng = &mut ChaCha8Rng::seed_from_u64(channel.state.id);
 

@@ -12,14 +12,14 @@ mod tally;
 #[cfg(test)]
 mod tests;
 
-pub use depletion::{Outlook, Passage};
+pub use depletion::{DepletionTimes, Outlook};
 pub use estimate::{ChannelDemand, Expectation, NodeDemand};
 pub(crate) use flow::is_same_burst;
 pub use own::{OwnDemand, OwnFlow, OwnPayment, OwnTally};
 pub(crate) use tally::{RATE_CLASSES, RateTrial, class_ppm};
 
 use crate::learn::DAY_S;
-use crate::learn::demand::Reign;
+use crate::learn::demand::RatePeriod;
 use crate::learn::span::{Forward, Sample, Span};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -77,7 +77,7 @@ pub struct Records {
     /// The observed balances, beginning with the last one before the period.
     pub samples: Vec<Sample>,
     /// The fee rates, beginning with the last one before the period.
-    pub rates: Vec<Reign>,
+    pub rates: Vec<RatePeriod>,
     /// The periods in which the channel announced a lowered limit.
     pub lowered: Vec<Span>,
 }

@@ -27,7 +27,7 @@ impl TestNode {
         let at_s = self.state.node.now;
         let fee_ppm = self.rates()[0] as u32;
         let initial = OperatorRate { fee_ppm, origin: RateOrigin::Initial, at_s };
-        let first_seen = Reign { span: Span { from_s: at_s, to_s: at_s }, fee_ppm };
+        let first_seen = RatePeriod { span: Span { from_s: at_s, to_s: at_s }, fee_ppm };
         self.history.channels.entry(1).or_default().rates = vec![first_seen];
         self.memory = Memory {
             operator_rates: [(1, initial)].into(),

@@ -24,7 +24,7 @@ const TRENDS: [usize; 3] = [CHEAPER, LOWER_LIMIT, SMALLER_TAIL];
 
 /// Bounds on the share of a channel that its first end holds.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Known {
+pub struct KnownBounds {
     /// The channel's position in the graph.
     pub channel: usize,
     /// The lower bound, 0 to 1.
@@ -33,7 +33,7 @@ pub struct Known {
     pub high: f32,
 }
 
-impl Known {
+impl KnownBounds {
     /// Bounds of a channel.
     pub fn new(channel: usize, low: f32, high: f32) -> Self {
         let low = low.clamp(0.0, 1.0);
@@ -141,7 +141,7 @@ impl Topology {
     }
 
     /// The inputs of one forward pass. Bounds of channels that the graph lacks are left out.
-    pub fn features(&self, known: &[Known]) -> Features {
+    pub fn features(&self, known: &[KnownBounds]) -> Features {
         let graph = &self.graph;
         let mut features = self.public.clone();
 

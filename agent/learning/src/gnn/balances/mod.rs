@@ -10,11 +10,11 @@ mod rule;
 pub mod score;
 
 pub use distribution::{BINS, Distribution};
-pub use inputs::{Known, Topology};
+pub use inputs::{KnownBounds, Topology};
 pub use rule::Bimodal;
 
 use super::Network;
-use crate::model::{Kind, ModelFile, Refused};
+use crate::model::{Kind, ModelError, ModelFile};
 use crate::{NotFinite, check_finite};
 
 /// The shipped model.
@@ -32,9 +32,9 @@ impl BalanceModel {
     ///
     /// # Errors
     /// The file has a different kind of model.
-    pub fn new(file: &ModelFile) -> Result<Self, Refused> {
+    pub fn new(file: &ModelFile) -> Result<Self, ModelError> {
         if file.kind != Kind::Arcs || !file.name.starts_with(NAME) {
-            return Err(Refused::OtherKind { found: file.kind.name(), wanted: NAME });
+            return Err(ModelError::OtherKind { found: file.kind.name(), wanted: NAME });
         }
         Ok(Self(Box::new(Network::from_tensors(&file.tensors)?)))
     }
@@ -43,13 +43,13 @@ impl BalanceModel {
     ///
     /// # Errors
     /// None in a tested build.
-    pub fn shipped() -> Result<Self, Refused> {
+    pub fn shipped() -> Result<Self, ModelError> {
         Self::new(&ModelFile::read(MODEL)?)
     }
 
     /// For each channel, the distribution of the share that its first end holds. All bins are
     /// equally likely if the network's result is not finite.
-    pub fn predict(&self, topology: &Topology, known: &[Known]) -> Vec<Distribution> {
+    pub fn predict(&self, topology: &Topology, known: &[KnownBounds]) -> Vec<Distribution> {
         let flat = Distribution::from_weights([1.0; BINS]);
         self.try_predict(topology, known)
             .unwrap_or_else(|NotFinite| vec![flat; topology.graph().channels().len()])
@@ -59,7 +59,7 @@ impl BalanceModel {
     pub fn try_predict(
         &self,
         topology: &Topology,
-        known: &[Known],
+        known: &[KnownBounds],
     ) -> Result<Vec<Distribution>, NotFinite> {
         let features = topology.features(known);
         check_finite(features.arcs.as_flattened())?;
@@ -101,7 +101,8 @@ mod tests {
     fn known_channels_show_whether_the_cheaper_side_is_the_empty_one() {
         let model = BalanceModel::shipped().unwrap();
         let below_half = |low, high| {
-            let known: Vec<Known> = (0..40).map(|it| Known::new(it * 5, low, high)).collect();
+            let known: Vec<KnownBounds> =
+                (0..40).map(|it| KnownBounds::new(it * 5, low, high)).collect();
             model.predict(&topology(), &known)[399].below(0.5)
         };
         let empty = below_half(0.0, 0.05);
@@ -129,12 +130,12 @@ mod tests {
                 channels.push(Channel { ends, capacity_msat: amount(), fees });
                 limits.push([amount(), amount()]);
                 let share = [None, Some(0.0), Some(0.5), Some(1.0)].choose(rng).unwrap();
-                known.extend(share.map(|share| Known::new(number, share, share)));
+                known.extend(share.map(|share| KnownBounds::new(number, share, share)));
             }
             let topology = Topology::new(Graph::new(8, channels).unwrap(), &limits);
             assert!(model.try_predict(&topology, &known).is_ok(), "seed {seed}");
         }
-        let broken = [Known::new(0, f32::NAN, 1.0)];
+        let broken = [KnownBounds::new(0, f32::NAN, 1.0)];
         assert_eq!(model.try_predict(&topology(), &broken), Err(NotFinite));
     }
 }

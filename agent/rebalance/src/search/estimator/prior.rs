@@ -4,7 +4,7 @@ use super::Way;
 use super::scores::Losses;
 use super::shape::Shape;
 use crate::search::graph::RoutingGraph;
-use debal_learn::gnn::balances::{BalanceModel, Bimodal, Distribution, Known, Topology};
+use debal_learn::gnn::balances::{BalanceModel, Bimodal, Distribution, KnownBounds, Topology};
 use debal_learn::gnn::{Channel, Fee, Graph};
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -118,9 +118,9 @@ impl Estimates {
             Prior::CheaperSideEmpty | Prior::DearerSideEmpty => Vec::new(),
             Prior::Model => {
                 let known = known.filter_map(|(id, (low, high))| {
-                    Some(Known::new(*graph.positions.get(&id)?, low as f32, high as f32))
+                    Some(KnownBounds::new(*graph.positions.get(&id)?, low as f32, high as f32))
                 });
-                let known: Vec<Known> = known.collect();
+                let known: Vec<KnownBounds> = known.collect();
                 let Ok(predicted) = graph.model.as_ref()?.try_predict(topology, &known) else {
                     tracing::warn!("the GNN's scores are not finite; using the fixed prior");
                     return None;

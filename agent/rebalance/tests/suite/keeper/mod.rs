@@ -246,7 +246,7 @@ impl StateSource for Past<'_> {
         let mut state = NodeState::from_json(&state.to_string()).unwrap();
         state.channels[0].local_policy.fee_ppm += self.world.surcharge_ppm;
         if self.world.is_core_lightning {
-            state.node.lacks.insert(debal_fees::state::Lack::InboundFees);
+            state.node.lacks.insert(debal_fees::state::UnsupportedFeature::InboundFees);
         }
         *self.world.last_state.lock().unwrap() = Some(state.clone());
         Ok((Arc::new(rules), state))

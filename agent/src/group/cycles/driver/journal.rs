@@ -26,7 +26,7 @@ pub(crate) enum Error {
 /// none.
 pub(crate) struct CycleJournal {
     path: PathBuf,
-    open: Option<debal_store::Journal>,
+    open: Option<debal_store::AppendLog>,
 }
 
 impl CycleJournal {
@@ -42,7 +42,7 @@ impl CycleJournal {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.path).map_err(io)?;
         let options = OpenOptions { segment_bytes: SEGMENT_BYTES, ..OpenOptions::new(ID).create() };
         let (journal, recovered) =
-            debal_store::Journal::open(RealDisk::new(&self.path).map_err(io)?, options)?;
+            debal_store::AppendLog::open(RealDisk::new(&self.path).map_err(io)?, options)?;
         self.open = Some(journal);
         Ok(recovered.records.iter().map(|bytes| Record::decode(bytes)).collect::<Result<_, _>>()?)
     }

@@ -7,7 +7,7 @@ use debal_fees::ids::Fundings;
 use debal_fees::state::{Channel, Policy};
 use debal_fees::{Needs, NodeState, PolicyUpdate, Status};
 use debal_fees_manager::history::ForwardRow;
-use debal_fees_manager::{Failures, FeeNode, NodeError, Page, Place, Target};
+use debal_fees_manager::{Failures, FeeNode, ForwardsCursor, NodeError, Page, Target};
 use debal_protocol::cycles::{Effect, Event, Forward};
 use debal_types::ChannelId;
 use futures::{TryStreamExt as _, future};
@@ -69,7 +69,7 @@ impl FeeNode for CustomerForwards {
         self.filter(&mut forwards);
         Ok(forwards)
     }
-    async fn forwards_page(&self, from: Place, to_s: i64) -> Result<Page, NodeError> {
+    async fn forwards_page(&self, from: ForwardsCursor, to_s: i64) -> Result<Page, NodeError> {
         let mut page = self.node.forwards_page(from, to_s).await?;
         self.filter(&mut page.forwards);
         Ok(page)
@@ -91,8 +91,8 @@ impl FeeNode for CustomerForwards {
     async fn set_ceilings(&self, ceilings_msat: std::collections::BTreeMap<u64, u64>) {
         self.node.set_ceilings(ceilings_msat).await;
     }
-    async fn look_again(&self) {
-        self.node.look_again().await;
+    async fn poll_sync_status(&self) {
+        self.node.poll_sync_status().await;
     }
     fn key(&self) -> Option<String> {
         self.node.key()

@@ -5,7 +5,7 @@
 use super::{FIRST, append_all, bytes, filled, open, options, refusal};
 use debal_store::journal::MAX_RECORD_BYTES;
 use debal_store::{
-    Journal, JournalError, OpenOptions, Position, RealDisk, SimDisk, Space, Storage,
+    AppendLog, JournalError, OpenOptions, Position, RealDisk, SimDisk, Space, Storage,
 };
 
 #[test]
@@ -117,7 +117,7 @@ fn grouping_does_not_change_the_head_digest() {
 fn the_head_digest_depends_on_the_identity() {
     let disk = SimDisk::new(1);
     let other = OpenOptions { id: [8; 16], ..options() };
-    let (mut journal, _) = Journal::open(disk, other).unwrap();
+    let (mut journal, _) = AppendLog::open(disk, other).unwrap();
     append_all(&mut journal, &["a"]);
     assert_ne!(journal.head_digest(), open(&filled(&[&["a"]])).0.head_digest());
 }
@@ -144,7 +144,7 @@ fn an_oversized_record_is_refused_and_stops_the_journal() {
 #[test]
 fn a_journal_that_must_exist_is_not_created() {
     let disk = SimDisk::new(1);
-    let result = Journal::open(disk.clone(), OpenOptions { create: false, ..options() });
+    let result = AppendLog::open(disk.clone(), OpenOptions { create: false, ..options() });
     assert!(matches!(result, Err(JournalError::Missing)));
     assert_eq!(disk.calls(), 0);
 }
@@ -152,7 +152,7 @@ fn a_journal_that_must_exist_is_not_created() {
 #[test]
 fn a_journal_of_another_identity_is_refused() {
     let disk = filled(&[&["a"]]);
-    let result = Journal::open(disk, OpenOptions { id: [8; 16], ..options() });
+    let result = AppendLog::open(disk, OpenOptions { id: [8; 16], ..options() });
     assert!(matches!(result, Err(JournalError::ForeignJournal { file }) if file == FIRST));
 }
 
@@ -211,7 +211,7 @@ const GOLDEN: &str = "0c45c6c6f6848758a31e875b84fd7416eab74640a068a97120788ce554
 #[test]
 fn a_journal_can_move_to_a_thread_of_its_own() {
     fn assert_send<T: Send>() {}
-    assert_send::<Journal>();
+    assert_send::<AppendLog>();
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn a_real_disk_holds_a_journal() {
     let path = dir.path().join("data");
     for round in 0..5 {
         let disk = RealDisk::new(&path).unwrap();
-        let (mut journal, recovered) = Journal::open(disk, options()).unwrap();
+        let (mut journal, recovered) = AppendLog::open(disk, options()).unwrap();
         assert_eq!(recovered.cut, None);
         assert_eq!(recovered.records.len(), round * 20);
         for n in 0..20 {

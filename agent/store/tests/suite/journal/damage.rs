@@ -4,7 +4,7 @@
 //! Each test expects the exact records, offset and reason.
 
 use super::{FIRST, HEAD, HEADER, append_all, bytes, filled, open, refusal, starts};
-use debal_store::{CutReason, CutTail, Journal, JournalError, OpenOptions, SimDisk, Storage};
+use debal_store::{AppendLog, CutReason, CutTail, JournalError, OpenOptions, SimDisk, Storage};
 
 const GROUPS: [&[&str]; 3] = [&["one", "two2"], &["three"], &["four44", "five555"]];
 const ALL: [&str; 5] = ["one", "two2", "three", "four44", "five555"];
@@ -173,7 +173,7 @@ fn record_bytes_made_for_this_place_by_a_peer_never_look_like_a_record() {
     // The peer knows the format and the place, but not the identity that salts the checksums.
     let theirs = SimDisk::new(1);
     let own = OpenOptions { id: [8; 16], ..super::options() };
-    let (mut journal, _) = Journal::open(theirs.clone(), own).unwrap();
+    let (mut journal, _) = AppendLog::open(theirs.clone(), own).unwrap();
     for record in [vec![b'.'; 500], b"bait".to_vec()] {
         journal.append(&record).unwrap();
         journal.flush().unwrap();

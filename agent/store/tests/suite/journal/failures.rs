@@ -5,14 +5,14 @@
 
 use super::{append_all, bytes, filled, open, options};
 use debal_store::storage::{Op, SimFaults};
-use debal_store::{FailingDisk, Journal, JournalError, Position, SimDisk};
+use debal_store::{AppendLog, FailingDisk, JournalError, Position, SimDisk};
 use std::io::ErrorKind;
 
-fn open_failing(disk: FailingDisk<SimDisk>) -> Journal {
-    Journal::open(disk, options()).unwrap().0
+fn open_failing(disk: FailingDisk<SimDisk>) -> AppendLog {
+    AppendLog::open(disk, options()).unwrap().0
 }
 
-fn assert_stopped(journal: &mut Journal, disk: &SimDisk) {
+fn assert_stopped(journal: &mut AppendLog, disk: &SimDisk) {
     let calls = disk.calls();
     assert!(matches!(journal.append(b"x"), Err(JournalError::Poisoned { .. })));
     assert!(matches!(journal.flush(), Err(JournalError::Poisoned { .. })));
@@ -90,7 +90,7 @@ fn a_failure_while_writing_a_full_buffer_stops_the_journal() {
 fn opening_fails_if_the_flush_fails() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk).fail(Op::Sync, 1, ErrorKind::Other);
-    let result = Journal::open(failing, options());
+    let result = AppendLog::open(failing, options());
     assert!(matches!(result, Err(JournalError::Io { doing: "flush", .. })));
 }
 
@@ -100,7 +100,7 @@ fn opening_fails_without_loss_if_the_truncation_fails() {
     disk.flip_bit(super::FIRST, super::starts(&["a"])[1], 0);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Truncate, 1, ErrorKind::Other);
     assert!(matches!(
-        Journal::open(failing, options()),
+        AppendLog::open(failing, options()),
         Err(JournalError::Io { doing: "cut", .. })
     ));
     assert_eq!(open(&disk).1.records, bytes(&["a"]));
@@ -111,7 +111,7 @@ fn every_failure_while_making_a_new_journal_leaves_a_directory_that_opens() {
     for op in [Op::Create, Op::Allocate, Op::Write, Op::Sync, Op::Rename] {
         let disk = SimDisk::new(1);
         let failing = FailingDisk::new(disk.clone()).fail(op, 1, ErrorKind::Other);
-        assert!(Journal::open(failing, options()).is_err(), "{op:?}");
+        assert!(AppendLog::open(failing, options()).is_err(), "{op:?}");
         assert!(open(&disk).1.records.is_empty(), "{op:?}");
     }
 }

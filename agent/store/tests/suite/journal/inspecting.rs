@@ -3,7 +3,7 @@
 
 use super::{FIRST, append_all, bytes, filled, open, options, starts};
 use debal_store::journal::{InspectEnd, Inspection, inspect, inspect_dir};
-use debal_store::{CutReason, Journal, JournalError, Position, ReadStorage, RealDisk, SimDisk};
+use debal_store::{AppendLog, CutReason, JournalError, Position, ReadStorage, RealDisk, SimDisk};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 fn payloads(inspection: &mut Inspection) -> Vec<Vec<u8>> {
@@ -124,7 +124,7 @@ fn records_flushed_between_two_reads_are_not_damage() {
 fn an_audit_of_a_journal_being_written_sees_whole_records_only() {
     let dir = tempfile::tempdir().unwrap();
     let disk = RealDisk::new(dir.path()).unwrap();
-    let (mut journal, _) = Journal::open(disk, options()).unwrap();
+    let (mut journal, _) = AppendLog::open(disk, options()).unwrap();
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {

@@ -8,7 +8,7 @@ mod power;
 mod rotation;
 mod space;
 
-use debal_store::{Journal, JournalError, OpenOptions, Position, Recovered, SimDisk};
+use debal_store::{AppendLog, JournalError, OpenOptions, Position, Recovered, SimDisk};
 
 /// First segment's name; part of the format.
 pub const FIRST: &str = "journal-00000001.log";
@@ -31,13 +31,13 @@ pub fn options() -> OpenOptions {
 }
 
 /// Opens a journal, which must succeed.
-pub fn open(disk: &SimDisk) -> (Journal, Recovered) {
-    Journal::open(disk.clone(), options()).expect("the journal opens")
+pub fn open(disk: &SimDisk) -> (AppendLog, Recovered) {
+    AppendLog::open(disk.clone(), options()).expect("the journal opens")
 }
 
 /// The error with which opening the journal fails.
 pub fn refusal(disk: &SimDisk) -> JournalError {
-    Journal::open(disk.clone(), options()).expect_err("the journal must not open")
+    AppendLog::open(disk.clone(), options()).expect_err("the journal must not open")
 }
 
 /// A disk without faults holding a journal with one flush per group.
@@ -52,7 +52,7 @@ pub fn filled(groups: &[&[&str]]) -> SimDisk {
 }
 
 /// Appends without flushing.
-pub fn append_all(journal: &mut Journal, records: &[&str]) -> Position {
+pub fn append_all(journal: &mut AppendLog, records: &[&str]) -> Position {
     let mut last = journal.appended();
     for record in records {
         last = journal.append(record.as_bytes()).unwrap();

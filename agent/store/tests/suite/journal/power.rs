@@ -5,7 +5,7 @@
 
 use super::options;
 use debal_store::storage::SimFaults;
-use debal_store::{Journal, JournalError, SimDisk};
+use debal_store::{AppendLog, JournalError, SimDisk};
 use proptest::prelude::*;
 
 /// One step of a workload.
@@ -33,7 +33,7 @@ impl Model {
         payload
     }
 
-    fn run(&mut self, journal: &mut Journal, step: &Step) -> Result<(), JournalError> {
+    fn run(&mut self, journal: &mut AppendLog, step: &Step) -> Result<(), JournalError> {
         match step {
             Step::Append(length) => {
                 let payload = self.payload(*length);
@@ -100,8 +100,8 @@ fn run(seed: u64, faults: SimFaults, steps: &[Step], crashes: &[u64]) -> Result<
     Ok(())
 }
 
-fn reopen(disk: &SimDisk, model: &mut Model) -> Result<Journal, TestCaseError> {
-    let opened = Journal::open(disk.clone(), options());
+fn reopen(disk: &SimDisk, model: &mut Model) -> Result<AppendLog, TestCaseError> {
+    let opened = AppendLog::open(disk.clone(), options());
     let (journal, recovered) = opened.map_err(|error| TestCaseError::fail(error.to_string()))?;
     model.restart(recovered.records)?;
     Ok(journal)
@@ -128,7 +128,7 @@ proptest! {
         lost in prop::collection::vec(0usize..3000, 1..20),
     ) {
         let disk = SimDisk::with_faults(seed, SimFaults { damage_percent: 100, noise_percent: 50 });
-        let (mut journal, _) = Journal::open(disk.clone(), options()).unwrap();
+        let (mut journal, _) = AppendLog::open(disk.clone(), options()).unwrap();
         for length in &durable {
             journal.append(&vec![1; *length]).unwrap();
         }
@@ -140,7 +140,7 @@ proptest! {
         journal.flush().unwrap_err();
         drop(journal);
         disk.crash();
-        let (_, recovered) = Journal::open(disk, options()).unwrap();
+        let (_, recovered) = AppendLog::open(disk, options()).unwrap();
         let all: Vec<usize> = durable.iter().chain(&lost).copied().collect();
         let found: Vec<usize> = recovered.records.iter().map(Vec::len).collect();
         prop_assert!(found.len() >= durable.len());
@@ -154,7 +154,7 @@ proptest! {
         use debal_store::Storage as _;
         let mut disk = super::filled(&[&["a"], &["b"]]);
         disk.write(super::FIRST, super::HEADER as u64, &noise).unwrap();
-        if let Ok((_, recovered)) = Journal::open(disk, options()) {
+        if let Ok((_, recovered)) = AppendLog::open(disk, options()) {
             let kept = recovered.records.len();
             prop_assert!(kept <= 2);
             prop_assert_eq!(recovered.records, super::bytes(&["a", "b"][..kept]));
@@ -194,7 +194,7 @@ fn a_power_loss_at_every_call_of_an_open_with_a_cut_is_harmless() {
             disk.flip_bit(super::FIRST, super::starts(&["a"])[1] + 3, 1);
             let disk = SimDisk::with_faults(seed, SimFaults::default()).with_files_of(&disk);
             disk.crash_at(call);
-            let _ = Journal::open(disk.clone(), options());
+            let _ = AppendLog::open(disk.clone(), options());
             disk.crash();
             assert_eq!(super::open(&disk).1.records, super::bytes(&["a"]), "{seed} {call}");
         }
@@ -205,7 +205,7 @@ fn a_power_loss_at_every_call_of_an_open_with_a_cut_is_harmless() {
 fn the_same_seed_gives_the_same_crash() {
     let crashed = |seed| {
         let disk = SimDisk::new(seed);
-        let (mut journal, _) = Journal::open(disk.clone(), options()).unwrap();
+        let (mut journal, _) = AppendLog::open(disk.clone(), options()).unwrap();
         for n in 0..40 {
             journal.append(&vec![n; 300]).unwrap();
         }

@@ -4,7 +4,7 @@
 use super::{FIRST, SECOND, append_all, bytes, filled, open, options};
 use debal_store::journal::MAX_SNAPSHOT_BYTES;
 use debal_store::storage::{Op, SimFaults};
-use debal_store::{FailingDisk, Journal, JournalError, Position, ReadStorage, SimDisk, Storage};
+use debal_store::{AppendLog, FailingDisk, JournalError, Position, ReadStorage, SimDisk, Storage};
 use std::io::ErrorKind;
 
 #[test]
@@ -39,7 +39,7 @@ fn the_chain_runs_through_a_rotation() {
 fn buffered_records_are_flushed_before_a_rotation() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Create, 1, ErrorKind::StorageFull);
-    let (mut journal, _) = Journal::open(failing, options()).unwrap();
+    let (mut journal, _) = AppendLog::open(failing, options()).unwrap();
     append_all(&mut journal, &["b"]);
     assert!(matches!(journal.rotate(b"ab"), Err(JournalError::RotationRefused { .. })));
     assert_eq!(journal.flushed(), Position(2));
@@ -79,7 +79,7 @@ fn a_rotation_that_cannot_prepare_its_segment_leaves_the_journal_going() {
     for (op, count) in [(Op::Create, 1), (Op::Allocate, 1), (Op::Write, 1), (Op::Sync, 2)] {
         let disk = filled(&[&["a"]]);
         let failing = FailingDisk::new(disk.clone()).fail(op, count, ErrorKind::StorageFull);
-        let (mut journal, _) = Journal::open(failing, options()).unwrap();
+        let (mut journal, _) = AppendLog::open(failing, options()).unwrap();
         let refused = journal.rotate(b"snapshot");
         assert!(matches!(refused, Err(JournalError::RotationRefused { .. })), "{op:?} {refused:?}");
         append_all(&mut journal, &["b"]);
@@ -95,7 +95,7 @@ fn a_rotation_that_cannot_prepare_its_segment_leaves_the_journal_going() {
 fn a_rotation_that_fails_to_rename_its_segment_stops_the_journal() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Rename, 1, ErrorKind::Other);
-    let (mut journal, _) = Journal::open(failing, options()).unwrap();
+    let (mut journal, _) = AppendLog::open(failing, options()).unwrap();
     assert!(matches!(journal.rotate(b"s"), Err(JournalError::Io { doing: "name", .. })));
     assert!(matches!(journal.append(b"b"), Err(JournalError::Poisoned { .. })));
     drop(journal);
@@ -106,7 +106,7 @@ fn a_rotation_that_fails_to_rename_its_segment_stops_the_journal() {
 fn an_old_segment_that_cannot_be_removed_is_removed_by_the_next_open() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Remove, 1, ErrorKind::Other);
-    let (mut journal, _) = Journal::open(failing, options()).unwrap();
+    let (mut journal, _) = AppendLog::open(failing, options()).unwrap();
     journal.rotate(b"s").unwrap();
     append_all(&mut journal, &["b"]);
     journal.flush().unwrap();
@@ -120,7 +120,7 @@ fn an_old_segment_that_cannot_be_removed_is_removed_by_the_next_open() {
 fn a_damaged_new_segment_never_falls_back_to_an_old_one() {
     let disk = filled(&[&["a"]]);
     let failing = FailingDisk::new(disk.clone()).fail(Op::Remove, 1, ErrorKind::Other);
-    let (mut journal, _) = Journal::open(failing, options()).unwrap();
+    let (mut journal, _) = AppendLog::open(failing, options()).unwrap();
     journal.rotate(b"s").unwrap();
     drop(journal);
     disk.flip_bit(SECOND, 20, 1);

@@ -4,10 +4,10 @@
 //! With `options()`, both the allocation step and the reserve are 4 KiB.
 
 use super::{append_all, filled, open, options};
-use debal_store::{Journal, JournalError, OpenOptions, SimDisk, Space};
+use debal_store::{AppendLog, JournalError, OpenOptions, SimDisk, Space};
 
 /// Appends and flushes records of 400 bytes until `space` is reached; returns how many it took.
-fn fill_until(journal: &mut Journal, space: Space) -> usize {
+fn fill_until(journal: &mut AppendLog, space: Space) -> usize {
     (0..1000)
         .find(|_| {
             let reached = journal.space() == space;
@@ -121,7 +121,7 @@ fn a_rotation_on_a_full_disk_is_refused_and_the_journal_goes_on() {
 fn a_new_journal_on_a_full_disk_is_refused() {
     let disk = SimDisk::new(1);
     disk.set_capacity(1 << 10);
-    let result = Journal::open(disk.clone(), options());
+    let result = AppendLog::open(disk.clone(), options());
     assert!(matches!(result, Err(JournalError::Io { doing: "create", .. })));
     disk.set_capacity(u64::MAX);
     open(&disk);
@@ -147,7 +147,7 @@ fn other_sizes_open_the_same_journal() {
         buffer_bytes: 1,
         ..options()
     };
-    let (_, recovered) = Journal::open(disk, larger).unwrap();
+    let (_, recovered) = AppendLog::open(disk, larger).unwrap();
     assert_eq!(recovered.records, super::bytes(&["a", "b"]));
 }
 
@@ -171,7 +171,7 @@ fn child_on_a_small_disk() {
     let Some(dir) = std::env::var_os(SMALL_DISK) else { return };
     let dir = std::path::Path::new(&dir);
     let disk = || debal_store::RealDisk::new(dir).unwrap();
-    let (mut journal, _) = Journal::open(disk(), options()).unwrap();
+    let (mut journal, _) = AppendLog::open(disk(), options()).unwrap();
     let taken = fill_until(&mut journal, Space::Low);
     assert!(taken > 50, "{taken} records before the disk was full");
     let error = loop {
@@ -185,7 +185,7 @@ fn child_on_a_small_disk() {
     );
     let flushed = journal.flushed();
     drop(journal);
-    let (_, recovered) = Journal::open(disk(), options()).unwrap();
+    let (_, recovered) = AppendLog::open(disk(), options()).unwrap();
     assert_eq!((recovered.records.len() as u64, recovered.cut), (flushed.0, None));
     println!("the small disk was filled");
 }

@@ -5,7 +5,7 @@
 
 use crate::train::Error;
 use debal_learn::gnn::balances::score::{TESTED_SHARES, log_loss};
-use debal_learn::gnn::balances::{BalanceModel, Bimodal, Known, Topology};
+use debal_learn::gnn::balances::{BalanceModel, Bimodal, KnownBounds, Topology};
 use debal_learn::gnn::{Channel, Fee, Graph};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -173,9 +173,9 @@ pub(super) fn topology(
 }
 
 /// A balance as a summary publishes it.
-pub(super) fn bucket(position: usize, share: f64) -> Known {
+pub(super) fn bucket(position: usize, share: f64) -> KnownBounds {
     let low = (share * BUCKETS).floor().min(BUCKETS - 1.0) / BUCKETS;
-    Known::new(position, low as f32, (low + 1.0 / BUCKETS) as f32)
+    KnownBounds::new(position, low as f32, (low + 1.0 / BUCKETS) as f32)
 }
 
 /// Predicts each revealing node's channels, with and without those of the other such nodes.
@@ -197,7 +197,8 @@ pub(crate) fn evaluate(
     let mut losses = LogLoss::default();
     for node in scales.keys() {
         let others = labels.iter().filter(|label| !label.ends.contains(node));
-        let known: Vec<Known> = others.map(|label| bucket(label.position, label.share)).collect();
+        let known: Vec<KnownBounds> =
+            others.map(|label| bucket(label.position, label.share)).collect();
         let with_bounds = model.predict(&topology, &known);
         for label in labels.iter().filter(|label| label.revealed_by == *node) {
             let part = |below: &dyn Fn(f64) -> f64| {

@@ -8,7 +8,7 @@ use super::module::{Inputs, Module, fresh};
 use super::optimizer::{Effort, State, adam};
 use crate::train::{Error, Progress, Watch, failure};
 use candle_core::{D, Device, Tensor};
-use debal_learn::gnn::balances::{BINS, BalanceModel, Distribution, Known, Topology};
+use debal_learn::gnn::balances::{BINS, BalanceModel, Distribution, KnownBounds, Topology};
 use debal_learn::gnn::{Channel, Fee, Graph};
 use debal_plan::topology::generate::Generator;
 use debal_plan::topology::random::{beta, normal, stream};
@@ -41,7 +41,7 @@ enum Size {
 /// A graph, a node's known bounds on it, and the share that the first end of each channel holds.
 struct Case {
     topology: Topology,
-    known: Vec<Known>,
+    known: Vec<KnownBounds>,
     shares: Vec<f64>,
 }
 
@@ -230,7 +230,12 @@ fn max_htlcs(size: Size, graph: &Graph, shares: &[f64], rng: &mut ChaCha8Rng) ->
 
 /// The channels of some members, which they may have rebalanced, and results of HTLCs, which
 /// mostly take the cheaper direction. Some of it is out of date.
-fn knowledge(size: Size, graph: &Graph, shares: &mut [f64], rng: &mut ChaCha8Rng) -> Vec<Known> {
+fn knowledge(
+    size: Size,
+    graph: &Graph,
+    shares: &mut [f64],
+    rng: &mut ChaCha8Rng,
+) -> Vec<KnownBounds> {
     let membership = match size {
         Size::Small => log_uniform(rng, 0.04, 0.5),
         Size::Large => log_uniform(rng, 0.003, 0.3),
@@ -257,7 +262,7 @@ fn knowledge(size: Size, graph: &Graph, shares: &mut [f64], rng: &mut ChaCha8Rng
         } else {
             continue;
         };
-        known.push(Known::new(number, low as f32, high as f32));
+        known.push(KnownBounds::new(number, low as f32, high as f32));
     }
     known
 }

@@ -4,7 +4,7 @@
 
 use crate::train::es::State;
 use crate::train::{Error, needs};
-use debal_learn::model::{FILE_MAX_BYTES, Kind, ModelFile, Refused};
+use debal_learn::model::{FILE_MAX_BYTES, Kind, ModelError, ModelFile};
 use debal_learn::net::Net;
 use serde::{Deserialize, Serialize};
 use std::io::Read;
@@ -52,7 +52,7 @@ fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
 }
 
 /// An error about a model file.
-pub(crate) fn content(path: Option<&Path>, refused: &Refused) -> Error {
+pub(crate) fn content(path: Option<&Path>, refused: &ModelError) -> Error {
     let path = path.map_or_else(|| "the built-in model".to_owned(), |p| p.display().to_string());
     Error::Content { path, why: refused.to_string() }
 }

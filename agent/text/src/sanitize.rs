@@ -76,9 +76,9 @@ fn is_invisible(character: char) -> bool {
 /// strings are not checked.
 ///
 /// ```
-/// let odd = debal_text::odd_letter("log = \u{201c}info\u{201d}").unwrap();
+/// let odd = debal_text::find_lookalike("log = \u{201c}info\u{201d}").unwrap();
 /// assert_eq!(odd, "\u{201c} (U+201C) is not a plain quote; write \"");
-/// assert_eq!(debal_text::odd_letter("log = \"info\" # \u{201c}"), None);
+/// assert_eq!(debal_text::find_lookalike("log = \"info\" # \u{201c}"), None);
 /// ```
 #[must_use]
 pub fn find_lookalike(line: &str) -> Option<String> {

@@ -66,7 +66,7 @@ struct Stored {
     book: debal_liquidity::Spending,
     pending: Vec<Pending>,
     /// The map from earlier to current channel ids. It is empty once the agent's fee history stores
-    /// the map; a standalone [`crate::keeper::Keeper`] has no such history.
+    /// the map; a standalone [`crate::keeper::LiquidityManager`] has no such history.
     #[serde(skip_serializing_if = "ChannelIds::is_empty")]
     channel_ids: ChannelIds,
     /// The proposals in the first version of this file, which had only circular payments.

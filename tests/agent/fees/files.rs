@@ -74,7 +74,7 @@ fn rules_and_states_are_read_in_whatever_an_editor_saves_them() {
     let broken = files.write("old.conf", b"# \xe9\n[a]\nstrategy = ignore\n");
     let (code, _, err) = command(&["lint", &broken]);
     assert_eq!(code, 3);
-    assert!(err.contains("line 1: the byte 0xe9 is not UTF-8"), "{err}");
+    assert!(err.contains("old.conf: it is not UTF-8 text; save it as UTF-8"), "{err}");
 }
 
 #[test]

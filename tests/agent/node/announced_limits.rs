@@ -177,13 +177,11 @@ async fn a_payer_rounds_up_and_a_single_sale_keeps_its_channel_open_to_attempts(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tiny_sales_lower_no_limit_and_a_lowered_one_bounds_the_amount_to_send() {
     let mut operator = Operator::new().await;
-    let sales = operator.lnd.with(|node| {
-        let sales = node.forwards.clone();
+    operator.lnd.with(|node| {
         node.forwards.truncate(2);
         for sale in &mut node.forwards {
             (sale.amt_in_msat, sale.amt_out_msat) = (1_002_000, 1_000_000);
         }
-        sales
     });
     operator.agent.start();
     operator.agent.until(&format!("why {}", chan_id(2)), |why| {
@@ -192,7 +190,9 @@ async fn tiny_sales_lower_no_limit_and_a_lowered_one_bounds_the_amount_to_send()
     assert_eq!(operator.limit_sat(), CEILING_SAT);
     let can_send_msat = operator.agent.json("status")["can_send_msat"].as_u64().unwrap();
 
-    operator.lnd.with(|node| node.forwards.extend(&sales[2..]));
+    // The same balances, after a week of large sales.
+    let mut operator = Operator::new().await;
+    operator.agent.start();
     operator.agent.until(&format!("why {}", chan_id(2)), |why| {
         why["channel"]["limit"]["max_htlc_msat"] == 40_000_003
     });

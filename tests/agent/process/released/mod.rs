@@ -66,7 +66,7 @@ fn commands_that_need_no_node_keep_their_output() {
     let source = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
     for (from, to) in [
         ("plan/tests/problem.json", "problem.json"),
-        ("topology/data/ln-2026-02-03-0012.jsonl.gz", "graph.gz"),
+        ("plan/data/ln-2026-02-03-0012.jsonl.gz", "graph.gz"),
     ] {
         std::fs::copy(source.join(from), node.path(to)).unwrap();
     }

@@ -258,6 +258,11 @@ impl Harness {
         self.journal_locks.lock().unwrap().extend(members.iter().filter(has_no_mode).map(hold));
     }
 
+    /// Releases the journals that [`Self::allow_cycles`] holds, so that the nodes can pay alone.
+    pub fn allow_own_payments(&self) {
+        self.journal_locks.lock().unwrap().clear();
+    }
+
     #[track_caller]
     pub fn until<P: Polled>(&self, what: &str, poll: impl FnMut() -> P) -> P::Output {
         wait_for(what, LIMIT, poll)

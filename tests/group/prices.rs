@@ -149,6 +149,7 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
     let mut ids = status["channels"].as_array().unwrap().iter().map(|it| it["channel"].as_str());
     let source = ids.find(|id| *id != Some(&shop)).unwrap().unwrap();
     let refill = ["--from", source, "--to", &shop, "--amount", "100000", "--max-ppm", "1000"];
+    harness.allow_own_payments();
     harness.text(VICTIM, &[&["rebalance"], &refill[..]].concat());
     harness.until("the refill's price as the ask", || why_shop(&harness)["ask_ppm"] == 900);
 
@@ -226,6 +227,7 @@ fn cycles_and_own_payments_that_nothing_pays_back_stop_at_one_limit() {
     // With its partner paused, only the node's own payments remain.
     harness.text(TAKER, &["drain"]);
     harness.kill(VICTIM);
+    harness.allow_own_payments();
     harness.configure(VICTIM, "group", &acting);
     harness.start(VICTIM);
     harness

@@ -248,7 +248,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/fees", "text"),
     ("agent/web", "text liquidity"),
     ("agent/lightning", "crypto types text"),
-    ("agent/fees/manager", "fees lightning web text"),
+    ("agent/fees/manager", "types fees lightning web text"),
     ("agent/rebalance", "protocol fees learn liquidity types lightning plan text"),
     (
         "agent",

@@ -9,6 +9,7 @@ use super::show::{number, sat, text};
 use super::{Failure, Shown, client, group_statement, group_status};
 use crate::api::{Op, Term, find_invitation};
 use crate::group::{DEFAULT_INVITATION_S, Request, WHICH_GROUP};
+use debal_protocol::group::limits::EPOCH_MS;
 use debal_text::wrapped;
 use selection::Selection;
 use serde_json::Value;
@@ -32,7 +33,7 @@ enum Action {
         name: String,
         /// Epoch duration: the time between two plans [default: group.epoch_s].
         #[arg(long, value_name = "MS")]
-        #[arg(value_parser = clap::value_parser!(u64).range(debal_protocol::group::limits::EPOCH_MS))]
+        #[arg(value_parser = clap::value_parser!(u64).range(EPOCH_MS))]
         epoch_ms: Option<u64>,
         #[command(flatten)]
         target: Target,

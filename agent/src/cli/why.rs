@@ -3,7 +3,9 @@
 use super::show::{indented, percent, sat};
 use super::status::payback;
 use debal_liquidity::status::{Explanation, PolicyAdvice, PolicyRequest};
-use debal_web::words::{channel_outlook, failures, line, own_payments, percentiles, plain, ring};
+use debal_web::words::{
+    channel_outlook, failures, line, own_payments, percentiles, plain, ring, span,
+};
 
 const AT_USUAL_TRAFFIC: &str = "at its average traffic; a new drain shows after 10 min";
 
@@ -72,11 +74,13 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
         (Some((0, text)), _) => text,
         (Some((_, text)), _) => format!("{text} {AT_USUAL_TRAFFIC}"),
         // In the forecast, payments that no longer fit deplete nothing.
-        (None, Some(_)) if !covers_a_week(why) => return String::new(),
-        (None, Some(_)) if why.request.is_some() => {
-            format!("The remaining balance lasts over a week {AT_USUAL_TRAFFIC}")
-        }
-        (None, Some(_)) => format!("Lasts over a week {AT_USUAL_TRAFFIC}"),
+        (None, Some(_)) => match lasts_under_a_week_s(why) {
+            Some(seconds) => format!("Its average demand sells the balance in {}", span(seconds)),
+            None if why.request.is_some() => {
+                format!("The remaining balance lasts over a week {AT_USUAL_TRAFFIC}")
+            }
+            None => format!("Lasts over a week {AT_USUAL_TRAFFIC}"),
+        },
         (None, None) => return String::new(),
     };
     let mut out = row("forecast", &text);
@@ -86,13 +90,14 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
     out
 }
 
-/// Whether the local balance exceeds a week's net demand.
-fn covers_a_week(why: &Explanation) -> bool {
-    let daily_msat = why
-        .fees
-        .as_ref()
-        .map_or(0, |fees| fees.demand_out_msat_per_day.saturating_sub(fees.demand_in_msat_per_day));
-    why.channel.local_msat >= daily_msat.saturating_mul(7)
+/// The seconds in which the net demand sells the local balance; `None` for a week or more.
+fn lasts_under_a_week_s(why: &Explanation) -> Option<u64> {
+    const DAY_S: u64 = 86_400;
+
+    let fees = why.fees.as_ref()?;
+    let daily_msat = fees.demand_out_msat_per_day.saturating_sub(fees.demand_in_msat_per_day);
+    let seconds = why.channel.local_msat.saturating_mul(DAY_S).checked_div(daily_msat)?;
+    (seconds < 7 * DAY_S).then_some(seconds)
 }
 
 /// The requests of the rule and the learned policy, and which one is in use.
@@ -121,6 +126,21 @@ pub(crate) fn verdict(why: &Explanation, verbose: bool) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_balance_below_a_weeks_demand_does_not_last_a_week() {
+        let forecast = |local_msat: u64| {
+            let why = json!({
+                "channel": { "channel": "800000x1x0", "local_msat": local_msat },
+                "forecast": {},
+                "fees": { "demand_out_msat_per_day": 300_000, "demand_in_msat_per_day": 100_000 },
+            });
+            forecast_lines(&serde_json::from_value(why).unwrap(), false)
+        };
+
+        assert!(forecast(600_000).contains("sells the balance in 3 days"));
+        assert!(forecast(1_400_000).contains("Lasts over a week"));
+    }
 
     #[test]
     fn the_fee_is_the_one_in_force_and_the_models_figures_need_verbose() {

@@ -3,7 +3,7 @@
 use super::{assert_none, files, named_below};
 
 /// The top-level modules, lowest first. Each may import only those before it.
-const LAYERS: [&str; 21] = [
+const LAYERS: [&str; 22] = [
     "task",
     "clock",
     "shutdown",
@@ -24,6 +24,7 @@ const LAYERS: [&str; 21] = [
     "group",
     "api",
     "daemon",
+    "import",
     "cli",
 ];
 

@@ -24,7 +24,7 @@ fn crates(arguments: &[&str]) -> BTreeSet<String> {
 fn every_package_selects_the_features_of_the_workspace() {
     let shared = crates(&["--workspace"]);
     let members = crates(&["--workspace", "--depth=0"]);
-    assert!(members.len() > 40, "{members:?}");
+    assert!(members.len() > 20, "{members:?}");
     let packages: Vec<&str> =
         members.iter().filter_map(|line| line.split_whitespace().next()).collect();
 

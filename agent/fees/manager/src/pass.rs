@@ -37,7 +37,8 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// The learner's decisions; `None` unless the rules learn. See [`FeeManager::decide`] for `state`.
+    /// The learner's decisions; `None` unless the rules learn. See [`FeeManager::decide`] for
+    /// `state`.
     #[must_use]
     pub fn learn(
         &self,

@@ -216,11 +216,10 @@ impl Lightning<'_> {
         }
 
         for _ in 0..PRIVATE_ROUTES {
-            let [debtor, creditor] = [info.key, terms.payee];
             let route = debal_rebalance::group::rebate_route(
                 &edges,
-                debtor,
-                creditor,
+                info.key,
+                terms.payee,
                 terms.amount_msat,
                 max_fee_msat,
             );

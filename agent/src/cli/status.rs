@@ -84,7 +84,7 @@ pub(super) fn cost_lines(status: &Status) -> String {
     };
     let hour = spent(status.fees_hour_msat, status.budget_hour_msat);
     let day = spent(status.fees_day_msat, status.budget_day_msat);
-    let mut out = row("fees paid", &format!("{hour} in the last hour, {day} in the last day"));
+    let mut out = row("budget used", &format!("{hour} in the last hour, {day} in the last day"));
     if let Some(payback) = payback(&status.payback) {
         out += &row("payback", &payback);
     }

@@ -45,7 +45,7 @@ pub(crate) fn keys_not_in_force(
         warn(BREAKER, "peer limits are changed only in act mode");
     }
     if is_cln {
-        warn(INBOUND_FEES, "Core Lightning has no inbound fees");
+        warn(INBOUND_FEES, "Core Lightning has no inbound fees, so delete such lines");
         warn(&[Property::TimeLockDelta], "Core Lightning has one delta for all channels");
     }
     warnings.into_iter().map(|warning| format!("Fee rules: {warning}")).collect()
@@ -74,8 +74,8 @@ mod tests {
         let text = "[a]\nstrategy = static\nfee_ppm = 1\nenable_auto_rollback = true\n\
                     rollback_threshold = 0.2\ncb_max_pending = 4\ninbound_fee_ppm = -1\n";
         let mut options = FeeOptions { auto_rollback: false, breaker: None, window_days: 90 };
-        let inbound =
-            "Fee rules: r:7:19: not in force: inbound_fee_ppm; Core Lightning has no inbound fees";
+        let inbound = "Fee rules: r:7:19: not in force: inbound_fee_ppm; Core Lightning has no \
+                       inbound fees, so delete such lines";
         let all = warnings(text, &options, Mode::Act);
         assert!(
             all[0].contains("enable_auto_rollback, rollback_threshold; unset fees.auto"),

@@ -15,6 +15,7 @@ use crate::events::{Feed, report};
 use crate::node::Marker;
 use crate::store::GroupFiles;
 use crate::supervisor::Task;
+use debal_lightning::node::MemberNode;
 use debal_liquidity::status::{GroupState, GroupStatus};
 use debal_net::{NetCounters, NetHandle};
 use debal_protocol::group::{Charter, Group, GroupError, Invitation};
@@ -30,6 +31,8 @@ use tokio::time::sleep;
 const RETRY_OFFLINE: Duration = Duration::from_secs(2);
 /// The delay of a retry after any failure but an offline node.
 const RETRY_FAILED: Duration = Duration::from_secs(30);
+/// The interval at which the node's alias is read. It changes only when the node restarts.
+const ALIAS_INTERVAL: Duration = Duration::from_secs(600);
 /// The inviter checks the expiry. Our clock may be wrong, so we reject only a long-expired
 /// invitation.
 const EXPIRY_SLACK_MS: u64 = 3_600_000;
@@ -317,6 +320,8 @@ impl Membership {
         let port = is_oldest.then(|| Arc::clone(&self.shared.port).try_lock_owned().ok()).flatten();
         let transport = &self.settings.transport;
         let own_node = Some(self.settings.node.clone());
+        let client = node.client;
+        let alias = node.info.alias.clone();
         let started = Session::start(Parts {
             group,
             keys,
@@ -343,11 +348,16 @@ impl Membership {
         let watched = session.clone();
         let shared = Arc::clone(&self.shared);
         let occupation = self.settings.supervisor.spawn(Task::GroupMarker, async move {
-            if let Some(marker) = &marker {
-                tokio::select! {
-                    () = watched.ended() => {}
-                    () = marker.replaced() => watched.stop().await,
+            let replaced = async {
+                match &marker {
+                    Some(marker) => marker.replaced().await,
+                    None => std::future::pending().await,
                 }
+            };
+            tokio::select! {
+                () = watched.ended() => {}
+                () = replaced => watched.stop().await,
+                () = follow_alias(&*client, &watched, alias) => {}
             }
             watched.ended().await;
             drop(port);
@@ -506,6 +516,19 @@ impl Departure {
         let failures = after.send_failures.saturating_sub(self.before.send_failures);
         let delivered = after.direct_out.saturating_sub(self.before.direct_out);
         self.recipients.saturating_sub(failures).min(delivered)
+    }
+}
+
+/// Passes each change of the node's alias on to the session. It never returns.
+async fn follow_alias(node: &dyn MemberNode, session: &SessionHandle, mut alias: String) {
+    loop {
+        sleep(ALIAS_INTERVAL).await;
+        if let Ok(info) = node.info().await
+            && info.alias != alias
+        {
+            alias = info.alias;
+            session.set_alias(alias.clone()).await;
+        }
     }
 }
 

@@ -294,6 +294,8 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
     members[2].receives(expected, || link.publish(Topic::Plans, payload.clone())).await;
     let epoch = members[2].sees_online(3).await.epoch;
     members[2].view_when(|view| view.epoch > epoch && view.members[1].alias == "node 1").await;
+    members[1].session.set_alias("renamed".to_owned()).await;
+    members[2].view_when(|view| view.members[1].alias == "renamed").await;
     knows_all_capabilities(&members[2]).await;
     assert_eq!(outsider.session.call(|session| session.net.counters().gossip_in).await, Some(0));
     assert!(outsider.link.view().borrow().is_none());

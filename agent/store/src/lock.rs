@@ -59,8 +59,14 @@ pub enum LockError {
 pub struct DirLock {
     dir: PathBuf,
     boot: u64,
-    // The lock lasts as long as this file is open.
-    _file: File,
+    file: File,
+}
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        // Closing is not enough while a child process that is starting shares the descriptor.
+        let _ = FileExt::unlock(&self.file);
+    }
 }
 
 impl DirLock {
@@ -91,7 +97,7 @@ impl DirLock {
 
         write_pid(&mut file).map_err(io_error("write the lock file"))?;
         let boot = increment_counter(&mut disk, dir)?;
-        Ok(Self { dir: dir.to_owned(), boot, _file: file })
+        Ok(Self { dir: dir.to_owned(), boot, file })
     }
 
     /// The number of this start, counted from 1. It never repeats for one directory.

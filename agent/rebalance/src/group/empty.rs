@@ -113,8 +113,8 @@ pub enum EmptyPlan {
     },
     /// No cycle of loans adds enough worth.
     #[error(
-        "no cycle over the members' shared channels improves the balances, and no bid pays for \
-         another route; the rest takes a swap or a channel"
+        "no cycle over the members' shared channels improves the balances that the last plan saw, \
+         and no bid pays for another route; if that lasts, it takes a swap or a channel"
     )]
     NoImprovement,
     /// Cycles of loans would add worth, but none scores the price of its HTLCs.

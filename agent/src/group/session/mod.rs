@@ -64,6 +64,11 @@ impl SessionHandle {
         answer.await.ok()
     }
 
+    /// Tells the other members our node's alias, if it has changed.
+    pub(super) async fn set_alias(&self, alias: String) {
+        self.call(|session| session.alias = alias).await;
+    }
+
     pub(super) fn has_ended(&self) -> bool {
         self.calls.is_closed()
     }

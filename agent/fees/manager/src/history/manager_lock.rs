@@ -7,7 +7,14 @@ use std::path::Path;
 /// Held by the agent or the fee daemon that manages the fees of a history, until it is dropped.
 #[derive(Debug)]
 pub struct ManagerLock {
-    _file: File,
+    file: File,
+}
+
+impl Drop for ManagerLock {
+    fn drop(&mut self) {
+        // Closing is not enough while a child process that is starting shares the descriptor.
+        let _ = self.file.unlock();
+    }
 }
 
 impl ManagerLock {
@@ -21,7 +28,7 @@ impl ManagerLock {
 
         let file = File::options().write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
-            Ok(()) => Ok(Some(Self { _file: file })),
+            Ok(()) => Ok(Some(Self { file })),
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(error)) => Err(error),
         }

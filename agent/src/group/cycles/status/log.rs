@@ -125,8 +125,12 @@ impl Log {
             return member_name(view, node);
         }
         let key = node.to_string();
-        let alias = self.entries.iter().rev().find_map(|entry| entry.alias_of(&key));
-        name(alias.unwrap_or_default(), &key)
+        name(&self.last_alias(&key).unwrap_or_default(), &key)
+    }
+
+    /// The alias that a node had in its last logged cycle.
+    pub(super) fn last_alias(&self, key: &str) -> Option<String> {
+        self.entries.iter().rev().find_map(|entry| entry.alias_of(key)).map(str::to_owned)
     }
 
     /// Lists the cycles that an earlier process has left open.

@@ -81,14 +81,18 @@ impl Status {
         self.records().groups.get(&id).cloned().unwrap_or_default()
     }
 
-    /// The name of a present or former member, or of any node in the graph.
+    /// A node's name. A member's alias is reserved for that member, so a node that it has replaced
+    /// also gets the beginning of its key.
     pub(super) fn alias(&self, node: NodeKey) -> String {
-        let group = self.groups.running().into_iter().find(|group| group.member(node).is_some());
-        if group.is_none()
-            && let Some(announced) = self.graph.alias_of(&node)
-        {
-            return sentences::name(&announced, &node.to_string());
+        let groups = self.groups.running();
+        if let Some(group) = groups.iter().find(|group| group.member(node).is_some()) {
+            return sentences::member_name(Some(&group.view), node);
         }
-        self.records().log.name_of(group.as_ref().map(|group| &group.view), node)
+
+        let key = node.to_string();
+        let alias = self.graph.alias_of(&node).or_else(|| self.records().log.last_alias(&key));
+        let members = groups.iter().flat_map(|group| &group.view.members);
+        let taken = members.map(|member| member.alias.as_str());
+        sentences::outsider_name(&alias.unwrap_or_default(), &key, taken)
     }
 }

@@ -18,6 +18,17 @@ pub(super) fn name(alias: &str, key: &str) -> String {
     words::plain(alias).replace('`', "'")
 }
 
+/// The name of a node that is no member, with the start of its key if a member has its alias.
+pub(super) fn outsider_name<'a>(
+    alias: &str,
+    key: &str,
+    mut member_aliases: impl Iterator<Item = &'a str>,
+) -> String {
+    let shown = name(alias, key);
+    let is_taken = !alias.trim().is_empty() && member_aliases.any(|taken| taken == alias);
+    if is_taken { format!("{shown} ({key:.8})") } else { shown }
+}
+
 /// A member's alias, or the start of its key.
 pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
     let found = view.into_iter().flat_map(|view| &view.members).find(|known| known.key == member);
@@ -157,4 +168,16 @@ pub(super) fn rebate_news(
         ),
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replaced_node_is_told_from_its_successor() {
+        let shown = |alias| outsider_name(alias, "02aabbccddee", ["bob", ""].into_iter());
+
+        assert_eq!(["bob", "cat", ""].map(shown), ["bob (02aabbcc)", "cat", "02aabbcc"]);
+    }
 }

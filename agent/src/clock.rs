@@ -1,12 +1,11 @@
 //! The agent's wall clock and monotonic clock.
 //!
-//! The core gets both clocks as an argument; nothing else may call the operating system for the
-//! time.
+//! The protocol's state machines read no clock. They get both times from here, as an argument.
 
 use debal_types::Now;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// A monotonic clock with its start, beside the wall clock.
+/// Reads the wall clock, and a monotonic clock that counts from [`Clock::start`].
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
@@ -19,7 +18,7 @@ impl Clock {
         Self { start: Instant::now() }
     }
 
-    /// Both clocks, for the core.
+    /// Reads both clocks.
     #[must_use]
     pub fn now(&self) -> Now {
         let tick_ms = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -36,21 +35,21 @@ pub fn unix_ms() -> u64 {
 /// Unix time in microseconds, to compare arrival times of agents on one machine.
 #[must_use]
 pub(crate) fn unix_us() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Unix milliseconds as `2026-12-18 16:05:09`, UTC.
+/// Formats Unix milliseconds as `2026-12-18 16:05:09`, in UTC.
 #[must_use]
 pub fn date_time(unix_ms: u64) -> String {
     let seconds = unix_ms / 1_000;
-    let (days, within) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = debal_web::date(days);
-    let (hour, minute, second) = (within / 3_600, within % 3_600 / 60, within % 60);
-    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
+    let hour = seconds % 86_400 / 3_600;
+    let minute = seconds % 3_600 / 60;
+    let second = seconds % 60;
+    format!("{} {hour:02}:{minute:02}:{second:02}", date(unix_ms))
 }
 
-/// The UTC day of Unix milliseconds, as `2026-12-18`.
+/// Formats Unix milliseconds as `2026-12-18`, in UTC.
 pub(crate) fn date(unix_ms: u64) -> String {
     let (year, month, day) = debal_web::date(unix_ms / 86_400_000);
     format!("{year:04}-{month:02}-{day:02}")
@@ -61,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_those_of_the_calendar() {
+    fn times_are_formatted_in_utc() {
         assert_eq!(date_time(0), "1970-01-01 00:00:00");
         assert_eq!(date_time(951_782_400_000), "2000-02-29 00:00:00");
         assert_eq!(date_time(1_798_761_599_999), "2026-12-31 23:59:59");

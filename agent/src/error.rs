@@ -11,49 +11,49 @@ use std::path::PathBuf;
 /// Why an agent did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The configuration is wrong.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// There is no identity, or it is not private.
+    /// The identity is missing, or other users can read its file.
     #[error("{source}; `debal init --data-dir {directory}` creates a new identity")]
     Seed {
         /// The data directory.
         directory: PathBuf,
-        /// What is wrong with its seed file.
+        /// The problem with the seed file.
         source: SeedFileError,
     },
     /// The directory is in use or cannot be used.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// The journal does not open.
+    /// The journal cannot be opened.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The journal opens but does not fit this agent.
+    /// A record of the journal cannot be replayed.
     #[error(
         "cannot replay the journal at record {position}: {reason}; copy the data directory aside \
          and restore it from one consistent backup; do not edit it"
     )]
     Replay {
-        /// Record, counted from 1.
+        /// The record's position, counted from 1.
         position: u64,
-        /// Why.
+        /// The problem with the record.
         reason: String,
     },
     /// The data directory cannot be migrated yet.
     #[error(transparent)]
     Migration(#[from] MigrationError),
-    /// The history of fees does not open.
+    /// The fee history cannot be opened.
     #[error(transparent)]
     Fees(#[from] HistoryError),
-    /// The network does not start.
+    /// The network cannot be started.
     #[error(transparent)]
     Net(#[from] NetError),
-    /// Any other call of the operating system.
+    /// Any other IO error.
     #[error("{doing}: {source}")]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         doing: String,
-        /// The system's answer.
+        /// The operating system's error.
         source: std::io::Error,
     },
 }
@@ -61,7 +61,7 @@ pub enum StartError {
 /// Why the migration has left a data directory as it is.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrationError {
-    /// Funds depend on the directory.
+    /// A swap or an HTLC of the old network is still open.
     #[error(
         "this data directory belongs to a version 1 network, and has {0}. Those funds can be lost \
          within hours, and this release cannot claim them. Start release 0.1.9 now, run `debal \
@@ -89,23 +89,23 @@ impl StartError {
     }
 }
 
-/// Why a request was not carried out.
+/// The error response to a request on the control socket.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
-    /// Stable name.
+    /// A stable name, on which programs can match.
     pub kind: &'static str,
-    /// For people, with the next step.
+    /// The message for the operator, which includes the next step.
     pub message: String,
 }
 
 impl ApiError {
-    /// An error of that kind.
+    /// Creates an error of the given kind.
     pub fn new(kind: &'static str, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
 
-    /// The request itself is wrong.
+    /// Creates the error for an invalid request.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new("invalid", message)
     }
@@ -119,7 +119,7 @@ impl ApiError {
     }
 }
 
-/// The agent manages no Lightning node.
+/// The error for a request that needs a Lightning node, if none is configured.
 pub(crate) fn no_node() -> ApiError {
     let text = "this agent has no Lightning node; set lightning.lnddir or lightning.cln_rpc";
     ApiError::new("unsupported", text)

@@ -1,6 +1,6 @@
 //! Creates a new agent's data directory, identity and configuration file.
 //!
-//! Nothing that exists is ever overwritten.
+//! Existing files are never overwritten.
 
 use crate::store::DataDir;
 use debal_crypto::{Identity, SeedFile, SeedFileError};
@@ -20,18 +20,18 @@ pub(crate) fn new_config(full: bool) -> String {
     if full { crate::config::table::example_file() } else { STARTER_CONFIG.to_owned() }
 }
 
-/// Why a data directory was not made.
+/// An error from creating a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
     /// The seed file exists or cannot be written.
     #[error(transparent)]
     Seed(#[from] SeedFileError),
-    /// A file or directory cannot be made.
+    /// A file or directory cannot be created.
     #[error("{path}: {source}")]
     Io {
-        /// Which.
+        /// The file or directory.
         path: PathBuf,
-        /// The operating system's answer.
+        /// The operating system's error.
         source: std::io::Error,
     },
 }
@@ -46,28 +46,31 @@ pub fn create(
     seed: Option<&[u8; 32]>,
     text: &str,
 ) -> Result<Identity, InitError> {
-    let io = |path: &Path| {
+    let io_error = |path: &Path| {
         let path = path.to_owned();
         move |source| InitError::Io { path, source }
     };
     let mut builder = std::fs::DirBuilder::new();
-    builder.recursive(true).mode(0o700).create(directory).map_err(io(directory))?;
+    builder.recursive(true).mode(0o700).create(directory).map_err(io_error(directory))?;
+
     let file = SeedFile::in_directory(directory);
     let identity = match seed {
         Some(seed) => file.create_from(seed)?,
         None => file.create()?,
     };
+
     write_if_missing(&directory.join(CONFIG_NAME), text)?;
     Ok(identity)
 }
 
-/// Creates whatever a first start lacks. A directory in which an agent has run is left alone, so
-/// that a lost file is noticed.
+/// Creates the files that a first start needs. A directory in which an agent has run is left alone,
+/// so that the loss of a file is noticed.
 pub(crate) fn create_if_new(directory: &Path, config: &Path) -> Result<(), InitError> {
     let data = DataDir::new(directory);
     if data.history().exists() {
         return Ok(());
     }
+
     let text = new_config(false).replace("[lightning]\n", "[lightning]\nbake = true\n");
     if !data.has_identity() {
         create(directory, None, &text)?;
@@ -100,7 +103,8 @@ mod tests {
 
     #[test]
     fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
-        let (text, path) = (STARTER_CONFIG, Path::new("debal.toml"));
+        let text = STARTER_CONFIG;
+        let path = Path::new("debal.toml");
         assert!(text.lines().count() <= 24 && text.lines().all(|line| line.len() <= 80));
         assert!(from_text(path, text).unwrap().is_empty());
         let keys = text.find('[').unwrap();

@@ -1,6 +1,6 @@
-//! The `debal` program: everything is in the library.
+//! The `debal` program.
 //!
-//! It must stay this short: the cluster launcher runs the same function.
+//! All logic is in the library, because the cluster launcher calls the same function.
 
 use std::process::ExitCode;
 

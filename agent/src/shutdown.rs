@@ -1,14 +1,15 @@
-//! Why an agent stops: a signal, an operator's request, or a failure.
+//! Waits for the signals and requests that stop an agent.
 //!
-//! A stop by signal or request is graceful and bounded; a second signal ends the process at once.
+//! The first signal or request starts a graceful shutdown. A second signal ends the process at
+//! once.
 
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-/// How long open transfers may take to end after a request to stop. Longer than a hop's usual round
-/// trip, shorter than what service managers give before they kill.
-pub const PATIENCE: Duration = Duration::from_secs(8);
+/// The time that open payments get to end during a shutdown. It is longer than a payment usually
+/// takes, and shorter than service managers wait before they kill the process.
+pub const GRACE_PERIOD: Duration = Duration::from_secs(8);
 
 /// The process's signal handlers.
 pub struct Signals {
@@ -17,7 +18,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Takes SIGTERM and SIGINT over from the operating system's default.
+    /// Installs the handlers for SIGTERM and SIGINT.
     ///
     /// # Errors
     /// The operating system refuses.
@@ -28,7 +29,7 @@ impl Signals {
         })
     }
 
-    /// Waits for the next signal and names it.
+    /// Waits for the next signal, and returns its name.
     pub async fn next(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",
@@ -40,7 +41,7 @@ impl Signals {
 /// Waits for an operator's request to stop.
 pub async fn requested(mut stop: watch::Receiver<bool>) {
     if stop.wait_for(|stop| *stop).await.is_err() {
-        // Nobody can ask any more; the other reasons to stop remain.
+        // The sender is gone, so no request can come. A signal or a failure still stops the agent.
         std::future::pending::<()>().await;
     }
 }

@@ -127,7 +127,7 @@ struct Shared {
 pub(crate) struct Supervisor(Arc<Shared>);
 
 impl Supervisor {
-    /// For an owner that stops at [`Self::core_failure`].
+    /// Creates a supervisor. Its owner must shut down when [`Self::core_failure`] returns.
     pub(crate) fn new(feed: Feed) -> Self {
         Self(Arc::new(Shared {
             feed,
@@ -139,7 +139,7 @@ impl Supervisor {
         }))
     }
 
-    /// Aborting the task is no failure.
+    /// Spawns a supervised task. Aborting the task does not count as a failure.
     pub(crate) fn spawn(
         &self,
         task: Task,
@@ -148,7 +148,7 @@ impl Supervisor {
         tokio::spawn(self.supervised(task, work))
     }
 
-    /// The same for an owner that spawns it in a set.
+    /// Wraps a future in supervision, for an owner that spawns it in a set.
     pub(crate) fn supervised(
         &self,
         task: Task,
@@ -251,7 +251,7 @@ impl Supervisor {
         }
     }
 
-    /// From now on every task may end.
+    /// Marks the start of a shutdown, after which a task that ends has not failed.
     pub(crate) fn begin_shutdown(&self) {
         self.0.is_stopping.store(true, Ordering::SeqCst);
     }

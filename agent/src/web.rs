@@ -16,7 +16,8 @@ use tokio::task::JoinHandle;
 
 const RELOAD_EVERY: Duration = Duration::from_secs(2);
 
-/// Signs the page's cookies: derived, so that a browser stays let in after a restart.
+/// Returns the key that signs the dashboard's cookies. It is derived from the identity, so that a
+/// browser stays logged in after a restart.
 #[must_use]
 pub fn cookie_key(identity: &Identity) -> [u8; 32] {
     *identity.transfer_secret(&Digest::of(Domain::DeriveSecret, &[b"web"])).expose()
@@ -25,8 +26,7 @@ pub fn cookie_key(identity: &Identity) -> [u8; 32] {
 pub(crate) async fn open_dashboard(setup: Setup, socket: &Path) -> Result<Web, StartError> {
     let web = Web::open(setup, Arc::new(Socket::new(socket))).await;
     let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
-    let door = web.door();
-    tracing::info!(address = %door.address(), "dashboard listening; `debal web-link` prints a login link");
+    tracing::info!(address = %web.door().address(), "dashboard listening; `debal web-link` prints a login link");
     Ok(web)
 }
 
@@ -34,10 +34,10 @@ pub(crate) fn notifier(
     file: Option<&Path>,
     directory: &DataDir,
 ) -> Result<Option<Notifier>, ConfigError> {
-    let telling = file.map(telling::read).transpose()?.flatten();
-    Ok(telling.and_then(Notifier::new).map(|notifier| {
+    let settings = file.map(telling::read).transpose()?.flatten();
+    Ok(settings.and_then(Notifier::new).map(|notifier| {
         tracing::info!(services = notifier.services().join(", "), "notifications enabled");
-        // An outage at the start must name its node too.
+        // The stored owner lets a notification name the node, even if that is down at the start.
         let history = FeeHistory::open_read_only(&directory.fee_history());
         if let Ok(Some(owner)) = history.and_then(|history| history.owner()) {
             notifier.set_node(&owner.pubkey, &owner.alias);
@@ -46,7 +46,7 @@ pub(crate) fn notifier(
     }))
 }
 
-/// Sends notifications by the `[tell]` that the file has now.
+/// Starts the task that sends notifications. The task follows changes of the `[tell]` section.
 pub(crate) fn start_notifications(
     sources: Sources,
     directory: DataDir,
@@ -56,6 +56,7 @@ pub(crate) fn start_notifications(
     let source: Arc<dyn Source> = Arc::new(Socket::new(socket));
     let mut digest = sources.file.as_deref().and_then(telling::digest);
     let (current, receiver) = watch::channel(notifier(sources.file.as_deref(), &directory)?);
+
     let task = supervisor.spawn(Task::Notifications, async move {
         loop {
             let running = current.borrow().clone();
@@ -76,7 +77,8 @@ pub(crate) fn start_notifications(
     Ok((receiver, task))
 }
 
-/// Waits for another valid `[tell]`. A damaged file must not silence the warning about itself.
+/// Waits until the `[tell]` section has changed and is valid. While the file is damaged, the old
+/// notifier stays, so that the warning about the damage is still sent.
 async fn next_notifier(
     sources: &Sources,
     directory: &DataDir,

@@ -1,6 +1,6 @@
-//! `debal agent`: reads the configuration, starts the agent, waits, and says why it ended.
+//! `debal agent`: reads the configuration, and runs the agent until it stops.
 //!
-//! The log goes to standard error and never holds a secret.
+//! The log goes to standard error, and never contains a secret.
 
 use super::log::Log;
 use super::{Failure, Shown, locate};
@@ -19,8 +19,8 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Threads of the agent's runtime for the network and the control socket.
-const WORKERS: usize = 2;
+/// The number of runtime threads, which serve the network and the control socket.
+const WORKER_THREADS: usize = 2;
 const DISK_POLL: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, clap::Args)]
@@ -95,6 +95,7 @@ fn initialize(args: &Args) -> Result<PathBuf, Failure> {
         .clone()
         .or_else(locate::agent_config)
         .or_else(|| locate::config_in(named.clone()?));
+
     let mut directory = match &config {
         Some(file) if file.exists() => {
             AgentConfig::load(sources(config.clone(), args.set.clone()))?.data_dir
@@ -102,6 +103,7 @@ fn initialize(args: &Args) -> Result<PathBuf, Failure> {
         Some(file) => named.unwrap_or_else(|| file.with_file_name("")),
         None => named.unwrap_or_else(|| DEFAULT_DIRECTORY.into()),
     };
+
     if volume::is_foreign(&directory) && !DataDir::new(&directory).has_identity() {
         directory.push(volume::SUBDIRECTORY);
     }
@@ -111,6 +113,7 @@ fn initialize(args: &Args) -> Result<PathBuf, Failure> {
             directory.display()
         )));
     }
+
     let config = config.unwrap_or_else(|| directory.join(CONFIG_NAME));
     crate::init::create_if_new(&directory, &config)
         .map_err(|error| Failure::failed(error.to_string()))?;
@@ -140,7 +143,8 @@ impl From<StartError> for Failure {
 impl Launch {
     pub(super) fn load(mut args: Args) -> Result<Self, Failure> {
         if let Some(directory) = args.data_dir.take() {
-            // The variable would override the file's directory, and the option outranks it.
+            // `DEBAL_DATA_DIR` would override the file's directory, but this option takes
+            // precedence.
             if super::args::data_dir_from_environment().is_some() {
                 args.set.push(format!("data_dir={}", directory.display()));
             }
@@ -158,19 +162,23 @@ impl Launch {
     fn read(args: Args) -> Result<Self, Failure> {
         let file = if args.init { Some(initialize(&args)?) } else { args.config };
         let mut sources = sources(file.clone(), args.set);
-        // A check turns to an installed agent only if none would start here.
+        // `--check` falls back to an installed agent's file, unless variables describe an agent.
         if !args.check || locate::variables_describe_agent() {
             sources.file = file.clone().or_else(locate::agent_config);
         }
         if file.is_none() {
             warn_of_second_config(sources.file.as_deref());
         }
+
         if args.web && !sources.flags.iter().any(|flag| flag.starts_with("web.listen=")) {
-            sources.flags.push(format!("web.listen={}", page_address(sources.file.as_deref())));
+            sources
+                .flags
+                .push(format!("web.listen={}", dashboard_address(sources.file.as_deref())));
         }
         if needs_data_dir(&sources) {
             sources.flags.push(format!("data_dir={DEFAULT_DIRECTORY}"));
         }
+
         let config = AgentConfig::load(sources.clone())?;
         DataDir::new(&config.data_dir).check_config(&sources)?;
         let liquidity = LiquidityConfig::load(&sources)?;
@@ -186,6 +194,7 @@ impl Launch {
             Some(baking) => drop(crate::node::lnd_config(&baking.admin_place())?),
             None => node.check_files()?,
         }
+
         let mut warnings = self.fee_warnings(&node.access);
         for error in self.liquidity.model_files().errors() {
             if error.is_missing_file() {
@@ -194,10 +203,18 @@ impl Launch {
             warnings.push(error.describe());
         }
         warnings.extend(self.liquidity.sources.ignored_settings().iter().map(ToString::to_string));
+
         let is_paused = !config.rebalancing || DataDir::new(&config.data_dir).is_paused();
         let mode = self.liquidity.mode();
         let name = mode.unwrap_or_default().name();
-        let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir, "rebalancing": !is_paused, "warnings": warnings });
+        let json = json!({
+            "network": null,
+            "mode": name,
+            "data_dir": config.data_dir,
+            "rebalancing": !is_paused,
+            "warnings": warnings,
+        });
+
         let is_member = DataDir::new(&config.data_dir).has_group();
         let role = if is_member { "group member" } else { "standalone Lightning node" };
         let warning = |text: &String| debal_text::wrapped(&format!("warning: {text}"), 2);
@@ -225,21 +242,24 @@ impl Launch {
     ) -> Result<Shown, Failure> {
         let log = Log::start(&self.config.log)?;
         tracing::debug!(config = ?self.config, "configuration");
+
         let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(WORKERS)
+            .worker_threads(WORKER_THREADS)
             .enable_all()
             .build()
             .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
         if let Some(doctor) = crate::doctor::Doctor::new(&self.config, &self.liquidity) {
             runtime.spawn(doctor.log_findings());
         }
+
         let outcome = runtime.block_on(agent());
-        // Whatever still hangs must not keep a stopped agent alive.
+        // A task that still hangs must not keep a stopped agent alive.
         runtime.shutdown_timeout(Duration::from_secs(1));
         if !log.drain()
             && let Err(failure) = &outcome
         {
-            // Printing the error would block too, and the service manager must see the exit.
+            // The log is blocked. Printing the error would block too, and the service manager must
+            // see the exit.
             std::process::exit(failure.code.into());
         }
         outcome?;
@@ -255,7 +275,7 @@ impl Launch {
         let directory = DataDir::new(&self.config.data_dir);
         let started = Daemon::start(self.config.clone(), self.liquidity.clone()).await;
         if started.is_ok() {
-            // There usually is none.
+            // The marker usually does not exist.
             let _ = std::fs::remove_file(directory.full_disk_marker());
         } else if let Some(fault) = full_disk(directory.path()) {
             self.report_full_disk(&directory, &fault.text).await;
@@ -282,7 +302,8 @@ impl Launch {
     }
 }
 
-/// `debal set` would change the other file, without any effect.
+/// Warns if the data directory has another configuration file than the one in use. `debal set`
+/// would change that file, without any effect.
 fn warn_of_second_config(used: Option<&Path>) {
     let other = super::args::data_dir_from_environment().and_then(locate::config_in);
     if let Some((used, other)) = used.zip(other)
@@ -294,8 +315,8 @@ fn warn_of_second_config(used: Option<&Path>) {
     }
 }
 
-/// Whether nothing names a data directory. The working directory is then left alone, unless an
-/// agent already lives in it.
+/// Whether the default data directory applies: nothing names one, and the working directory has no
+/// agent's files.
 fn needs_data_dir(sources: &Sources) -> bool {
     let named = sources.written().map_or(true, |values| values.contains_key("data_dir"));
     let here = DataDir::new("");
@@ -303,8 +324,8 @@ fn needs_data_dir(sources: &Sources) -> bool {
     sources.file.is_none() && !named && !in_use
 }
 
-/// Where the configuration serves the page, or the usual place.
-fn page_address(file: Option<&Path>) -> String {
+/// The dashboard's configured address, or else the default.
+fn dashboard_address(file: Option<&Path>) -> String {
     let environment = std::env::vars().collect();
     let sources = Sources { file: file.map(Path::to_owned), environment, flags: Vec::new() };
     let named = AgentConfig::load(sources).ok().and_then(|config| config.web);

@@ -9,11 +9,12 @@ use debal_liquidity::status::{Proposals, Status};
 use debal_web::words::line;
 use serde_json::Value;
 
-/// `debal approvals`: the proposals as the to-do list words and ranks them.
+/// Runs `debal approvals`, which lists the proposals in the words and order of the to-do list.
 pub fn list(target: &Target) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Op::Approvals)?;
     let proposals: Proposals = typed(&answer)?;
     let status: Status = typed(&client::ask(target, &Op::Status)?)?;
+
     let mut out = String::new();
     for item in status.todo.iter().filter(|item| item.needs_approval()).chain(&status.observed) {
         out += &indented(6, &item.id, &line(&item.title));
@@ -24,12 +25,14 @@ pub fn list(target: &Target) -> Result<Shown, Failure> {
             out += &indented(6, "", &line(&item.reason));
         }
     }
+
     let is_empty =
         proposals.approvals.is_empty() && !status.todo.iter().any(TodoItem::needs_approval);
     let next = match (is_empty, proposals.would.is_empty()) {
         (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
         (_, false) => {
-            "Observe mode: nothing is executed. `debal set mode suggest` lets you approve\neach action, and `debal set mode act` runs unattended.\n"
+            "Observe mode: nothing is executed. `debal set mode suggest` lets you approve\n\
+             each action, and `debal set mode act` runs unattended.\n"
         }
         _ => "No approvals are pending. `debal why CHANNEL` explains a channel's state.\n",
     };
@@ -38,30 +41,25 @@ pub fn list(target: &Target) -> Result<Shown, Failure> {
 }
 
 /// `debal approve` and `debal decline`.
-pub fn decide(target: &Target, id: String, yes: bool) -> Result<Shown, Failure> {
-    let op = if yes { Op::Approve { which: id } } else { Op::Decline { which: id } };
+pub fn decide(target: &Target, id: String, approve: bool) -> Result<Shown, Failure> {
+    let op = if approve { Op::Approve { which: id } } else { Op::Decline { which: id } };
     let answer = client::ask(target, &op)?;
-    let what = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
-    let text = if answer["kind"] == "rebates" {
-        let label = if yes { "approved:" } else { "declined:" };
-        let outcome = if yes { "`debal events` shows the payment" } else { "They are disputed" };
-        indented(9, label, &format!("{what}. {outcome}"))
-    } else if answer["kind"] == "swap_retry" {
-        indented(9, "approved:", &format!("{what}. The warning is sent under a new id"))
-    } else if yes && answer["kind"] == "fee" {
-        indented(9, "approved:", &format!("{what}. `debal events` shows when it is applied"))
-    } else if yes {
-        let price = line(text(&answer, "price"));
-        indented(
-            9,
-            "approved:",
-            &format!("{what}, which costs {price}. `debal events` shows the outcome"),
-        )
-    } else if answer["kind"] == "advice" {
-        indented(9, "declined:", &format!("{what}. It is hidden for {DISMISSED_DAYS} days"))
-    } else {
-        indented(9, "declined:", &format!("{what}. It is not suggested again for a day"))
+    let title = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
+
+    let outcome = match (answer["kind"].as_str(), approve) {
+        (Some("rebates"), true) => ". `debal events` shows the payment".to_owned(),
+        (Some("rebates"), false) => ". They are disputed".to_owned(),
+        (Some("swap_retry"), _) => ". The warning is sent under a new id".to_owned(),
+        (Some("fee"), true) => ". `debal events` shows when it is applied".to_owned(),
+        (_, true) => {
+            let price = line(text(&answer, "price"));
+            format!(", which costs {price}. `debal events` shows the outcome")
+        }
+        (Some("advice"), false) => format!(". It is hidden for {DISMISSED_DAYS} days"),
+        (_, false) => ". It is not suggested again for a day".to_owned(),
     };
+    let label = if approve || answer["kind"] == "swap_retry" { "approved:" } else { "declined:" };
+    let text = indented(9, label, &format!("{title}{outcome}"));
     Ok(Shown::new(answer, text))
 }
 

@@ -1,6 +1,6 @@
-//! What happened, out of the history: `debal payments | forwards | cycles | events | profit`.
+//! `debal payments`, `forwards`, `cycles` and `events`, which list rows of the history.
 //!
-//! It reads the database beside the agent, running or not, and writes nothing.
+//! These commands only read the agent's databases, so they also work while it is stopped.
 
 use super::filter::{Books, Moves, Rows, Since};
 use super::routes::{self, Attempt, GroupCycles};
@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Characters of an alias in a table.
-const ALIAS_MAX: usize = 12;
+/// The maximum length of an alias in a table, in characters.
+const MAX_ALIAS_CHARS: usize = 12;
 
-/// A kind of row. Its fields are released, as JSON and CSV; the table may change.
+/// A row that a command lists. Its fields in JSON and CSV are stable, while the table's columns may
+/// change.
 pub(super) trait Listed {
     const FIELDS: &'static [&'static str];
     const COLUMNS: &'static [&'static str];
@@ -26,18 +27,22 @@ pub(super) trait Listed {
     fn cells(&self, aliases: &Aliases) -> Vec<Cell>;
 }
 
-/// The peers of channels, by channel, and the names of a group's members.
+/// The names that a table shows in place of ids.
 #[derive(Default)]
-pub(super) struct Aliases(BTreeMap<String, ChannelPeerRow>, Names);
+pub(super) struct Aliases {
+    /// The peer of each channel, by the channel's id.
+    peers: BTreeMap<String, ChannelPeerRow>,
+    members: Names,
+}
 
 impl Aliases {
     pub(super) fn of_peers(records: &HistoryReader) -> Self {
-        Self(records.peers(), Names::default())
+        Self { peers: records.peers(), members: Names::default() }
     }
 
     pub(super) fn of(&self, channel: &str) -> Option<String> {
-        let alias = words::plain(&self.0.get(channel)?.alias);
-        Some(alias.chars().take(ALIAS_MAX).collect())
+        let alias = words::plain(&self.peers.get(channel)?.alias);
+        Some(alias.chars().take(MAX_ALIAS_CHARS).collect())
     }
 
     fn or_id(&self, channel: &str) -> Cell {
@@ -50,25 +55,25 @@ impl Aliases {
     }
 }
 
-/// Carries out one of the commands.
-pub fn run(what: Books) -> Result<Shown, Failure> {
-    match what {
+/// Runs one of the history commands.
+pub fn run(command: Books) -> Result<Shown, Failure> {
+    match command {
         Books::Payments { direction, failed, min_sat, rows } => {
-            let found = paid::payments(&rows, msat(min_sat), |of, outcome| {
-                direction.as_ref().is_none_or(|name| json!(of) == *name)
+            let found = paid::payments(&rows, msat(min_sat), |row_direction, outcome| {
+                direction.as_ref().is_none_or(|name| json!(row_direction) == *name)
                     && (!failed || outcome != paid::COMMITTED)
             })?;
             Ok(shown(&rows.since, &rows.span(), &found, &Aliases::default(), ""))
         }
-        Books::Forwards(asked) => {
-            let (records, selection) = select(&asked)?;
+        Books::Forwards(options) => {
+            let (records, selection) = select(&options)?;
             let first_ms = crate::books::forwards_unread_before_ms(&records)?;
             if let Some(first_ms) = first_ms.filter(|first_ms| *first_ms > selection.time_ms.start)
             {
                 let day = crate::clock::date(first_ms);
                 eprintln!("debal: forwards before {day} have not been read from the node yet");
             }
-            moves(&asked.rows, &records, records.forwards(&selection)?)
+            moves(&options.rows, &records, records.forwards(&selection)?)
         }
         Books::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),
         Books::Cycles { id: None, kind, all, moves } => cycles(&moves, kind.as_deref(), all),
@@ -77,24 +82,26 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
     }
 }
 
-fn cycles(asked: &Moves, kind: Option<&str>, all: bool) -> Result<Shown, Failure> {
-    let (records, selection) = select(asked)?;
-    let wanted = |of: MoveKind| kind.is_none_or(|name| json!(of) == name);
+fn cycles(options: &Moves, kind: Option<&str>, all: bool) -> Result<Shown, Failure> {
+    let (records, selection) = select(options)?;
+    let wanted = |row_kind: MoveKind| kind.is_none_or(|name| json!(row_kind) == name);
     let mut rows = records.rebalances(&selection, |row| wanted(row.kind))?;
-    let since = &asked.rows.since;
+
+    let since = &options.rows.since;
     let is_table = !since.json && !since.csv;
     let mut cycles = GroupCycles::default();
     if wanted(MoveKind::Cycle) {
-        cycles = GroupCycles::read(&records, &asked.rows, &selection, all || is_table)?;
+        cycles = GroupCycles::read(&records, &options.rows, &selection, all || is_table)?;
     }
     if is_table {
         cycles.show_planned_amounts(&mut rows);
     }
+
     let mut listed = if all && !is_table {
-        let attempts = asked.rows.newest(cycles.attempts(rows))?;
-        shown(since, &asked.rows.span(), &attempts, &Aliases::default(), "")
+        let attempts = options.rows.newest(cycles.attempts(rows))?;
+        shown(since, &options.rows.span(), &attempts, &Aliases::default(), "")
     } else {
-        moves(&asked.rows, &records, rows)?
+        moves(&options.rows, &records, rows)?
     };
     cycles.add_details(&mut listed.json);
     listed.text.extend(is_table.then(|| cycles.text()));
@@ -105,68 +112,75 @@ fn msat(sat: Option<u64>) -> u64 {
     sat.unwrap_or(0).saturating_mul(1_000)
 }
 
-fn select(asked: &Moves) -> Result<(HistoryReader, Selection), Failure> {
-    let since = &asked.rows.since;
+fn select(options: &Moves) -> Result<(HistoryReader, Selection), Failure> {
+    let since = &options.rows.since;
     let records = paid::records(since)?;
-    let named = asked.channel.as_deref().map(|word| paid::channels(&records, &since.target, word));
+    let named =
+        options.channel.as_deref().map(|word| paid::channels(&records, &since.target, word));
     let selection = Selection {
-        time_ms: asked.rows.span(),
+        time_ms: options.rows.span(),
         channels: named.transpose()?.unwrap_or_default(),
-        min_msat: msat(asked.min_sat),
-        limit: asked.rows.limit(),
+        min_msat: msat(options.min_sat),
+        limit: options.rows.limit(),
     };
     Ok((records, selection))
 }
 
-fn moves(asked: &Rows, records: &HistoryReader, rows: Vec<MoveRow>) -> Result<Shown, Failure> {
-    let rows = asked.newest(rows)?;
+fn moves(options: &Rows, records: &HistoryReader, rows: Vec<MoveRow>) -> Result<Shown, Failure> {
+    let rows = options.newest(rows)?;
     let net = rows.iter().map(net_msat).fold(0, i64::saturating_add);
     let moved = rows.iter().map(amount_msat).fold(0, u64::saturating_add);
     let verb = if net < 0 { "paid" } else { "earned" };
     let footer = format!("{} sat moved, {} sat {verb}\n", show::sat(moved), exact_sat(net.abs()));
-    Ok(shown(&asked.since, &asked.span(), &rows, &Aliases::of_peers(records), &footer))
+    Ok(shown(&options.since, &options.span(), &rows, &Aliases::of_peers(records), &footer))
 }
 
-fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
-    let target = &asked.since.target;
+fn events(options: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
+    let target = &options.since.target;
     let directory = super::client::directory_of(target)?;
     let records = HistoryReader::open(&directory)?;
+
     let named = channel.map(|word| paid::channels(&records, target, word)).transpose()?;
     let ids: Vec<String> = named.iter().flatten().map(ToString::to_string).collect();
     // Sentences about rebalances name the peer instead of the channel.
     let peers = records.peers();
     let aliases = ids.iter().filter_map(|id| Some(peers.get(id)?.alias.as_str()));
-    let words: Vec<&str> = ids.iter().map(String::as_str).chain(aliases).collect();
-    let all = kind.is_some() || asked.since.json || asked.since.csv;
-    let rows = paid::history_rows(&records, asked, |row: &EventRow| {
+    let names: Vec<&str> = ids.iter().map(String::as_str).chain(aliases).collect();
+
+    let shows_routine = kind.is_some() || options.since.json || options.since.csv;
+    let rows = paid::history_rows(&records, options, |row: &EventRow| {
         row.kind.starts_with(kind.unwrap_or_default())
-            && (all || !is_routine(row))
+            && (shows_routine || !is_routine(row))
             && row.kind != routes::EVENT_KIND
-            && (words.is_empty() || words.iter().any(|word| mentions(&row.detail, word)))
+            && (names.is_empty() || names.iter().any(|word| mentions(&row.detail, word)))
     })?;
-    let footer = if all { "" } else { "Routine events are hidden; --kind \"\" lists all.\n" };
+
+    let footer =
+        if shows_routine { "" } else { "Routine events are hidden; --kind \"\" lists all.\n" };
     let members = json!({ "group": { "members": crate::group::stored_members(&directory) } });
-    let aliases = Aliases(BTreeMap::new(), Names::of(&members));
-    Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &aliases, footer))
+    let aliases = Aliases { peers: BTreeMap::new(), members: Names::of(&members) };
+    Ok(shown(&options.since, &options.span(), &options.newest(rows)?, &aliases, footer))
 }
 
-/// Events of every epoch and every start, and failed dials, which would bury the others.
+/// Whether an event is hidden by default. Those of every epoch and start, and failed dials, would
+/// bury the others.
 fn is_routine(row: &EventRow) -> bool {
     match row.kind.as_str() {
         "epoch_certified" | "plan_made" | "plan_seen" | "prices_settled" | "request_changed"
         | "listening" => true,
-        "warning" => {
-            ["unreachable after", "publication on"].iter().any(|it| mentions(&row.detail, it))
-        }
+        "warning" => ["unreachable after", "publication on"]
+            .iter()
+            .any(|phrase| mentions(&row.detail, phrase)),
         _ => false,
     }
 }
 
-/// Whether a name stands by itself in any field or sentence of an event.
+/// Whether `name` occurs as a whole word in any string of an event.
 fn mentions(detail: &Value, name: &str) -> bool {
     match detail {
         Value::String(text) => text.match_indices(name).any(|(at, _)| {
-            let (before, after) = (&text[..at], &text[at + name.len()..]);
+            let before = &text[..at];
+            let after = &text[at + name.len()..];
             !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric)
         }),
         Value::Array(items) => items.iter().any(|item| mentions(item, name)),
@@ -175,7 +189,7 @@ fn mentions(detail: &Value, name: &str) -> bool {
     }
 }
 
-/// Builds only the format that was asked for: a list can have a million rows.
+/// Formats the rows. Only the requested format is built, because a list can have a million rows.
 pub(super) fn shown<R: Listed>(
     since: &Since,
     span: &Range<u64>,
@@ -195,9 +209,10 @@ pub(super) fn shown<R: Listed>(
         let [from, to] = [span.start, span.end.min(clock::unix_ms())].map(clock::date_time);
         return Shown::new(Value::Null, format!("no records from {from} to {to} UTC\n"));
     }
+
     let mut table = show::table(R::COLUMNS);
     if R::COLUMNS.len() > EventRow::COLUMNS.len() {
-        // Only sentences are wrapped; a number that is broken in two reads as another.
+        // Only the events' sentences are wrapped. A wrapped number would be misread.
         table.set_content_arrangement(ContentArrangement::Disabled);
     }
     for row in rows {
@@ -206,9 +221,10 @@ pub(super) fn shown<R: Listed>(
     Shown::new(Value::Null, format!("{}\n{footer}", table.trim_fmt()))
 }
 
-/// A fee in sat, with its msat as decimals.
+/// Formats an amount in sat, with its msat as decimals.
 pub(super) fn exact_sat(msat: i64) -> String {
-    let (sign, msat) = (if msat < 0 { "-" } else { "" }, msat.unsigned_abs());
+    let sign = if msat < 0 { "-" } else { "" };
+    let msat = msat.unsigned_abs();
     format!("{sign}{}.{:03}", show::sat(msat), msat % 1_000)
 }
 
@@ -227,7 +243,7 @@ impl Listed for PaymentRow {
             json!(self.direction),
             json!(self.amount_msat / 1_000),
             json!(self.fee_msat),
-            // Of a Lightning node's payments the route is not kept.
+            // The route of a Lightning node's payment is not stored.
             json!(Some(self.hops).filter(|hops| *hops > 0)),
             json!(self.reason.as_ref().unwrap_or(&self.outcome)),
             json!(self.payment_id),
@@ -334,8 +350,8 @@ impl Listed for EventRow {
     }
 
     fn cells(&self, aliases: &Aliases) -> Vec<Cell> {
-        let what = sentence(self, &aliases.1);
-        [clock::date_time(self.at_ms), self.kind.clone(), what].map(Cell::new).into()
+        let text = sentence(self, &aliases.members);
+        [clock::date_time(self.at_ms), self.kind.clone(), text].map(Cell::new).into()
     }
 }
 

@@ -125,7 +125,7 @@ pub(crate) fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
     Ok(socket_of(target)?.parent().unwrap_or(Path::new("")).to_owned())
 }
 
-/// The socket: named, or in the data directory that was named, configured, or worked in.
+/// The control socket: the one that `--socket` names, or else the one in the data directory.
 ///
 /// # Errors
 /// [`Failure`] with the next step.

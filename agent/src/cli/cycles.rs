@@ -1,4 +1,4 @@
-//! `debal rebates`, and what `debal privacy` shows in a group.
+//! `debal rebates`, and the group's part of `debal privacy`.
 
 use super::args::Target;
 use super::show::{number, right, table, text, thousands};
@@ -36,12 +36,13 @@ pub(super) fn rebates(
     RebatesArgs { settle, clear, target }: RebatesArgs,
 ) -> Result<Shown, Failure> {
     let answer = client::ask(&target, &Op::Rebates { settle, clear })?;
-    let mut shown = table(&["member", "owes you", "you owe", "disputed", "credit used", "state"]);
+    let mut accounts_table =
+        table(&["member", "owes you", "you owe", "disputed", "credit used", "state"]);
     for account in list(&answer, "accounts") {
         let net = account["net_msat"].as_i64().unwrap_or(0);
         let state = [("overdue", "overdue"), ("settling", "billed")];
         let state = state.into_iter().find(|(field, _)| account[field] == true);
-        shown.add_row([
+        accounts_table.add_row([
             alias(account),
             sat(net.max(0).unsigned_abs()),
             sat(net.min(0).unsigned_abs()),
@@ -50,14 +51,16 @@ pub(super) fn rebates(
             Cell::new(state.map_or("open", |(_, word)| word)),
         ]);
     }
+
     let [member, total] = ["credit_member_msat", "credit_total_msat"]
-        .map(|it| thousands(number(&answer, it) / 1_000));
+        .map(|field| thousands(number(&answer, field) / 1_000));
     let accounts = match list(&answer, "accounts") {
         [] => "No rebates are outstanding.\n".to_owned(),
-        _ => format!("{shown}\nAmounts are in sat. "),
+        _ => format!("{accounts_table}\nAmounts are in sat. "),
     };
     let mut text =
         format!("{accounts}Credit limits: {member} sat per member, {total} sat in total.\n");
+
     let mut code = 0;
     for account in list(&answer, "accounts") {
         let Some(reason) = account["unsettled"]["text"].as_str() else { continue };
@@ -70,9 +73,10 @@ pub(super) fn rebates(
 }
 
 fn tiers(tiers: &[Value]) -> Cell {
-    let tier =
-        |it| format!("{} at {}", thousands(number(it, "amount_sat")), number(it, "price_ppm"));
-    right(tiers.iter().map(tier).collect::<Vec<_>>().join("\n"))
+    let format = |tier| {
+        format!("{} at {}", thousands(number(tier, "amount_sat")), number(tier, "price_ppm"))
+    };
+    right(tiers.iter().map(format).collect::<Vec<_>>().join("\n"))
 }
 
 pub(super) fn privacy(privacy: &Value) -> String {
@@ -87,6 +91,7 @@ pub(super) fn privacy(privacy: &Value) -> String {
             tiers(list(channel, "send")),
         ]);
     }
+
     let label = privacy["label"].as_str().or(privacy["ring"].as_str());
     let group = words::plain(label.unwrap_or(text(privacy, "group")));
     let epoch = number(privacy, "epoch");
@@ -99,6 +104,7 @@ pub(super) fn privacy(privacy: &Value) -> String {
                 a request with its wait and your target, and these loans:\n";
         out += &format!("{}\n", loan_table(loans));
     }
+
     out += &format!("Fee budget left: {} sat\n", thousands(number(privacy, "budget_sat")));
     let urgent: Vec<&str> = list(privacy, "urgent").iter().filter_map(Value::as_str).collect();
     if !urgent.is_empty() {
@@ -108,22 +114,26 @@ pub(super) fn privacy(privacy: &Value) -> String {
     if let Some(tag) = privacy["tag"].as_str() {
         out += &format!("Last digits of the amounts that you forward in cycles: {tag} msat\n");
     }
+
     let credit = &privacy["credit"];
     if credit.is_object() {
         let [member, total] =
-            ["per_member_sat", "total_sat"].map(|it| thousands(number(credit, it)));
+            ["per_member_sat", "total_sat"].map(|field| thousands(number(credit, field)));
         out += &format!("Credit left: {member} sat per member, {total} sat in total\n");
-        for it in list(credit, "reduced") {
-            let (name, left) = (words::plain(text(it, "alias")), thousands(number(it, "sat")));
+        for member in list(credit, "reduced") {
+            let name = words::plain(text(member, "alias"));
+            let left = thousands(number(member, "sat"));
             out += &format!("  for {name}: {left} sat\n");
         }
     }
+
     let observations = list(privacy, "observations");
     out += &format!("Observations from your rebalancing HTLCs: {}\n", observations.len());
-    for it in observations {
-        let [min, max] = ["min_sat", "max_sat"].map(|field| thousands(number(it, field)));
-        out += &format!("  {}: {min} to {max} sat on one side\n", text(it, "channel"));
+    for observation in observations {
+        let [min, max] = ["min_sat", "max_sat"].map(|field| thousands(number(observation, field)));
+        out += &format!("  {}: {min} to {max} sat on one side\n", text(observation, "channel"));
     }
+
     out += "Members also see every planned cycle, its outcome and the reason for a refusal,\n\
             and may see your rebate statements. No payment's amount is ever published,\n\
             but a refusal can confirm a leader's guess at that of a pending one.\n";
@@ -171,8 +181,9 @@ fn channel_disclosure(privacy: &Value) -> String {
         "\nNot published by you (private, share = false, or parallel to one): {}\n",
         kept.len()
     );
-    for it in kept {
-        out += &format!("  {} {}\n", text(it, "channel"), words::plain(text(it, "alias")));
+    for channel in kept {
+        out +=
+            &format!("  {} {}\n", text(channel, "channel"), words::plain(text(channel, "alias")));
     }
     if privacy["partial_loans"] == true {
         out += "This includes the channels of your other groups. Members are notified that you\n\
@@ -190,11 +201,11 @@ pub(super) fn learned_rates() -> String {
 }
 
 fn loan_table(loans: &[Value]) -> String {
-    let mut shown = table(&["channel", "local sat", "would send", "would receive"]);
+    let mut rows = table(&["channel", "local sat", "would send", "would receive"]);
     for loan in loans {
         let amounts = ["local_sat", "send_sat", "receive_sat"]
             .map(|field| right(thousands(number(loan, field))));
-        shown.add_row([Cell::new(text(loan, "channel"))].into_iter().chain(amounts));
+        rows.add_row([Cell::new(text(loan, "channel"))].into_iter().chain(amounts));
     }
-    shown.trim_fmt()
+    rows.trim_fmt()
 }

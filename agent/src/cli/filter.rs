@@ -1,6 +1,6 @@
-//! The command lines of the books, and which rows they ask for.
+//! The options of the history commands, which select a period and filter its rows.
 //!
-//! A filter must never be taken and ignored: each command has only those that its rows can answer.
+//! Each command has only the filters that apply to its rows, so that none is silently ignored.
 
 use super::Failure;
 use super::args::Target;
@@ -12,11 +12,11 @@ use std::path::PathBuf;
 use time::{Date, Month};
 
 const DAY_MS: u64 = 86_400_000;
-/// Rows of a table or of JSON, which are built in memory at about 1 kB a row.
-const ROWS_MAX: usize = 200_000;
-const CSV_ROWS_MAX: usize = 5_000_000;
+/// The maximum number of rows in a table or in JSON, which take about 1 kB of memory each.
+const MAX_ROWS: usize = 200_000;
+const MAX_CSV_ROWS: usize = 5_000_000;
 
-/// An amount, or a number as a spreadsheet writes it (`1.5E+06`).
+/// Parses an amount, or a number as a spreadsheet writes it (`1.5E+06`).
 fn parse_min_sat(word: &str) -> Result<u64, debal_text::amount::AmountError> {
     debal_text::whole(word).or_else(|_| debal_text::amount::sat(word))
 }
@@ -92,10 +92,10 @@ pub struct Since {
 #[derive(Debug, Args)]
 pub struct Days {
     /// First day to include, in UTC: 2026-01-01.
-    #[arg(long = "since", value_name = "DAY", value_parser = day_ms, conflicts_with = "days")]
+    #[arg(long = "since", value_name = "DAY", value_parser = parse_day_ms, conflicts_with = "days")]
     pub first_day_ms: Option<u64>,
     /// Last day to include, in UTC.
-    #[arg(long = "until", value_name = "DAY", value_parser = day_ms)]
+    #[arg(long = "until", value_name = "DAY", value_parser = parse_day_ms)]
     pub last_day_ms: Option<u64>,
 }
 
@@ -124,8 +124,8 @@ pub struct Moves {
     pub rows: Rows,
 }
 
-/// When a day begins, Unix milliseconds.
-fn day_ms(text: &str) -> Result<u64, String> {
+/// Parses a date, and returns the start of that day in Unix milliseconds.
+fn parse_day_ms(text: &str) -> Result<u64, String> {
     let start_s = || {
         let [year, month, day] = text.split('-').collect::<Vec<_>>()[..] else { return None };
         let month = Month::try_from(month.parse::<u8>().ok()?).ok()?;
@@ -138,12 +138,12 @@ fn day_ms(text: &str) -> Result<u64, String> {
 }
 
 impl Days {
-    /// The period in Unix milliseconds, which without a first day is as long as `since` says.
+    /// The period in Unix milliseconds. Without a first day, its length is that of `--days`.
     pub fn span(&self, since: &Since) -> Range<u64> {
         self.span_of(since.days)
     }
 
-    /// The same for a command without the options of a list.
+    /// The period in Unix milliseconds. Without a first day, its length is `days`.
     pub(crate) fn span_of(&self, days: u32) -> Range<u64> {
         let end_ms = self.last_day_ms.map_or(u64::MAX, |ms| ms.saturating_add(DAY_MS));
         let start_ms = end_ms.min(clock::unix_ms()).saturating_sub(u64::from(days) * DAY_MS);
@@ -152,32 +152,33 @@ impl Days {
 }
 
 impl Rows {
-    /// The time asked for, Unix milliseconds.
+    /// The selected period, in Unix milliseconds.
     pub fn span(&self) -> Range<u64> {
         self.period.span(&self.since)
     }
 
     /// The most rows that the output format allows.
-    fn rows_max(&self) -> usize {
-        if self.since.csv && !self.since.json { CSV_ROWS_MAX } else { ROWS_MAX }
+    fn max_rows(&self) -> usize {
+        if self.since.csv && !self.since.json { MAX_CSV_ROWS } else { MAX_ROWS }
     }
 
-    /// How many of the newest rows to read: enough to notice that there are too many.
+    /// The number of rows to read: one more than the format allows, to notice that there are too
+    /// many.
     pub fn limit(&self) -> usize {
-        self.last.unwrap_or(usize::MAX).min(self.rows_max() + 1)
+        self.last.unwrap_or(usize::MAX).min(self.max_rows() + 1)
     }
 
-    /// The newest of `rows`, which come oldest first.
+    /// Keeps the newest of `rows`, which are sorted oldest first. Fails if too many remain.
     pub fn newest<R>(&self, mut rows: Vec<R>) -> Result<Vec<R>, Failure> {
         rows.drain(..rows.len().saturating_sub(self.limit()));
-        if rows.len() <= self.rows_max() {
+        if rows.len() <= self.max_rows() {
             return Ok(rows);
         }
         Err(Failure::invalid(format!(
             "more than {} rows match; narrow them with --days, --since, --until or --last \
              (--csv prints up to {})",
-            thousands(self.rows_max() as u64),
-            thousands(CSV_ROWS_MAX as u64)
+            thousands(self.max_rows() as u64),
+            thousands(MAX_CSV_ROWS as u64)
         )))
     }
 }
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn both_days_are_included_and_a_day_that_is_none_is_refused() {
+    fn both_days_are_included_and_an_invalid_date_is_refused() {
         let span = |words: &str| {
             let json = clap::Arg::new("json").long("json").action(clap::ArgAction::SetTrue);
             let matches = Line::command().arg(json).try_get_matches_from(words.split(' ')).ok()?;

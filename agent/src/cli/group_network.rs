@@ -6,14 +6,14 @@ use debal_liquidity::status::{NetworkChannel, NetworkNode, NetworkStatus};
 use debal_text::wrapped;
 use debal_web::words::{plain, span};
 
-/// The channels furthest from half are listed. JSON has all of them.
+/// The number of channels in the text, which lists those furthest from half. JSON has all of them.
 const CHANNELS_SHOWN: usize = 20;
 const CAUSES_NAMED: usize = 6;
 /// Longer aliases are cut, to stay within 80 columns.
 const ALIAS_CHARS: usize = 14;
 const BAR_CELLS: u64 = 10;
 
-/// Rounded down, as in `debal status`.
+/// A share in percent, rounded down as in `debal status`.
 fn percent(local_sat: u64, capacity_sat: u64) -> u64 {
     local_sat.saturating_mul(100).checked_div(capacity_sat).unwrap_or(0).min(100)
 }

@@ -16,7 +16,7 @@ use debal_text::wrapped;
 use debal_web::words::plain;
 use serde_json::json;
 
-/// JSON has all of them.
+/// The number of purchases in the text. JSON has all of them.
 const PURCHASES_SHOWN: usize = 10;
 /// Longer aliases are cut, to stay within 80 columns.
 const ALIAS_CHARS: usize = 16;

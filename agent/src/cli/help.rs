@@ -4,7 +4,7 @@ use super::Cli;
 use clap::{Command, CommandFactory};
 use std::fmt::Write as _;
 
-/// These are enough to run a node.
+/// The commands that are enough to run a node.
 const MAIN: [&str; 12] = [
     "init", "agent", "ring", "group", "status", "set", "why", "approve", "decline", "profit",
     "advise", "web-link",

@@ -112,7 +112,7 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     Ok(values.into_iter().filter_map(setting).collect())
 }
 
-/// Also true if the user has no permission to look.
+/// Whether a path exists, or the user has no permission to find out.
 fn may_exist(path: &Path) -> bool {
     path.try_exists().unwrap_or(true)
 }

@@ -1,31 +1,34 @@
-//! Starting the laboratory: `debal learn` and `sim-cluster bench` are `debal-lab`, a program of its
-//! own, so that an agent is built without a tensor library.
+//! Starts `debal-lab`, which runs `debal learn` and `sim-cluster bench`.
+//!
+//! It is a separate program, so that the agent builds without a tensor library.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-/// The program.
 const LAB: &str = "debal-lab";
 
-/// Runs `debal-lab WORDS`: the one beside this program, or the one on the path. Under `cargo run`
-/// it is built first; otherwise the command that builds a missing one is named.
+/// Runs `debal-lab` from this program's directory, or else from the path. Under `cargo run` it is
+/// built first. If it is missing, the error names the command that builds it.
 #[must_use]
 pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let own = std::env::current_exe().unwrap_or_default();
-    let beside = own.with_file_name(LAB);
-    let release = own.components().any(|part| part.as_os_str() == "release");
-    // The features of the whole workspace are those of the first run, whose build is then reused.
-    let build =
-        if release { "build --release -p debal-lab" } else { "build --workspace --bin debal-lab" };
-    if let Err(error) = build_under_cargo(build, &own) {
+    let current_exe = std::env::current_exe().unwrap_or_default();
+    let sibling = current_exe.with_file_name(LAB);
+    let is_release = current_exe.components().any(|part| part.as_os_str() == "release");
+    // With `--workspace` the features are those of the first build, whose output is then reused.
+    let build = if is_release {
+        "build --release -p debal-lab"
+    } else {
+        "build --workspace --bin debal-lab"
+    };
+    if let Err(error) = build_under_cargo(build, &current_exe) {
         eprintln!("cannot build {LAB}: {error}");
         return ExitCode::from(1);
     }
 
-    let program = if beside.exists() { beside } else { PathBuf::from(LAB) };
+    let program = if sibling.exists() { sibling } else { PathBuf::from(LAB) };
     match Command::new(&program).args(words).status() {
-        // A signal has no code: that is a failure too.
+        // A process that a signal has killed has no exit code.
         Ok(status) => {
             ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
         }
@@ -33,7 +36,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
             eprintln!(
                 "training and benchmarks need the separate program {LAB}, which was not found: run \
                  `cargo {build}` in the source tree and install it next to {}",
-                own.display()
+                current_exe.display()
             );
             ExitCode::from(1)
         }
@@ -44,14 +47,14 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// Brings the lab up to date, so that no benchmark measures the code from before an edit.
-fn build_under_cargo(build: &str, own: &Path) -> std::io::Result<()> {
+/// Rebuilds `debal-lab`, so that no benchmark measures the code from before an edit.
+fn build_under_cargo(build: &str, current_exe: &Path) -> std::io::Result<()> {
     // `cargo run` tells its program where cargo and the source are.
     let Some(cargo) = std::env::var_os("CARGO") else { return Ok(()) };
     let Some(source) = std::env::var_os("CARGO_MANIFEST_DIR") else { return Ok(()) };
 
     // An installed program inherits these variables when another project's program starts it.
-    if !own.with_file_name("deps").is_dir() {
+    if !current_exe.with_file_name("deps").is_dir() {
         return Ok(());
     }
 

@@ -1,4 +1,4 @@
-//! Stopping an agent in order: no new work, what is open ends, and the command waits for it.
+//! `debal stop`, `pause`, `resume` and `drain`.
 
 use super::args::Target;
 use super::{Failure, Shown, client};
@@ -8,14 +8,13 @@ use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Duration;
 
-/// An agent gives open transfers a few seconds; after this it is stuck.
-const STOP_MAX: Duration = Duration::from_secs(30);
-/// Pause between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The longest wait for the agent to exit. It gives open payments only a few seconds.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An HTLC may be pending for hours, so a check every second is enough.
-const DRAIN_EVERY: Duration = Duration::from_secs(1);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// `debal stop`.
+/// Runs `debal stop`, and waits until the agent has exited.
 pub fn stop(target: &Target) -> Result<Shown, Failure> {
     let directory = client::directory_of(target).ok().map(DataDir::new);
     let was_running = client::runs(target).unwrap_or(false);
@@ -24,25 +23,27 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
         Err(_) if was_running => json!({}),
         answer => answer?,
     };
+
     let mut waited = Duration::ZERO;
     // In the usual directories, an agent is found by its socket, which is gone once it has stopped.
     while client::runs(target).unwrap_or(false) {
-        if waited >= STOP_MAX {
-            let seconds = STOP_MAX.as_secs();
+        if waited >= STOP_TIMEOUT {
+            let seconds = STOP_TIMEOUT.as_secs();
             let text = format!(
                 "the agent is still running {seconds} s after the stop request; see its log"
             );
             return Err(Failure::failed(text));
         }
-        std::thread::sleep(LOOK_EVERY);
-        waited += LOOK_EVERY;
+        std::thread::sleep(STOP_POLL_INTERVAL);
+        waited += STOP_POLL_INTERVAL;
     }
+
     let mut text = "stopped\n".to_owned();
     text.extend(directory.as_ref().and_then(super::announced_limits::remaining_note));
     Ok(Shown::new(answer, text))
 }
 
-/// `debal pause`.
+/// Runs `debal pause`, or `debal resume` if `off` is set.
 pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
     match client::ask(target, &Op::SetRebalancing { enabled: off }) {
         Err(failure) if failure.kind == client::TIMED_OUT && !off => {
@@ -59,7 +60,7 @@ pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
     Ok(Shown::new(json!({ "rebalancing": off }), text))
 }
 
-/// Stores a pause in place of an agent that does not respond, and adds that to the failure.
+/// Stores a pause for an agent that does not respond, and says so in the failure's message.
 fn store_pause(target: &Target, mut failure: Failure) -> Failure {
     let Ok(socket) = client::socket_of(target) else { return failure };
     let directory = DataDir::new(socket.with_file_name(""));
@@ -69,7 +70,7 @@ fn store_pause(target: &Target, mut failure: Failure) -> Failure {
     failure
 }
 
-/// `debal drain`.
+/// Runs `debal drain`, and waits until no payment is pending. With `off`, ends the drain.
 pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Op::Drain { on: !off })?;
     if off {
@@ -80,7 +81,8 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
         };
         return Ok(Shown::new(json!({ "draining": false }), text.to_owned()));
     }
-    let shown = std::io::stderr().is_terminal();
+
+    let shows_progress = std::io::stderr().is_terminal();
     loop {
         let audit = client::ask(target, &Op::Audit)?;
         let open = audit["open_transfers"].as_array().map_or(0, Vec::len);
@@ -89,10 +91,10 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
                         drain --off` to resume\n";
             return Ok(Shown::new(json!({ "draining": true, "open": 0 }), text.to_owned()));
         }
-        if shown {
+        if shows_progress {
             eprint!("\rwaiting for {open} open transfers ...");
         }
-        std::thread::sleep(DRAIN_EVERY);
+        std::thread::sleep(DRAIN_POLL_INTERVAL);
     }
 }
 
@@ -106,7 +108,8 @@ mod tests {
     fn an_agent_that_exits_before_it_responds_has_stopped() {
         let directory = tempfile::tempdir().unwrap();
         let socket = directory.path().join(crate::api::SOCKET_NAME);
-        let (listener, path) = (UnixListener::bind(&socket).unwrap(), socket.clone());
+        let listener = UnixListener::bind(&socket).unwrap();
+        let path = socket.clone();
         let agent = std::thread::spawn(move || {
             for stream in listener.incoming().map(Result::unwrap) {
                 // The command first connects without a request, to see whether an agent runs.

@@ -15,7 +15,7 @@ const SYSTEM_DIR: &str = "/var/lib/debal";
 const SYSTEM_DIR_VARIABLE: &str = "DEBAL_SYSTEM_DIR";
 /// The directory of the tutorial.
 const HOME_DIR: &str = "~/debal";
-/// With one of these keys, `debal agent` needs no file.
+/// The keys with any of which `debal agent` needs no configuration file.
 const NODE_KEYS: [&str; 6] = [
     "lightning.lnddir",
     "lightning.grpc",
@@ -67,7 +67,7 @@ pub(super) fn agent_config() -> Option<PathBuf> {
     first_config(nearby()).or_else(|| config_in(data_dir_from_environment()?))
 }
 
-/// The same, or else that of an installed agent, unless another agent is meant.
+/// The file of [`agent_config`], or else that of an installed agent, unless another agent is meant.
 pub(super) fn config() -> Option<PathBuf> {
     let is_other_meant = data_dir_from_environment().is_some() || first_used(nearby()).is_some();
     agent_config().or_else(|| {

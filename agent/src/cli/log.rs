@@ -1,6 +1,7 @@
 //! The agent's log on standard error.
 //!
-//! A thread of its own writes it, so a reader that has ended or stalled costs only log lines.
+//! A separate thread writes the log. If its reader stalls or exits, lines are dropped, and the
+//! agent continues.
 
 use super::Failure;
 use std::io::{self, IsTerminal as _, Write};
@@ -31,9 +32,10 @@ impl Log {
         let colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
         let log = Self::writing_to(io::stderr())
             .map_err(|error| Failure::failed(format!("cannot start the log: {error}")))?;
+
         let writer = log.clone();
         let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(colour);
-        // In tests of several commands in one process the first log stays.
+        // This fails in tests that run several commands in one process, where the first log stays.
         let _ = subscriber.with_writer(move || writer.clone()).try_init();
         Ok(log)
     }
@@ -43,7 +45,7 @@ impl Log {
         let log = Self { lines, counts: Arc::default() };
         let counts = Arc::clone(&log.counts);
         std::thread::Builder::new().name("debal-log".to_owned()).spawn(move || {
-            // An error has no place to be reported.
+            // Write errors are ignored, because they could only be reported to this same output.
             for line in queue {
                 let _ = output.write_all(&line);
                 let dropped = counts.dropped.swap(0, Ordering::SeqCst);
@@ -85,17 +87,21 @@ impl Write for Log {
 }
 
 pub(super) fn log_filter(filter: &str) -> Result<EnvFilter, Failure> {
-    // A bare word that is no level would be taken for a module's name, and silence everything else.
+    // A bare word that is not a level would be taken for a module's name, and silence all others.
     let mut bare = filter.split(',').map(str::trim).filter(|word| !word.contains(['=', '[']));
     let is_module = |word: &str| word.starts_with("debal") || word.starts_with("libp2p");
     if let Some(word) = bare.find(|word| word.parse::<LevelFilter>().is_err() && !is_module(word)) {
         let text = format!("log: {word:?} is not a level; use error, warn, info, debug or trace");
         return Err(Failure::invalid(text));
     }
-    // What the network library says of itself is no news to an operator.
-    let plain = !filter.contains([',', '=']);
-    let quiet =
-        if plain { ",libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=error" } else { "" };
+
+    // With a plain level, libp2p's own messages are suppressed, since they do not help an operator.
+    let is_plain_level = !filter.contains([',', '=']);
+    let quiet = if is_plain_level {
+        ",libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=error"
+    } else {
+        ""
+    };
     EnvFilter::try_new(format!("{filter}{quiet}")).map_err(|error| {
         Failure::invalid(format!("log: {filter:?} is not a valid filter: {error}"))
     })

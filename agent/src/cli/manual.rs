@@ -1,6 +1,6 @@
-//! `debal completions` and `debal manual`: the command lines as shells and `man` want them.
+//! `debal completions` and `debal manual`, which generate shell completions and manual pages.
 //!
-//! Both are made from the definitions that parse what is typed, so they cannot say anything else.
+//! Both come from the clap definitions, so they always match the parser.
 
 use super::Cli;
 use super::{Failure, Shown};
@@ -9,8 +9,8 @@ use clap_complete::Shell;
 use serde_json::json;
 use std::path::Path;
 
-/// Every command with all its words. Some have their own parsers; these stand here in place of the
-/// entries that only pass words on.
+/// The full tree of commands. A command with its own parser replaces the entry that only passes its
+/// arguments on.
 pub(super) fn commands() -> Command {
     Cli::command().mut_subcommands(|entry| {
         let (name, full) = match entry.get_name() {
@@ -25,10 +25,10 @@ pub(super) fn commands() -> Command {
     })
 }
 
-/// `charge-lnd` is a command of the fee program and understands its common words.
+/// The `charge-lnd` subcommand of `debal fees`, with that command's global options.
 fn charge_lnd() -> Command {
     let fees = debal_fees_manager::cli::Args::command();
-    let common = fees.get_arguments().filter(|word| word.is_global_set()).cloned();
+    let common = fees.get_arguments().filter(|option| option.is_global_set()).cloned();
     fees.find_subcommand("charge-lnd").cloned().unwrap_or_default().args(common)
 }
 
@@ -55,15 +55,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_commands_fit_together() {
+    fn the_command_tree_is_valid() {
         commands().debug_assert();
     }
 
     #[test]
-    fn shells_know_the_words_of_every_parser() {
+    fn completions_cover_every_parser() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = completions(shell).text;
-            // Of the agent, the fee program, the planner, and both sides of `rebalance`.
+            // These are from the agent, `debal fees`, the planner, and both forms of `debal
+            // rebalance`.
             for word in ["web-link", "test-channel", "circulate", "to-half", "max-ppm"] {
                 assert!(script.contains(word), "{shell}: {word}");
             }

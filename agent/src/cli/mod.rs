@@ -1,8 +1,8 @@
-//! The command line: `debal init | agent | status | ...`.
+//! The `debal` command line: parses the arguments, runs a command, and prints its result.
 //!
-//! Every error says the next step, every command has `--json`, and exit codes are exact: 0 done,
-//! 1 failed, 2 wrong usage, 3 invalid input. `run` is a library function so that the cluster
-//! launcher can be the agent too.
+//! Every error message names the next step, and every command has `--json`. The exit code is 0 for
+//! success, 1 for a failure, 2 for a usage error and 3 for invalid input. [`run`] is a library
+//! function, so that the cluster launcher can also act as an agent.
 
 mod advise;
 pub(crate) mod agent;
@@ -61,7 +61,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// A certificate file is smaller; a larger file is refused after this much.
+/// The most that is read of a certificate file. Any valid certificate is smaller.
 const CERTIFICATE_MAX_BYTES: u64 = debal_protocol::group::certificate::FILE_MAX_BYTES as u64;
 
 /// Keeps the channels of Lightning nodes liquid.
@@ -77,24 +77,24 @@ struct Cli {
     json: bool,
 }
 
-/// Why a command did not do it.
+/// The error of a command.
 #[derive(Debug)]
 pub struct Failure {
-    /// Exit code.
+    /// The process's exit code.
     code: u8,
-    /// Stable name.
+    /// A stable name, on which programs can match.
     kind: String,
-    /// For people, with the next step.
+    /// The message for the operator, which includes the next step.
     pub(crate) message: String,
 }
 
 impl Failure {
-    /// It was tried and failed.
+    /// A failure of the operation itself, with exit code 1.
     pub fn failed(message: impl Into<String>) -> Self {
         Self { code: 1, kind: "failed".to_owned(), message: message.into() }
     }
 
-    /// What was given cannot be used.
+    /// A failure due to invalid input, with exit code 3.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self { code: 3, kind: "invalid".to_owned(), message: message.into() }
     }
@@ -105,7 +105,7 @@ impl Failure {
 
     fn report(self, json: bool) -> ExitCode {
         let Self { code, kind, message } = self;
-        // A macaroon that was pasted in the wrong place would be quoted.
+        // The message may quote a macaroon that was pasted in the wrong place.
         let message =
             message.split(' ').map(debal_lightning::lnd::redacted).collect::<Vec<_>>().join(" ");
         if json {
@@ -115,14 +115,14 @@ impl Failure {
         ExitCode::from(code)
     }
 
-    /// An error of the control API.
+    /// Converts an error response of the control API.
     fn of_kind(kind: &str, message: String) -> Self {
-        let input = matches!(kind, "invalid" | "not_found" | "bad_request" | "too_long");
-        Self { code: if input { 3 } else { 1 }, kind: kind.to_owned(), message }
+        let is_input = matches!(kind, "invalid" | "not_found" | "bad_request" | "too_long");
+        Self { code: if is_input { 3 } else { 1 }, kind: kind.to_owned(), message }
     }
 }
 
-/// What a command shows.
+/// The result of a command, in both output formats, with its exit code.
 pub(crate) struct Shown {
     pub(crate) json: Value,
     pub(crate) text: String,
@@ -135,19 +135,20 @@ impl Shown {
     }
 }
 
-/// Runs one command line, the program's name first.
+/// Runs one command line. The first argument is the program's name.
 pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
-    if let Some(words) = rebalance_words(&args) {
+    if let Some(words) = rebalance_arguments(&args) {
         let json = words.iter().any(|word| word == "--json");
         keep_new_files_private();
         return rebalance::run(&words).unwrap_or_else(|failure| failure.report(json));
     }
+
     let matches = help::command().try_get_matches_from(args);
     let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => {
-            // Help and version are answers, not errors; clap knows which is which.
+            // clap also returns `--help` and `--version` as errors, with exit code 0.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
@@ -157,14 +158,14 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     }
 
     let json = cli.json;
-    let result = match handed_on(&cli.command, json) {
+    let result = match run_delegated(&cli.command, json) {
         Some(code) => return code,
         None => dispatch(cli.command),
     };
     match result {
         Ok(shown) => {
             let text = if json { format!("{}\n", shown.json) } else { shown.text };
-            // A reader that went away (`| head`) is no failure.
+            // A closed pipe, as with `| head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());
             ExitCode::from(shown.code)
         }
@@ -172,27 +173,28 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// Balances, payments and fees are nobody else's business on this machine.
+/// Sets the umask, so that other users cannot read the balances, payments and fees.
 fn keep_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
-/// A command line of its own: words, what it prints, the exit code.
-type Run = fn(&[String], &mut dyn Write, &mut dyn Write) -> u8;
+/// A command with its own parser. It takes the arguments, standard output and standard error, and
+/// returns the exit code.
+type DelegatedCommand = fn(&[String], &mut dyn Write, &mut dyn Write) -> u8;
 
-/// `debal import`, for the keys that this agent has.
+/// Runs `debal import` with this agent's configuration keys.
 fn import(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     crate::import::run(words, out, err, &|key: &str| table::find(key).is_some())
 }
 
-fn own_line(run: Run, words: &[String]) -> ExitCode {
+fn run_with_stdio(run: DelegatedCommand, words: &[String]) -> ExitCode {
     run(words, &mut std::io::stdout(), &mut debal_text::stderr()).into()
 }
 
-/// Commands whose words another crate or program reads.
-fn handed_on(command: &Command, json: bool) -> Option<ExitCode> {
+/// Runs a command whose arguments another crate or program parses; `None` for any other command.
+fn run_delegated(command: &Command, json: bool) -> Option<ExitCode> {
     let json = json.then_some("--json");
-    let (run, first, words): (Run, _, _) = match command {
+    let (run, first, words): (DelegatedCommand, _, _) = match command {
         Command::Plan { words } => (debal_plan::run, json, words),
         Command::Fees { words } => (fees::run, json, words),
         Command::ChargeLnd { words } => (debal_fees_manager::cli::run, Some("charge-lnd"), words),
@@ -208,11 +210,11 @@ fn handed_on(command: &Command, json: bool) -> Option<ExitCode> {
         _ => return None,
     };
     let words: Vec<String> = first.map(str::to_owned).into_iter().chain(words.clone()).collect();
-    Some(own_line(run, &words))
+    Some(run_with_stdio(run, &words))
 }
 
 /// The remaining arguments of a command line whose command is `rebalance`.
-fn rebalance_words(args: &[OsString]) -> Option<Vec<String>> {
+fn rebalance_arguments(args: &[OsString]) -> Option<Vec<String>> {
     let words: Vec<String> =
         args.iter().skip(1).map(|word| word.to_string_lossy().into()).collect();
     let at = words.iter().position(|word| word != "--json")?;
@@ -238,46 +240,12 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
             let text = why::text(&typed(&answer)?, verbose);
             Ok(Shown::new(answer, text))
         }
-        other => look(other),
-    }
-}
-
-fn typed<T: serde::de::DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
-    T::deserialize(answer).map_err(|error| {
-        Failure::failed(format!("the agent's response is not one of this version: {error}"))
-    })
-}
-
-fn show_status(target: &Target, verbose: bool) -> Result<Shown, Failure> {
-    let answer = client::ask(target, &Op::Status)?;
-    let text = status::text(&typed(&answer)?, verbose);
-    Ok(Shown::new(answer, text))
-}
-
-fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
-    let launch = agent::Launch::load(args)?;
-    if launch.check_only {
-        return launch.check();
-    }
-    launch.run(async || launch.run_daemon().await)
-}
-
-/// Commands about the others, the past, and what people look at.
-fn look(command: Command) -> Result<Shown, Failure> {
-    match command {
         Command::Approvals { target } => approvals::list(&target),
         Command::Approve { id, target } => approvals::decide(&target, id, true),
         Command::Decline { id, target } => approvals::decide(&target, id, false),
         Command::Rebates(args) => cycles::rebates(args),
         Command::Group(args) => group::run(args),
-        Command::Privacy { target } => {
-            let privacy = client::ask(&target, &Op::Privacy)?;
-            let text = match privacy["groups"].as_array() {
-                Some(groups) => groups.iter().map(cycles::privacy).collect::<Vec<_>>().join("\n"),
-                None => cycles::privacy(&privacy),
-            };
-            Ok(Shown::new(privacy, text + &cycles::learned_rates() + &announced_limits::privacy()))
-        }
+        Command::Privacy { target } => show_privacy(&target),
         Command::Certificate { epoch, selection, target } => {
             let answer = selection.send(&target, &Op::Certificate { epoch })?;
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
@@ -295,7 +263,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             debal_web::top(source).map_err(|error| Failure::failed(error.to_string()))?;
             Ok(Shown::new(json!({}), String::new()))
         }
-        Command::History(what) => books::run(what),
+        Command::History(command) => books::run(command),
         Command::Pause { off, target } => leaving::pause(&target, off),
         Command::Resume { target } => leaving::pause(&target, true),
         Command::Advise(args) => advise::run(&args),
@@ -307,28 +275,60 @@ fn look(command: Command) -> Result<Shown, Failure> {
     }
 }
 
+/// Deserialises a response of the agent.
+fn typed<T: serde::de::DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
+    T::deserialize(answer).map_err(|error| {
+        Failure::failed(format!("the agent's response is not one of this version: {error}"))
+    })
+}
+
+fn show_status(target: &Target, verbose: bool) -> Result<Shown, Failure> {
+    let answer = client::ask(target, &Op::Status)?;
+    let text = status::text(&typed(&answer)?, verbose);
+    Ok(Shown::new(answer, text))
+}
+
+fn show_privacy(target: &Target) -> Result<Shown, Failure> {
+    let privacy = client::ask(target, &Op::Privacy)?;
+    let text = match privacy["groups"].as_array() {
+        Some(groups) => groups.iter().map(cycles::privacy).collect::<Vec<_>>().join("\n"),
+        None => cycles::privacy(&privacy),
+    };
+    Ok(Shown::new(privacy, text + &cycles::learned_rates() + &announced_limits::privacy()))
+}
+
+fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
+    let launch = agent::Launch::load(args)?;
+    if launch.check_only {
+        return launch.check();
+    }
+    launch.run(async || launch.run_daemon().await)
+}
+
 fn verify(file: &Path) -> Result<Shown, Failure> {
     let read = |file: &Path| {
         let mut bytes = Vec::new();
         let opened = std::fs::File::open(file)?;
         opened.take(CERTIFICATE_MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
     };
-    let named = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-    let bytes = read(file).map_err(|error| Failure::invalid(named(&error)))?;
+    let with_path = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let bytes = read(file).map_err(|error| Failure::invalid(with_path(&error)))?;
+
     if bytes.starts_with(debal_protocol::group::certificate::HEADER.as_bytes()) {
         let verified = crate::group::verify_certificate(&bytes);
-        let verified = verified.map_err(|error| Failure::invalid(named(&error)))?;
-        // A certificate has no aliases; those of the agent's own group are at hand.
+        let verified = verified.map_err(|error| Failure::invalid(with_path(&error)))?;
+        // A certificate has no aliases, so they are taken from the agent's own group.
         let data_dir = args::data_dir_from_environment();
         let directory = client::directory_of(&args::Target { data_dir, ..Default::default() });
         let members = directory.map(|path| crate::group::stored_members(&path));
         return Ok(group_status::certificate(verified, &members.unwrap_or_default()));
     }
+
     if bytes.starts_with(crate::migration::CERTIFICATE_HEADER) {
         let text = "this is a certificate of protocol version 1; verify it with release 0.1.9";
-        return Err(Failure::invalid(named(&text)));
+        return Err(Failure::invalid(with_path(&text)));
     }
-    Err(Failure::invalid(named(&"not a certificate of a group")))
+    Err(Failure::invalid(with_path(&"not a certificate of a group")))
 }
 
 #[cfg(test)]

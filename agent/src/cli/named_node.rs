@@ -37,7 +37,7 @@ pub(super) struct UnidentifiedNode {
 }
 
 impl VariableNode {
-    /// For inputs whose variables rank first.
+    /// Compares the two nodes, for inputs in which the variables take precedence.
     pub(super) async fn identify(inputs: &Inputs, target: &Target) -> Self {
         let Some(directory) = locate::installed_data_dir(target) else { return Self::Same };
         let selection = select(inputs, Precedence::REPORT, || None);

@@ -82,7 +82,8 @@ async fn named_node(inputs: &Inputs) -> Result<NodeAccess, RecordError> {
     Ok(NodeAccess::Lnd(chosen.lnd.clone()))
 }
 
-/// These commands only read, so the agent's books may stand in for a node that is probably its own.
+/// Whether the variables name another node than the agent's. These commands only read, so in doubt
+/// the agent's books are used.
 async fn variables_name_other_node(inputs: &Inputs, target: &Target) -> bool {
     match VariableNode::identify(inputs, target).await {
         VariableNode::Same => false,
@@ -241,7 +242,8 @@ impl<'a> Location<'a> {
     }
 }
 
-/// A former member's last cycles can still be newer than its newest stored forward.
+/// Whether the node is or was a member. A former member's last cycles can still be newer than its
+/// newest stored forward.
 fn may_forward_cycles(directory: &DataDir) -> Result<bool, Failure> {
     let any = Selection { time_ms: 0..u64::MAX, limit: 1, ..Selection::default() };
     let reader = HistoryReader::open(directory.path())?;

@@ -1,8 +1,8 @@
-//! What moved between two channels of a node: out of the agent's history, and out of what
-//! `debal rebalance` and `debal ring` keep beside it.
+//! Reads a node's payments, from the agent's history and from the logs of `debal rebalance` and
+//! `debal ring`.
 //!
-//! A payment typed by hand must never be missing in the books of the node that paid it, and never
-//! be in those of an agent that has no Lightning node.
+//! A manual payment always appears in the books of the node that paid it, and never in those of an
+//! agent without a Lightning node.
 
 use super::args::Target;
 use super::filter::{Rows, Since};
@@ -23,40 +23,42 @@ use std::path::{Path, PathBuf};
 /// The outcome of a payment that succeeded.
 pub(crate) const COMMITTED: &str = "committed";
 
-/// Whether an agent stands beside a Lightning node.
-fn beside_node(directory: &Path) -> bool {
+/// Whether the configuration in `directory` names a Lightning node.
+fn has_configured_node(directory: &Path) -> bool {
     let environment = std::env::vars().collect();
     let file = Some(directory.join(CONFIG_NAME));
     let loaded = AgentConfig::load(Sources { file, environment, flags: Vec::new() });
     loaded.is_ok_and(|config| config.node.is_some())
 }
 
-fn typed(target: &Target, state_dir: Option<&Path>) -> Vec<MoveRow> {
+/// The manual payments that belong in the books of `target`.
+fn manual_payments(target: &Target, state_dir: Option<&Path>) -> Vec<MoveRow> {
     let directory = client::directory_of(target).ok();
-    let has_node =
-        |directory: &Path| beside_node(directory) || !manual::own_nodes(directory).is_empty();
+    let has_node = |directory: &Path| {
+        has_configured_node(directory) || !manual::own_nodes(directory).is_empty()
+    };
     if state_dir.is_none() && !directory.as_deref().is_none_or(has_node) {
         return Vec::new();
     }
     manual::payments(directory.as_deref(), &state_dir.map_or_else(usual_state, Path::to_owned))
 }
 
-/// The books that a command line names.
+/// Opens the books that the options select.
 pub fn records(since: &Since) -> Result<HistoryReader, Failure> {
     open(&since.target, since.state_dir.as_deref())
 }
 
-/// The agent's books, with the manual payments in a state directory.
+/// Opens the agent's books, and adds the manual payments in a state directory.
 pub(super) fn open(target: &Target, state_dir: Option<&Path>) -> Result<HistoryReader, Failure> {
-    let typed = typed(target, state_dir);
+    let manual = manual_payments(target, state_dir);
     let opened =
         client::directory_of(target).and_then(|directory| Ok(HistoryReader::open(&directory)?));
     let has_history = |path: PathBuf| DataDir::new(path).history().exists();
     match opened {
-        Ok(records) => Ok(records.with_manual(typed)),
-        // Without an agent these are the whole books.
-        Err(_) if !typed.is_empty() && !client::directory_of(target).is_ok_and(has_history) => {
-            Ok(HistoryReader::default().with_manual(typed))
+        Ok(records) => Ok(records.with_manual(manual)),
+        // Without an agent, the manual payments are the only records.
+        Err(_) if !manual.is_empty() && !client::directory_of(target).is_ok_and(has_history) => {
+            Ok(HistoryReader::default().with_manual(manual))
         }
         Err(failure) => Err(failure),
     }
@@ -81,6 +83,7 @@ pub fn channels(
     let aliases: Vec<_> = known.iter().map(|(_, key, alias)| (*key, alias.clone())).collect();
     let ids: Vec<u64> = known.iter().map(|(id, ..)| id.0).collect();
     let keys = known.iter().map(|(_, key, _)| *key).collect();
+
     match (Names::new(&aliases, &[]).find(word, &keys, &ids), word.parse()) {
         (Ok(Named::Channel(id)), _) | (Err(_), Ok(ChannelId(id))) => {
             Ok(vec![records.current_id(ChannelId(id))])
@@ -105,37 +108,46 @@ pub fn channels(
     }
 }
 
-/// The newest rows of the agent's history that are `wanted`, the oldest first.
+/// The newest rows of the agent's history that are `wanted`, oldest first.
 pub(crate) fn history_rows<R: HistoryRow>(
     records: &HistoryReader,
-    asked: &Rows,
+    options: &Rows,
     wanted: impl Fn(&R) -> bool,
 ) -> Result<Vec<R>, Failure> {
     let mut rows = Vec::new();
     let mut visit = |row| {
         rows.extend(Some(row).filter(&wanted));
-        if rows.len() < asked.limit() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        if rows.len() < options.limit() {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
     };
     if let Some(history) = records.history() {
-        history.visit(asked.span(), &mut visit).map_err(ReadError::from)?;
+        history.visit(options.span(), &mut visit).map_err(ReadError::from)?;
     }
     rows.reverse();
     Ok(rows)
 }
 
-/// The payments that are `wanted`, the oldest first. The ledger's are kept as such; what a
-/// Lightning node forwarded and paid to itself is kept as moves alone.
+/// The payments that are `wanted`, oldest first. Only those of the former ledger are stored as
+/// payments. A Lightning node's forwards and circular payments are converted from its moves.
 pub fn payments(
-    asked: &Rows,
+    options: &Rows,
     min_msat: u64,
     wanted: impl Fn(Direction, &str) -> bool,
 ) -> Result<Vec<PaymentRow>, Failure> {
-    let records = records(&asked.since)?;
+    let records = records(&options.since)?;
     let fits =
         |row: &PaymentRow| wanted(row.direction, &row.outcome) && row.amount_msat >= min_msat;
-    let mut rows = history_rows(&records, asked, fits)?;
-    let (time_ms, limit) = (asked.span(), asked.limit());
-    let selection = Selection { time_ms, channels: Vec::new(), min_msat, limit };
+    let mut rows = history_rows(&records, options, fits)?;
+
+    let selection = Selection {
+        time_ms: options.span(),
+        channels: Vec::new(),
+        min_msat,
+        limit: options.limit(),
+    };
     let mut moves = Vec::new();
     if wanted(Direction::Forwarded, COMMITTED) {
         moves = records.forwards(&selection)?;
@@ -144,11 +156,12 @@ pub fn payments(
         let sent = |row: &MoveRow| row.kind == MoveKind::Rebalance && row.in_msat >= min_msat;
         moves.extend(records.rebalances(&selection, sent)?);
     }
+
     let known: BTreeSet<String> = rows.iter().map(|row| row.payment_id.clone()).collect();
     let others = moves.into_iter().filter(|row| !known.contains(&row.transfer_id));
     rows.extend(others.filter_map(payment));
     rows.sort_by_key(|row| row.done_ms.unwrap_or(row.started_ms));
-    asked.newest(rows)
+    options.newest(rows)
 }
 
 fn payment(row: MoveRow) -> Option<PaymentRow> {
@@ -181,8 +194,9 @@ mod tests {
     }
 
     #[test]
-    fn what_was_typed_is_in_the_books_of_its_node() {
-        let (data, state) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    fn a_manual_payment_is_in_the_books_of_its_node() {
+        let data = tempfile::tempdir().unwrap();
+        let state = tempfile::tempdir().unwrap();
         let place = moves::place(state.path(), &NodeKey([2; 33]));
         moves::write(&place, &moves::paid((1 << 40, 2 << 40), 500, 70)).unwrap();
         let all = Selection { time_ms: 0..u64::MAX, limit: 9, ..Selection::default() };
@@ -192,7 +206,7 @@ mod tests {
             (rows.len(), rows[0].out_msat, rows[0].channel_in.as_str()),
             (1, 500_070, "2x0x0")
         );
-        // The agent's own payments say which node is its own.
+        // The agent's state directories now name another node as its own.
         std::fs::create_dir_all(data.path().join("rebalance").join("03".repeat(8))).unwrap();
         assert!(records(&since).is_err());
     }

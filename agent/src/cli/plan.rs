@@ -1,4 +1,4 @@
-//! `debal cycles ID` and `debal group plan`: what the leader planned, and at which prices.
+//! `debal cycles ID` and `debal group plan`, which show the leader's cycles and their prices.
 
 use super::args::Target;
 use super::books::exact_sat;
@@ -56,7 +56,8 @@ pub(super) fn cycle(id: &str, asked: &Rows) -> Result<Shown, Failure> {
     Ok(Shown::new(newest, text))
 }
 
-/// The route decides, because the history of earlier releases names the GNN for every cycle.
+/// The source of a cycle's probability. It follows from the route, because the history of earlier
+/// releases names the GNN for every cycle.
 fn score_source(cycle: &Value) -> &'static str {
     let route = list(cycle, "route");
     let is_party = |hop: &Value| hop["member"] == true;

@@ -1,4 +1,4 @@
-//! Whether the running agent can have read a file that a command has saved.
+//! Checks that the running agent can reload a file that a command has saved.
 
 use super::args::Target;
 use super::client::{self, TIMED_OUT};

@@ -9,14 +9,14 @@ use serde_json::Value;
 const WIDTH: u16 = 80;
 const ALIAS_CHARACTERS: std::ops::RangeInclusive<usize> = 4..=24;
 
-/// A row of JSON or CSV: the names of its columns, with spaces, and their values.
+/// A row of JSON or CSV: the name and value of each column. The names may contain spaces.
 pub(super) type Record = Vec<(&'static str, Value)>;
 
 pub(super) fn object(record: Record) -> Value {
     record.into_iter().map(|(name, value)| (name.replace(' ', "_"), value)).collect()
 }
 
-/// `blank` names the columns, also if there are no rows.
+/// Formats the rows as CSV. `blank` supplies the header, which is printed even without rows.
 pub(super) fn csv(blank: &Record, records: impl Iterator<Item = Record>) -> Shown {
     let header: Vec<&str> = blank.iter().map(|(name, _)| *name).collect();
     let rows = records.map(|record| record.into_iter().map(|(_, value)| value).collect());
@@ -54,7 +54,7 @@ pub(super) enum Entry {
     Number(String),
 }
 
-/// Numbers are never wrapped, since one that is broken in two reads as another.
+/// Formats a table. Numbers are never wrapped, because they would be misread.
 pub(super) fn table(heads: &[&str], rows: &[Vec<Entry>]) -> String {
     let build = |characters: usize| {
         let cell = |entry: &Entry| match entry {

@@ -78,7 +78,7 @@ fn print(result: Result<Shown, Failure>, is_json: bool) -> ExitCode {
     match result {
         Ok(Shown { json, text, .. }) => {
             let text = if is_json { format!("{json}\n") } else { text };
-            // A reader that went away (`| head`) is no failure.
+            // A closed pipe, as with `| head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());
             ExitCode::SUCCESS
         }

@@ -93,7 +93,8 @@ impl GroupCycles {
         attempts
     }
 
-    /// A forwarder's amounts include the later hops' fees. In a table, a cycle has one amount.
+    /// Gives each cycle its planned amount, for a table. A forwarder's own amounts include the
+    /// later hops' fees.
     pub(super) fn show_planned_amounts(&self, moves: &mut [MoveRow]) {
         let by_id = self.by_id();
         for row in moves {

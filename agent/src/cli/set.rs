@@ -3,8 +3,8 @@
 use super::args::Target;
 use super::{Failure, Shown, agent, reload};
 use crate::config::{
-    AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, read_members,
-    table,
+    AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, Sources,
+    read_members, table,
 };
 use crate::group::RingChange;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
@@ -52,15 +52,16 @@ fn read_secret(key: &str) -> Result<String, Failure> {
         let line = std::io::stdin().lines().next().and_then(Result::ok);
         line.ok_or_else(|| Failure::invalid("standard input has no value"))
     };
-    let Ok(usual) = tcgetattr(&input) else { return read_line() };
-    let mut hidden = usual.clone();
+    let Ok(original) = tcgetattr(&input) else { return read_line() };
+    let mut hidden = original.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
     hidden.local_modes.insert(LocalModes::ECHONL);
-    let switch = |modes| {
+    let set_modes = |modes| {
         tcsetattr(&input, OptionalActions::Now, modes)
             .map_err(|error| Failure::failed(format!("cannot set the terminal's echo: {error}")))
     };
-    switch(&hidden)?;
+
+    set_modes(&hidden)?;
     eprint!("{key}: ");
     let value = read_line().and_then(|value| {
         if key == "web.password" {
@@ -71,7 +72,7 @@ fn read_secret(key: &str) -> Result<String, Failure> {
         }
         Ok(value)
     });
-    switch(&usual)?;
+    set_modes(&original)?;
     value
 }
 
@@ -98,6 +99,7 @@ fn list(file: &SettingsFile) -> Result<Shown, Failure> {
         text += &super::show::indented(28, key, &shown);
         values.insert(key.to_owned(), json!(value));
     }
+
     let notes = ineffective(file)?;
     text.extend(notes.iter().map(|note| debal_text::wrapped(note, 2)));
     text += "\nChange one with `debal set mode MODE`, `set budget SAT` or `set KEY VALUE`.\n";
@@ -151,18 +153,10 @@ fn changes(args: &Args) -> Result<Changes, Failure> {
     Ok(changes)
 }
 
-pub(super) fn run(args: Args) -> Result<Shown, Failure> {
-    let changes = changes(&args)?;
-    let path = agent::existing_config(args.config, args.data_dir)?;
-    let sources = agent::sources(Some(path.clone()), Vec::new());
-    let file = SettingsFile::new(sources.clone());
-    if changes.is_empty() {
-        return list(&file);
-    }
-    let changes = file.expand(changes)?;
+fn check_before_saving(path: &Path, sources: &Sources, changes: &Changes) -> Result<(), Failure> {
     // A file with a wrong value can be repaired here, but an edit would hide a damaged one.
     if let Ok(config) = AgentConfig::load(sources.clone()) {
-        DataDir::new(&config.data_dir).check_config(&sources)?;
+        DataDir::new(&config.data_dir).check_config(sources)?;
     }
     if let Some(Some(filter)) = changes.get("log") {
         super::log::log_filter(filter.trim())?;
@@ -171,6 +165,21 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         let rules = path.with_file_name(".").join(super::args::expand_home(rules.trim()));
         debal_fees_manager::cli::read_rule_file(&rules).map_err(Failure::invalid)?;
     }
+    Ok(())
+}
+
+pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+    let changes = changes(&args)?;
+    let path = agent::existing_config(args.config, args.data_dir)?;
+    let sources = agent::sources(Some(path.clone()), Vec::new());
+    let file = SettingsFile::new(sources.clone());
+    if changes.is_empty() {
+        return list(&file);
+    }
+
+    let changes = file.expand(changes)?;
+    check_before_saving(&path, &sources, &changes)?;
+
     let old: Vec<Option<String>> = changes.keys().map(|key| file.shown(key)).collect();
     let effects = ring_notes(&path, &changes);
     file.set(&changes)?;
@@ -184,6 +193,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let needs_restart = |key: &&String| table::find(key).is_some() && table::needs_restart(key);
     let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
     let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
+
     let mut notes = ineffective(&file)?;
     notes.extend(reload::warning(&target).map(str::to_owned));
     for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
@@ -199,6 +209,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         let text = "lnd's macaroon does not allow this yet; run `debal permissions --bake`";
         notes.extend(missing.warnings().next().map(|_| text.to_owned()));
     }
+
     let keys: Vec<&str> = changes.keys().map(String::as_str).collect();
     let effect = if restart.is_empty() { "within seconds" } else { "after a restart" };
     let saved = format!("Saved {} in {}; in force {effect}", keys.join(", "), path.display());

@@ -1,6 +1,7 @@
-//! Answers for people: tables of at most 80 columns, units in every head, thousands separated.
+//! Helpers for text output: tables of at most 80 columns, and numbers with separators.
 //!
-//! Nothing here may colour, move the cursor or guess the terminal: output may go to a file.
+//! The output may go to a file, so it has no colours or cursor movements, and does not depend on
+//! the terminal's size.
 
 pub use debal_liquidity::thousands;
 
@@ -15,12 +16,12 @@ pub(crate) fn number(value: &Value, field: &str) -> u64 {
     value[field].as_u64().unwrap_or(0)
 }
 
-/// An amount in sat, rounded down.
+/// Formats an amount in sat, rounded down.
 pub(crate) fn sat(msat: u64) -> String {
     thousands(msat / 1_000)
 }
 
-/// An identity, shortened.
+/// Shortens a long id to its first eight and last four digits.
 pub(crate) fn short(hex: &str) -> String {
     match (hex.get(..8), hex.get(hex.len().saturating_sub(4)..)) {
         (Some(head), Some(tail)) if hex.len() > 16 => format!("{head}..{tail}"),
@@ -33,10 +34,10 @@ pub(crate) fn percent(part: u64, whole: u64) -> String {
     ppm.map_or_else(|| "-".to_owned(), |ppm| format!("{} %", ppm / 10_000))
 }
 
-pub(crate) fn table(heads: &[&str]) -> Table {
+pub(crate) fn table(headers: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
-    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(80).set_header(heads);
+    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(80).set_header(headers);
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
@@ -50,7 +51,7 @@ pub(crate) fn right(text: String) -> Cell {
     Cell::new(text).set_alignment(CellAlignment::Right)
 }
 
-/// A label and a sentence in lines of at most 80 columns.
+/// Formats a label and a sentence, in lines of at most 80 columns.
 pub(super) fn indented(indent: usize, label: &str, text: &str) -> String {
     debal_text::wrapped(&format!("{label:<indent$} {text}"), indent + 1)
 }

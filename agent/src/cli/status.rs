@@ -1,4 +1,4 @@
-//! `debal status` for people: the node, its to-do list and its channels, in 80 columns.
+//! Formats `debal status` in 80 columns: the node, its to-do list and its channels.
 
 use super::report::{Entry, table};
 use super::show::{indented, percent, sat, thousands};
@@ -124,7 +124,8 @@ pub(super) fn payback(account: &PaybackStatus) -> Option<String> {
     Some(format!("{unrecovered} not yet recovered, {unsold} sat unsold; {limit}"))
 }
 
-/// Requests are the agent's own work, so by default only the most valuable one is spelled out.
+/// The lines on requests. The agent serves them itself, so by default only the most valuable one is
+/// spelled out.
 fn request_lines(status: &Status, verbose: bool) -> String {
     let requests = status.requests.iter().filter(|request| verbose || request.needs_action);
     let shown: Vec<_> = requests.take(if verbose { usize::MAX } else { 1 }).collect();
@@ -177,7 +178,7 @@ fn todo_list(status: &Status, verbose: bool) -> String {
     out
 }
 
-/// The emptiest channel first.
+/// The table of channels, the emptiest first.
 fn channel_table(channels: &[ChannelStatus]) -> String {
     if channels.is_empty() {
         return "No channels yet.\n".to_owned();

@@ -5,7 +5,7 @@ use debal_liquidity::status::{RingState, RingVerdict};
 use debal_text::{visible, wrapped};
 use debal_web::words::ring::{headline, offer, results};
 
-/// It ends with an empty line.
+/// Formats the verdict, followed by an empty line.
 pub(super) fn text(verdict: &RingVerdict) -> String {
     let mut text = wrapped(&headline(verdict), 2);
     if let Some(remedy) = &verdict.remedy {

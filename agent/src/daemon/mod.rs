@@ -42,7 +42,7 @@ use crate::group::{self, GroupLinks, Memberships};
 use crate::liquidity::Context;
 use crate::migration::Migration;
 use crate::node::NodeClient;
-use crate::shutdown::{self, PATIENCE, Signals};
+use crate::shutdown::{self, GRACE_PERIOD, Signals};
 use crate::store::{DataDir, Store};
 use crate::supervisor::Task;
 use debal_store::DirLock;
@@ -188,10 +188,10 @@ impl Daemon {
 
     /// Begins nothing new, and gives a payment that is under way a bounded time to end.
     pub async fn stop(self) {
-        self.api.manager.stop(PATIENCE).await;
+        self.api.manager.stop(GRACE_PERIOD).await;
         self.services.tasks.iter().for_each(JoinHandle::abort);
         // A session that hangs must not keep the agent alive.
-        let _ = tokio::time::timeout(PATIENCE, self.group.stop()).await;
+        let _ = tokio::time::timeout(GRACE_PERIOD, self.group.stop()).await;
     }
 }
 

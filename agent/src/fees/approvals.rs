@@ -1,4 +1,4 @@
-//! Puts the changes of the fee rules into the book's approval queue, and reads the approved ones.
+//! Adds the fee rules' changes to the approval queue, and reads the approved ones from it.
 
 use super::report;
 use crate::store::DataDir;
@@ -25,20 +25,33 @@ fn proposal(change: &FeeChange) -> Option<Proposal> {
     Proposal::deserialize(&change.proposal).ok()
 }
 
-fn why(run: &ChannelRun) -> String {
+fn change_reason(run: &ChannelRun) -> String {
     if run.learned {
         return run.notes.join("; ");
     }
-    let [section, strategy] = [&run.section, &run.strategy].map(|it| it.as_deref().unwrap_or("-"));
+    let [section, strategy] =
+        [&run.section, &run.strategy].map(|name| name.as_deref().unwrap_or("-"));
     let rule = format!("section [{section}] of the fee rules, strategy {strategy}");
     run.notes.iter().fold(rule, |text, note| format!("{text}; {note}"))
 }
 
-fn why_revert(run: &ChannelRun) -> String {
+fn rollback_reason(run: &ChannelRun) -> String {
     format!("automatic rollback: since the last change, {}", run.notes.concat())
 }
 
-/// The old file's queue, and how many changes it ever had.
+/// The queue's entry for a change or a rollback under the rules with this digest.
+fn fee_change(run: &ChannelRun, reverts: bool, digest: &str) -> FeeChange {
+    let verb = if reverts { "Revert" } else { "Change" };
+    let mut change = FeeChange::default();
+    change.channel = run.chan_id;
+    change.proposal = json!(Proposal::from(run));
+    change.what = format!("{verb} {}", report::change(run));
+    change.why = if reverts { rollback_reason(run) } else { change_reason(run) };
+    digest.clone_into(&mut change.digest);
+    change
+}
+
+/// Reads the queue of an earlier release, and the number of changes that it has ever held.
 fn read_old(path: &Path) -> io::Result<(Vec<FeeChange>, u64)> {
     #[derive(Deserialize)]
     struct Old {
@@ -55,7 +68,8 @@ fn read_old(path: &Path) -> io::Result<(Vec<FeeChange>, u64)> {
 }
 
 impl Approvals {
-    /// Moves the queue of an earlier version into the book, and drops what the mode rules out.
+    /// Imports the queue of an earlier version into the book, and drops the changes that the mode
+    /// rules out.
     pub fn open(
         directory: &DataDir,
         approvals: Arc<ApprovalQueue>,
@@ -63,7 +77,7 @@ impl Approvals {
     ) -> Result<Self, String> {
         let path = directory.old_fee_approvals();
         let mode = approvals.policy().mode;
-        let (old, made) = match read_old(&path) {
+        let (old, count) = match read_old(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
             read => read.map_err(|error| {
                 format!(
@@ -72,8 +86,9 @@ impl Approvals {
                 )
             })?,
         };
+
         let imported = approvals.update(|book| {
-            book.import_fee_changes(old, made);
+            book.import_fee_changes(old, count);
             book.retain_fee_changes(0, |_| mode == Mode::Suggest && has_rules);
         });
         imported.map_err(|error| error.to_string())?;
@@ -104,15 +119,21 @@ impl Approvals {
         }
     }
 
-    /// Queues what a pass held back, and returns a sentence for each new proposal.
-    pub fn after(&self, pass: &Pass, digest: &str, now_s: u64) -> Result<Vec<String>, String> {
-        let open =
+    /// Queues the changes that a pass has held back, and returns a sentence for each new proposal.
+    pub fn queue_changes(
+        &self,
+        pass: &Pass,
+        digest: &str,
+        now_s: u64,
+    ) -> Result<Vec<String>, String> {
+        let is_open =
             |run: &&ChannelRun| run.waits_for_approval() || run.outcome == Outcome::NotReached;
         let runs = pass.applied.channels.iter().chain(&pass.rollbacks);
         let open: BTreeMap<u64, &ChannelRun> =
-            runs.filter(open).map(|run| (run.chan_id, run)).collect();
+            runs.filter(is_open).map(|run| (run.chan_id, run)).collect();
+
         let mode = self.mode();
-        let stands = |change: &FeeChange| {
+        let is_still_valid = |change: &FeeChange| {
             if mode != Mode::Suggest && change.state != FeeChangeState::Waiting {
                 return false;
             }
@@ -120,28 +141,26 @@ impl Approvals {
             let wanted = wanted.is_some_and(|(run, proposal)| proposal.fits(run));
             change.digest == digest && (wanted || change.state == FeeChangeState::Declined)
         };
-        let news = self.approvals.update(|book| {
-            book.retain_fee_changes(now_s, stands);
-            let mut news = Vec::new();
+
+        let proposed = self.approvals.update(|book| {
+            book.retain_fee_changes(now_s, is_still_valid);
+
+            let mut sentences = Vec::new();
             let changes = pass.applied.channels.iter().map(|run| (run, false));
             for (run, reverts) in changes.chain(pass.rollbacks.iter().map(|run| (run, true))) {
                 if !run.waits_for_approval() || book.has_fee_change(run.chan_id) {
                     continue;
                 }
-                let (mut change, text) = (FeeChange::default(), report::change(run));
-                (change.channel, change.proposal) = (run.chan_id, json!(Proposal::from(run)));
-                change.what = format!("{} {text}", if reverts { "Revert" } else { "Change" });
-                change.why = if reverts { why_revert(run) } else { why(run) };
-                digest.clone_into(&mut change.digest);
-                let id = book.propose_fee_change(change, now_s);
-                news.push(match mode {
+                let id = book.propose_fee_change(fee_change(run, reverts, digest), now_s);
+                let text = report::change(run);
+                sentences.push(match mode {
                     Mode::Suggest => format!("`debal approve {id}` changes {text}"),
                     _ => format!("Would change {text}"),
                 });
             }
-            news
+            sentences
         });
-        news.map_err(|error| error.to_string())
+        proposed.map_err(|error| error.to_string())
     }
 
     /// Approves or declines a change, and describes it; `None` if no pending one has that id.
@@ -170,6 +189,7 @@ impl Approvals {
                 .collect()
         });
         let sales_msat = sales_msat.unwrap_or_default();
+
         let proposed = |change: &FeeChange, channel: u64| {
             let mut fee = FeeProposal::deserialize(&change.proposal).ok()?;
             let sold_msat = sales_msat.get(&channel).copied().unwrap_or(0);
@@ -184,6 +204,7 @@ impl Approvals {
                 change: Change::Fee(fee),
             })
         };
+
         self.approvals.book(|book| {
             let waiting = book.read().fee_changes(FeeChangeState::Waiting, now_s);
             let ids = book.channel_ids();
@@ -245,7 +266,7 @@ mod tests {
         assert_eq!(open(Mode::Suggest).approved("other rules", 1), Some(Vec::new()));
         assert_eq!(open(Mode::Observe).approved("rules", 1), Some(Vec::new()));
         let next =
-            open(Mode::Suggest).approvals.update(|it| it.propose_fee_change(<_>::default(), 0));
+            open(Mode::Suggest).approvals.update(|book| book.propose_fee_change(<_>::default(), 0));
         assert_eq!(next.unwrap(), "f8");
     }
 

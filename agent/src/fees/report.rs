@@ -1,6 +1,6 @@
-//! What passes of the fee rules did, for the log, the events and the metrics.
+//! Reports the results of fee passes to the log, the event feed and the metrics.
 //!
-//! A pass that changed nothing and found no new fault must never write a line.
+//! A pass that changes nothing and finds no new error writes no log line.
 
 use crate::events::{Entry, Feed, FeedEvent, report};
 use debal_fees_manager::{Applied, ChannelRun, FeeManager, FeeMetrics, Outcome, Pass, Proposal};
@@ -8,25 +8,24 @@ use debal_types::ChannelId;
 use debal_web::words::plain;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Tells of passes.
+/// Reports the fee passes of one node.
 pub struct Report {
-    /// Counts them.
     pub metrics: FeeMetrics,
     feed: Feed,
-    /// The faults of the last pass.
-    known: BTreeSet<String>,
+    /// The errors of the last pass, which are not reported again.
+    known_faults: BTreeSet<String>,
 }
 
-/// A channel and what changes in it: `800000x1x0 (ada): fee_ppm 100 -> 250`.
+/// Describes a policy change, as in `800000x1x0 (ada): fee_ppm 100 -> 250`.
 pub fn change(run: &ChannelRun) -> String {
-    let moved = Proposal::from(run).figures().into_iter().filter(|(_, old, new)| old != new);
+    let changed = Proposal::from(run).figures().into_iter().filter(|(_, old, new)| old != new);
     let mut parts: Vec<String> =
-        moved.map(|(name, old, new)| format!("{name} {old} -> {new}")).collect();
+        changed.map(|(name, old, new)| format!("{name} {old} -> {new}")).collect();
     if run.old.disabled != run.new.disabled {
         parts.push(if run.new.disabled { "disabled" } else { "enabled" }.to_owned());
     }
     if parts.is_empty() {
-        // A channel that the node's graph has lost has no old figures.
+        // A channel that is missing from the node's graph has no old values.
         parts.push(format!("base_fee_msat {}, fee_ppm {}", run.new.base_fee_msat, run.new.fee_ppm));
     }
     let alias = run.alias.as_deref().map(|alias| format!(" ({})", plain(alias)));
@@ -42,19 +41,21 @@ fn failure(outcome: &Outcome) -> Option<&str> {
 
 impl Report {
     pub const fn new(feed: Feed, metrics: FeeMetrics) -> Self {
-        Self { metrics, feed, known: BTreeSet::new() }
+        Self { metrics, feed, known_faults: BTreeSet::new() }
     }
 
-    /// One line in the log, and an event.
-    pub(crate) fn news(&self, kind: &'static str, text: String) {
+    /// Logs a line, and adds it to the event feed.
+    pub(crate) fn announce(&self, kind: &'static str, text: String) {
         tracing::info!("{text}");
         self.feed.push(Entry::now(FeedEvent::Report { kind, text, cycle: None }));
     }
 
-    /// Counts a pass and tells its changes; returns what went wrong in it, each cause once.
+    /// Updates the metrics for a pass, and reports its changes. Returns the pass's errors, with one
+    /// message for all channels that have failed for the same reason.
     pub fn applied(&self, manager: &FeeManager<'_>, applied: &Applied, now_s: i64) -> Vec<String> {
         self.metrics.applied(applied, manager.budget_left(applied, now_s).unwrap_or(0));
         self.metrics.pass_done();
+
         for channel in applied.foreign.iter().copied().map(ChannelId) {
             let text = format!(
                 "The policy of channel {channel} was changed outside DEBAL. If another fee tool \
@@ -62,13 +63,16 @@ impl Report {
             );
             report(&self.feed, "fee_changed_elsewhere", text);
         }
+        self.changes(applied);
+
+        // For each reason: the first channel, and the number of further ones.
         let mut causes: BTreeMap<&str, (u64, usize)> = BTreeMap::new();
         for run in &applied.channels {
             if let Some(why) = failure(&run.outcome) {
                 causes.entry(why).and_modify(|(_, more)| *more += 1).or_insert((run.chan_id, 0));
             }
         }
-        self.changes(applied);
+
         let limits = applied.limits.iter().filter_map(|limit| {
             Some(format!("the limit of peer {}: {}", limit.peer, failure(&limit.outcome)?))
         });
@@ -76,18 +80,18 @@ impl Report {
             0 => format!("{}: {why}", ChannelId(first)),
             _ => format!("{} and {more} more: {why}", ChannelId(first)),
         });
-        let whole = applied.faults.iter().chain(&applied.stopped).chain(&applied.remarks);
-        whole.cloned().chain(channels).chain(limits).collect()
+        let of_pass = applied.faults.iter().chain(&applied.stopped).chain(&applied.remarks);
+        of_pass.cloned().chain(channels).chain(limits).collect()
     }
 
     fn changes(&self, applied: &Applied) {
         for run in applied.channels.iter().filter(|run| run.outcome == Outcome::Changed) {
-            self.news("fee_changed", format!("Changed {}", change(run)));
+            self.announce("fee_changed", format!("Changed {}", change(run)));
         }
         for limit in applied.limits.iter().filter(|limit| limit.outcome == Outcome::Changed) {
             let verb = if limit.new.is_some() { "Set" } else { "Cleared" };
             let text = format!("{verb} the circuit breaker's limit of peer {}", limit.peer);
-            self.news("peer_limit_changed", text);
+            self.announce("peer_limit_changed", text);
         }
     }
 
@@ -95,7 +99,10 @@ impl Report {
     pub(crate) fn rollbacks(&self, pass: &Pass) -> Vec<String> {
         self.metrics.rolled_back(pass.reverted().count());
         for run in pass.reverted() {
-            self.news("fee_changed", format!("Reverted {}; {}", change(run), run.notes.concat()));
+            self.announce(
+                "fee_changed",
+                format!("Reverted {}; {}", change(run), run.notes.concat()),
+            );
         }
         let refused = pass.rollbacks.iter().filter_map(|run| {
             Some(format!("{}: {}", ChannelId(run.chan_id), failure(&run.outcome)?))
@@ -104,14 +111,14 @@ impl Report {
         errors.map(|error| format!("a rollback failed: {error}")).collect()
     }
 
-    /// Tells those faults of a pass that the pass before did not have.
+    /// Reports those errors of a pass that the previous pass did not have.
     pub fn faults(&mut self, faults: Vec<String>) {
         let faults: BTreeSet<String> = faults.into_iter().collect();
-        for fault in faults.difference(&self.known) {
+        for fault in faults.difference(&self.known_faults) {
             let text = format!("Fee rules: {fault}");
             tracing::warn!("{text}");
             self.feed.push(Entry::now(FeedEvent::Report { kind: "fee_fault", text, cycle: None }));
         }
-        self.known = faults;
+        self.known_faults = faults;
     }
 }

@@ -1,7 +1,7 @@
-//! Taking one change of a fee back, by its number.
+//! Reverts one fee change, which the operator selects by its id.
 //!
-//! Only the newest change of a channel can be taken back: what somebody did after it is not ours to
-//! undo. The same rules do not make it again for two weeks.
+//! Only a channel's newest change can be reverted, so that no later change is overwritten. The same
+//! rules then do not repeat the change for two weeks.
 
 use crate::clock;
 use debal_fees::Needs;
@@ -9,33 +9,34 @@ use debal_fees_manager::history::{Change, ChangeId, FeeHistory, Policy};
 use debal_fees_manager::{FeeManager, FeeNode, ManagerError, Outcome, Pace};
 use std::path::Path;
 
-/// Changes looked through.
-const CHANGES_MAX: u32 = 100_000;
+/// The maximum number of changes that are searched for the id.
+const MAX_SEARCHED_CHANGES: u32 = 100_000;
 
-/// Why a change was not taken back.
+/// An error from reverting a change.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UndoError {
-    /// There is none of that number, or it is not to be taken back.
+    /// The change does not exist, or is no longer in force.
     #[error("{0}")]
     NotOpen(String),
-    /// The node or the history.
+    /// The node or the history cannot be read.
     #[error(transparent)]
     Manager(#[from] ManagerError),
-    /// The node did not take the old policy.
+    /// The node has rejected the previous policy.
     #[error("the node rejected the previous fee: {0}")]
     Refused(String),
 }
 
 fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
-    let read = |error| UndoError::Manager(ManagerError::from(error));
-    let all = history.confirmed_since(0, CHANGES_MAX).map_err(read)?;
+    let history_error = |error| UndoError::Manager(ManagerError::from(error));
+    let all = history.confirmed_since(0, MAX_SEARCHED_CHANGES).map_err(history_error)?;
     let found = all.iter().find(|change| change.id == ChangeId(id));
     let change = found.ok_or_else(|| {
         UndoError::NotOpen(format!(
             "fee change {id} was not found; the dashboard lists the current changes"
         ))
     })?;
-    let newest = history.confirmed(change.channel, 1).map_err(read)?;
+
+    let newest = history.confirmed(change.channel, 1).map_err(history_error)?;
     if newest.first().is_none_or(|newest| newest.id != change.id) {
         let text = format!("fee change {id} has been superseded by a later change");
         return Err(UndoError::NotOpen(text));
@@ -43,10 +44,7 @@ fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
     Ok(change.clone())
 }
 
-/// Brings the whole policy before a change back into force.
-///
-/// # Errors
-/// [`UndoError`].
+/// Restores the whole policy that a change has replaced, and returns that change.
 pub(crate) async fn take_back(
     node: &dyn FeeNode,
     history: &Path,
@@ -55,11 +53,13 @@ pub(crate) async fn take_back(
     let now_s = i64::try_from(clock::unix_ms() / 1_000).unwrap_or(i64::MAX);
     let history = FeeHistory::open(history).map_err(ManagerError::from)?;
     let change = find(&history, id)?;
+
     let mut manager = FeeManager::new(node, history, Pace::MANUAL);
     let state = manager.snapshot(now_s, &Needs::default()).await?;
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel
         .ok_or_else(|| UndoError::NotOpen("the channel of that fee change is closed".to_owned()))?;
+
     // The history learns of another tool's change only at the next pass.
     if (Policy { disabled: change.new.disabled, ..channel.local_policy }) != change.new {
         let ppm = channel.local_policy.fee_ppm;

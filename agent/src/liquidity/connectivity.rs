@@ -4,9 +4,9 @@ use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::runner::Event;
 use std::collections::BTreeMap;
 
-/// Peers reconnect within minutes of a restart.
+/// The time before a total outage is reported. Peers reconnect within minutes of a restart.
 const ALL_OFFLINE_S: u64 = 15 * 60;
-/// That can be the maintenance of one large peer.
+/// The time before a partial outage is reported, which may be the maintenance of one large peer.
 const MOST_OFFLINE_S: u64 = 3_600;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,14 +36,14 @@ impl Extent {
             Self::Most => "Over half of the node's capacity has been offline",
             Self::All => "All channels have been offline",
         };
-        let minutes = self.patience_s() / 60;
+        let minutes = self.grace_period_s() / 60;
         format!(
             "{state} for at least {minutes} minutes, so payments may be failing. Check the node's \
              network connection, Tor and peers"
         )
     }
 
-    const fn patience_s(self) -> u64 {
+    const fn grace_period_s(self) -> u64 {
         match self {
             Self::Most => MOST_OFFLINE_S,
             Self::All => ALL_OFFLINE_S,
@@ -55,7 +55,7 @@ impl Extent {
 pub(super) struct Connectivity {
     /// The Unix second since which the outage has had at least each extent.
     since_s: BTreeMap<Extent, u64>,
-    /// The largest extent that has lasted, and still applies.
+    /// The largest extent that has outlasted its grace period, and still applies.
     lasting: Option<Extent>,
     reported: Option<Extent>,
     /// The capacity that was online at the last reading of the outage.
@@ -67,7 +67,7 @@ impl Connectivity {
         self.lasting.map(Extent::text)
     }
 
-    /// The time for which the node itself is down does not count.
+    /// Restarts the timers, because the time for which the node itself is down does not count.
     pub(super) fn restart_timers(&mut self) {
         self.since_s.clear();
     }
@@ -89,7 +89,7 @@ impl Connectivity {
         self.since_s.retain(|extent, since_s| *extent <= present && *since_s <= now_s);
         self.lasting = None;
         for extent in [Extent::Most, present] {
-            if now_s - *self.since_s.entry(extent).or_insert(now_s) >= extent.patience_s() {
+            if now_s - *self.since_s.entry(extent).or_insert(now_s) >= extent.grace_period_s() {
                 self.lasting = Some(extent);
             }
         }

@@ -3,7 +3,7 @@
 use debal_fees_manager::history::ForwardRow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The forwards of this time count: six epochs of the default length.
+/// The period whose forwards count: six epochs of the default length.
 const WINDOW_S: u64 = 3_600;
 /// The forwards of one interval count as one payment, which may come in parts or be retried.
 const INTERVAL_S: u64 = 300;
@@ -40,7 +40,7 @@ impl RecentForwards {
 
     /// The net outflow of each channel that is being drained, in sat an hour.
     pub(super) fn drains_sat_per_hour(&self, now_s: u64) -> BTreeMap<u64, u64> {
-        // By channel, and by the interval's distance from now.
+        // The flows are summed by channel and interval.
         let mut net_msat = BTreeMap::<u64, BTreeMap<u64, i128>>::new();
         for Forward { at_ns, channel_in, channel_out, msat } in self.0.iter().copied() {
             let interval = now_s.saturating_sub(at_ns / 1_000_000_000) / INTERVAL_S;
@@ -59,8 +59,8 @@ fn drain(net_msat: &BTreeMap<u64, i128>) -> Option<u64> {
     let gross_msat: i128 = outflows().map(|(_, msat)| msat).sum();
     let largest_msat = outflows().map(|(_, msat)| *msat).max()?;
 
-    // Without the largest, one payment among small ones is no drain. Traffic in both directions
-    // has a net flow by chance, which the demand model judges better.
+    // The largest interval is left out, so that one large payment among small ones is no drain.
+    // Traffic in both directions has a net flow by chance, which the demand model judges better.
     let rest_msat = net_msat.values().sum::<i128>() - largest_msat;
     let span_s = i128::from(oldest * INTERVAL_S);
     let is_one_way = 2 * rest_msat > gross_msat - largest_msat;

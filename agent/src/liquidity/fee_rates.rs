@@ -1,4 +1,4 @@
-//! Both ends' fees of each channel, as the last pass read them, for `status` and the dashboard.
+//! Caches both ends' fees of each channel from the last pass, for `status` and the dashboard.
 
 use debal_fees::NodeState;
 use debal_fees::announced::Reason;
@@ -27,7 +27,7 @@ pub(super) struct FeeRates {
 }
 
 impl FeeRates {
-    /// `runs` are the results of the fee rules, if there are any.
+    /// Replaces the cached fees. `runs` are the results of the fee rules, if there are any.
     pub(super) fn update(&self, state: &NodeState, runs: &[ChannelRun]) {
         let runs: BTreeMap<u64, &ChannelRun> = runs.iter().map(|run| (run.chan_id, run)).collect();
         let fees = state.channels.iter().map(|channel| {
@@ -45,8 +45,8 @@ impl FeeRates {
     }
 
     pub(super) fn add_to(&self, channel: &mut ChannelStatus) {
-        let all = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(fees) = all.get(&channel.channel.0) else { return };
+        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(fees) = channels.get(&channel.channel.0) else { return };
         channel.fee_rule.clone_from(&fees.rule);
         channel.fee_learned = fees.learner_note.is_some();
         channel.fee_ppm = fees.ours.map(|policy| policy.fee_ppm);
@@ -62,13 +62,13 @@ impl FeeRates {
 
     /// Whether the last pass found no policy of ours for a channel that the node lists.
     pub(super) fn is_outside_graph(&self, channel: u64) -> bool {
-        let all = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        all.get(&channel).is_some_and(|fees| fees.ours.is_none())
+        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.get(&channel).is_some_and(|fees| fees.ours.is_none())
     }
 
     pub(super) fn learner_note(&self, channel: ChannelId) -> Option<String> {
-        let all = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        all.get(&channel.0)?.learner_note.clone()
+        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.get(&channel.0)?.learner_note.clone()
     }
 
     pub(super) fn set_start_question(&self, question: Option<String>) {

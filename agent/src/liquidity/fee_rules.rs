@@ -32,8 +32,8 @@ use std::sync::Arc;
 /// Rules that keep every fee as it is.
 const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
 const DAY_S: i64 = 86_400;
-/// A pass reads at least the forwards of this time.
-const LEAST_FORWARDS_S: i64 = 3 * DAY_S;
+/// The shortest period of forwards that the first pass reads.
+const MIN_FORWARDS_PERIOD_S: i64 = 3 * DAY_S;
 
 /// Rules as they were last read.
 struct LoadedRules {
@@ -41,14 +41,15 @@ struct LoadedRules {
     digest: String,
 }
 
-/// Rules for a node that has none.
+/// Compiles the rules for a node without a rule file, which change no fee.
 pub(super) fn no_rules() -> Result<Rules, String> {
-    let mut none = |name: &str| Err(format!("no file {name}"));
-    let kept = Rules::compile(NO_CHANGE_RULES, "the default rules", &mut none, Options::default());
-    kept.map_err(|fault| fault.to_string())
+    let mut no_files = |name: &str| Err(format!("no file {name}"));
+    let rules =
+        Rules::compile(NO_CHANGE_RULES, "the default rules", &mut no_files, Options::default());
+    rules.map_err(|fault| fault.to_string())
 }
 
-/// An error with advice for the agent, which has none of the options of `debal fees`.
+/// Describes an error with advice for the agent, which lacks the options of `debal fees`.
 fn describe(error: &ManagerError) -> String {
     match error {
         ManagerError::History(HistoryError::OtherNode { owner, asking, .. }) => format!(
@@ -110,12 +111,13 @@ pub(super) struct FeeReading<'a> {
 }
 
 impl FeeReading<'_> {
-    /// The rules and the node's state, for the pass. The forwards move there.
+    /// Returns the rules and a copy of the node's state. The lists of forwards are moved into the
+    /// copy, because they are large.
     pub(super) fn take_state(&mut self) -> (Arc<Rules>, NodeState) {
-        let kept = self.node.state_mut();
-        let forwards = std::mem::take(&mut kept.node.forwards);
-        let failed_forwards = std::mem::take(&mut kept.node.failed_forwards);
-        let mut state = kept.clone();
+        let original = self.node.state_mut();
+        let forwards = std::mem::take(&mut original.node.forwards);
+        let failed_forwards = std::mem::take(&mut original.node.failed_forwards);
+        let mut state = original.clone();
         state.node.forwards = forwards;
         state.node.failed_forwards = failed_forwards;
         (Arc::clone(&self.rules), state)
@@ -158,10 +160,10 @@ pub(crate) struct FeeRules<'a> {
     node: &'a dyn FeeNode,
     history: PathBuf,
     shared: &'a Shared,
-    /// The file of the rules in the last pass.
-    rules: Option<PathBuf>,
-    known: Option<LoadedRules>,
-    days: u32,
+    /// The rule file of the last pass.
+    rule_file: Option<PathBuf>,
+    loaded: Option<LoadedRules>,
+    demand_days: u32,
     approvals: Arc<Approvals>,
     fee_rates: &'a FeeRates,
     report: Report,
@@ -169,15 +171,16 @@ pub(crate) struct FeeRules<'a> {
     faults: Vec<String>,
     listener: Listener,
     forwards: Vec<ForwardRow>,
-    /// The next reading of forwards starts here.
+    /// The time from which the next pass reads forwards.
     forwards_read_s: i64,
-    /// Becomes `forwards_read_s` once `forwards` are taken, which a failed pass does not do.
+    /// The next value of `forwards_read_s`. It applies once `forwards` are taken, so that the
+    /// forwards of a failed pass are read again.
     forwards_pending_s: i64,
     sales_sat: BTreeMap<u64, u64>,
     /// See [`debal_rebalance::keeper::StateSource::income_msat`].
     pub(super) income_msat: Option<u64>,
     recent: RecentForwards,
-    /// Held while the agent may change fees.
+    /// The lock that makes this agent the node's only fee manager.
     manager_lock: Option<ManagerLock>,
     /// Whether `debal fees daemon` has that lock.
     has_other_manager: bool,
@@ -191,9 +194,9 @@ impl<'a> FeeRules<'a> {
             node,
             history: shared.context.store.directory.fee_history(),
             shared,
-            rules: None,
-            known: None,
-            days: shared.config.keeping.terms.demand_days,
+            rule_file: None,
+            loaded: None,
+            demand_days: shared.config.keeping.terms.demand_days,
             approvals: Arc::clone(&shared.fee_approvals),
             fee_rates: &shared.fee_rates,
             report: Report::new(shared.context.feed.clone(), shared.fee_metrics.clone()),
@@ -211,8 +214,8 @@ impl<'a> FeeRules<'a> {
         }
     }
 
-    /// Forwards that came in since this was last called.
-    pub fn forwards(&mut self) -> Vec<ForwardRow> {
+    /// Takes the forwards that were read since the last call.
+    pub fn take_forwards(&mut self) -> Vec<ForwardRow> {
         let ids = self.shared.approvals.book(|book| book.channel_ids().clone());
         for forward in &mut self.forwards {
             forward.channel_in = ids.current(forward.channel_in);
@@ -231,39 +234,44 @@ impl<'a> FeeRules<'a> {
         self.node.rejects_forwards()
     }
 
-    /// The rules in force. A file that cannot be read leaves the last ones in force.
+    /// Reads the rule file, and returns the rules with their digest. A file that cannot be read
+    /// leaves the last rules in force.
     fn read_rules(&mut self) -> Result<(Arc<Rules>, String), String> {
         let file = self.shared.rules();
-        if file.is_none() && self.rules.is_some() {
+        if file.is_none() && self.rule_file.is_some() {
             self.approvals.withdraw_all()?;
         }
-        self.rules = file;
-        let fresh = match &self.rules {
+        self.rule_file = file;
+
+        let fresh = match &self.rule_file {
             Some(path) => read_rule_file(path).map(|file| (file.rules, file.digest)),
             None => no_rules().map(|rules| (rules, String::new())),
         };
         self.rule_error = fresh.as_ref().err().cloned();
         self.warn_of_errors(&[]);
+
         match fresh.inspect_err(|_| self.report.metrics.bad_rules()) {
             Ok((rules, digest)) => {
-                self.known = Some(LoadedRules { rules: Arc::new(rules), digest })
+                self.loaded = Some(LoadedRules { rules: Arc::new(rules), digest })
             }
-            Err(why) if self.known.is_none() => return Err(format!("fees.rules: {why}")),
+            Err(why) if self.loaded.is_none() => return Err(format!("fees.rules: {why}")),
             Err(why) => self.faults.push(format!("keeping the previous rules: {why}")),
         }
-        let known = self.known.as_mut().ok_or("there are no fee rules")?;
+
+        let loaded = self.loaded.as_mut().ok_or("there are no fee rules")?;
         let held = self.shared.context.store.held_fees.channels();
         let held = held.map_err(|error| error.to_string())?;
-        // Rules that are still in use keep their old channels, and `apply` then sends nothing.
-        if let Some(rules) = Arc::get_mut(&mut known.rules) {
+        // Rules that are still in use keep their old held channels. `apply` notices that, and sends
+        // nothing.
+        if let Some(rules) = Arc::get_mut(&mut loaded.rules) {
             rules.hold(held);
         }
-        Ok((Arc::clone(&known.rules), known.digest.clone()))
+        Ok((Arc::clone(&loaded.rules), loaded.digest.clone()))
     }
 
-    /// Becomes the node's one fee manager, or gives that up while the agent changes no fee.
+    /// Takes the lock of the node's fee manager, or releases it while the agent changes no fee.
     fn claim_fees(&mut self, mode: Mode) -> std::io::Result<()> {
-        let is_manager = self.rules.is_some() && mode != Mode::Observe;
+        let is_manager = self.rule_file.is_some() && mode != Mode::Observe;
         if !is_manager {
             self.manager_lock = None;
         } else if self.manager_lock.is_none() {
@@ -279,15 +287,15 @@ impl<'a> FeeRules<'a> {
         Ok(())
     }
 
-    /// Keeps a broken rule file, or else the first rule that fails, in the status.
+    /// Sets the warning about an unreadable rule file, or else about the first rule that fails.
     fn warn_of_errors(&self, runs: &[ChannelRun]) {
         let of_run = |run: &ChannelRun| match &run.outcome {
             Outcome::Error(why) if run.section.is_some() => Some(why.clone()),
             _ => None,
         };
         let error = self.rule_error.clone().or_else(|| runs.iter().find_map(of_run));
-        // Without runs, only an unreadable file is known. An earlier error of a rule stands.
-        if error.is_some() || !runs.is_empty() || self.rules.is_none() {
+        // Without runs, nothing is known about the single rules, so an earlier warning stays.
+        if error.is_some() || !runs.is_empty() || self.rule_file.is_none() {
             self.shared
                 .warnings
                 .set(Topic::FeeErrors, error.map(|why| format!("Fee rules: {why}")));
@@ -298,25 +306,28 @@ impl<'a> FeeRules<'a> {
     pub(super) async fn read(&mut self, now_s: u64) -> Result<FeeReading<'a>, ReadError> {
         let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
         self.faults.clear();
-        // Before the rules, so that a later mode never applies to earlier rules.
+        // The mode is read before the rules, so that a new mode never applies to old rules.
         let mode = self.shared.approvals.policy().mode;
         let (rules, digest) = self.read_rules()?;
         self.claim_fees(mode).map_err(|error| error.to_string())?;
         let options = self.shared.reloaded.borrow().fee_options.clone();
         self.warn_of_keys(&rules, &options);
+
         let mut manager =
             FeeManager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
         manager.recent_forwards().demand_model().set_window(options.window_days);
         let seen = self.shared.approvals.book(|book| book.channel_ids().clone());
         manager.history().update_channel_ids(|ids| ids.merge(seen.map()))?;
+
         let messages = self.listener.take(&mut manager, now_s, true);
         let messages = messages
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
         messages.iter().for_each(|line| tracing::debug!("{line}"));
+
         let needs = self.needs(&rules);
         let mut for_rules = None;
-        if self.rules.is_some() {
+        if self.rule_file.is_some() {
             manager = manager.with_breaker(options.breaker);
             let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
             for_rules = Some(manager.read(&rules, &digest, needs.clone(), rollback, now_s).await);
@@ -338,6 +349,7 @@ impl<'a> FeeRules<'a> {
             .approvals
             .use_channel_ids(manager.channel_ids())
             .map_err(|error| error.to_string())?;
+
         let demand = match &node {
             NodeReading::ForRules(Reading { demand: Some(demand), .. }) => Arc::clone(demand),
             NodeReading::ForRules(Reading { state, .. }) | NodeReading::StateOnly(state) => {
@@ -365,7 +377,7 @@ impl<'a> FeeRules<'a> {
         }
         let plan = reading.plan.as_ref();
         let runs = plan.map(|plan| plan.channels.as_slice()).unwrap_or_default();
-        if plan.is_some() || self.rules.is_none() {
+        if plan.is_some() || self.rule_file.is_none() {
             let warning = plan.and_then(|plan| private_rates_warning(state, plan));
             self.shared.warnings.set(Topic::PrivateRates, warning);
             let question = plan.and_then(|plan| plan.learned().start_question());
@@ -388,8 +400,8 @@ impl<'a> FeeRules<'a> {
         }
     }
 
-    /// `rebalancing.enabled = false` holds only rebalancing, but the operator's pause holds fees
-    /// too.
+    /// Whether no fee may be changed now. The operator's pause also holds fees, unlike
+    /// `rebalancing.enabled = false`.
     fn is_held(&self) -> bool {
         self.has_other_manager || self.shared.context.store.directory.is_paused()
     }
@@ -404,8 +416,9 @@ impl<'a> FeeRules<'a> {
             // A fee was set by hand during this pass, and that starts another.
             return;
         }
+
         let is_outdated = self.shared.approvals.policy().mode != reading.mode
-            || self.shared.rules() != self.rules;
+            || self.shared.rules() != self.rule_file;
         let runs = match reading.plan.take() {
             // The operator changed the mode or the rule file meanwhile, which starts another pass.
             Some(_) if is_outdated => return,
@@ -414,7 +427,7 @@ impl<'a> FeeRules<'a> {
             None => Ok(Vec::new()),
         };
         let runs = runs.inspect_err(|error| self.pass_failed(error)).unwrap_or_default();
-        if self.rules.is_some() {
+        if self.rule_file.is_some() {
             self.faults.extend(self.node.remarks());
             self.report.faults(std::mem::take(&mut self.faults));
             self.report.metrics.heard(&self.listener);
@@ -432,8 +445,10 @@ impl<'a> FeeRules<'a> {
         let pass = manager.execute(rules, node, plan).await?;
         self.faults.extend(self.report.applied(manager, &pass.applied, *now_s));
         self.faults.extend(self.report.rollbacks(&pass));
-        match self.approvals.after(&pass, digest, now_s.unsigned_abs()) {
-            Ok(texts) => texts.into_iter().for_each(|text| self.report.news("fee_suggested", text)),
+        match self.approvals.queue_changes(&pass, digest, now_s.unsigned_abs()) {
+            Ok(texts) => {
+                texts.into_iter().for_each(|text| self.report.announce("fee_suggested", text))
+            }
             Err(why) => self.faults.push(why),
         }
         Ok(pass.applied.channels)
@@ -446,12 +461,12 @@ impl<'a> FeeRules<'a> {
 
     fn warn_of_keys(&mut self, rules: &Rules, options: &FeeOptions) {
         let Shared { approvals, context, warnings, .. } = self.shared;
-        if self.rules.is_none() {
+        if self.rule_file.is_none() {
             return warnings.set(Topic::FeeKeys, None);
         }
         let mode = approvals.policy().mode;
         warnings.set(Topic::FeeKeys, keys_not_in_force(rules, options, mode, &context.node.access));
-        // Skipped entries of lists can be too many for a status.
+        // A list can have too many skipped entries for the status, so they are only reported once.
         let keys = rules.ignored_keys();
         let entries = rules.passed_over().into_iter().filter(|fault| !keys.contains(fault));
         self.faults.extend(entries.map(|fault| fault.to_string()));
@@ -463,15 +478,16 @@ impl<'a> FeeRules<'a> {
     }
 
     fn demand_s(&self) -> i64 {
-        i64::from(self.days) * DAY_S
+        i64::from(self.demand_days) * DAY_S
     }
 
-    /// The data for the rules and for the valuation.
+    /// The data that the rules and the valuation need from the node.
     fn needs(&self, rules: &Rules) -> Needs {
         let mut needs = rules.needs();
         needs.forwards_s = needs.forwards_s.max(self.demand_s());
         needs.failed_s = needs.failed_s.max(self.demand_s());
-        // Core Lightning takes one query for each channel, which a router is spared.
+        // On Core Lightning this takes one query for each channel, so it is read only if it
+        // matters.
         needs.peer_switches |= self.may_warn_of_inbound();
         needs
     }
@@ -502,8 +518,9 @@ impl<'a> FeeRules<'a> {
         let recent = history.earnings(today + 1 - INCOME_DAYS.cast_signed(), today + 1)?;
         let fees = recent.iter().map(|earning| earning.fee_msat);
         self.income_msat = u64::try_from(fees.fold(0, i64::saturating_add)).ok();
-        // The clock may have been set back since.
-        let oldest_s = now_s.saturating_sub(self.demand_s().max(LEAST_FORWARDS_S));
+
+        // The clock may have been set back since the last pass.
+        let oldest_s = now_s.saturating_sub(self.demand_s().max(MIN_FORWARDS_PERIOD_S));
         let since_s = self.forwards_read_s.min(now_s).max(oldest_s);
         self.forwards = history.forwards_since(since_s).unwrap_or_default();
         self.forwards.retain(|forward| forward.timestamp_ns / 1_000_000_000 <= now_s);

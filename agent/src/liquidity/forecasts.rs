@@ -1,4 +1,4 @@
-//! When each channel will be depleted or full, by the demand model or by a new drain.
+//! Forecasts when each channel will be depleted or full, from the demand model and recent drains.
 
 use super::drains::RecentForwards;
 use debal_fees::learn::traffic::{DepletionTimes, NodeDemand, Outlook};
@@ -9,26 +9,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Odds are given for these times: an epoch, an hour, three hours.
-const AHEAD_S: [u64; 3] = [600, 3_600, 10_800];
+/// The horizons for which probabilities are given: ten minutes, one hour and three hours.
+const HORIZONS_S: [u64; 3] = [600, 3_600, 10_800];
 const QUANTILES: [f64; 3] = [0.1, 0.5, 0.9];
-/// The forecast of a channel on which nothing has happened is renewed after this time.
-const KEPT_S: u64 = 3_600;
-/// An hour's drain says nothing about a time beyond this.
+/// The maximum age of the forecast of a channel whose balance and traffic have not changed.
+const MAX_AGE_S: u64 = 3_600;
+/// The furthest time to which the last hour's drain is extrapolated.
 const DRAIN_HORIZON_S: u64 = 86_400;
 
-/// A forecast for people.
+/// A channel's forecast, as the status shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct DepletionForecast {
-    /// Seconds until it is empty, at 10, 50 and 90 %; nothing past a week.
+    /// The 10, 50 and 90 % quantiles of the time until the channel is empty; `None` beyond a week.
     pub depletion_s: [Option<u64>; 3],
-    /// Seconds until it is full.
+    /// The same quantiles of the time until the channel is full.
     pub saturation_s: [Option<u64>; 3],
-    /// Probability that it is empty within an epoch, tau and three tau, ppm.
+    /// The probabilities that the channel is empty within ten minutes, one hour and three hours.
     pub depleted_ppm: [u32; 3],
-    /// Probability that it is full within the same times, ppm.
+    /// The probabilities that the channel is full within the same times.
     pub saturated_ppm: [u32; 3],
-    /// Who forecasts: `learned` or `rule`.
+    /// The source of the forecast, which is always `rule`.
     pub by: &'static str,
 }
 
@@ -61,13 +61,13 @@ impl Balances {
     }
 }
 
-/// A channel's forecast, and what it was made from.
+/// A channel's forecast, with the inputs from which it was made.
 #[derive(Debug)]
 struct ChannelForecast {
     outlook: Outlook,
     balances: Balances,
     /// The settled and failed amount, as a sign of new traffic.
-    asked_sat: u64,
+    demanded_sat: u64,
     has_own_payments: bool,
     made_s: u64,
 }
@@ -78,7 +78,7 @@ pub struct Forecasts {
     channels: BTreeMap<u64, Arc<ChannelForecast>>,
     recent: RecentForwards,
     installed_s: Option<u64>,
-    /// The seconds that the recent drain of a channel leaves it.
+    /// The time until each channel is empty, at the rate of its recent drain.
     drained_in_s: BTreeMap<u64, u64>,
     /// The channels whose drain is shown, and raises no request.
     only_shown: BTreeSet<u64>,
@@ -93,31 +93,34 @@ impl Forecasts {
             if !traffic.has_traffic() && !has_own_payments {
                 return None;
             }
+
             let balances = Balances::new(channel);
-            let asked_sat = traffic.sold_sat.saturating_add(traffic.failed_sat);
-            let kept = self.channels.get(&channel.id).filter(|kept| {
-                let is_recent = now_s.checked_sub(kept.made_s).is_some_and(|age_s| age_s < KEPT_S);
+            let demanded_sat = traffic.sold_sat.saturating_add(traffic.failed_sat);
+            let cached = self.channels.get(&channel.id).filter(|cached| {
+                let is_recent =
+                    now_s.checked_sub(cached.made_s).is_some_and(|age_s| age_s < MAX_AGE_S);
                 is_recent
-                    && kept.balances == balances
-                    && kept.asked_sat == asked_sat
-                    && kept.has_own_payments == has_own_payments
+                    && cached.balances == balances
+                    && cached.demanded_sat == demanded_sat
+                    && cached.has_own_payments == has_own_payments
             });
             let renewed = || {
                 let outlook = demand.outlook(traffic, balances.send_sat, balances.receive_sat);
                 Arc::new(ChannelForecast {
                     outlook,
                     balances,
-                    asked_sat,
+                    demanded_sat,
                     has_own_payments,
                     made_s: now_s,
                 })
             };
-            Some((channel.id, kept.map_or_else(renewed, Arc::clone)))
+            Some((channel.id, cached.map_or_else(renewed, Arc::clone)))
         };
         self.channels = channels.iter().filter_map(forecast).collect();
     }
 
-    /// Earlier forwards make no drain, as no record says which of them were a ring's cycles.
+    /// Sets the time of the installation. Earlier forwards do not count as a drain, because no
+    /// record says which of them were a ring's cycles.
     pub(super) const fn set_installed(&mut self, installed_s: Option<u64>) {
         self.installed_s = installed_s;
     }
@@ -134,6 +137,7 @@ impl Forecasts {
         if let Some(installed_s) = self.installed_s.filter(|installed_s| *installed_s <= now_s) {
             self.recent.forget_before(installed_s);
         }
+
         let drains = self.recent.drains_sat_per_hour(now_s);
         let left_s = |channel: &LocalChannel| {
             let left_s =
@@ -144,7 +148,7 @@ impl Forecasts {
         self.only_shown = only_shown;
     }
 
-    /// The median of each channel that is more likely than not to be depleted within a week.
+    /// The median time to depletion of each channel for which that is within a week.
     pub fn times_to_depletion(&self) -> BTreeMap<u64, Duration> {
         let median = |id: &u64| {
             let forecast =
@@ -154,7 +158,7 @@ impl Forecasts {
         self.channels.keys().filter_map(median).collect()
     }
 
-    /// Nothing for a channel that has had no traffic.
+    /// A channel's forecast, including its recent drain; `None` if it has had no traffic.
     pub fn current(&self, channel: u64) -> Option<DepletionForecast> {
         let mut forecast = self.modelled(channel)?;
         if let Some(drained_s) = self.drained_in_s.get(&channel).copied() {
@@ -168,16 +172,15 @@ impl Forecasts {
 
     fn modelled(&self, channel: u64) -> Option<DepletionForecast> {
         let Outlook { depletion, saturation, .. } = &self.channels.get(&channel)?.outlook;
-        let times_s =
-            |passage: &DepletionTimes| QUANTILES.map(|quantile| passage.quantile_s(quantile));
-        let odds_ppm = |passage: &DepletionTimes| {
-            AHEAD_S.map(|ahead_s| (1e6 * passage.probability(ahead_s)) as u32)
+        let times_s = |times: &DepletionTimes| QUANTILES.map(|quantile| times.quantile_s(quantile));
+        let probabilities_ppm = |times: &DepletionTimes| {
+            HORIZONS_S.map(|ahead_s| (1e6 * times.probability(ahead_s)) as u32)
         };
         Some(DepletionForecast {
             depletion_s: times_s(depletion),
             saturation_s: times_s(saturation),
-            depleted_ppm: odds_ppm(depletion),
-            saturated_ppm: odds_ppm(saturation),
+            depleted_ppm: probabilities_ppm(depletion),
+            saturated_ppm: probabilities_ppm(saturation),
             by: "rule",
         })
     }

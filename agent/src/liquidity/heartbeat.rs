@@ -10,11 +10,11 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A pass may take two intervals, and at least this long.
+/// The least time that a pass may take before it is overdue. Otherwise it gets two intervals.
 const MIN_PASS_TIME: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 60 });
-/// A rebalance tries many routes, and waits for each HTLC.
+/// The time that a rebalance may take. It tries many routes, and waits for each HTLC.
 pub(super) const PAYMENT_TIME: Duration = Duration::from_secs(1_800);
-/// The queue is locked for one write to the disk at a time.
+/// The longest wait for the approval queue, which is locked for one disk write at a time.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const LOCK_POLL: Duration = Duration::from_millis(5);
 
@@ -22,7 +22,7 @@ pub(super) struct Heartbeat {
     pass_time: Duration,
     /// The time at which the current or the next pass is due to start.
     due: Mutex<Instant>,
-    /// From the first to the last of the passes that have failed in a row beside a working node.
+    /// The period in which all passes have failed although the node was working.
     failing: Mutex<Option<Range<Instant>>>,
 }
 
@@ -41,7 +41,8 @@ impl Heartbeat {
         *self.due() = Instant::now() + wait.min(LONGEST_WAIT);
     }
 
-    /// The time that a pass waits for an offline node does not count.
+    /// Postpones the deadline, because the time that a pass waits for an offline node does not
+    /// count.
     pub(super) fn node_is_offline(&self) {
         let mut due = self.due();
         *due = Instant::now().max(*due);
@@ -84,7 +85,7 @@ impl LiquidityService {
         self.shared.heartbeat.overdue()
     }
 
-    /// Every pass waits for this lock before it sends fees.
+    /// Takes a lock for which every pass waits before it sends fees.
     #[cfg(test)]
     pub(crate) async fn block_passes(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.shared.context.store.held_fees.lock().await
@@ -114,8 +115,8 @@ pub(crate) fn overdue_message(late: Duration) -> String {
     )
 }
 
-/// Waits until the queue is free. Requests that blocked on a manager that hangs with the lock would
-/// occupy every thread of the runtime, and so silence notifications too.
+/// Waits until the approval queue is unlocked, without blocking a thread. If the manager hangs with
+/// the lock, blocked requests would occupy the whole runtime, and stop the notifications too.
 pub(crate) async fn wait_for_queue(approvals: &ApprovalQueue) -> Result<(), ApiError> {
     let started = Instant::now();
     while approvals.is_locked() {

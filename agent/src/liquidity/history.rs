@@ -16,7 +16,7 @@ pub(super) struct RebalanceHistory {
     history: HistoryWriter,
     /// The aliases that were recorded, by channel.
     aliases: BTreeMap<u64, String>,
-    /// The same by peer.
+    /// The last alias of each peer.
     peer_aliases: BTreeMap<NodeKey, String>,
     has_closed_peers: bool,
 }
@@ -31,13 +31,15 @@ impl RebalanceHistory {
         }
     }
 
-    /// Once after the start, records the peers of channels that closed while no agent ran.
-    pub(crate) async fn closed_peers(&mut self, node: &NodeClient, directory: &Path) {
+    /// Records the peers of channels that closed while no agent ran. This succeeds once per
+    /// process.
+    pub(crate) async fn record_closed_peers(&mut self, node: &NodeClient, directory: &Path) {
         if self.has_closed_peers {
             return;
         }
         let Some(closed) = node.closed_channels().await else { return };
         self.has_closed_peers = true;
+
         let known = HistoryReader::open(directory).map(|books| books.peers()).unwrap_or_default();
         let mut rows = Vec::new();
         for channel in closed.iter().filter(|channel| channel.channel_id != 0) {
@@ -53,7 +55,7 @@ impl RebalanceHistory {
     }
 
     /// Records the peers of channels that are new or renamed, for reports.
-    pub fn peers<'a>(&mut self, channels: impl Iterator<Item = &'a LocalChannel>) {
+    pub fn record_peers<'a>(&mut self, channels: impl Iterator<Item = &'a LocalChannel>) {
         let known = &mut self.aliases;
         let changed = channels.filter(|channel| {
             // A peer that has dropped out of the graph keeps its last alias.
@@ -74,13 +76,15 @@ impl RebalanceHistory {
         self.history.insert_all(&rows);
     }
 
-    /// A circular payment, if anything moved.
-    pub fn circular(&self, proposal: &Proposal, done: &Done) {
+    /// Records a circular payment, if it has moved anything.
+    pub fn record_payment(&self, proposal: &Proposal, done: &Done) {
         if done.moved_msat == 0 {
             return;
         }
-        let (from, to, done_ms) =
-            (proposal.quote.source_id(), proposal.need.channel, clock::unix_ms());
+
+        let from = proposal.quote.source_id();
+        let to = proposal.need.channel;
+        let done_ms = clock::unix_ms();
         self.history.insert(&MoveRow {
             transfer_id: format!("refill-{done_ms}-{from}-{to}-{}", done.moved_msat),
             kind: MoveKind::Rebalance,

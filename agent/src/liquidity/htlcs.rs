@@ -6,14 +6,14 @@ use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// A status lists those that expire first.
-const LISTED_MAX: usize = 200;
+/// The maximum number of HTLCs in the status. Those that expire first are listed.
+const MAX_LISTED: usize = 200;
 
-/// As of the last reading of the channels, by a pass or between passes.
+/// The pending HTLCs at the last reading of the channels, by a pass or between passes.
 #[derive(Default)]
 pub(super) struct PendingHtlcs {
     listed: Mutex<Vec<Htlc>>,
-    /// Those of swaps, as of the last pass.
+    /// The HTLCs that belong to swaps, as of the last pass.
     of_swaps: Mutex<Vec<OpenHtlc>>,
 }
 
@@ -29,7 +29,7 @@ impl PendingHtlcs {
             }));
         }
         htlcs.sort_by_key(|htlc| htlc.expiry);
-        htlcs.truncate(LISTED_MAX);
+        htlcs.truncate(MAX_LISTED);
         *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = htlcs;
     }
 
@@ -37,13 +37,13 @@ impl PendingHtlcs {
         self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(super) fn follow_swaps(&self, by_channel: &BTreeMap<u64, BTreeMap<OpenHtlc, u64>>) {
+    pub(super) fn set_swap_htlcs(&self, by_channel: &BTreeMap<u64, BTreeMap<OpenHtlc, u64>>) {
         let htlcs = by_channel.values().flat_map(BTreeMap::keys).copied().collect();
         *self.of_swaps.lock().unwrap_or_else(PoisonError::into_inner) = htlcs;
     }
 
-    /// The number of those that are still in these channels.
-    pub(super) fn count_swaps<'a>(
+    /// The number of the swaps' HTLCs that are pending in these channels.
+    pub(super) fn count_swap_htlcs<'a>(
         &self,
         channels: impl Iterator<Item = &'a LocalChannel>,
     ) -> usize {

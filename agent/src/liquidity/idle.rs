@@ -1,4 +1,4 @@
-//! Keeps the closes and reviews of `debal advise` for the to-do list.
+//! Caches the advice of `debal advise` on idle channels, for the to-do list.
 
 use super::LiquidityService;
 use crate::books::Books;
@@ -13,13 +13,13 @@ use debal_liquidity::status::todo::IdleChannel;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The advice reads three months of forwards.
+/// The lifetime of the advice, which is slow to make: it reads three months of forwards.
 const RENEW_AFTER: Duration = Duration::from_secs(3_600);
 
 /// The last advice.
 pub(super) struct IdleCapital {
     channels: Vec<IdleChannel>,
-    /// The exclusions that it respects.
+    /// The settings whose exclusions the advice respects.
     settings: Settings,
     made: Instant,
 }
@@ -29,22 +29,22 @@ impl LiquidityService {
         self.shared.idle_capital.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A channel that was excluded after the advice was made is left out.
+    /// The channels of the last advice, except those that were closed or excluded since.
     pub(super) fn idle_channels(&self) -> Vec<IdleChannel> {
         let policy = self.approvals().policy();
         let advice = self.idle_capital().as_ref().map(|advice| advice.channels.clone());
         let mut channels = advice.unwrap_or_default();
         channels.retain(|idle| {
-            let peer = self.manual().peer_of(debal_types::ChannelId(idle.channel.0));
+            let peer = self.manual().peer_of(idle.channel);
             peer.is_some_and(|peer| !is_excluded_by(&policy.settings, idle.channel.0, &peer))
         });
         channels
     }
 
-    /// Judges the channels after an update of the books. It blocks while it reads them.
+    /// Renews the advice after an update of the books. This blocks while it reads them.
     pub(crate) fn update_advice(&self, updated: &Updated, identity: &Identity) {
         let settings = self.approvals().policy().settings.clone();
-        // One new forward or payment must withdraw a close.
+        // Advice to close a channel is never cached, because one new forward must withdraw it.
         let is_fresh = self.idle_capital().as_ref().is_some_and(|advice| {
             advice.made.elapsed() < RENEW_AFTER
                 && advice.settings == settings

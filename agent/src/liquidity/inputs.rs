@@ -23,7 +23,7 @@ pub(super) struct Inputs<'a> {
     /// The fees of this pass, from their reading until [`Inputs::apply_fees`].
     pub(super) fee_reading: Option<FeeReading<'a>>,
     pub(super) own_payments: OwnPayments,
-    /// Their records for this pass.
+    /// The node's own payments, as read for this pass.
     pub(super) own_records: OwnRecords,
     pub(super) shared: &'a Shared,
     /// The channels that the group has left to this round's passes.
@@ -46,8 +46,8 @@ impl Inputs<'_> {
         self.shared.context.node.is_configured_to_reject_forwards() || self.fees.rejects_forwards()
     }
 
-    /// Only a lender can tell the leader that it must open its cycles. Any other node that cannot
-    /// forward offers nothing.
+    /// Restricts the offers of a node that cannot forward. Only a lender can tell the leader that
+    /// it must open its cycles itself, so any other such node offers nothing.
     fn withhold_if_not_forwarding(&self, terms: Option<&mut GroupTerms>) {
         let Some(terms) = terms else {
             return self.shared.warnings.set(Topic::CannotForward, None);
@@ -107,12 +107,14 @@ impl StateSource for Inputs<'_> {
     }
 
     fn times_to_depletion(&mut self, channels: &[LocalChannel]) -> BTreeMap<u64, Duration> {
-        let forwards = self.fees.forwards();
+        let forwards = self.fees.take_forwards();
         self.shared.note_channels(channels, self.started_ms);
-        // The views need not wait for the simulation.
+        // The update works on a copy, so that the views need not wait for its simulation.
         let mut forecasts = self.shared.forecasts().clone();
         forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());
-        // Under `earnings`, the policy `thresholds` would buy for an hour's drain.
+
+        // Under the goal `earnings`, the policy `thresholds` would buy liquidity for one hour's
+        // drain. Such a drain is therefore only shown.
         let policy = self.shared.approvals.policy();
         let would_buy = |channel: &&LocalChannel| {
             let effects = policy.effects(&channel.peer);
@@ -123,6 +125,7 @@ impl StateSource for Inputs<'_> {
             forecasts.set_installed(self.shared.context.store.directory.installed_s());
         }
         forecasts.note_drains(&forwards, channels, only_shown, super::now_s());
+
         let times = forecasts.times_to_depletion();
         *self.shared.forecasts() = forecasts;
         times

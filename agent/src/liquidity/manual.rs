@@ -35,12 +35,13 @@ use std::time::Duration;
 /// A command has this long to lock the payment journal. After that, an unlocked journal means that
 /// the command was killed.
 const START_TIMEOUT_S: u64 = 60;
-/// `debal why` must still answer for a peer's name while the node is offline.
+/// The timeout is short, because `debal why` must still find a peer by name while the node is
+/// offline.
 const ALIASES_TIMEOUT: Duration = Duration::from_secs(3);
-/// The budget remembers purchases for this long.
+/// The number of days for which the budget remembers a purchase of liquidity.
 const PURCHASE_DAYS: u64 = 31;
-/// As in the configuration; it keeps products with fee rates within 64 bits.
-const AMOUNT_MAX_SAT: u64 = 1_000_000_000_000;
+/// The largest amount, as in the configuration. Its product with a fee rate fits in 64 bits.
+const MAX_AMOUNT_SAT: u64 = 1_000_000_000_000;
 
 /// The reservation and options with which `debal rebalance` runs on the agent's node.
 ///
@@ -76,7 +77,7 @@ pub(crate) struct Order {
 pub(crate) struct OrderReport {
     #[serde(flatten)]
     pub(crate) report: Report,
-    /// The most that it was allowed to cost.
+    /// The most that the order was allowed to cost.
     max_fee_msat: u64,
     /// The configuration key of the budget, if that was tighter than the order's own limit.
     limited_by: Option<String>,
@@ -127,8 +128,14 @@ impl Manual {
         let directory = context.store.directory.path();
         let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
         let settings_file = SettingsFile::new(config.sources.clone());
-        let (key, read_bytes) = Default::default();
-        Self { approvals, node, directory, settings_file, key, read_bytes }
+        Self {
+            approvals,
+            node,
+            directory,
+            settings_file,
+            key: OnceLock::new(),
+            read_bytes: Mutex::default(),
+        }
     }
 
     pub(crate) const fn settings_file(&self) -> &SettingsFile {
@@ -140,7 +147,8 @@ impl Manual {
         self.approvals.current_channels(|own| own.id == id.0).first().map(|own| own.peer)
     }
 
-    /// Learns the node's key. Its state directory tells `debal profit` whose payments are ours.
+    /// Reads the node's key, and creates its state directory. That directory tells `debal profit`
+    /// whose payments are ours.
     pub(super) async fn identify(&self, node: &dyn Payer) -> Result<(), IdentifyError> {
         if self.key.get().is_none() {
             let key = node.info().await?.key;
@@ -164,21 +172,24 @@ impl Manual {
         answer.ok().and_then(Result::ok).unwrap_or_default()
     }
 
-    /// Mirrors new manual payments in the book, and frees the reservation of a killed command.
+    /// Copies new manual payments into the budget, and frees the reservation of a killed command.
     pub(crate) fn refresh(&self) {
         let Some(key) = self.key.get() else { return };
-        let old =
-            |it: &Reservation| it.method == Method::Manual && it.at_s + START_TIMEOUT_S < now_s();
-        let abandoned = self.approvals.book(|book| book.read().reservations().find(old));
-        let unlocked = |_: &Reservation| {
+        let is_old = |held: &Reservation| {
+            held.method == Method::Manual && held.at_s + START_TIMEOUT_S < now_s()
+        };
+        let abandoned = self.approvals.book(|book| book.read().reservations().find(is_old));
+        let is_unlocked = |_: &Reservation| {
             PaymentJournal::open(&moves::place(&self.directory, key), now_s()).is_ok()
         };
-        let abandoned = abandoned.filter(unlocked);
+        let abandoned = abandoned.filter(is_unlocked);
+
         let mut read_bytes = self.read_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes =
             [&self.directory, &usual_state()].map(|state| store::manual::log_bytes(state, key));
         let payments = (bytes != *read_bytes)
             .then(|| store::manual::payments(Some(&self.directory), &usual_state()));
+
         let updated = self.approvals.update(|book| {
             if let Some(payments) = &payments {
                 mirror(book, payments);
@@ -197,21 +208,21 @@ impl Manual {
             .await
             .map_err(ApiError::failed)?;
         self.refresh();
+
         let policy = self.approvals.policy();
-        // Without a channel, no method has a reason to refuse.
         let reserved = self.approvals.update(|book| {
-            let left = book.remaining(&policy.limits, Method::Manual, "", now_s());
+            let remaining = book.remaining(&policy.limits, Method::Manual, "", now_s());
             let held =
                 (!dry_run).then(|| book.reserve_manual(max_fee_msat, &policy.limits, now_s()));
-            held.transpose().map(|held| (left, held))
+            held.transpose().map(|held| (remaining, held))
         });
         let busy =
             |reason| ApiError::new("busy", format!("{reason}; try again when it has finished"));
-        let (left, held) = reserved.map_err(ApiError::failed)?.map_err(busy)?;
+        let (remaining, held) = reserved.map_err(ApiError::failed)?.map_err(busy)?;
         Ok(Grant {
             reservation: held.map(|held| held.id),
-            max_fee_msat: left.msat.min(max_fee_msat),
-            limited_by: left.limit.key().to_owned(),
+            max_fee_msat: remaining.msat.min(max_fee_msat),
+            limited_by: remaining.limit.key().to_owned(),
             max_ppm: policy.fee_max_ppm,
             options,
             state_dir: self.directory.clone(),
@@ -223,7 +234,10 @@ impl Manual {
     pub(crate) fn finish(&self, reservation: u64) -> Result<(), ApiError> {
         self.refresh();
         let released = self.approvals.update(|book| {
-            if book.reservations().any(|it| it.id == reservation && it.method == Method::Manual) {
+            if book
+                .reservations()
+                .any(|held| held.id == reservation && held.method == Method::Manual)
+            {
                 book.finish(reservation, Outcome::Released, now_s());
             }
         });
@@ -234,20 +248,31 @@ impl Manual {
     /// Moves as much of an order as its fee limit and the budget allow, or only plans it.
     pub(crate) async fn order(self: &Arc<Self>, order: Order) -> Result<OrderReport, ApiError> {
         let Order { from, to, amount_sat, max_ppm, dry_run } = order;
-        if !(1..=AMOUNT_MAX_SAT).contains(&amount_sat) || max_ppm > 1_000_000 {
+        if !(1..=MAX_AMOUNT_SAT).contains(&amount_sat) || max_ppm > 1_000_000 {
             let text = "the amount must be 1 sat to 10,000 BTC, and the fee at most 1,000,000 ppm";
             return Err(ApiError::invalid(text));
         }
+
         let allowed_msat = amount_sat.saturating_mul(max_ppm.into()) / 1_000;
         let grant = self.begin(allowed_msat, dry_run).await?;
         let max_fee_msat = grant.max_fee_msat;
         let limited_by = (max_fee_msat < allowed_msat).then(|| grant.limited_by.clone());
-        let (from, to, aim) = (from.into_iter().collect(), vec![to], Aim::Amount(amount_sat));
-        let ask = NamedRequest { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
-        let work = async move |this: &Self, grant: &Grant| {
-            this.run(grant, &ask, grant.settings.min_payment_sat, dry_run).await
+
+        let request = NamedRequest {
+            from: from.into_iter().collect(),
+            to: vec![to],
+            avoid: Vec::new(),
+            aim: Aim::Amount(amount_sat),
+            max_ppm: max_ppm.into(),
         };
-        Ok(OrderReport { report: self.complete(grant, work).await?, max_fee_msat, limited_by })
+        let work = async move |this: &Self, grant: &Grant| {
+            this.run(grant, &request, grant.settings.min_payment_sat, dry_run).await
+        };
+        Ok(OrderReport {
+            report: self.run_with_grant(grant, work).await?,
+            max_fee_msat,
+            limited_by,
+        })
     }
 
     /// Sends one payment around a ring, within the accepted limits and the budget.
@@ -275,12 +300,12 @@ impl Manual {
             let paid = quote.pay(&*node, allowed, this.directory.clone(), stop).await;
             paid.map_err(|failure| ApiError::failed(failure.message))
         };
-        self.complete(grant, work).await
+        self.run_with_grant(grant, work).await
     }
 
     /// Runs `work` and frees the reservation. The search's future is not `Send`, and must run to
     /// its end even if the caller goes away, so it gets a thread.
-    async fn complete<T: Send + 'static>(
+    async fn run_with_grant<T: Send + 'static>(
         self: &Arc<Self>,
         grant: Grant,
         work: impl AsyncFnOnce(&Self, &Grant) -> Result<T, ApiError> + Send + 'static,
@@ -288,18 +313,19 @@ impl Manual {
         let this = Arc::clone(self);
         let work = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let done =
-                runtime.map_err(ApiError::failed).and_then(|it| it.block_on(work(&this, &grant)));
+            let done = runtime
+                .map_err(ApiError::failed)
+                .and_then(|runtime| runtime.block_on(work(&this, &grant)));
             grant.reservation.map_or(Ok(()), |id| this.finish(id)).and(done)
         };
         task::spawn_blocking(work).await.map_err(ApiError::failed)?
     }
 
-    /// One run of the rebalancer within a grant. Its payments are recorded in the history.
+    /// Runs the rebalancer once within a grant, and records its payments.
     async fn run(
         &self,
         grant: &Grant,
-        ask: &NamedRequest,
+        request: &NamedRequest,
         min_payment_sat: Option<u64>,
         dry_run: bool,
     ) -> Result<Report, ApiError> {
@@ -308,22 +334,24 @@ impl Manual {
         let state = Some(self.directory.clone());
         let terms = run::Terms { budget, state, dry_run, ..run::Terms::default() };
         let mut options = Options::default();
-        (options.settings, options.stop) =
-            (grant.settings.clone(), Some(self.approvals.stop_signal()));
+        options.settings = grant.settings.clone();
+        options.stop = Some(self.approvals.stop_signal());
         options.settings.min_payment_sat = min_payment_sat;
         options.records_moves = true;
         options.stuck_cycles = self.approvals.stuck_cycles();
+
         let key = self.key.get().filter(|_| !dry_run);
         let place = key.map(|key| moves::place(&self.directory, key));
-        let mut log = |map: &RoutingGraph, _: &Names, one: &Try| {
-            let paid = place.as_ref().zip(moves::of(map, one));
+        let mut log = |graph: &RoutingGraph, _: &Names, attempt: &Try| {
+            let paid = place.as_ref().zip(moves::of(graph, attempt));
             if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
                 tracing::warn!(%error, "failed to record a manual payment");
             }
         };
+
         let node = RunNode::new(&*node).with_graph(&self.node.graph);
         let ended =
-            execute_ask(node, (ask, &terms, &options), now_s(), &mut log, &mut |_| {}).await;
+            execute_ask(node, (request, &terms, &options), now_s(), &mut log, &mut |_| {}).await;
         ended.map(|(result, _)| result.report).map_err(|failure| match failure.code {
             1 => ApiError::failed(failure.message),
             _ => ApiError::invalid(failure.message),

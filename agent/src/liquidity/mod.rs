@@ -84,7 +84,7 @@ pub(crate) struct ManagerConfig {
     pub(crate) keeping: KeepingConfig,
     /// The file of fee rules.
     pub(crate) rules: Option<PathBuf>,
-    /// As they were at the start.
+    /// The required permissions, as of the start.
     pub(crate) requirements: Requirements,
     /// `None` without a node.
     pub(crate) doctor: Option<Doctor>,
@@ -125,7 +125,8 @@ impl ManagerBuilder {
         let budget = directory.open_budget().map_err(invalid)?;
         let approvals = Arc::new(ApprovalQueue::new(config.keeping.terms, budget));
         approvals.set_policy(config.liquidity.policy(&config.keeping));
-        // A manual rebalance can come before the first pass, which also reports a damaged history.
+        // A manual rebalance can come before the first pass, and needs the channel ids. A damaged
+        // history is left to that pass to report.
         if approvals.book(|book| *book.channel_ids() == ChannelIds::default())
             && let Ok(Some(ids)) = directory.stored_channel_ids()
         {
@@ -179,6 +180,7 @@ impl ManagerBuilder {
         });
         shared.limits.read_records(&shared.context.store.directory);
         shared.warn_of_permissions();
+
         let (stop, stopping) = watch::channel(false);
         let (ending, ended) = watch::channel(false);
         let (restoring, restored) = watch::channel(());
@@ -203,7 +205,7 @@ impl ManagerBuilder {
     }
 }
 
-/// State that the thread shares with the control socket and with scrapes.
+/// The state that the manager's thread shares with the control socket and the metrics.
 struct Shared {
     context: Context,
     config: ManagerConfig,
@@ -228,7 +230,7 @@ struct Shared {
     warnings: Warnings,
 }
 
-/// The settings in force that are no part of the policy.
+/// The reloadable settings that are not part of the policy.
 #[derive(Clone)]
 struct Reloaded {
     /// `rebalancing.mode`, if the operator has set it.
@@ -240,7 +242,7 @@ struct Reloaded {
 }
 
 impl Shared {
-    /// The file of fee rules in force. Their metrics appear with the first one.
+    /// The path of the fee rules in force. The fee metrics are registered once there are rules.
     fn rules(&self) -> Option<PathBuf> {
         let rules = self.reloaded.borrow().rules.clone()?;
         self.fee_metrics_registered.call_once(|| {
@@ -270,7 +272,8 @@ impl Shared {
         self.warnings.set(Topic::Permissions, self.missing_permissions().warnings());
     }
 
-    /// Gives a reading that began at `read_ms` to the views, and reports what has changed.
+    /// Passes the channels of a reading that began at `read_ms` to the views, and reports what has
+    /// changed.
     fn note_channels(&self, channels: &[LocalChannel], read_ms: u64) {
         let earlier = self.approvals.current_channels(|_| true);
         let has_pass = self.approvals.picture(|_| ()).is_some();
@@ -318,8 +321,8 @@ pub(crate) struct LiquidityService {
 }
 
 impl LiquidityService {
-    /// Begins nothing new, and waits up to `patience` for the work that is under way.
-    pub(crate) async fn stop(&self, patience: Duration) {
+    /// Stops starting new work, and waits up to `timeout` for the work that is under way.
+    pub(crate) async fn stop(&self, timeout: Duration) {
         self.request_stop();
         self.approvals().stop_signal().request();
         let mut ended = self.ended.clone();
@@ -328,6 +331,7 @@ impl LiquidityService {
             let _ = ended.wait_for(|ended| *ended).await.is_ok();
             self.shared.cycles.stopped().await;
         };
+
         let mut restored = self.restored.clone();
         self.shared.limits.read_records(&self.shared.context.store.directory);
         let restoring_time = if self.shared.limits.is_in_use() {
@@ -338,7 +342,7 @@ impl LiquidityService {
 
         // Payments that are cut off are resolved at the next start.
         let _ = tokio::join!(
-            tokio::time::timeout(patience, all_ended),
+            tokio::time::timeout(timeout, all_ended),
             tokio::time::timeout(restoring_time + Duration::from_secs(1), restored.changed()),
         );
     }
@@ -366,6 +370,7 @@ impl LiquidityService {
                 }
             }
         };
+
         let error = tokio::select! {
             message = overdue => Some(message),
             Ok(round) = rounds.wait_for(is_new) => {
@@ -390,7 +395,7 @@ impl LiquidityService {
         &self.shared.fee_approvals
     }
 
-    /// Held while a policy is changed outside the passes.
+    /// Takes the lock that must be held to change a channel's policy outside a pass.
     pub(crate) async fn lock_policies(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.shared.context.store.held_fees.lock().await
     }
@@ -414,7 +419,7 @@ impl LiquidityService {
 }
 
 impl Drop for LiquidityService {
-    /// The data directory is given up with it.
+    /// Stops the manager, because its owner is giving up the data directory.
     fn drop(&mut self) {
         self.request_stop();
     }

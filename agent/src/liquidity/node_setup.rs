@@ -5,7 +5,7 @@ use super::warnings::Topic;
 use crate::doctor::{Check, Finding, Probes, Severity};
 use std::time::{Duration, Instant};
 
-/// While there is an error, the node is checked after every round instead.
+/// The interval of the checks. While there is an error, the node is checked after every round.
 const CHECK_EVERY: Duration = Duration::from_secs(600);
 
 /// Checks the node after successful rounds. It never returns.

@@ -17,7 +17,7 @@ const DISK_FULL_BYTES: u64 = 1 << 20;
 
 #[derive(Default)]
 struct State {
-    /// What keeps the node from being managed now.
+    /// The fault that keeps the node from being managed now.
     fault: Option<Fault>,
     /// The causes that were reported in this outage.
     reported: BTreeSet<Cause>,
@@ -57,10 +57,11 @@ impl Outage {
     fn raise(&self, fault: Fault) {
         let mut state = self.state();
         state.connectivity.restart_timers();
-        // Every remedy takes the node through a restart, and a pass can fail in its last moment.
-        let is_passing = matches!(fault.cause, Cause::Unreachable | Cause::Other);
-        let is_news = state.reported.is_empty() || !is_passing;
-        if state.reported.insert(fault.cause) && is_news {
+        // Most remedies restart the node, so a generic fault during an outage is not reported
+        // again.
+        let is_generic = matches!(fault.cause, Cause::Unreachable | Cause::Other);
+        let is_new = state.reported.is_empty() || !is_generic;
+        if state.reported.insert(fault.cause) && is_new {
             let text = format!("The Lightning node cannot be managed: {}", fault.text);
             report(&self.feed, "node_away", text);
         }
@@ -80,15 +81,16 @@ impl Outage {
 /// Reports a failed pass by its real cause.
 pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
     shared.approvals.failed(why);
-    let of_node = probe.fault().await;
-    shared.heartbeat.pass_failed(of_node.is_some());
+    let node_fault = probe.fault().await;
+    shared.heartbeat.pass_failed(node_fault.is_some());
     let was_faulty =
-        std::mem::replace(&mut shared.outage.state().is_node_faulty, of_node.is_some());
-    if was_faulty && of_node.is_some() {
-        // A new cause is reported once it has lasted.
+        std::mem::replace(&mut shared.outage.state().is_node_faulty, node_fault.is_some());
+    if was_faulty && node_fault.is_some() {
+        // `watch` reports a new cause, once it has lasted for two probes.
         return;
     }
-    let fault = of_node.or_else(|| full_disk(shared.context.store.directory.path()));
+
+    let fault = node_fault.or_else(|| full_disk(shared.context.store.directory.path()));
     let other = || Fault { cause: Cause::Other, text: why.to_owned() };
     shared.outage.raise(fault.unwrap_or_else(other));
 }
@@ -120,7 +122,7 @@ pub(super) async fn watch(shared: &Shared, probe: &Probe) {
     }
 }
 
-/// SQLite reports a full disk as an I/O error.
+/// Returns a fault if the disk of `directory` is full. SQLite reports that only as an IO error.
 pub(crate) fn full_disk(directory: &Path) -> Option<Fault> {
     let disk = rustix::fs::statvfs(directory).ok()?;
     (disk.f_bavail.saturating_mul(disk.f_frsize) < DISK_FULL_BYTES).then(|| Fault {

@@ -1,4 +1,4 @@
-//! The limits of a membership as input to a pass, and the offers of a node that is no member yet.
+//! Builds the group terms of a pass, and previews the offers of a node that is not yet a member.
 
 use super::LiquidityService;
 use crate::config::GroupConfig;
@@ -24,7 +24,8 @@ pub(crate) fn group_terms(config: &GroupConfig) -> GroupTerms {
     }
 }
 
-/// An observer offers nothing, so it is shown the offers of the next mode.
+/// The group that the preview assumes. An observer offers nothing, so it is shown the offers of the
+/// next mode.
 pub(super) fn prospective_group(config: &GroupConfig, state: &NodeState) -> ProspectiveGroup {
     let mut terms = group_terms(config);
     let public = state.channels.iter().filter(|channel| !channel.private);

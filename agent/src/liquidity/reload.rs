@@ -9,14 +9,16 @@ use std::time::Duration;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-/// Watches the file for ever.
+/// Polls the configuration file, and applies its changes. It never returns.
 pub(super) async fn watch(shared: &Shared) {
     let started = &shared.config.liquidity;
     warn_of_ineffective(started);
     warn_of_variables(shared);
     warn_of_group_settings(shared);
+
     let Some(path) = &started.sources.file else { return std::future::pending().await };
-    let stamp = || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
+    let file_version =
+        || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
     let mut reloader = Reloader {
         shared,
         path,
@@ -28,12 +30,12 @@ pub(super) async fn watch(shared: &Shared) {
     }
     // The first comparison also catches an edit between the start of the agent and now.
     let mut applied = None;
-    let mut seen = stamp();
+    let mut seen = file_version();
     loop {
         tokio::time::sleep(POLL_EVERY).await;
         // A file that is still being written could lack its exclusions.
-        let settled = std::mem::replace(&mut seen, stamp()) == seen;
-        if !settled || seen.is_none() || seen == applied {
+        let is_stable = std::mem::replace(&mut seen, file_version()) == seen;
+        if !is_stable || seen.is_none() || seen == applied {
             continue;
         }
         applied = seen;
@@ -69,7 +71,7 @@ fn warn_of_group_settings(shared: &Shared) {
 
 fn warn_of_ineffective(config: &LiquidityConfig) {
     let settings = config.sources.ineffective().unwrap_or_default();
-    // Choosing the goal has already said what that means for the policy.
+    // The policy is left out, because choosing the goal has already explained its effect on it.
     let is_chosen = |setting: &&Ineffective| setting.is_set && setting.key != "rebalancing.policy";
     for setting in settings.iter().filter(is_chosen) {
         tracing::warn!("{setting}");
@@ -85,17 +87,19 @@ struct Reloader<'a> {
 }
 
 impl Reloader<'_> {
-    /// Returns a warning if a changed key needs a restart.
+    /// Applies the file's changes. Returns a warning if a changed key needs a restart.
     fn reload(&mut self) -> Result<Option<String>, ConfigError> {
         let started = &self.shared.config.liquidity;
         let file = self.read_complete()?;
         let config = AgentConfig::load(started.sources.clone())?;
         let fresh = LiquidityConfig::load(&started.sources)?;
-        // Each load reads the file anew. The save that is under way causes another reload.
+        // Each load has read the file anew, so it may have changed in between. That change causes
+        // another reload.
         if ConfigText::read(self.path)? != file {
             return Ok(None);
         }
         self.check_omissions(&fresh)?;
+
         let changed = fresh.differences(&self.in_force);
         let is_reloaded = |key: &&str| !table::needs_restart(key);
         if changed.iter().any(is_reloaded) || fresh.settings != self.in_force.settings {
@@ -107,12 +111,14 @@ impl Reloader<'_> {
             warn_of_variables(self.shared);
             warn_of_group_settings(self.shared);
         }
-        let mut waiting = fresh.differences(started);
-        waiting.retain(|key| table::needs_restart(key));
+
+        let mut awaiting_restart = fresh.differences(started);
+        awaiting_restart.retain(|key| table::needs_restart(key));
         self.in_force = fresh;
         self.remember(file);
-        Ok((!waiting.is_empty())
-            .then(|| format!("Not in force until the agent is restarted: {}", waiting.join(", "))))
+        Ok((!awaiting_restart.is_empty()).then(|| {
+            format!("Not in force until the agent is restarted: {}", awaiting_restart.join(", "))
+        }))
     }
 
     fn read_complete(&self) -> Result<ConfigText, ConfigError> {
@@ -123,7 +129,7 @@ impl Reloader<'_> {
         Ok(file)
     }
 
-    /// The node is too important to be dropped from a running agent by omission.
+    /// Refuses a file that no longer names the node, which is more likely a mistake than intended.
     fn check_omissions(&self, fresh: &LiquidityConfig) -> Result<(), ConfigError> {
         if self.in_force.names_node() && !fresh.names_node() {
             let path = self.path.display();
@@ -150,11 +156,13 @@ impl Reloader<'_> {
             announces_limits: fresh.announces_limits(),
         };
         approvals.update_policy(|policy| {
-            // Under the policy's lock, so that a pass sees the mode and the rules change together.
+            // The policy's lock is held here, so that a pass sees the mode and the rules change
+            // together.
             self.shared.reloaded.send_replace(reloaded);
             cycles.reconfigure(config, fresh);
             *policy = fresh.policy(&keeping);
         });
+
         let advisor_keys = [
             "rebalancing.policy",
             "rebalancing.model",

@@ -22,11 +22,12 @@ use tokio::time::Instant;
 
 const READ_EVERY: Duration = Duration::from_secs(3);
 const LIMITS_READ_EVERY: Duration = Duration::from_secs(15);
-/// A large node is read less often, so that reading costs it and us the same share of a core.
+/// The pause between readings for each channel, so that a large node spends the same share of its
+/// CPU time on them as a small one.
 const PAUSE_PER_CHANNEL: Duration = Duration::from_millis(20);
 /// The pause is at least this many times as long as the node took to list its channels.
 const PAUSE_PER_READ: u32 = 20;
-/// At most so many failed forwards are judged by one reading.
+/// The maximum number of failed forwards that are judged by one reading.
 const FAILURES_PER_READ: usize = 10_000;
 
 pub(super) struct RequestWatcher<'a> {
@@ -39,7 +40,7 @@ pub(super) struct RequestWatcher<'a> {
 
 /// The differences between the newest reading and the last pass.
 #[derive(Default)]
-struct News {
+struct Differences {
     requests: Vec<Request>,
     has_total_moved: bool,
     /// Whether a channel has opened or closed, or a request has ended.
@@ -47,7 +48,7 @@ struct News {
     offline: Option<ChannelId>,
 }
 
-impl News {
+impl Differences {
     fn cause(&self, trigger: &mut PassTrigger, now_ms: u64) -> Option<PassCause> {
         let cause = trigger.poll(&self.requests, now_ms);
         cause
@@ -63,33 +64,33 @@ impl<'a> RequestWatcher<'a> {
         Self { shared, node, forwards, trigger: RefCell::default(), started: Instant::now() }
     }
 
-    /// Passes the node's failed forwards on to the history, and notes those that start a pass.
+    /// Relays the node's failed forwards to the history, and notes those that should start a pass.
     pub(super) async fn relay(
         &self,
         mut from: mpsc::Receiver<FailureEvent>,
         to: mpsc::Sender<FailureEvent>,
     ) {
         let limits = &self.shared.limits;
-        let is_doubtful = |forward: &FailedForward| {
+        let is_ambiguous = |forward: &FailedForward| {
             forward.reason == HTLC_EXCEEDS_MAX
                 && limits.ceiling(ChannelId(forward.channel_out)).is_some()
         };
 
         let mut batch = Vec::new();
         while from.recv_many(&mut batch, FAILURES_PER_READ).await > 0 {
-            let asked = Instant::now();
-            let needs_reading = batch
-                .iter()
-                .any(|heard| matches!(heard, FailureEvent::Failed(one) if is_doubtful(one)));
+            let started = Instant::now();
+            let needs_reading = batch.iter().any(
+                |event| matches!(event, FailureEvent::Failed(forward) if is_ambiguous(forward)),
+            );
             let channels = if needs_reading { self.present_channels().await } else { Vec::new() };
-            let pause = asked.elapsed().saturating_mul(PAUSE_PER_READ).min(READ_EVERY);
+            let pause = started.elapsed().saturating_mul(PAUSE_PER_READ).min(READ_EVERY);
 
             let judge = FailureJudge { limits, channels: &channels };
-            for mut heard in batch.drain(..) {
-                if let FailureEvent::Failed(forward) = &mut heard {
+            for mut event in batch.drain(..) {
+                if let FailureEvent::Failed(forward) = &mut event {
                     let id = ChannelId(forward.channel_out);
                     if needs_reading
-                        && is_doubtful(forward)
+                        && is_ambiguous(forward)
                         && judge.lacks_balance(id, forward.amount_msat.unsigned_abs())
                     {
                         INSUFFICIENT_BALANCE.clone_into(&mut forward.reason);
@@ -98,7 +99,7 @@ impl<'a> RequestWatcher<'a> {
                         self.forward_failed(id);
                     }
                 }
-                if to.send(heard).await.is_err() {
+                if to.send(event).await.is_err() {
                     return;
                 }
             }
@@ -110,21 +111,22 @@ impl<'a> RequestWatcher<'a> {
         }
     }
 
-    /// The channels with a new reading if limits depend on it, and otherwise with the last one.
+    /// The node's channels. They are read anew only if the announced limits follow the balances.
     async fn present_channels(&self) -> Vec<LocalChannel> {
         let is_following = self.shared.limits.is_following();
         let read = if is_following { self.read_channels().await } else { None };
         read.unwrap_or_else(|| self.shared.approvals.current_channels(|_| true))
     }
 
-    /// The same for a node that lists its failed forwards instead of streaming them.
+    /// Like [`Self::relay`], notes the failed forwards, but for a node that must be polled for
+    /// them.
     pub(super) async fn poll_failures(&self) {
         let failures = self.shared.context.node.failed_forwards(super::now_s());
         let Some(mut failures) = failures else {
             return;
         };
         loop {
-            let asked = Instant::now();
+            let started = Instant::now();
             // The next pass reports a node that does not respond.
             let failed = failures.poll().await.unwrap_or_default();
             let channels =
@@ -135,7 +137,7 @@ impl<'a> RequestWatcher<'a> {
                     self.forward_failed(forward.channel);
                 }
             }
-            tokio::time::sleep(READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ)))
+            tokio::time::sleep(READ_EVERY.max(started.elapsed().saturating_mul(PAUSE_PER_READ)))
                 .await;
         }
     }
@@ -145,11 +147,11 @@ impl<'a> RequestWatcher<'a> {
         let mut latency = Duration::ZERO;
         loop {
             tokio::time::sleep(LIMITS_READ_EVERY.max(latency.saturating_mul(PAUSE_PER_READ))).await;
-            let asked = Instant::now();
+            let started = Instant::now();
             if self.shared.context.node.graph.has_lifted_limit(self.node).await {
                 self.shared.approvals.wake();
             }
-            latency = asked.elapsed();
+            latency = started.elapsed();
         }
     }
 
@@ -177,9 +179,9 @@ impl<'a> RequestWatcher<'a> {
             let mut latency = Duration::ZERO;
             loop {
                 tokio::time::sleep(read_pause(channels.unwrap_or(0), latency)).await;
-                let asked = Instant::now();
+                let started = Instant::now();
                 self.read_channels().await;
-                latency = asked.elapsed();
+                latency = started.elapsed();
             }
         };
         tokio::select! {
@@ -188,65 +190,70 @@ impl<'a> RequestWatcher<'a> {
         }
     }
 
-    /// Call this after a pass. It returns when the next one should start.
+    /// Waits for a reason to start the next pass. Call this after each pass.
     pub(super) async fn next_cause(&self) -> PassCause {
         let approvals = &self.shared.approvals;
-        let answered: Vec<Request> = approvals.requests().iter().map(|it| it.request).collect();
-        self.trigger.borrow_mut().pass_ended(&answered);
+        let pass_requests: Vec<Request> =
+            approvals.requests().iter().map(|status| status.request).collect();
+        self.trigger.borrow_mut().pass_ended(&pass_requests);
 
-        let judged: Option<Vec<LocalChannel>> = approvals
+        let pass_channels: Option<Vec<LocalChannel>> = approvals
             .picture(|pass| pass.channels.iter().map(|(channel, _)| channel.clone()).collect());
-        let mut news = News { requests: answered.clone(), ..News::default() };
-        let mut pause = read_pause(judged.as_ref().map_or(0, Vec::len), Duration::ZERO);
+        let mut differences =
+            Differences { requests: pass_requests.clone(), ..Differences::default() };
+        let mut pause = read_pause(pass_channels.as_ref().map_or(0, Vec::len), Duration::ZERO);
         let mut next_read = Instant::now() + pause;
 
         loop {
-            // Failed forwards need no reading, so they are answered as quickly on any node.
+            // Failed forwards need no reading, so they are noticed as quickly on a large node.
             tokio::time::sleep_until(next_read.min(Instant::now() + READ_EVERY)).await;
-            let asked = Instant::now();
-            if asked >= next_read {
+            let started = Instant::now();
+            if started >= next_read {
                 let read = self.read_channels().await;
                 if let Some(channels) = &read {
-                    pause = read_pause(channels.len(), asked.elapsed());
+                    pause = read_pause(channels.len(), started.elapsed());
                 }
                 next_read = Instant::now() + pause;
                 // The next pass reports a node that does not respond.
                 let Some(channels) = read else { continue };
-                news = self.news(judged.as_deref(), &answered, &channels);
+                differences = self.compare(pass_channels.as_deref(), &pass_requests, &channels);
             }
 
             let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-            if let Some(cause) = news.cause(&mut self.trigger.borrow_mut(), now_ms) {
+            if let Some(cause) = differences.cause(&mut self.trigger.borrow_mut(), now_ms) {
                 return cause;
             }
         }
     }
 
-    /// Compares a reading with the channels that the last pass has `judged`, and its requests.
-    fn news(
+    /// Compares the `channels` of a reading with the channels and requests of the last pass.
+    fn compare(
         &self,
-        judged: Option<&[LocalChannel]>,
-        answered: &[Request],
+        pass_channels: Option<&[LocalChannel]>,
+        pass_requests: &[Request],
         channels: &[LocalChannel],
-    ) -> News {
+    ) -> Differences {
         let Shared { approvals, htlcs, .. } = self.shared;
         let requests = self.requests(channels);
-        let Some(judged) = judged else { return News { requests, ..News::default() } };
+        let Some(pass_channels) = pass_channels else {
+            return Differences { requests, ..Differences::default() };
+        };
 
         // A pass knows more than a reading, so it can have a request that no reading shows.
         let has_ended =
-            |request: &Request| answered.contains(request) && !requests.contains(request);
-        let changes = ChannelChanges::between(judged, channels);
+            |request: &Request| pass_requests.contains(request) && !requests.contains(request);
+        let changes = ChannelChanges::between(pass_channels, channels);
         let has_changed =
-            changes.has_opened_or_closed() || self.requests(judged).iter().any(has_ended);
+            changes.has_opened_or_closed() || self.requests(pass_channels).iter().any(has_ended);
 
         // The end of a swap counts, because its failure is to be reported at once.
         let has_total_moved =
             approvals.capacity().is_some_and(|last| last.is_outdated_by(channels))
-                || htlcs.count_swaps(channels.iter()) < htlcs.count_swaps(judged.iter());
+                || htlcs.count_swap_htlcs(channels.iter())
+                    < htlcs.count_swap_htlcs(pass_channels.iter());
 
-        News {
-            // A pass that fails is retried by its own schedule.
+        Differences {
+            // A pass that fails is retried on its own schedule.
             has_changed: has_changed && !approvals.is_node_failing(),
             offline: changes.offline,
             has_total_moved,
@@ -261,7 +268,7 @@ impl<'a> RequestWatcher<'a> {
         });
         let earlier_sat = earlier_sat.unwrap_or_default();
         let forecast = self.shared.forecasts().times_to_depletion();
-        // Only a pass reads forwards. Until then the flow is taken to be the same.
+        // Only a pass reads forwards, so the last forecast is scaled by the change of the balance.
         let time_to_depletion = |channel: &ChannelState| {
             let local_sat = channel.local_sat.saturating_add(channel.pending_sat);
             let scaled_s = forecast.get(&channel.id)?.as_secs().saturating_mul(local_sat);
@@ -273,7 +280,7 @@ impl<'a> RequestWatcher<'a> {
     }
 }
 
-/// The time between two readings of so many channels, the last of which took `latency`.
+/// The pause between two readings of a node with this many channels, if the last took `latency`.
 fn read_pause(channels: usize, latency: Duration) -> Duration {
     let by_size = PAUSE_PER_CHANNEL.saturating_mul(u32::try_from(channels).unwrap_or(u32::MAX));
     READ_EVERY.max(by_size).max(latency.saturating_mul(PAUSE_PER_READ))

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// The budget is reported again once it has held nothing up for this long.
+/// An exhausted budget is reported again once it has blocked no rebalance for this long.
 const SHORTAGE_GAP_S: u64 = 3_600;
 /// A failed approval stays in the status for this long, unless another succeeds.
 const FAILURE_SHOWN_S: u64 = 3_600;
@@ -30,9 +30,9 @@ const ANNOUNCED_AFTER_BLOCKS: u64 = 6;
 const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 /// The first pause after a round that failed or left a payment open. It doubles.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// The longest random delay before a payment for a target.
+/// The longest random delay before a payment towards a target balance.
 const STAGGER: Duration = Duration::from_secs(3);
-/// The same in a ring, where one payment over all its channels meets every agent's need.
+/// The longest such delay in a ring, where one payment over all channels meets every agent's need.
 const RING_STAGGER: Duration = Duration::from_secs(15);
 /// mimalloc keeps freed memory for at least a second.
 const PURGE_AFTER: Duration = Duration::from_millis(1_500);
@@ -58,7 +58,7 @@ pub(super) struct Rounds<'a> {
     stopping: watch::Receiver<bool>,
     /// The proposals of the last pass.
     logged: Vec<Proposal>,
-    /// When a budget last held a rebalance up, in Unix seconds.
+    /// When a budget last blocked a rebalance, in Unix seconds.
     budget_exhausted_s: Option<u64>,
     /// When the last approved payment ended, in Unix seconds.
     approval_ended_s: u64,
@@ -103,22 +103,12 @@ impl<'a> Rounds<'a> {
             let started = Instant::now();
             self.shared.heartbeat.next_pass_in(Duration::ZERO);
             let outcome = watcher.read_during(Box::pin(self.round())).await;
-            if let Err(error) = &outcome {
-                let why = error.to_string();
-                if matches!(error, KeeperError::Node(_)) {
-                    self.shared.fee_metrics.pass_failed(true);
-                }
-                tracing::debug!(why, "the pass ended early");
-                if !self.is_stopping() {
-                    outage::pass_failed(self.shared, probe, &why).await;
-                }
-            } else {
-                self.shared.heartbeat.pass_succeeded();
-                self.shared.outage.pass_succeeded();
-            }
+            self.report_outcome(&outcome, probe).await;
+
             let is_unfinished = outcome.is_err() || self.shared.manual.open_payments() > 0;
             let error = outcome.err().map(|error| error.to_string());
             self.shared.last_round.send_replace(Some(RoundEnd { started, error }));
+
             let mut pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
             if is_unfinished {
                 pause = pause.min(retry_after);
@@ -126,6 +116,7 @@ impl<'a> Rounds<'a> {
             } else {
                 retry_after = RETRY_AFTER;
             }
+
             self.shared.heartbeat.next_pass_in(pause);
             // A manual payment wakes this loop when it has ended.
             self.may_have_paid = tokio::select! {
@@ -141,7 +132,23 @@ impl<'a> Rounds<'a> {
         self.spender.release(self.shared).await;
     }
 
-    /// An agent that was dropped without being stopped has also given up its data directory.
+    async fn report_outcome(&self, outcome: &Result<(), KeeperError>, probe: &Probe) {
+        if let Err(error) = outcome {
+            let why = error.to_string();
+            if matches!(error, KeeperError::Node(_)) {
+                self.shared.fee_metrics.pass_failed(true);
+            }
+            tracing::debug!(why, "the pass ended early");
+            if !self.is_stopping() {
+                outage::pass_failed(self.shared, probe, &why).await;
+            }
+        } else {
+            self.shared.heartbeat.pass_succeeded();
+            self.shared.outage.pass_succeeded();
+        }
+    }
+
+    /// Whether the manager was stopped or dropped. A dropped one has given up its data directory.
     fn is_stopping(&self) -> bool {
         *self.stopping.borrow() || self.stopping.has_changed().is_err()
     }
@@ -165,17 +172,20 @@ impl<'a> Rounds<'a> {
         self.resolve_open_payments().await;
         self.shared.manual.refresh();
         self.shared.warn_of_permissions();
+
         match self.keeper.approvals.policy().mode {
             Mode::Observe => self.spender.release(self.shared).await,
-            // It marks the node with its first approved payment.
+            // In this mode the node is claimed with the first approved payment.
             Mode::Suggest => {}
             Mode::Act => _ = self.spender.claim(self.shared).await?,
         }
+
         self.inputs.planned = self.shared.cycles.take_planned();
         self.keeper.last.graph.set_group(self.shared.cycles.planning_group());
         let approved: Vec<_> =
-            self.keeper.approvals.book(|it| it.read().approved().cloned().collect());
-        // A payment's floor includes the expected sales, which only a pass knows.
+            self.keeper.approvals.book(|book| book.read().approved().cloned().collect());
+        // The balance that a payment must leave depends on the expected sales, which only a pass
+        // knows.
         if !approved.is_empty() && self.keeper.approvals.picture(|_| ()).is_none() {
             self.plan().await?;
         }
@@ -185,7 +195,7 @@ impl<'a> Rounds<'a> {
         run_round(self).await
     }
 
-    /// Settles or cancels what a crash or an outage of the node has cut off.
+    /// Resolves the payments that a crash or an outage of the node has interrupted.
     async fn resolve_open_payments(&mut self) {
         if self.shared.manual.open_payments() > 0
             && let Err(error) = self.keeper.end_open().await
@@ -202,11 +212,13 @@ impl<'a> Rounds<'a> {
         // Fees are decided first, and a failed route search must not hold them up.
         self.inputs.apply_fees().await;
         let chosen = chosen?;
+
         let channels =
-            self.keeper.approvals.picture(|last| last.channels.clone()).unwrap_or_default();
-        self.history.peers(channels.iter().map(|(channel, _)| channel));
+            self.keeper.approvals.picture(|pass| pass.channels.clone()).unwrap_or_default();
+        self.history.record_peers(channels.iter().map(|(channel, _)| channel));
         let context = &self.shared.context;
-        self.history.closed_peers(&context.node, context.store.directory.path()).await;
+        self.history.record_closed_peers(&context.node, context.store.directory.path()).await;
+
         self.log_proposals(&chosen);
         self.warn_of_budget();
         self.warn_of_unknown_channels();
@@ -218,8 +230,9 @@ impl<'a> Rounds<'a> {
         Ok(chosen)
     }
 
-    /// Nodes with a common target see the same need at the same moment. After a random delay one of
-    /// them pays, and the others find the need gone.
+    /// Waits for a random time before a payment towards a target. Nodes with a common target see
+    /// the same need at the same moment. After the delay one of them pays, and the others find the
+    /// need gone.
     async fn stagger(&mut self, proposal: &Proposal) {
         let approvals = &self.keeper.approvals;
         let is_automatic = approvals.policy().mode == Mode::Act && !approvals.is_paused();
@@ -250,22 +263,8 @@ impl<'a> Rounds<'a> {
     }
 
     async fn start(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
-        let kind = proposal.quote.method;
-        if kind == Method::Circular {
-            let done = self.keeper.pay_circular(proposal, now_s()).await?;
-            if self.keeper.approvals.policy().mode == Mode::Suggest {
-                let text =
-                    |why| format!("{}, which you approved, has failed: {why}", proposal.what());
-                self.shared.warnings.set(Topic::FailedApproval, done.why.as_ref().map(text));
-                self.approval_ended_s = now_s();
-            }
-            self.may_have_paid = true;
-            self.is_staggered = done.moved_msat > 0;
-            self.history.circular(proposal, &done);
-            self.shared.cycles.observe_payment(proposal, done.moved_msat / 1_000);
-            let metrics = &self.shared.context.metrics;
-            metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
-            return Ok(());
+        if proposal.quote.method == Method::Circular {
+            return self.pay_circular(proposal).await;
         }
 
         // A leader plans the cycles, so their approved price only has to be set aside.
@@ -277,6 +276,23 @@ impl<'a> Rounds<'a> {
 
         self.shared.approvals.update(|book| book.withdraw(&proposal.id))?;
         self.report("refill_failed", format!("{}: failed, {reason}", proposal.what()));
+        Ok(())
+    }
+
+    async fn pay_circular(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
+        let done = self.keeper.pay_circular(proposal, now_s()).await?;
+        if self.keeper.approvals.policy().mode == Mode::Suggest {
+            let text = |why| format!("{}, which you approved, has failed: {why}", proposal.what());
+            self.shared.warnings.set(Topic::FailedApproval, done.why.as_ref().map(text));
+            self.approval_ended_s = now_s();
+        }
+
+        self.may_have_paid = true;
+        self.is_staggered = done.moved_msat > 0;
+        self.history.record_payment(proposal, &done);
+        self.shared.cycles.observe_payment(proposal, done.moved_msat / 1_000);
+        let metrics = &self.shared.context.metrics;
+        metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
         Ok(())
     }
 
@@ -297,12 +313,10 @@ impl<'a> Rounds<'a> {
 
     fn warn_of_budget(&mut self) {
         let Some(remaining) = self.shared.approvals.exhausted_budget() else { return };
-        // In a group the verdict alternates with the group's turn, which is not a new shortage.
-        if self
-            .budget_exhausted_s
-            .replace(now_s())
-            .is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S)
-        {
+        // In a group the budget blocks a rebalance only between the group's turns, so a short gap
+        // is no new shortage.
+        let last_s = self.budget_exhausted_s.replace(now_s());
+        if last_s.is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S) {
             self.report(
                 "budget_spent",
                 format!("A rebalance is on hold: {}", Reason::Budget(remaining)),
@@ -320,13 +334,14 @@ impl<'a> Rounds<'a> {
         self.shared.warnings.set(Topic::NotFinite, channel.flatten().map(warning));
     }
 
-    /// A reorganisation of the chain can leave a channel open, but outside the graph.
+    /// Warns of open channels that are missing from the graph, as after a reorganisation of the
+    /// chain.
     fn warn_of_lost_channels(&self) {
         let approvals = &self.keeper.approvals;
         let height = approvals.picture(|pass| u64::from(pass.info.height)).unwrap_or(0);
         let is_syncing = self.keeper.node.is_graph_syncing();
         let due = approvals.current_channels(|channel| {
-            let confirmations = height.saturating_sub(channel.id >> 40);
+            let confirmations = height.saturating_sub(ChannelId(channel.id).block());
             channel.usable
                 && channel.splice.is_none()
                 && confirmations > ANNOUNCED_AFTER_BLOCKS
@@ -345,7 +360,8 @@ impl<'a> Rounds<'a> {
         self.shared.warnings.set(Topic::LostChannels, lost.map(warning));
     }
 
-    /// A mistyped channel id would leave the real channel without its restrictions.
+    /// Warns of settings for unknown channels. A mistyped id leaves the real channel without its
+    /// restrictions.
     fn warn_of_unknown_channels(&self) {
         let mut unknown: BTreeSet<u64> =
             self.keeper.approvals.policy().settings.channel_ids().collect();
@@ -381,15 +397,16 @@ impl Round for Rounds<'_> {
 
         let approvals = &self.keeper.approvals;
         let channel = proposal.need.channel;
-        let served = approvals.book(|book| book.read().serving(channel, now_s()).is_some());
+        let is_served = approvals.book(|book| book.read().serving(channel, now_s()).is_some());
         // The mode may have been lowered since the proposal was approved.
         let observes = approvals.policy().mode == Mode::Observe;
-        if served || observes || approvals.is_paused() || self.is_stopping() {
+        if is_served || observes || approvals.is_paused() || self.is_stopping() {
             return Ok(false);
         }
         if !self.spender.claim(self.shared).await? {
             return Ok(false);
         }
+
         let held = self.shared.cycles.hold(channel);
         self.shared.heartbeat.next_pass_in(PAYMENT_TIME);
         let started =

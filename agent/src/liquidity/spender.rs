@@ -7,11 +7,12 @@ use crate::node::{Marker, MarkerError};
 use debal_rebalance::keeper::KeeperError;
 use std::time::{Duration, Instant};
 
-/// Each attempt to take the marker leaves a cancelled invoice on lnd, so the pause doubles.
+/// The first pause after a refusal. It doubles, because each attempt to take the marker leaves a
+/// cancelled invoice on lnd.
 const FIRST_PAUSE: Duration = Duration::from_secs(30);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// The last attempt found another agent.
+/// An attempt that has found the marker taken by another agent.
 struct Refusal {
     at: Instant,
     pause: Duration,
@@ -25,7 +26,7 @@ pub(super) struct Spender {
 }
 
 impl Spender {
-    /// Whether this agent may pay. It marks the node if necessary.
+    /// Takes the node's marker if necessary, and returns whether this agent may pay.
     pub(super) async fn claim(&mut self, shared: &Shared) -> Result<bool, KeeperError> {
         if let Some(marker) = &self.marker {
             let Some(other) = marker.successor() else { return Ok(true) };
@@ -35,6 +36,7 @@ impl Spender {
         if self.refusal.as_ref().is_some_and(|refusal| refusal.at.elapsed() < refusal.pause) {
             return Ok(false);
         }
+
         let context = &shared.context;
         match context.node.mark(context.store.directory.path(), &context.supervisor).await {
             Ok(marker) => self.marker = Some(marker),
@@ -42,10 +44,11 @@ impl Spender {
                 self.refuse(shared, &taken);
                 return Ok(false);
             }
-            // Payments need the same permissions, and report their lack better.
+            // Payments need the same permissions, and report a missing one more clearly.
             Err(MarkerError::Node(debal_lightning::node::Error::Forbidden { .. })) => {}
             Err(MarkerError::Node(error)) => return Err(KeeperError::Node(error.to_string())),
         }
+
         self.refusal = None;
         shared.warnings.set(Topic::OtherAgent, None);
         Ok(true)

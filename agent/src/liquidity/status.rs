@@ -16,10 +16,11 @@ impl LiquidityService {
         self.manual().refresh();
         let mut status = self.approvals().status(now_s());
         for channel in &mut status.channels {
-            self.complete(channel);
+            self.add_details(channel);
         }
         let proposals = self.proposals();
         status.waiting = proposals.approvals.len();
+
         let fault = self.shared.outage.fault();
         // An unsynced node still reports its channels.
         status.stale = fault.as_ref().is_some_and(|fault| fault.cause != Cause::Unsynced);
@@ -30,6 +31,7 @@ impl LiquidityService {
         status.warnings.extend(failures.map(|failure| supervisor.describe(&failure)));
         status.unhealthy = self.health_problem();
         status.missing_permissions = self.missing_permissions().warnings().collect();
+
         if let Some(capacity) = self.capacity() {
             status.set_capacity(&capacity);
         }
@@ -77,9 +79,10 @@ impl LiquidityService {
     /// The decision for a channel, its reasons, and the forecast.
     pub(crate) fn explain(&self, channel: ChannelId) -> Option<Explanation> {
         let mut explained = self.approvals().explain(channel)?;
-        self.complete(&mut explained.channel);
+        self.add_details(&mut explained.channel);
         explained.own = self.own_flows(channel);
         explained.learned_fee = self.shared.fee_rates.learner_note(channel);
+
         let Some(forecast) = self.forecast(channel) else { return Some(explained) };
         if explained.channel.depletion_ms > Some(0)
             && explained.reason == "no_demand"
@@ -100,8 +103,8 @@ impl LiquidityService {
     }
 
     /// Adds the forecast's medians, both ends' fees, the limit and the failed forwards.
-    fn complete(&self, channel: &mut ChannelStatus) {
-        if let Some(forecast) = self.forecast(ChannelId(channel.channel.0)) {
+    fn add_details(&self, channel: &mut ChannelStatus) {
+        if let Some(forecast) = self.forecast(channel.channel) {
             let median_ms =
                 |[_, median_s, _]: [Option<u64>; 3]| Some(median_s?.saturating_mul(1_000));
             channel.depletion_ms = median_ms(forecast.depletion_s);

@@ -1,5 +1,5 @@
-//! Lasting conditions that the operator must know of. Each is an event when it appears or changes,
-//! and stays in the status until it is gone.
+//! The warnings about lasting conditions. Each is reported as an event when it appears or changes,
+//! and stays in the status until the condition ends.
 
 use crate::events::{Feed, report};
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ pub(super) enum Topic {
     NotFinite,
     /// A member's node rejects all forwards.
     CannotForward,
-    /// The status has a field of its own for these.
+    /// Missing permissions, for which the status has a separate field.
     Permissions,
     /// The errors of `debal doctor`. The to-do list has an item of its own for these.
     NodeSetup,

@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, watch};
 
 /// Retry delay while the node does not respond.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// Failed forwards queued for the history; a full queue makes the stream wait.
+/// The capacity of the queue of failed forwards. While it is full, the node's stream waits.
 const FAILED_FORWARDS_QUEUE: usize = 10_000;
 
 pub(super) async fn run(shared: &Shared, node: &dyn Payer, stopping: watch::Receiver<bool>) {
@@ -45,6 +45,7 @@ async fn manage(
         fees = connect_fees(shared, probe) => fees,
         _ = stopping.wait_for(|stop| *stop) => return,
     };
+
     let (failures_tx, failures_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
     let inputs = Inputs {
         fees: FeeRules::new(&*fees, Listener::new(failures_rx), shared),
@@ -55,6 +56,7 @@ async fn manage(
         planned: BTreeSet::new(),
         started_ms: 0,
     };
+
     let mut last = Last::default();
     last.graph = context.node.graph.clone();
     let history = FeeHistory::open_read_only(&context.store.directory.fee_history());
@@ -66,10 +68,12 @@ async fn manage(
         node,
         state: Some(context.store.directory.path().to_owned()),
         tell: Box::new(|Event { kind, text }| report(&context.feed, kind, text)),
-        // Other nodes' fees change slowly, and a failed HTLC corrects them.
+        // The graph is read in every sixth pass. Other nodes' fees change slowly, and a failed HTLC
+        // corrects them.
         graph_s: config.keeping.every.as_secs().saturating_mul(6),
         last,
     };
+
     let mut rounds = Rounds::new(keeper, inputs, shared, stopping);
     let watcher = RequestWatcher::new(shared, node, &*fees);
     let follow_node = async {
@@ -79,9 +83,9 @@ async fn manage(
                 fees.poll_sync_status().await;
             }
         };
-        let (heard_tx, heard_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
-        let relay = watcher.relay(heard_rx, failures_tx);
-        tokio::join!(listen(&*fees, heard_tx, FIRST_PAUSE), relay, poll, watcher.poll_failures());
+        let (events_tx, events_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
+        let relay = watcher.relay(events_rx, failures_tx);
+        tokio::join!(listen(&*fees, events_tx, FIRST_PAUSE), relay, poll, watcher.poll_failures());
         std::future::pending().await
     };
     tokio::select! {
@@ -91,7 +95,7 @@ async fn manage(
     }
 }
 
-/// Waits until the node answers.
+/// Connects the fee client, and retries until the node responds.
 async fn connect_fees(shared: &Shared, probe: &Probe) -> Box<dyn FeeNode> {
     shared.context.node.wait_for_baking().await;
     loop {

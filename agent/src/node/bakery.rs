@@ -38,7 +38,7 @@ impl From<BakeError> for Fault {
 /// The progress of `lightning.bake` since the start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum BakeState {
-    /// There is a macaroon to work with, perhaps of an earlier start.
+    /// A macaroon exists, perhaps from an earlier start.
     #[default]
     Ready,
     FirstAttempt,
@@ -47,7 +47,7 @@ pub(super) enum BakeState {
 }
 
 impl Requirements {
-    /// With everything that an administrator can enable in the dashboard.
+    /// Adds the requirements of everything that an administrator can enable in the dashboard.
     pub(crate) const fn with_dashboard(self) -> Self {
         Self { mode: Some(Mode::Act), has_rules: true, in_group: true, ..self }
     }
@@ -72,7 +72,7 @@ pub(crate) async fn bake(baking: &Baking, needs: &Requirements) -> Result<usize,
     let path = &baking.file;
     let store = || {
         debal_text::replace(path, &macaroon)?;
-        // After `sudo`, the agent's user could not read it.
+        // Under `sudo`, the file would belong to root, and the agent's user could not read it.
         let owner = std::fs::metadata(path.with_file_name("."))?.uid();
         let is_root = rustix::process::geteuid().is_root();
         std::os::unix::fs::chown(path, Some(owner).filter(|_| is_root), None)
@@ -82,13 +82,14 @@ pub(crate) async fn bake(baking: &Baking, needs: &Requirements) -> Result<usize,
 }
 
 impl NodeClient {
-    /// The task that bakes once the node is up. The clients read the file when it changes.
+    /// Returns the task that bakes the macaroon once the node is up. The clients read the file when
+    /// it changes.
     pub(crate) fn start_baking(
         &self,
         baking: Baking,
         needs: Requirements,
     ) -> impl Future<Output = ()> + use<> {
-        // Set before the task runs, so that no other task can overtake it.
+        // The state is set before the task runs, so that no other task sees `Ready` too early.
         self.baking.send_replace(BakeState::FirstAttempt);
         bake_when_ready(baking, needs, self.baking.clone())
     }

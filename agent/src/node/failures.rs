@@ -1,4 +1,4 @@
-//! Forwards that Core Lightning has failed for lack of local balance. lnd streams its own.
+//! Polls Core Lightning for the forwards that failed for lack of local balance. lnd streams them.
 
 use super::NodeClient;
 use crate::config::NodeAccess;
@@ -7,7 +7,8 @@ use debal_types::ChannelId;
 
 /// BOLT 4's `temporary_channel_failure`.
 const NO_BALANCE: u32 = 0x1007;
-/// Failures cost their sender nothing. Beyond these pages, the rest is read by the next poll.
+/// The most pages that one poll reads, because anyone can cause failures at no cost. The next poll
+/// reads the rest.
 const PAGES_PER_POLL: usize = 10;
 
 /// A forward that our node has failed on its outgoing channel.
@@ -24,7 +25,7 @@ pub(crate) struct FailedForwards {
 }
 
 impl NodeClient {
-    /// Follows the failures from a Unix second on; `None` for a node that cannot list them.
+    /// Starts to poll for the failures since `since_s`; `None` for a node that cannot list them.
     pub(crate) fn failed_forwards(&self, since_s: u64) -> Option<FailedForwards> {
         let NodeAccess::Cln { socket } = &self.access else { return None };
         let cln = Cln::new(socket.clone(), Timeouts::default());

@@ -43,14 +43,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The longest wait for the node at a stop.
-const VACATE_MAX: Duration = Duration::from_secs(2);
+/// The timeout for removing our marker from the node at a stop.
+const VACATE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Builds the clients of one node. A client dials when it is first used.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeClient {
     pub(crate) access: NodeAccess,
-    /// Shared by all clones.
+    /// The channel graph, which all clones share.
     pub(crate) graph: GraphCache,
     marker: Arc<marker::Slot>,
     /// Whether the last probe failed.
@@ -94,16 +94,17 @@ impl NodeClient {
 
     /// Whether lnd's configuration file can be read, and has `rejecthtlc`.
     pub(crate) fn is_configured_to_reject_forwards(&self) -> bool {
-        let NodeAccess::Lnd(place) = &self.access else { return false };
-        let Some(directory) = lnd_conf::directory_of(place) else { return false };
+        let NodeAccess::Lnd(settings) = &self.access else { return false };
+        let Some(directory) = lnd_conf::directory_of(settings) else { return false };
         let conf = LndConf::in_directory(&directory);
         conf.and_then(|conf| conf.switch("rejecthtlc")).unwrap_or(false)
     }
 
-    /// Reads and sets fees. Unlike the others, this client queries the node at once.
+    /// Connects the client that reads and sets fees. Unlike the others, it queries the node at
+    /// once.
     pub(crate) async fn fees(&self) -> Result<Box<dyn FeeNode>, String> {
         Ok(match &self.access {
-            NodeAccess::Lnd(place) => Box::new(lnd_fees(place).await?),
+            NodeAccess::Lnd(settings) => Box::new(lnd_fees(settings).await?),
             NodeAccess::Cln { socket } => {
                 let node = ClnNode::connect(Cln::new(socket.clone(), Timeouts::default())).await;
                 Box::new(node.map_err(|error| error.to_string())?)
@@ -114,11 +115,11 @@ impl NodeClient {
         })
     }
 
-    /// Sends circular payments.
+    /// Builds the client that sends circular payments.
     pub(crate) fn payer(&self) -> Result<Box<dyn Payer>, ConfigError> {
         Ok(match &self.access {
-            NodeAccess::Lnd(place) => {
-                Box::new(LndPayer::new(Payments::new(client_config(place)?).map_err(invalid)?))
+            NodeAccess::Lnd(settings) => {
+                Box::new(LndPayer::new(Payments::new(client_config(settings)?).map_err(invalid)?))
             }
             NodeAccess::Cln { socket } => Box::new(ClnPayer::new(socket.clone())),
             NodeAccess::Ldk { address, token } => {
@@ -127,11 +128,11 @@ impl NodeClient {
         })
     }
 
-    /// Creates and pays the invoices of rebates.
+    /// Builds the client that creates and pays the invoices of rebates.
     pub(crate) fn rebates(&self) -> Result<Box<dyn RebateNode>, ConfigError> {
         Ok(match &self.access {
-            NodeAccess::Lnd(place) => {
-                Box::new(LndRebates::new(Rebates::new(client_config(place)?).map_err(invalid)?))
+            NodeAccess::Lnd(settings) => {
+                Box::new(LndRebates::new(Rebates::new(client_config(settings)?).map_err(invalid)?))
             }
             NodeAccess::Cln { socket } => Box::new(ClnRebates::new(socket.clone())),
             NodeAccess::Ldk { address, token } => {
@@ -140,11 +141,11 @@ impl NodeClient {
         })
     }
 
-    /// Signs with the node's key, marks the node as in use, and holds HTLCs.
+    /// Builds the client that signs with the node's key, marks the node as in use, and holds HTLCs.
     pub(crate) fn signer(&self) -> Result<Arc<dyn MemberNode>, debal_lightning::node::Error> {
         Ok(match &self.access {
-            NodeAccess::Lnd(place) => {
-                let config = client_config(place).map_err(refused)?;
+            NodeAccess::Lnd(settings) => {
+                let config = client_config(settings).map_err(refused)?;
                 Arc::new(debal_lightning::node::LndNode::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => {
@@ -154,11 +155,11 @@ impl NodeClient {
         })
     }
 
-    /// Connects to peers and exchanges custom messages.
+    /// Builds the client that connects to peers and exchanges custom messages.
     pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, debal_lightning::node::Error> {
         Ok(match &self.access {
-            NodeAccess::Lnd(place) => {
-                let config = client_config(place).map_err(refused)?;
+            NodeAccess::Lnd(settings) => {
+                let config = client_config(settings).map_err(refused)?;
                 Arc::new(debal_lightning::lnd::peers::Peers::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => Arc::new(debal_lightning::cln::peers::Peers::new(
@@ -176,14 +177,14 @@ impl NodeClient {
 
     /// Checks that lnd's certificate and macaroon can be read.
     pub(crate) fn check_files(&self) -> Result<(), ConfigError> {
-        let NodeAccess::Lnd(place) = &self.access else { return Ok(()) };
-        lnd_config(place).map(drop)
+        let NodeAccess::Lnd(settings) = &self.access else { return Ok(()) };
+        lnd_config(settings).map(drop)
     }
 
     /// The peers and ids of closed channels. Only lnd is queried.
     pub(crate) async fn closed_channels(&self) -> Option<Vec<ClosedChannel>> {
-        let NodeAccess::Lnd(place) = &self.access else { return Some(Vec::new()) };
-        match lnd_reader(lnd_config(place).ok()?).ok()?.closed_channels().await {
+        let NodeAccess::Lnd(settings) = &self.access else { return Some(Vec::new()) };
+        match lnd_reader(lnd_config(settings).ok()?).ok()?.closed_channels().await {
             Err(debal_lightning::lnd::Error::Denied { .. }) => Some(Vec::new()),
             answer => answer.ok(),
         }
@@ -192,8 +193,8 @@ impl NodeClient {
     /// The memos of the invoices for which lnd holds an HTLC; `None` if it does not respond. Other
     /// nodes, and a macaroon that may not read them, report none.
     pub(crate) async fn held_invoice_memos(&self) -> Option<Vec<String>> {
-        let NodeAccess::Lnd(place) = &self.access else { return Some(Vec::new()) };
-        let lnd = Payments::new(lnd_config(place).ok()?).ok()?;
+        let NodeAccess::Lnd(settings) = &self.access else { return Some(Vec::new()) };
+        let lnd = Payments::new(lnd_config(settings).ok()?).ok()?;
 
         let read = async {
             let mut memos = Vec::new();
@@ -212,41 +213,41 @@ impl NodeClient {
 
     /// The grants of lnd's macaroon, if it can be read. Core Lightning's socket allows everything.
     pub(crate) fn grants(&self) -> Option<Vec<Grant>> {
-        let NodeAccess::Lnd(place) = &self.access else { return None };
-        lnd_config(place).ok()?.macaroon.grants().ok()
+        let NodeAccess::Lnd(settings) = &self.access else { return None };
+        lnd_config(settings).ok()?.macaroon.grants().ok()
     }
 
     /// The options by which `debal rebalance` reaches the same node from any directory.
     pub(crate) fn options(&self) -> Option<Vec<String>> {
         let mut access = Access::default();
         match &self.access {
-            NodeAccess::Lnd(place) => access = place.into(),
+            NodeAccess::Lnd(settings) => access = settings.into(),
             NodeAccess::Cln { socket } => access.cln_rpc = Some(socket.clone()),
             NodeAccess::Ldk { .. } => return None,
         }
         let flags =
             access.flags(&|path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
-        let word = |(flag, value): (&str, Option<String>)| {
+        let argument = |(flag, value): (&str, Option<String>)| {
             value.map_or_else(|| flag.to_owned(), |value| format!("{flag}={value}"))
         };
-        Some(flags.into_iter().map(word).collect())
+        Some(flags.into_iter().map(argument).collect())
     }
 }
 
-fn invalid_place(error: &PlaceError) -> ConfigError {
+fn invalid_settings(error: &PlaceError) -> ConfigError {
     invalid(format!("lightning: {}", error.see("lightning.cert_path", "lightning.macaroon_path")))
 }
 
 /// The configuration of a client that waits for lnd's files as it waits for lnd's port.
-fn client_config(place: &LndConfig) -> Result<Config, ConfigError> {
+fn client_config(settings: &LndConfig) -> Result<Config, ConfigError> {
     let config =
-        place.config_awaiting_files(Prefer::Grpc).map_err(|error| invalid_place(&error))?;
-    Ok(with_candidate_addresses(config, place))
+        settings.config_awaiting_files(Prefer::Grpc).map_err(|error| invalid_settings(&error))?;
+    Ok(with_candidate_addresses(config, settings))
 }
 
 /// Lets each connection try both lnd's default address and that of `lnd.conf`, if none is set.
-pub(crate) fn with_candidate_addresses(mut config: Config, place: &LndConfig) -> Config {
-    let candidates = Selection::of(&place.into()).candidates;
+pub(crate) fn with_candidate_addresses(mut config: Config, settings: &LndConfig) -> Config {
+    let candidates = Selection::of(&settings.into()).candidates;
     let mut addresses =
         candidates.iter().filter_map(|candidate| candidate.lnd.address(Transport::Grpc).ok()?);
 
@@ -255,21 +256,21 @@ pub(crate) fn with_candidate_addresses(mut config: Config, place: &LndConfig) ->
     config
 }
 
-/// Certificate, macaroon and addresses; nothing is dialled.
+/// Reads lnd's certificate and macaroon, and selects its addresses. It does not connect.
 ///
 /// # Errors
 /// [`ConfigError`] names the key to change.
-pub(crate) fn lnd_config(place: &LndConfig) -> Result<Config, ConfigError> {
-    let config = place.config(Prefer::Grpc).map_err(|error| invalid_place(&error))?;
-    Ok(with_candidate_addresses(config, place))
+pub(crate) fn lnd_config(settings: &LndConfig) -> Result<Config, ConfigError> {
+    let config = settings.config(Prefer::Grpc).map_err(|error| invalid_settings(&error))?;
+    Ok(with_candidate_addresses(config, settings))
 }
 
 /// Connects to lnd, ready to read and set fees.
 ///
 /// # Errors
 /// A human-readable message.
-pub(crate) async fn lnd_fees(place: &LndConfig) -> Result<LndNode, String> {
-    let config = lnd_config(place).map_err(|error| error.to_string())?;
+pub(crate) async fn lnd_fees(settings: &LndConfig) -> Result<LndNode, String> {
+    let config = lnd_config(settings).map_err(|error| error.to_string())?;
     let lnd = lnd_reader(config).map_err(|error| error.to_string())?;
     LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
 }
@@ -289,7 +290,8 @@ pub(crate) async fn cln_channels(
     debal_lightning::cln::Cln::new(socket.to_owned(), Timeouts::default()).list_channels().await
 }
 
-/// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.
+/// Removes our marker, so that another agent can start at once. If the node does not respond, that
+/// agent waits for some seconds.
 pub(crate) async fn vacate(node: &dyn MemberNode) {
-    let _ = tokio::time::timeout(VACATE_MAX, node.vacate()).await;
+    let _ = tokio::time::timeout(VACATE_TIMEOUT, node.vacate()).await;
 }

@@ -17,7 +17,7 @@ pub(crate) struct Requirements {
     pub(crate) mode: Option<Mode>,
     pub(crate) has_rules: bool,
     pub(crate) announces_limits: bool,
-    /// A macaroon that could not restore them would leave them lowered.
+    /// Whether a limit is lowered, so that the macaroon must be able to restore it.
     pub(crate) has_lowered_limits: bool,
     pub(crate) in_group: bool,
 }
@@ -39,12 +39,12 @@ impl Requirements {
         matches!(self.mode, Some(Mode::Suggest | Mode::Act))
     }
 
-    /// The same without fee changes and announced limits.
+    /// These requirements without fee changes and announced limits.
     pub(crate) const fn without_policies(self) -> Self {
         Self { has_rules: false, announces_limits: false, has_lowered_limits: false, ..self }
     }
 
-    /// Whether it pays for a group's cycles and rebates.
+    /// Whether the node pays for a group's cycles and rebates.
     pub(crate) fn joins_cycles(&self) -> bool {
         self.in_group && self.mode != Some(Mode::Observe)
     }
@@ -97,7 +97,7 @@ pub(crate) struct MissingPermissions {
 }
 
 impl MissingPermissions {
-    /// Reads the macaroon anew, so that a replaced one counts at once.
+    /// Checks the macaroon. It is read anew, so that a replaced one counts at once.
     pub(crate) fn of(node: &NodeClient, requirements: &Requirements) -> Self {
         let Some(grants) = node.grants() else { return Self::default() };
         let missing = requirements.missing(&grants);

@@ -6,7 +6,7 @@ use crate::config::NodeAccess;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The kind of a fault. Each has another remedy.
+/// The kind of a fault. Each kind has a different remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {
     /// The node is down or starting.
@@ -15,7 +15,7 @@ pub(crate) enum Cause {
     Credentials,
     Certificate,
     Unsynced,
-    /// The disk with the data directory.
+    /// The disk with the data directory is full.
     DiskFull,
     Other,
 }
@@ -43,8 +43,8 @@ pub(crate) struct Probe {
 impl NodeClient {
     pub(crate) fn probe(&self) -> Probe {
         let client = match &self.access {
-            NodeAccess::Lnd(place) => {
-                let lnd = client_config(place).ok().and_then(|config| lnd_reader(config).ok());
+            NodeAccess::Lnd(settings) => {
+                let lnd = client_config(settings).ok().and_then(|config| lnd_reader(config).ok());
                 lnd.map(|lnd| Client::Lnd(Box::new(lnd)))
             }
             NodeAccess::Cln { socket } => Some(Client::Cln(Box::new(cln_reader(socket)))),
@@ -55,7 +55,7 @@ impl NodeClient {
 }
 
 impl Probe {
-    /// `None` if the node answers and is synced to the chain.
+    /// Queries the node, and returns `None` if it responds and is synced to the chain.
     pub(crate) async fn fault(&self) -> Option<Fault> {
         let baking = self.baking.borrow().clone();
         let synced = match (baking, self.client.as_ref()?) {

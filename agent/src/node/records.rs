@@ -18,10 +18,10 @@ pub(crate) enum Records {
 /// The node that [`Records`] reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
-    /// In hex.
+    /// The node's public key, in hex.
     pub(crate) key: String,
     pub(crate) alias: String,
-    /// The node's own name for it.
+    /// The Bitcoin network, as the node names it.
     pub(crate) network: String,
     pub(crate) height: u32,
 }
@@ -117,9 +117,9 @@ impl Records {
 impl NodeClient {
     pub(crate) fn records(&self) -> Result<Records, RecordError> {
         match &self.access {
-            NodeAccess::Lnd(place) => {
-                Ok(Records::Lnd(debal_lightning::lnd::records::Records::new(lnd_config(place)?)?))
-            }
+            NodeAccess::Lnd(settings) => Ok(Records::Lnd(
+                debal_lightning::lnd::records::Records::new(lnd_config(settings)?)?,
+            )),
             NodeAccess::Cln { socket } => {
                 Ok(Records::Cln(debal_lightning::cln::records::Records::new(socket.clone())))
             }
@@ -133,7 +133,7 @@ impl NodeClient {
         Ok(Around::new(socket.clone(), Timeouts::default()).label(hash).await?)
     }
 
-    /// Keeps a pass and the books' own thread from reading the same long list at once.
+    /// Takes the lock that keeps a pass and the books' thread from reading the payments at once.
     pub(crate) async fn lock_payments(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.payments_lock.lock().await
     }
@@ -151,8 +151,8 @@ impl NodeClient {
     /// The node's estimate of the on-chain fee rate, in sat/vB; `None` if it has none.
     pub(crate) async fn onchain_fee_rate(&self) -> Option<u64> {
         let sat_per_kw = match &self.access {
-            NodeAccess::Lnd(place) => {
-                let lnd = lnd_reader(lnd_config(place).ok()?).ok()?;
+            NodeAccess::Lnd(settings) => {
+                let lnd = lnd_reader(lnd_config(settings).ok()?).ok()?;
                 lnd.estimate_fee(TARGET_BLOCKS).await.ok()?.sat_per_kw
             }
             NodeAccess::Cln { socket } => {

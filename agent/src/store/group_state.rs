@@ -16,9 +16,9 @@ pub(crate) const MAX_GROUPS: u8 = 33;
 /// An entry of `groups.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredGroup {
-    /// Names its [`GroupFiles`].
+    /// The number that selects the group's [`GroupFiles`].
     pub(crate) number: u8,
-    /// The list that it last followed, which may no longer be configured.
+    /// The list that the group last followed, which may no longer be configured.
     pub(crate) ring: Option<StoredRing>,
     /// Whether its group is the home of the peers on no list (M3).
     #[serde(default)]
@@ -28,14 +28,14 @@ pub(crate) struct StoredGroup {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredRing {
     pub(crate) name: RingName,
-    /// Empty for the list of release 0.1.5, which stored none.
+    /// The list's node keys. Empty for a list of release 0.1.5, which stored none.
     pub(crate) keys: BTreeSet<NodeKey>,
 }
 
 /// The files of one membership.
 #[derive(Clone)]
 pub(crate) struct GroupFiles {
-    /// Exists exactly while the node is in the group.
+    /// The group's state, which exists exactly while the node is in the group.
     pub(crate) state: StateFile,
     list_marker: StateFile,
 }
@@ -53,7 +53,7 @@ impl GroupFiles {
 }
 
 impl DataDir {
-    /// Number 0 has the names that releases with only one group use.
+    /// The files of a membership. Number 0 has the file names of releases with only one group.
     pub(crate) fn group_files(&self, number: u8) -> GroupFiles {
         let stem = if number == 0 { "group".to_owned() } else { format!("group-{number}") };
         let file = |extension| StateFile(self.0.join(&stem).with_extension(extension));
@@ -69,8 +69,8 @@ impl DataDir {
         self.0.join("groups.json")
     }
 
-    /// Oldest first, and always with number 0. A group that the file lacks is found by its state,
-    /// so a damaged file ends no membership.
+    /// The stored groups, oldest first, and always including number 0. A group that the file lacks
+    /// is found by its state, so a damaged file ends no membership.
     pub(crate) fn groups(&self) -> Vec<StoredGroup> {
         let bytes = std::fs::read(self.groups_file()).unwrap_or_default();
         let mut groups: Vec<StoredGroup> = serde_json::from_slice(&bytes).unwrap_or_default();

@@ -23,19 +23,20 @@ impl HeldFees {
         }
     }
 
-    /// Held while fees are sent, so that a pass that has decided earlier cannot undo a manual fee.
+    /// Takes the lock that is held while fees are sent, so that a pass that has decided earlier
+    /// cannot undo a manual fee.
     pub(crate) async fn lock(&self) -> MutexGuard<'_, ()> {
         self.sending.lock().await
     }
 
-    /// Under their current ids.
+    /// The held channels, under their current ids.
     pub(crate) fn channels(&self) -> io::Result<BTreeSet<u64>> {
-        let named = |error: &dyn std::fmt::Display| {
+        let with_path = |error: &dyn std::fmt::Display| {
             io::Error::other(format!("{}: {error}", self.file.display()))
         };
         let text = match std::fs::read_to_string(&self.file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-            read => read.map_err(|error| named(&error))?,
+            read => read.map_err(|error| with_path(&error))?,
         };
         if text.is_empty() {
             return Ok(BTreeSet::new());
@@ -43,10 +44,11 @@ impl HeldFees {
         let map =
             self.directory.stored_channel_ids().map_err(io::Error::other)?.unwrap_or_default();
         let ids = text.split_whitespace().map(str::parse::<ChannelId>);
-        ids.map(|id| id.map(|id| map.current(id.0)).map_err(|error| named(&error))).collect()
+        ids.map(|id| id.map(|id| map.current(id.0)).map_err(|error| with_path(&error))).collect()
     }
 
-    /// Returns whether the channel was held before. The caller has [`Self::lock`].
+    /// Holds or releases a channel, and returns whether it was held before. The caller must hold
+    /// [`Self::lock`].
     pub(crate) fn set(&self, channel: ChannelId, is_held: bool) -> io::Result<bool> {
         let mut channels = self.channels()?;
         let was_held = channels.remove(&channel.0);

@@ -10,7 +10,7 @@ impl DataDir {
         self.0.join("last-config.toml")
     }
 
-    /// Empty before the first start.
+    /// The text of the copy; empty before the first start.
     pub(crate) fn last_config(&self) -> String {
         std::fs::read_to_string(self.last_config_file()).unwrap_or_default()
     }

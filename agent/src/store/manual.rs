@@ -7,7 +7,7 @@ use debal_store::history::{MoveKind, MoveRow};
 use debal_types::NodeKey;
 use std::path::Path;
 
-/// The nodes that the agent in `directory` has run beside, as their state directories are named.
+/// The names of the state directories of all nodes that the agent in `directory` has managed.
 pub(crate) fn own_nodes(directory: &Path) -> Vec<String> {
     let listed = std::fs::read_dir(directory.join("rebalance")).into_iter().flatten().flatten();
     listed.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
@@ -18,9 +18,9 @@ pub(crate) fn own_nodes(directory: &Path) -> Vec<String> {
 pub(crate) fn payments(directory: Option<&Path>, state: &Path) -> Vec<MoveRow> {
     let nodes = directory.map(own_nodes).unwrap_or_default();
     let mut all = moves::read(state, &nodes);
-    if let Some(directory) = directory.filter(|directory| !is_same(directory, state)) {
+    if let Some(directory) = directory.filter(|directory| !is_same_directory(directory, state)) {
         all.extend(moves::read(directory, &nodes));
-        all.sort_by_key(|one| one.at_ms);
+        all.sort_by_key(|payment| payment.at_ms);
     }
     all.into_iter().enumerate().map(row).collect()
 }
@@ -35,8 +35,8 @@ pub(crate) fn of_node(state: &Path, key: &str) -> Vec<MoveRow> {
     moves::read(state, &[node_name(key)]).into_iter().enumerate().map(row).collect()
 }
 
-/// The empty path is the working directory.
-fn is_same(one: &Path, other: &Path) -> bool {
+/// Whether two paths lead to the same existing directory. The empty path is the working directory.
+fn is_same_directory(one: &Path, other: &Path) -> bool {
     let resolve = |path: &Path| Path::new(".").join(path).canonicalize().ok();
     resolve(one).is_some_and(|one| Some(one) == resolve(other))
 }
@@ -47,8 +47,8 @@ pub(crate) fn log_bytes(state: &Path, node: &NodeKey) -> u64 {
     std::fs::metadata(log).map_or(0, |metadata| metadata.len())
 }
 
-fn row((number, one): (usize, Move)) -> MoveRow {
-    let Move { at_ms, from, out_msat, to, in_msat } = one;
+fn row((number, payment): (usize, Move)) -> MoveRow {
+    let Move { at_ms, from, out_msat, to, in_msat } = payment;
     MoveRow {
         transfer_id: format!("typed-{at_ms}-{number}"),
         kind: MoveKind::Rebalance,
@@ -65,8 +65,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_working_directory_is_itself_and_no_directory_that_is_missing() {
-        assert!(is_same(Path::new(""), Path::new(".")));
-        assert!(!is_same(Path::new(""), Path::new("missing")));
+    fn the_empty_path_is_the_working_directory() {
+        assert!(is_same_directory(Path::new(""), Path::new(".")));
+        assert!(!is_same_directory(Path::new(""), Path::new("missing")));
     }
 }

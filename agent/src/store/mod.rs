@@ -56,7 +56,8 @@ impl DataDir {
         self.0.join(SeedFile::NAME).exists()
     }
 
-    /// Files that another user, such as root, creates here would lock the agent out of them.
+    /// Whether our user owns the directory. Files that another user, such as root, creates here
+    /// would be unreadable for the agent.
     pub(crate) fn is_owned_by_us(&self) -> bool {
         let owner = self.0.metadata().map(|metadata| metadata.uid());
         !owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw())
@@ -68,7 +69,7 @@ impl DataDir {
         Some(written.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
     }
 
-    /// Writes a ring's keys in the order of its channels, for `debal ring balance`.
+    /// Writes a ring's node keys in the order of its channels, for `debal ring balance`.
     pub(crate) fn store_ring_route(&self, ring: &str, keys: &[String]) -> io::Result<PathBuf> {
         let directory = self.0.join("ring-routes");
         let path = directory.join(format!("{ring}.txt"));
@@ -81,7 +82,7 @@ impl DataDir {
         Ok(path)
     }
 
-    /// The channels with which a ring last had a loop.
+    /// The file of the channels with which a ring last had a loop.
     pub(crate) fn ring_loop(&self, ring: &str) -> PathBuf {
         self.0.join(format!("loop-{ring}.json"))
     }
@@ -95,7 +96,7 @@ impl DataDir {
         History::open(&self.history())
     }
 
-    /// Exists from the alarm about a start on a full disk until a start succeeds.
+    /// The file that exists from the alarm about a full disk until a start succeeds.
     pub(crate) fn full_disk_marker(&self) -> PathBuf {
         self.path().join("disk-full")
     }
@@ -124,22 +125,23 @@ impl DataDir {
         Self(state.join("books").join(manual::node_name(key)))
     }
 
-    /// The queue of fee changes that releases before 4d07068 kept outside the budget.
+    /// The file in which releases before 4d07068 queued fee changes.
     pub(crate) fn old_fee_approvals(&self) -> PathBuf {
         self.0.join("fee-approvals.json")
     }
 
-    /// Spending, reservations and approvals.
+    /// Opens the budget, which stores the spending, the reservations and the approvals.
     pub(crate) fn open_budget(&self) -> Result<SpendingFile, BookError> {
         SpendingFile::open(&self.0)
     }
 
-    /// Whether the operator has paused rebalancing. In doubt, they have.
+    /// Whether the operator has paused rebalancing. If that cannot be read, it counts as paused.
     pub(crate) fn is_paused(&self) -> bool {
         self.pause_file().try_exists().unwrap_or(true)
     }
 
-    /// The file is empty, so that it can be written on a full disk and cannot be damaged.
+    /// Stores or removes the pause. Its file is empty, so that it can be written on a full disk and
+    /// cannot be damaged.
     pub(crate) fn store_pause(&self, paused: bool) -> io::Result<()> {
         if paused {
             return debal_text::replace(&self.pause_file(), &[]);
@@ -154,17 +156,18 @@ impl DataDir {
         self.0.join("paused")
     }
 
-    /// Signs the dashboard's cookies, together with the identity. Removing it ends all logins.
+    /// The file whose content signs the dashboard's cookies, together with the identity. Removing
+    /// it ends all logins.
     pub(crate) fn dashboard_logins(&self) -> PathBuf {
         self.0.join("dashboard.logins")
     }
 
-    /// The lasting conditions that notifications have reported.
+    /// The file of the lasting conditions that notifications have reported.
     pub(crate) fn sent_warnings(&self) -> PathBuf {
         self.0.join("notified.json")
     }
 
-    /// The members' private channels, for routing rebates.
+    /// The file of the members' private channels, for routing rebates.
     pub(crate) fn rebate_channels(&self) -> PathBuf {
         self.0.join("private-channels.json")
     }
@@ -184,7 +187,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// The caller holds the directory's lock.
+    /// Opens the directory's stores. The caller must hold the directory's lock.
     pub(crate) fn open(directory: DataDir) -> Self {
         let held_fees = Arc::new(HeldFees::new(&directory));
         Self { history: HistoryWriter::open(&directory), held_fees, directory }

@@ -5,7 +5,8 @@ use std::io;
 use std::path::PathBuf;
 
 impl DataDir {
-    /// A journal is no sign of that, because early lone agents and group members have one too.
+    /// Whether the agent was in a version 1 network. A journal does not show that, because early
+    /// standalone agents and group members have one too.
     pub(crate) fn was_in_old_network(&self) -> bool {
         self.0.join("network").exists()
     }
@@ -14,7 +15,7 @@ impl DataDir {
         self.left_marker().exists()
     }
 
-    /// Release 0.1.9 writes and obeys the same marker.
+    /// Writes the marker of a finished migration. Release 0.1.9 writes and obeys the same marker.
     pub(crate) fn mark_old_network_left(&self) -> io::Result<()> {
         let text = b"This agent has left its version 1 network and ignores the genesis file.\n";
         debal_text::replace(&self.left_marker(), text)

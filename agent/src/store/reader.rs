@@ -15,14 +15,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
-const MS_NS: u64 = 1_000_000;
+const NS_PER_MS: u64 = 1_000_000;
 const DAY_MS: u64 = 86_400_000;
 /// Hex digits of a Lightning node's key. The ledger's identities are shorter.
 const NODE_KEY_DIGITS: usize = 66;
 
-/// The source channel of a swap.
+/// The placeholder for the source channel of a swap.
 pub(crate) const ON_CHAIN: &str = "chain";
-/// In place of a channel, for the costs of rebates, which belong to no one cycle.
+/// The placeholder for the channel of a rebate's routing fee, which belongs to no single cycle.
 pub(crate) const REBATES: &str = "rebates";
 
 /// A failure to read the records.
@@ -57,7 +57,7 @@ type Result<T> = std::result::Result<T, ReadError>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Selection {
     pub(crate) time_ms: Range<u64>,
-    /// Only moves into or out of one of these; all if it is empty.
+    /// Selects the moves into or out of these channels. An empty list selects all.
     pub(crate) channels: Vec<ChannelId>,
     pub(crate) min_msat: u64,
     /// The maximum number of rows; the newest are kept.
@@ -68,19 +68,19 @@ impl Selection {
     fn matcher(&self) -> impl Fn(&MoveRow) -> bool {
         let ids: Vec<String> = self.channels.iter().map(ToString::to_string).collect();
         move |row| {
-            let over =
+            let is_on_channel =
                 ids.is_empty() || ids.contains(&row.channel_in) || ids.contains(&row.channel_out);
-            over && row.out_msat >= self.min_msat && self.time_ms.contains(&row.done_ms)
+            is_on_channel && row.out_msat >= self.min_msat && self.time_ms.contains(&row.done_ms)
         }
     }
 
-    /// Adds a row, and says whether more are wanted.
+    /// Adds a row, and returns whether more are wanted.
     fn collect(&self, rows: &mut Vec<MoveRow>, row: Option<MoveRow>) -> ControlFlow<()> {
         rows.extend(row);
         if rows.len() < self.limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     }
 
-    /// Joins the newest rows of several stores; the oldest comes first.
+    /// Merges the rows of several stores, and returns the newest ones, oldest first.
     fn merge(&self, newest_first: impl IntoIterator<Item = Vec<MoveRow>>) -> Vec<MoveRow> {
         let mut rows: Vec<MoveRow> =
             newest_first.into_iter().flat_map(|rows| rows.into_iter().rev()).collect();
@@ -90,15 +90,21 @@ impl Selection {
     }
 }
 
+/// A Lightning node's forwards.
+struct NodeForwards {
+    history: FeeHistory,
+    /// The period from the oldest stored forward to the newest.
+    covered_ms: Range<u64>,
+}
+
 /// The books of one node, open for reading.
 #[derive(Default)]
 pub(crate) struct HistoryReader {
     history: Option<History>,
-    /// A Lightning node's forwards, and the time that they cover.
-    forwards: Option<(FeeHistory, Range<u64>)>,
+    forwards: Option<NodeForwards>,
     /// Manual payments, oldest first, and then the forwards that are in no store.
     manual: Vec<MoveRow>,
-    /// Every row is shown under the current ids of its channels.
+    /// Maps earlier channel ids to the current ones, under which every row is shown.
     ids: IdMap,
 }
 
@@ -118,7 +124,7 @@ impl HistoryReader {
         Ok(reader)
     }
 
-    /// The same with the manual payments of the agent's node.
+    /// Like [`Self::open`], but includes the manual payments of the agent's node.
     pub(crate) fn open_with_manual(directory: &Path) -> Result<Self> {
         let reader = Self::open(directory)?;
         if manual::own_nodes(directory).is_empty() {
@@ -129,7 +135,7 @@ impl HistoryReader {
 
     /// Opens only the node's own records in a directory.
     pub(crate) fn without_agent(directory: &Path) -> Result<Self> {
-        let mut reader = Self { forwards: node_forwards(directory)?, ..Self::default() };
+        let mut reader = Self { forwards: open_node_forwards(directory)?, ..Self::default() };
         reader.ids =
             reader.fee_history().map(FeeHistory::channel_ids).transpose()?.unwrap_or_default();
         Ok(reader)
@@ -146,14 +152,15 @@ impl HistoryReader {
         let rows = forwards
             .iter()
             .filter(|new| Some(new.timestamp_ns) > stored_ns)
-            .map(row)
+            .map(forward_row)
             .filter(|row| !cycles.contains(&row.in_msat));
         let rows: Vec<MoveRow> = rows.map(|row| self.with_current_ids(row)).collect();
         self.manual.extend(rows);
         Ok(self)
     }
 
-    /// The incoming amounts of all cycles. Its tag makes a cycle's amount rare.
+    /// The incoming amounts of all cycles. They identify the cycles' forwards, because a cycle's
+    /// amount ends in a random tag.
     pub(crate) fn cycles_msat(&self) -> Result<BTreeSet<u64>> {
         let mut cycles = BTreeSet::new();
         if let Some(history) = &self.history {
@@ -167,10 +174,11 @@ impl HistoryReader {
 
     /// The fee history of a Lightning node.
     pub(crate) fn fee_history(&self) -> Option<&FeeHistory> {
-        self.forwards.as_ref().map(|(history, _)| history)
+        self.forwards.as_ref().map(|forwards| &forwards.history)
     }
 
-    /// Its tables of channels, payments and on-chain fees, once they have been read.
+    /// The fee history's tables of channels, payments and on-chain fees; `None` until they have
+    /// been read from the node.
     pub(crate) fn tables(&self) -> Result<Option<Tables<'_>>> {
         Ok(self.fee_history().map(Tables::existing).transpose()?.flatten())
     }
@@ -206,8 +214,11 @@ impl HistoryReader {
 
     /// The peer of every channel that the agent has seen or the node has listed, by channel.
     pub(crate) fn peers(&self) -> BTreeMap<String, ChannelPeerRow> {
-        // Names only decorate a report, and an older history has none.
-        let rows = self.history.as_ref().and_then(|it| it.last::<ChannelPeerRow>(usize::MAX).ok());
+        // Errors are ignored: names are optional in a report, and an older history has none.
+        let rows = self
+            .history
+            .as_ref()
+            .and_then(|history| history.last::<ChannelPeerRow>(usize::MAX).ok());
         let listed = self.tables().ok().flatten().and_then(|tables| tables.channels().ok());
         let listed = listed.into_iter().flatten().filter(|(_, row)| !row.alias.is_empty());
         let listed = listed.map(|(id, row)| {
@@ -237,25 +248,29 @@ impl HistoryReader {
 
     /// Forwards, oldest first.
     pub(crate) fn forwards(&self, selection: &Selection) -> Result<Vec<MoveRow>> {
-        let (matches, mut stored, mut of_node) = (selection.matcher(), Vec::new(), Vec::new());
-        self.history_forwards(&selection.time_ms, &mut |row| {
+        let matches = selection.matcher();
+        let mut stored = Vec::new();
+        self.visit_ledger_forwards(&selection.time_ms, &mut |row| {
             selection.collect(&mut stored, Some(row).filter(&matches))
         })?;
-        // Most rows are ruled out by their numbers, before any text is made for them.
-        let ours =
+
+        let mut of_node = Vec::new();
+        // The channel filter comes first, because building a row allocates strings.
+        let is_selected =
             |id| selection.channels.is_empty() || selection.channels.contains(&ChannelId(id));
-        self.node_forwards(&selection.time_ms, &mut |forward| {
-            let row =
-                (ours(forward.channel_in) || ours(forward.channel_out)).then(|| row(&forward));
+        self.visit_node_forwards(&selection.time_ms, &mut |forward| {
+            let row = (is_selected(forward.channel_in) || is_selected(forward.channel_out))
+                .then(|| forward_row(&forward));
             selection.collect(&mut of_node, row.filter(&matches))
         })?;
         Ok(selection.merge([stored, of_node]))
     }
 
-    /// Passes on all moves of a time, with a node's forwards summed by outgoing channel and day.
-    /// Whole days come from the daily sums of the fee history, which outlast pruning.
+    /// Passes all moves of a period to `add`, with the node's forwards summed by outgoing channel
+    /// and day. Whole days come from the daily sums of the fee history, which outlast pruning.
     pub(crate) fn totals(&self, time_ms: &Range<u64>, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
         let Some(history) = self.fee_history() else { return self.other_moves(time_ms, add) };
+
         let first_day = time_ms.start.div_ceil(DAY_MS);
         let end_day = (time_ms.end / DAY_MS).max(first_day);
         let stored = Forwards(history).days()?;
@@ -263,24 +278,26 @@ impl HistoryReader {
             let earnings = history.earnings(signed(day), signed(day + 1))?;
             for earning in earnings.into_iter().filter(|earning| earning.out_count > 0) {
                 let msat = [earning.out_msat, earning.fee_msat].map(unsigned);
-                add(sum(self.current_id(ChannelId(earning.channel)).0, msat, day * DAY_MS));
+                add(summed_row(self.current_id(ChannelId(earning.channel)).0, msat, day * DAY_MS));
             }
         }
+
+        // The partial days at both ends are summed from their single forwards.
         let before = time_ms.start..first_day.saturating_mul(DAY_MS).min(time_ms.end);
         for part in [before, end_day.saturating_mul(DAY_MS)..time_ms.end] {
             let mut sums: BTreeMap<u64, [u64; 2]> = BTreeMap::new();
-            self.node_forwards(&part, &mut |forward| {
+            self.visit_node_forwards(&part, &mut |forward| {
                 let [out_msat, fee_msat] = sums.entry(forward.channel_out).or_default();
                 *out_msat = out_msat.saturating_add(unsigned(forward.out_msat));
                 *fee_msat = fee_msat.saturating_add(unsigned(forward.fee_msat));
                 ControlFlow::Continue(())
             })?;
-            sums.into_iter().for_each(|(channel, msat)| add(sum(channel, msat, part.start)));
+            sums.into_iter().for_each(|(channel, msat)| add(summed_row(channel, msat, part.start)));
         }
         self.other_moves(time_ms, add)
     }
 
-    /// All moves that are not in the fee history.
+    /// Passes all moves that are not in the fee history to `add`.
     pub(crate) fn other_moves(
         &self,
         time_ms: &Range<u64>,
@@ -290,7 +307,7 @@ impl HistoryReader {
             add(self.with_current_ids(row));
             ControlFlow::Continue(())
         };
-        self.history_forwards(time_ms, &mut visit)?;
+        self.visit_ledger_forwards(time_ms, &mut visit)?;
         if let Some(history) = &self.history {
             history.visit_rebalances(time_ms.clone(), &mut visit)?;
         }
@@ -298,13 +315,13 @@ impl HistoryReader {
         Ok(())
     }
 
-    fn node_forwards(
+    fn visit_node_forwards(
         &self,
         time_ms: &Range<u64>,
         visit: &mut dyn FnMut(ForwardRow) -> ControlFlow<()>,
     ) -> Result<()> {
-        let Some((forwards, _)) = &self.forwards else { return Ok(()) };
-        let ns = |ms: u64| signed(ms.saturating_mul(MS_NS));
+        let Some(forwards) = self.fee_history() else { return Ok(()) };
+        let ns = |ms: u64| signed(ms.saturating_mul(NS_PER_MS));
         let mut visit = |mut forward: ForwardRow| {
             forward.channel_in = self.current_id(ChannelId(forward.channel_in)).0;
             forward.channel_out = self.current_id(ChannelId(forward.channel_out)).0;
@@ -313,15 +330,15 @@ impl HistoryReader {
         Ok(forwards.visit_forwards(ns(time_ms.start)..ns(time_ms.end), &mut visit)?)
     }
 
-    /// The ledger's forwards. Earlier versions also copied a Lightning node's here; those count
-    /// only outside the time that the fee history covers.
-    fn history_forwards(
+    /// Visits the forwards of the former ledger. Earlier versions also copied a Lightning node's
+    /// forwards to this table; those count only outside the time that the fee history covers.
+    fn visit_ledger_forwards(
         &self,
         time_ms: &Range<u64>,
         visit: &mut dyn FnMut(MoveRow) -> ControlFlow<()>,
     ) -> Result<()> {
         let Some(history) = &self.history else { return Ok(()) };
-        let covered = self.forwards.as_ref().map_or(0..0, |(_, covered_ms)| covered_ms.clone());
+        let covered = self.forwards.as_ref().map_or(0..0, |forwards| forwards.covered_ms.clone());
         let Range { start, end } = *time_ms;
         for part in [start.max(covered.end)..end, start..end.min(covered.start)] {
             history.visit(part, &mut |row: MoveRow| match row.kind {
@@ -334,14 +351,16 @@ impl HistoryReader {
 }
 
 impl DataDir {
-    /// `None` until the fee history exists.
+    /// The map of channel ids; `None` until the fee history exists.
     pub(crate) fn stored_channel_ids(&self) -> Result<Option<IdMap>> {
-        Ok(node_forwards(self.path())?.map(|(history, _)| history.channel_ids()).transpose()?)
+        Ok(open_node_forwards(self.path())?
+            .map(|forwards| forwards.history.channel_ids())
+            .transpose()?)
     }
 }
 
-/// The fee history, if it belongs to a Lightning node.
-fn node_forwards(directory: &Path) -> Result<Option<(FeeHistory, Range<u64>)>> {
+/// Opens the fee history, if it belongs to a Lightning node.
+fn open_node_forwards(directory: &Path) -> Result<Option<NodeForwards>> {
     let path = DataDir::new(directory).fee_history();
     let history = match path.exists().then(|| FeeHistory::open_read_only(&path)) {
         // The agent is creating it.
@@ -352,16 +371,18 @@ fn node_forwards(directory: &Path) -> Result<Option<(FeeHistory, Range<u64>)>> {
     };
     let covered_ms = match history.oldest_forward_ns()?.zip(history.newest_forward_ns()?) {
         Some((oldest_ns, newest_ns)) => {
-            unsigned(oldest_ns) / MS_NS..unsigned(newest_ns) / MS_NS + 1
+            unsigned(oldest_ns) / NS_PER_MS..unsigned(newest_ns) / NS_PER_MS + 1
         }
         None => 0..0,
     };
+
     // A file from before owners were recorded belongs to a version that copied its forwards.
     let owner = history.owner().ok().flatten();
-    Ok(owner.filter(|it| it.pubkey.len() == NODE_KEY_DIGITS).map(|_| (history, covered_ms)))
+    let is_lightning_node = owner.is_some_and(|owner| owner.pubkey.len() == NODE_KEY_DIGITS);
+    Ok(is_lightning_node.then_some(NodeForwards { history, covered_ms }))
 }
 
-fn row(forward: &ForwardRow) -> MoveRow {
+fn forward_row(forward: &ForwardRow) -> MoveRow {
     let ForwardRow { timestamp_ns, channel_in, channel_out, in_msat, out_msat, .. } = *forward;
     MoveRow {
         transfer_id: format!("lnd-{timestamp_ns}-{channel_in}-{channel_out}-{in_msat}"),
@@ -370,12 +391,12 @@ fn row(forward: &ForwardRow) -> MoveRow {
         in_msat: unsigned(in_msat),
         channel_out: ChannelId(channel_out).to_string(),
         out_msat: unsigned(out_msat),
-        done_ms: unsigned(timestamp_ns) / MS_NS,
+        done_ms: unsigned(timestamp_ns) / NS_PER_MS,
     }
 }
 
-/// Many forwards out of one channel as one row.
-fn sum(channel: u64, [out_msat, fee_msat]: [u64; 2], done_ms: u64) -> MoveRow {
+/// One row for the sum of many forwards out of a channel.
+fn summed_row(channel: u64, [out_msat, fee_msat]: [u64; 2], done_ms: u64) -> MoveRow {
     MoveRow {
         transfer_id: String::new(),
         kind: MoveKind::Forward,
@@ -407,7 +428,7 @@ mod tests {
 
     fn forward(day: u64) -> ForwardRow {
         ForwardRow {
-            timestamp_ns: signed(day * DAY_MS * MS_NS + 17),
+            timestamp_ns: signed(day * DAY_MS * NS_PER_MS + 17),
             channel_in: 1 << 40,
             channel_out: (2 + day % 2) << 40,
             in_msat: 1_000_100,
@@ -419,7 +440,7 @@ mod tests {
     /// Days 1 to 4 as an earlier version copied them, and days 3 to 6 in the fee history.
     fn upgraded(directory: &Path, key_digits: usize) -> HistoryReader {
         let mut history = History::open(&DataDir::new(directory).history()).unwrap();
-        history.insert_all(&[1, 2, 3, 4].map(|day| row(&forward(day)))).unwrap();
+        history.insert_all(&[1, 2, 3, 4].map(|day| forward_row(&forward(day)))).unwrap();
         let mut fees = FeeHistory::open(&DataDir::new(directory).fee_history()).unwrap();
         fees.belongs_to(&Owner { pubkey: "2".repeat(key_digits), alias: String::new() }).unwrap();
         fees.add_forwards(&[3, 4, 5, 6].map(forward)).unwrap();

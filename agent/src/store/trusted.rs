@@ -29,7 +29,7 @@ pub(crate) struct GroupTrust {
 pub(crate) struct Trusted {
     /// The goal that was last in force; `None` if there is no record of it.
     pub(crate) goal: Option<Goal>,
-    /// It stands where releases with a single group read it.
+    /// The first group's trust, in the place where releases with a single group read it.
     #[serde(flatten)]
     pub(crate) first_group: GroupTrust,
     #[serde(default)]

@@ -15,12 +15,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// Rows that are searched for the dashboard's first events. In a group most are elections.
+/// The number of rows that are searched for the dashboard's first events. In a group, most of them
+/// are elections.
 const RECENT_EVENTS: usize = 500;
 const DAY_MS: u64 = 86_400_000;
 const SAMPLES_KEPT_DAYS: u64 = 90;
 
-/// Writes nothing if the database could not be opened: an agent works without a history.
+/// A shared handle that writes the history. It writes nothing if the database could not be opened,
+/// because an agent works without a history.
 #[derive(Clone)]
 pub(crate) struct HistoryWriter(Option<Arc<Mutex<History>>>);
 
@@ -31,7 +33,11 @@ impl HistoryWriter {
         Self(opened.ok().map(|history| Arc::new(Mutex::new(history))))
     }
 
-    fn write<T>(&self, work: impl FnOnce(&mut History) -> Result<T, HistoryError>) -> Option<T> {
+    /// Runs `work` on the connection. An error is logged, and becomes `None`.
+    fn with_history<T>(
+        &self,
+        work: impl FnOnce(&mut History) -> Result<T, HistoryError>,
+    ) -> Option<T> {
         let mut history = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
         work(&mut history)
             .map_err(|error| tracing::warn!(%error, "failed to write the history"))
@@ -39,12 +45,12 @@ impl HistoryWriter {
     }
 
     pub(crate) fn insert(&self, row: &impl HistoryRow) {
-        self.write(|history| history.insert(row));
+        self.with_history(|history| history.insert(row));
     }
 
     pub(crate) fn insert_all(&self, rows: &[impl HistoryRow]) {
         if !rows.is_empty() {
-            self.write(|history| history.insert_all(rows));
+            self.with_history(|history| history.insert_all(rows));
         }
     }
 
@@ -58,18 +64,18 @@ impl HistoryWriter {
 
     /// The agent's own newest events, oldest first, as the dashboard shows them.
     pub(crate) fn recent_events(&self) -> Vec<serde_json::Value> {
-        let rows = self.write(|history| history.last::<EventRow>(RECENT_EVENTS));
+        let rows = self.with_history(|history| history.last::<EventRow>(RECENT_EVENTS));
         let mut rows = rows.unwrap_or_default();
         rows.sort_by_key(|row| row.at_ms);
-        let shown = |row: &EventRow| {
+        let to_event = |row: &EventRow| {
             Some(events::earlier(&row.kind, row.detail["text"].as_str()?, row.at_ms))
         };
-        rows.iter().filter_map(shown).collect()
+        rows.iter().filter_map(to_event).collect()
     }
 
     /// The stored events of a period, for totals that are restored at the start.
     pub(crate) fn events(&self, time_ms: Range<u64>) -> Vec<EventRow> {
-        self.write(|history| history.range(time_ms)).unwrap_or_default()
+        self.with_history(|history| history.range(time_ms)).unwrap_or_default()
     }
 
     /// Passes the feed's entries to `record` on a thread of its own, at least once a second, until
@@ -120,7 +126,7 @@ impl Store {
                 match task::spawn_blocking(work).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::warn!(%error, "failed to prune the history"),
-                    // The supervisor reports the end.
+                    // The work has panicked. The supervisor reports the end of this task.
                     Err(_) => return,
                 }
                 tokio::time::sleep(Duration::from_millis(DAY_MS)).await;
@@ -133,17 +139,18 @@ fn prune(store: &Store, keep_days: Option<u64>, now_ms: u64) -> Result<(), ReadE
     let before = |days: u64| now_ms.saturating_sub(days.saturating_mul(DAY_MS));
     store
         .history
-        .write(|history| history.prune_table::<ChannelSampleRow>(before(SAMPLES_KEPT_DAYS)));
+        .with_history(|history| history.prune_table::<ChannelSampleRow>(before(SAMPLES_KEPT_DAYS)));
     let Some(before_ms) = keep_days.map(before) else { return Ok(()) };
-    store.history.write(|history| history.prune(before_ms));
+    store.history.with_history(|history| history.prune(before_ms));
+
     let path = store.directory.fee_history();
-    // Without a schema it is being created, by a thread that must not be raced.
+    // A file without a schema is still being created by another thread.
     if FeeHistory::open_read_only(&path).is_err() {
         return Ok(());
     }
     let forwards = FeeHistory::open(&path)?;
     let end_s = signed(before_ms / 1_000);
-    // A day at a time, which bounds the transaction on a node with millions of forwards.
+    // Deleting one day at a time keeps the transactions small on a node with millions of forwards.
     while let Some(oldest_s) = forwards.oldest_forward_ns()?.map(|ns| ns / 1_000_000_000)
         && oldest_s < end_s
     {

@@ -1,7 +1,7 @@
-//! Money: millisatoshi as a checked newtype.
+//! Amounts in millisatoshi, with checked arithmetic.
 //!
-//! No bare integer may stand for an amount, and no operation here wraps or saturates silently:
-//! whoever adds or subtracts says what happens when it does not fit.
+//! Addition and subtraction return `None` instead of wrapping, so the caller decides what an
+//! overflow means.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -13,10 +13,10 @@ use std::fmt;
 pub struct Msat(pub u64);
 
 impl Msat {
-    /// Nothing.
+    /// An amount of zero.
     pub const ZERO: Self = Self(0);
-    /// The largest amount the protocol handles: 2^60 msat, above the 2.1e18 msat that can exist
-    /// divided among any two ends, and low enough that sums of eight fit in 64 bits.
+    /// The largest amount that the protocol handles: 2^60 msat, or over 11 million bitcoin. The sum
+    /// of eight such amounts still fits in 64 bits.
     pub const MAX: Self = Self(1 << 60);
 
     /// Sum, or `None` above [`Msat::MAX`].

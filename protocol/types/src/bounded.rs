@@ -1,7 +1,7 @@
-//! A list with a compile-time cap, so that no peer decides how much memory a message takes.
+//! A list with a maximum length, which limits the memory that a peer's message can take.
 //!
-//! Decoding never reserves by a length prefix: elements are pushed as their bytes are consumed, and
-//! the first element past the cap is an error.
+//! Decoding does not trust the length prefix. Elements are added as their bytes are read, and the
+//! first one beyond the maximum is an error.
 
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -9,7 +9,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-/// At most `MAX` elements.
+/// A list of at most `MAX` elements.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bounded<T, const MAX: usize>(Vec<T>);
 
@@ -17,14 +17,14 @@ pub struct Bounded<T, const MAX: usize>(Vec<T>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("list of {found} elements, at most {max} allowed")]
 pub struct TooLong {
-    /// Elements found.
+    /// The number of elements.
     pub found: usize,
-    /// Elements allowed.
+    /// The maximum length.
     pub max: usize,
 }
 
 impl<T, const MAX: usize> Bounded<T, MAX> {
-    /// The cap.
+    /// The maximum length.
     pub const MAX: usize = MAX;
 
     /// An empty list.
@@ -33,7 +33,7 @@ impl<T, const MAX: usize> Bounded<T, MAX> {
         Self(Vec::new())
     }
 
-    /// Appends, unless the list is full.
+    /// Appends an element, unless the list is full.
     ///
     /// # Errors
     /// [`TooLong`] with the element dropped.
@@ -45,18 +45,18 @@ impl<T, const MAX: usize> Bounded<T, MAX> {
         Ok(())
     }
 
-    /// Keeps the elements `keep` says yes to.
+    /// Keeps only the elements for which `keep` returns true.
     pub fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
         self.0.retain(keep);
     }
 
-    /// The plain list.
+    /// Converts the list into a `Vec`.
     #[must_use]
     pub fn into_vec(self) -> Vec<T> {
         self.0
     }
 
-    /// The first `MAX` elements of an iterator; the rest is dropped. For lists we make ourselves.
+    /// Collects the first `MAX` elements of an iterator, and drops the rest.
     pub fn first_of(elements: impl IntoIterator<Item = T>) -> Self {
         Self(elements.into_iter().take(MAX).collect())
     }

@@ -1,36 +1,34 @@
-//! The canonical byte format: bincode 2.0.1 behind two functions.
+//! The canonical binary encoding, on top of bincode 2.0.1.
 //!
-//! bincode alone accepts trailing bytes and over-long integers, so nothing may decode past
-//! [`decode`]: it bounds the input, refuses trailing bytes, re-encodes and compares. The crate is
-//! unmaintained (RUSTSEC-2025-0141); golden vectors make a swap behind this module safe.
+//! bincode accepts trailing bytes and over-long integers. All messages therefore go through
+//! [`decode`], which limits the input's size, encodes the result again, and compares the bytes.
+//!
+//! The bincode crate is unmaintained (RUSTSEC-2025-0141). Tests with fixed encodings make it safe
+//! to replace behind this module.
 
 use crate::reject::Reject;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Largest message of any kind, bytes (W2). It bounds what a stranger can make us decode before a
+/// The maximum size of any message (W2). It limits what a stranger can make us decode before a
 /// signature is checked.
 pub const ENVELOPE_MAX_BYTES: usize = 64 * 1024;
 
-/// Journal records may hold a whole durable state; this bounds what the codec reads at all. Never
-/// less than what a journal takes: a snapshot that is written must be read again.
+/// The maximum size of a journal record, which may be a snapshot of the whole state. It must not be
+/// below the journal's own limit, or a snapshot could be written but not read.
 pub(crate) const RECORD_MAX_BYTES: usize = 64 * 1024 * 1024;
-
-fn encode_any<T: Serialize>(value: &T) -> Result<Vec<u8>, Reject> {
-    bincode::serde::encode_to_vec(value, bincode::config::standard())
-        .map_err(|error| Reject::Undecodable(error.to_string()))
-}
 
 /// Encodes a value canonically.
 ///
 /// # Errors
 /// [`Reject::Undecodable`] if the type itself cannot be encoded: a bug, found by the golden tests.
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Reject> {
-    encode_any(value)
+    bincode::serde::encode_to_vec(value, bincode::config::standard())
+        .map_err(|error| Reject::Undecodable(error.to_string()))
 }
 
-/// Decodes exactly `bytes`, at most `max_bytes` of them, and only their canonical form (W1): one
-/// value has one encoding, so a digest names a value.
+/// Decodes a message of at most `max_bytes`. Only the canonical form is accepted (W1), so each
+/// value has one encoding and one digest.
 ///
 /// # Errors
 /// [`Reject`] names size, decoding failure or a non-canonical form.
@@ -46,7 +44,7 @@ pub fn decode<T: Serialize + DeserializeOwned>(
     decode_with(bytes, config)
 }
 
-/// Decodes one journal record: our own bytes, bounded by [`RECORD_MAX_BYTES`].
+/// Decodes one of our own journal records, of at most [`RECORD_MAX_BYTES`].
 ///
 /// # Errors
 /// As [`decode`].
@@ -76,7 +74,7 @@ fn decode_with<T: Serialize + DeserializeOwned, C: bincode::config::Config>(
     if read != bytes.len() {
         return Err(Reject::NotCanonical);
     }
-    if encode_any(&value)? != bytes {
+    if encode(&value)? != bytes {
         return Err(Reject::NotCanonical);
     }
     Ok(value)

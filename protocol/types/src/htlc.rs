@@ -1,9 +1,9 @@
-//! The parts of an HTLC that are not amounts: block heights and payment secrets.
+//! Block heights and payment secrets.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Height of a block, and with it a deadline: an HTLC expires when the chain reaches it.
+/// A block height, such as the one at which an HTLC expires.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -16,7 +16,7 @@ impl Height {
         Self(self.0.saturating_add(blocks))
     }
 
-    /// Blocks from `self` until `later`; 0 if it is past.
+    /// The number of blocks from `self` until `later`; 0 if that has passed.
     #[must_use]
     pub const fn until(self, later: Self) -> u32 {
         later.0.saturating_sub(self.0)
@@ -29,8 +29,8 @@ impl fmt::Display for Height {
     }
 }
 
-/// What a payee's node demands beside the payment hash (BOLT 4): it travels from payee to payer and
-/// is never printed, because whoever knows it can use up the payee's invoice.
+/// The secret that a payee's node requires besides the payment hash (BOLT 4). It is never printed,
+/// because anyone who knows it can use up the payee's invoice.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PaymentSecret([u8; 32]);
 
@@ -41,7 +41,7 @@ impl PaymentSecret {
         Self(bytes)
     }
 
-    /// The bytes, for the payer's node only.
+    /// Returns the bytes, which only the payer's node may see.
     #[must_use]
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0

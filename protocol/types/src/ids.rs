@@ -1,7 +1,7 @@
-//! Names of channels, epochs and transfers.
+//! Channel ids and epoch numbers.
 //!
-//! A channel is printed one way (`800000x4x0`) and read in every spelling operators use. Nothing
-//! here may accept two spellings as two different channels.
+//! A channel id is always printed as `800000x4x0`. It is parsed from that form, from `800000:4:0`,
+//! and from lnd's decimal number.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -11,51 +11,51 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChannelId(pub u64);
 
-/// Why a text is no channel id.
+/// An error from parsing a channel id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChannelIdError {
-    /// None of the known spellings.
+    /// The text has none of the known forms.
     #[error(
         "{0:?} is not a channel id; expected 800000x4x0, 800000:4:0, or the decimal number lnd \
          prints"
     )]
     Spelling(String),
-    /// A part does not fit its bits.
+    /// A part of the id is too large for its bits.
     #[error("{text:?}: {part} is above {max}")]
     Range {
-        /// The text given.
+        /// The text that was parsed.
         text: String,
-        /// Which part.
+        /// The name of the part.
         part: &'static str,
-        /// Largest value of that part.
+        /// The largest value of that part.
         max: u64,
     },
-    /// A funding outpoint; only a backend with a chain can tell the channel.
+    /// The text is a funding outpoint, whose channel can only be looked up on the chain.
     #[error("{0:?} is a funding outpoint: this backend has no chain to look it up; use 800000x4x0")]
     Outpoint(String),
 }
 
 impl ChannelId {
-    /// From block, transaction index and output index; `None` if a part is over its bits.
+    /// Builds an id from its parts; `None` if one is too large for its bits.
     #[must_use]
     pub(crate) fn from_parts(block: u64, transaction: u64, output: u64) -> Option<Self> {
         let fits = block < 1 << 24 && transaction < 1 << 24 && output < 1 << 16;
         fits.then_some(Self(block.wrapping_shl(40) | transaction.wrapping_shl(16) | output))
     }
 
-    /// Block height part.
+    /// The height of the funding transaction's block.
     #[must_use]
     pub const fn block(self) -> u64 {
         self.0 >> 40
     }
 
-    /// Transaction index part.
+    /// The funding transaction's index in its block.
     #[must_use]
     pub const fn transaction(self) -> u64 {
         (self.0 >> 16) & 0x00ff_ffff
     }
 
-    /// Output index part.
+    /// The funding output's index in its transaction.
     #[must_use]
     pub const fn output(self) -> u64 {
         self.0 & 0xffff
@@ -78,17 +78,19 @@ impl FromStr for ChannelId {
     type Err = ChannelIdError;
 
     fn from_str(text: &str) -> Result<Self, ChannelIdError> {
-        let spelling = || ChannelIdError::Spelling(text.to_owned());
+        let malformed = || ChannelIdError::Spelling(text.to_owned());
         let separator = if text.contains('x') { 'x' } else { ':' };
         let parts: Vec<&str> = text.split(separator).collect();
         match parts.as_slice() {
             [number] if !number.starts_with('+') => {
-                number.parse().map(Self).map_err(|_| spelling())
+                number.parse().map(Self).map_err(|_| malformed())
             }
             [block, transaction, output] => {
-                let parse = |part: &str| part.parse::<u64>().map_err(|_| spelling());
-                let (block, transaction, output) =
-                    (parse(block)?, parse(transaction)?, parse(output)?);
+                let parse = |part: &str| part.parse::<u64>().map_err(|_| malformed());
+                let block = parse(block)?;
+                let transaction = parse(transaction)?;
+                let output = parse(output)?;
+
                 let range = |part, max| ChannelIdError::Range { text: text.to_owned(), part, max };
                 if block >= 1 << 24 {
                     return Err(range("block", 0x00ff_ffff));
@@ -99,12 +101,12 @@ impl FromStr for ChannelId {
                 Self::from_parts(block, transaction, output).ok_or_else(|| range("output", 0xffff))
             }
             [hash, _] if hash.len() == 64 => Err(ChannelIdError::Outpoint(text.to_owned())),
-            _ => Err(spelling()),
+            _ => Err(malformed()),
         }
     }
 }
 
-/// Number of an election epoch since the group's founding.
+/// The number of an epoch, counted from the group's founding.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -1,17 +1,17 @@
-//! The reasons for which bytes are not a message.
+//! The errors of the codec.
 
 /// Why the codec has refused some bytes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reject {
-    /// Larger than its kind allows.
+    /// The input exceeds the size limit.
     #[error("{found} bytes, at most {max} allowed")]
     TooLarge {
-        /// Bytes found.
+        /// The input's size in bytes.
         found: usize,
-        /// Bytes allowed.
+        /// The limit in bytes.
         max: usize,
     },
-    /// The bytes are no message.
+    /// The bytes cannot be decoded.
     #[error("undecodable: {0}")]
     Undecodable(String),
     /// The bytes decode but are not the one canonical encoding.

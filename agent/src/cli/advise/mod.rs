@@ -164,7 +164,7 @@ fn default_amount_sat(report: &Report) -> u64 {
     sizes_sat.sort_unstable();
     let median_sat = sizes_sat.get(sizes_sat.len() / 2).copied().unwrap_or(FIRST_CHANNEL_SAT);
     let sat = if freed_sat > 0 { freed_sat } else { median_sat };
-    // Rounding down leaves room for higher fees than estimated.
+    // The amount is rounded down, which leaves room for higher fees than estimated.
     sat - sat % 10_000
 }
 

@@ -1,4 +1,5 @@
-//! The advice for people: the summary and its uncertainty first, then closes, peers and reviews.
+//! Formats the advice as text: the summary and its uncertainty first, then closes, peers and
+//! reviews.
 
 use super::{Peer, Report};
 use crate::books::DAY_MS;

@@ -50,7 +50,7 @@ impl Selection {
         }
     }
 
-    /// Settles the group before a command of several requests.
+    /// Selects the group once, before a command that sends several requests.
     pub(super) fn require(&mut self, target: &Target) -> Result<(), Failure> {
         if self.is_named() {
             return Ok(());
@@ -97,7 +97,7 @@ pub(in crate::cli) fn pick<'a, T: Display>(
         print_stderr(
             &(debal_text::wrapped(&format!("This node is in: {names}."), 2) + "Which one? "),
         );
-        // No answer selects nothing.
+        // An empty answer selects nothing.
         let _ = std::io::stdin().read_line(&mut answer);
     }
 

@@ -98,8 +98,8 @@ pub(super) fn run(
     Ok(shown)
 }
 
-/// Loans need no approval, so an operator who approves purchases can go on doing so. Fee rules that
-/// were only previewed must not start to apply.
+/// The mode for a ring. Loans need no approval, so an operator who approves purchases can go on
+/// doing so. Fee rules that were only previewed must not start to apply.
 fn ring_mode(liquidity: &LiquidityConfig, config: &AgentConfig) -> Mode {
     match liquidity.mode() {
         Some(mode @ (Mode::Suggest | Mode::Act)) => mode,
@@ -121,7 +121,7 @@ fn setting(key: &str, value: impl ToString) -> (String, Option<String>) {
     (key.to_owned(), Some(value.to_string()))
 }
 
-/// The ring's name that a file suggests, unless every ring's file could be called so.
+/// The ring's name that a file's name suggests; `None` if that is too generic.
 fn name_of_file(stem: &str) -> Option<RingName> {
     let name: RingName = stem.to_lowercase().replace(['_', ' ', '.'], "-").parse().ok()?;
     (!["ring", "members", "list", "igniter"].contains(&name.as_str())).then_some(name)

@@ -1,5 +1,4 @@
-//! What `debal ring keep` can say about a ring from the agent's node: its first correction, and
-//! the partners that it waits for.
+//! Previews a ring for `debal ring keep`: its first correction, and the partners that it waits for.
 
 use super::Host;
 use crate::cli::agent_node::running_node;
@@ -16,7 +15,7 @@ use debal_web::words::plain;
 use serde_json::{Value, json};
 
 pub(super) struct Outlook {
-    /// `None` if the node does not respond.
+    /// Reads the agent's node; `None` if it does not respond.
     snapshot: Option<RingSnapshot>,
     quote: Option<RingQuote>,
 }

@@ -1,6 +1,6 @@
-//! Announced limits in the running agent: the events that run the announcer, and its last report.
+//! The state of the announced HTLC limits, and the events that wake the task which updates them.
 //!
-//! Passes are too rare for limits, so they follow settlements and the readings of the balances.
+//! Passes are too rare for this, so the limits follow settlements and the polls of the balances.
 
 mod task;
 
@@ -35,7 +35,7 @@ const REFUSALS_KEPT_S: u64 = 7 * 86_400;
 pub(super) struct AnnouncedLimits {
     state: Mutex<State>,
     wake: Notify,
-    /// Like `wake`, but without the pause that spares the node.
+    /// Wakes the task to raise a limit. Unlike `wake`, this skips the pause between two runs.
     lift: Notify,
     /// Whether the task may lower limits, and so needs the balances and the failures.
     is_following: watch::Sender<bool>,
@@ -44,7 +44,7 @@ pub(super) struct AnnouncedLimits {
 
 #[derive(Default)]
 struct State {
-    /// By their ids in the graph; empty while the task has nothing to do.
+    /// The limits, by their channels' ids in the graph; empty while the task has nothing to do.
     channels: BTreeMap<u64, ChannelLimit>,
     /// Both ids of the lowered channels and their parallel ones, whose balance can lift a limit.
     lifting: BTreeSet<u64>,
@@ -52,7 +52,8 @@ struct State {
     assumed_msat: BTreeMap<u64, u64>,
     /// The records of the channels whose limit is or may be lowered.
     records: Vec<LimitRecord>,
-    /// Whether the last pass saw a marked limit, which a record would have hidden from it.
+    /// Whether the last pass saw a limit whose value marks it as lowered by an agent. A pass sees
+    /// such a limit only if it has no record.
     has_seen_mark: bool,
     /// Whether the task has yet to read the limits after that pass.
     has_unread_mark: bool,
@@ -108,7 +109,7 @@ impl AnnouncedLimits {
         *self.is_following.borrow()
     }
 
-    /// A history that cannot be read fails the passes, which report it.
+    /// Reloads the records. An error is ignored, because it also fails the passes, which report it.
     pub(super) fn read_records(&self, directory: &DataDir) {
         if let Ok(records) = directory.limit_records() {
             self.state().records = records.filter(LimitRecord::is_in_use).collect();
@@ -158,7 +159,8 @@ impl AnnouncedLimits {
         }
     }
 
-    /// Has the task look for the limits that a lost data directory has left behind.
+    /// Wakes the task if a pass has seen a lowered limit without a record, as after the loss of a
+    /// data directory.
     pub(super) fn note_policies(&self, node: &NodeState) {
         let has_mark =
             |channel: &Channel| is_marked(channel.local_policy.max_htlc_msat.unsigned_abs());
@@ -212,7 +214,7 @@ impl AnnouncedLimits {
         if is_following && limit.reason != Reason::Excluded {
             reason += &format!(". It {rounding}");
         }
-        // An interim limit is the ceiling in all but a few msat.
+        // An interim limit differs from the ceiling by only a few msat.
         let is_interim = !limit.is_lowered() && limit.announced_msat < limit.ceiling_msat;
         channel.limit = Some(LimitStatus {
             max_htlc_msat: if is_interim { limit.ceiling_msat } else { limit.announced_msat },

@@ -1,4 +1,5 @@
-//! The thread that runs the [`Announcer`]. A route search can take seconds, and a lift cannot wait.
+//! The thread that runs the [`Announcer`]. It is separate from the manager's, because a route
+//! search can take seconds, and a limit must be raised at once.
 
 use super::RESTORE_WITHIN;
 use crate::books::commands::Commands;

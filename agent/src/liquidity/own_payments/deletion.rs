@@ -18,7 +18,7 @@ async fn has_payments_from(node: &NodeClient, at_s: u64) -> Result<bool, RecordE
     Ok(oldest.items.first().is_some_and(|payment| payment.created_s <= at_s))
 }
 
-/// The evidence for the receipts since `first_receipt_s`.
+/// Judges whether payments were deleted that belong to the receipts since `first_receipt_s`.
 pub(super) async fn evidence(
     node: &NodeClient,
     tables: Tables<'_>,

@@ -1,5 +1,7 @@
-//! The node's own payments and receipts. Each pass has the books read the new ones, and takes them
-//! from there for the demand model and the payback limit.
+//! Reads the node's own payments and receipts for a pass.
+//!
+//! Each pass first copies the new ones from the node to the books. It then reads the books, for the
+//! demand model and the payback limit.
 
 mod deletion;
 mod openings;
@@ -32,30 +34,32 @@ use std::time::{Duration, Instant};
 use swaps::SwapTracker;
 use traffic::TrafficReader;
 
-/// A longer reading is left to the books' own thread, so that fees are still set meanwhile.
-const READ_WITHIN: Duration = Duration::from_secs(30);
-/// After a failure, the node is left alone for this many times as long as the attempt took.
+/// The timeout for copying new payments. A longer copy is left to the books' own thread, so that
+/// fees are still set meanwhile.
+const COPY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause after a failed attempt, as a multiple of the time that it took.
 const PAUSE_PER_FAILURE: u32 = 20;
-/// Purchases wait for this many failed first readings, so that a timeout renews no limit.
+/// The number of failed first attempts during which nothing is bought. Otherwise one timeout could
+/// hide earlier purchases from the payback limit.
 const ATTEMPTS_AWAITED: u32 = 3;
-/// After this many slow readings in a row, the delay is no longer that of a first start.
+/// The number of timeouts in a row that a first start can explain. Further ones cause a warning.
 const SLOW_ATTEMPTS_EXPECTED: u32 = 6;
 const REBATE_LABEL: &str = "rebate";
-/// The mark of the second at which this data directory was first allowed to pay.
+/// The key of the stored time at which this data directory was first allowed to pay.
 const PAYING_FROM: &str = "payback_paying_from_s";
-/// The note on unmarked payments stands for this long.
+/// The time for which the note on unmarked payments is shown.
 const UNMARKED_NOTE_S: u64 = 86_400;
 
-/// Why a pass lacks the newest payments.
+/// The reason that the newest payments were not copied to the books.
 #[derive(Debug, thiserror::Error)]
-enum Unread {
+enum CopyError {
     #[error("they are still being read")]
     Slow,
     #[error(transparent)]
     Failed(#[from] UpdateError),
 }
 
-impl Unread {
+impl CopyError {
     /// Whether a later attempt is likely to succeed.
     const fn is_transient(&self) -> bool {
         let Self::Failed(UpdateError::Records(error)) = self else { return false };
@@ -66,8 +70,8 @@ impl Unread {
         )
     }
 
-    /// Whether it is the kind of the node, and no fault.
-    const fn is_inherent(&self) -> bool {
+    /// Whether this kind of node cannot list its payments, which is not a fault.
+    const fn is_unsupported(&self) -> bool {
         matches!(
             self,
             Self::Failed(
@@ -83,11 +87,17 @@ impl Unread {
 struct Failure {
     /// The number of attempts that have failed in a row.
     count: u32,
-    cause: Unread,
+    cause: CopyError,
     retry_at: Instant,
 }
 
 impl Failure {
+    /// Whether purchases should wait for another attempt at the first copy.
+    fn is_worth_waiting(&self) -> bool {
+        matches!(self.cause, CopyError::Slow)
+            || (self.cause.is_transient() && self.count <= ATTEMPTS_AWAITED)
+    }
+
     fn note(&self) -> String {
         format!("The node's own payments and receipts are unknown: {}", self.cause)
     }
@@ -95,7 +105,7 @@ impl Failure {
 
 #[derive(Default)]
 pub(super) struct OwnPayments {
-    /// That of the last reading.
+    /// The failure of the last attempt to copy the payments, if any.
     failure: Option<Failure>,
     traffic: TrafficReader,
     swaps: SwapTracker,
@@ -120,29 +130,32 @@ async fn update_books(shared: &Shared, now_s: u64) -> Result<Unsettled, UpdateEr
 }
 
 impl OwnPayments {
-    /// Has the books read the news. Returns the held HTLCs, unless that fails or is not due.
+    /// Copies the new payments to the books, and returns the HTLCs that the node's invoices hold.
+    /// Returns `None` after a failure, and during the pause that follows one.
     async fn update(&mut self, shared: &Shared, now_s: u64) -> Option<Vec<Held>> {
         let started = Instant::now();
         if self.failure.as_ref().is_some_and(|failure| started < failure.retry_at) {
             return None;
         }
+
         let count = self.failure.take().map_or(0, |failure| failure.count).saturating_add(1);
-        let cause = match tokio::time::timeout(READ_WITHIN, update_books(shared, now_s)).await {
+        let cause = match tokio::time::timeout(COPY_TIMEOUT, update_books(shared, now_s)).await {
             Ok(Ok(Unsettled { held, payments })) => {
                 self.swaps.in_flight = payments;
                 return Some(held);
             }
-            Ok(Err(error)) => Unread::Failed(error),
-            Err(_) => Unread::Slow,
+            Ok(Err(error)) => CopyError::Failed(error),
+            Err(_) => CopyError::Slow,
         };
         // A long first reading goes on in the books' thread, and the next pass only waits for it.
-        let is_first = matches!(cause, Unread::Slow) && !self.has_been_read;
+        let is_first = matches!(cause, CopyError::Slow) && !self.has_been_read;
         let retry_at = started + started.elapsed() * if is_first { 2 } else { PAUSE_PER_FAILURE };
         self.failure = Some(Failure { count, cause, retry_at });
         None
     }
 
-    /// Adds them to `demand`. If the node cannot be read, the books' earlier ones still count.
+    /// Reads the payments, and adds them to `demand`. If the node cannot be read, the earlier
+    /// payments in the books still count.
     pub(super) async fn read(
         &mut self,
         shared: &Shared,
@@ -152,22 +165,19 @@ impl OwnPayments {
         let rebates = shared.cycles.take_rebate_hashes();
         let held = self.update(shared, now_s).await;
         let unread = self.failure.as_ref().map(|failure| &failure.cause);
-        if let Some(Unread::Failed(UpdateError::Records(RecordError::Unsupported))) = unread {
+        if let Some(CopyError::Failed(UpdateError::Records(RecordError::Unsupported))) = unread {
             return Ok(OwnRecords::default());
         }
         shared.warnings.set(Topic::OwnPayments, self.warning(may_pay(shared)));
         shared.unread_payments.send_replace(self.failure.as_ref().map(Failure::note));
+
         let history = FeeHistory::open(&shared.context.store.directory.fee_history())?;
         let tables = Tables::create(&history)?;
         for hash in rebates {
             tables.add_label(&PaymentHash(hash).to_string(), REBATE_LABEL)?;
         }
-        let is_worth_waiting =
-            self.failure.as_ref().is_some_and(|Failure { cause, count, .. }| {
-                matches!(cause, Unread::Slow)
-                    || (cause.is_transient() && *count <= ATTEMPTS_AWAITED)
-            });
-        if is_worth_waiting && !self.has_been_read {
+
+        if self.failure.as_ref().is_some_and(Failure::is_worth_waiting) && !self.has_been_read {
             return Ok(OwnRecords { is_pending: true, ..OwnRecords::default() });
         }
 
@@ -181,7 +191,7 @@ impl OwnPayments {
         let policy = shared.approvals.policy();
         let traffic =
             self.traffic.read(tables, &ids, &answers, &policy, demand.window_days(), now_s)?;
-        // The fee learner keeps its own reference, and so never sees them.
+        // `make_mut` copies the demand, so the fee learner's reference stays without own payments.
         Arc::make_mut(demand).add_own_payments(&traffic.tally, now_s.cast_signed());
 
         let mut records = purchases::read(&history, &shared.approvals, now_s)?;
@@ -194,14 +204,17 @@ impl OwnPayments {
             records.deletion =
                 deletion::evidence(&shared.context.node, tables, first_s, now_s).await?;
         }
+
         records.transfers.opening = read_openings(shared, demand).await;
         records.transfers.answered_sat = traffic.answered_sat;
         self.swaps.add_answers(&mut records.transfers, &answers, now_s);
         purchases::add_closed_channels(&mut records, &shared.context.node).await;
         self.swaps.add_to(&mut records, &ids, now_s);
-        shared.htlcs.follow_swaps(&records.swap_htlcs);
+        shared.htlcs.set_swap_htlcs(&records.swap_htlcs);
+
         let Some(held) = held else {
-            // The missing payments will be older than those that it has read.
+            // The missing payments will arrive with times that the reader has passed, so it starts
+            // anew.
             self.traffic = TrafficReader::default();
             return Ok(records);
         };
@@ -217,17 +230,18 @@ impl OwnPayments {
     fn warning(&self, may_pay: bool) -> Option<String> {
         let failure = self.failure.as_ref()?;
         let note = failure.note();
-        if matches!(failure.cause, Unread::Slow) && !self.has_been_read {
+        if matches!(failure.cause, CopyError::Slow) && !self.has_been_read {
             return (failure.count > SLOW_ATTEMPTS_EXPECTED).then(|| {
                 format!("{note}. Until then, the agent neither rebalances nor warns of low totals")
             });
         }
-        // An observer that has never seen them loses nothing, so a note is enough.
-        let is_due = self.has_been_read || (may_pay && !failure.cause.is_inherent());
+        // An observer that has never read the payments loses nothing, so it gets no warning.
+        let is_due = self.has_been_read || (may_pay && !failure.cause.is_unsupported());
         is_due.then(|| format!("{note}. Rebalances may take liquidity that they need"))
     }
 
-    /// They may be an earlier release's, from a data directory that is lost.
+    /// Updates the note on the fees of circular payments without a mark. They may be an earlier
+    /// release's, from a data directory that was lost.
     fn note_unmarked(
         &mut self,
         shared: &Shared,
@@ -237,6 +251,7 @@ impl OwnPayments {
         if history.mark(PAYING_FROM)?.is_none() && may_pay(shared) {
             history.set_mark(PAYING_FROM, now_s.cast_signed())?;
         }
+
         let from_s = history.mark(PAYING_FROM)?.map(i64::unsigned_abs);
         let is_limited = shared.approvals.policy().payback.scope != Scope::Off;
         let mut fees_msat = 0;
@@ -255,7 +270,8 @@ impl OwnPayments {
     }
 }
 
-/// They only reduce a remedy, so a failure must not stop the pass. A router is spared the query.
+/// Reads the channels that are opening, if a capacity warning is possible. They only reduce the
+/// warning's remedy, so an error does not stop the pass.
 async fn read_openings(shared: &Shared, demand: &NodeDemand) -> Vec<Opening> {
     let policy = shared.approvals.policy();
     let may_warn = demand.own.has_traffic()
@@ -320,7 +336,7 @@ mod tests {
     fn a_first_reading_that_does_not_end_becomes_a_warning_in_every_mode() {
         for may_pay in [false, true] {
             let warning_after = |count| {
-                let failure = Failure { count, cause: Unread::Slow, retry_at: Instant::now() };
+                let failure = Failure { count, cause: CopyError::Slow, retry_at: Instant::now() };
                 OwnPayments { failure: Some(failure), ..OwnPayments::default() }.warning(may_pay)
             };
             assert_eq!(warning_after(6), None);

@@ -7,7 +7,7 @@ use debal_liquidity::capacity::Opening;
 #[derive(Default)]
 pub(super) struct Openings {
     pub(super) channels: Vec<Opening>,
-    /// Whether lnd has some that the macaroon does not allow to list.
+    /// Whether lnd has opening channels, and the macaroon does not allow to list them.
     pub(super) has_unlisted: bool,
 }
 

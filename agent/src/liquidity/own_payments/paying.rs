@@ -6,13 +6,13 @@ use debal_fees_manager::history::books::Tables;
 use debal_fees_manager::history::{FeeHistory, HistoryError};
 use debal_lightning::lnd::records::{ListQuery, Payment};
 
-/// The mark of the second at which a payment was first found.
+/// The key of the stored time at which a payment was first found.
 const HAS_PAID: &str = "limits_has_paid_s";
-/// An older failure says nothing about the present limits.
+/// The maximum age of a failed payment. An older one says nothing about the present limits.
 const RECENT_S: u64 = 3_600;
 const FAILURES_READ: u64 = 100;
 
-/// Remembers for good that the node pays, as its records may be deleted.
+/// Searches for a payment. A find is stored permanently, because the node's records may be deleted.
 #[derive(Default)]
 pub(super) struct PaymentSearch {
     /// Whether the books' whole history has been searched since the start.
@@ -20,12 +20,12 @@ pub(super) struct PaymentSearch {
 }
 
 impl PaymentSearch {
-    /// Whether the node has paid at any time. `is_known` is the result for the demand's window.
+    /// Whether the node has paid at any time. `has_recent_payment` is the result for the demand's window.
     pub(super) async fn has_paid(
         &mut self,
         shared: &Shared,
         history: &FeeHistory,
-        is_known: bool,
+        has_recent_payment: bool,
         now_s: u64,
     ) -> Result<bool, HistoryError> {
         if history.mark(HAS_PAID)?.is_some() {
@@ -33,7 +33,7 @@ impl PaymentSearch {
         }
 
         let is_first = !std::mem::replace(&mut self.has_searched, true);
-        let has_paid = is_known
+        let has_paid = has_recent_payment
             || (is_first && Tables::create(history)?.has_own_payment()?)
             || has_refused_payment(shared, now_s).await;
         if has_paid {
@@ -62,7 +62,7 @@ async fn has_refused_payment(shared: &Shared, now_s: u64) -> bool {
             && lowered.iter().any(|own| limits_sat[&own.id] < sat && sat <= own.can_send_sat)
     };
 
-    // The books report a list that cannot be read.
+    // An error is ignored here, because the update of the books reports it.
     let newest =
         ListQuery { is_reversed: true, limit: Some(FAILURES_READ), ..ListQuery::default() };
     lnd.payments(newest).await.is_ok_and(|page| page.items.iter().any(is_refused))

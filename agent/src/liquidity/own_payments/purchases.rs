@@ -1,4 +1,4 @@
-//! Reads from the books what the payback limit needs of the node's own payments.
+//! Reads the own payments that the payback limit needs from the books.
 
 use crate::node::{NodeClient, Records};
 use debal_fees::state::Forward;
@@ -12,12 +12,12 @@ use debal_types::NodeKey;
 const DAY_S: u64 = 86_400;
 const SECOND_NS: i64 = 1_000_000_000;
 
-fn marked(LabelledRebalance { entry, label }: &LabelledRebalance) -> Option<MarkedPayment> {
+fn marked_payment(LabelledRebalance { entry, label }: &LabelledRebalance) -> Option<MarkedPayment> {
     let mark = Mark::parse(label.as_deref()?)?;
     Some(MarkedPayment::new(mark, entry.amount_msat / 1_000, entry.fee_msat.unsigned_abs()))
 }
 
-fn sent(entry: &Entry) -> Option<SentHtlc> {
+fn sent_htlc(entry: &Entry) -> Option<SentHtlc> {
     let channel = match entry.kind {
         EntryKind::Sent => entry.channel,
         EntryKind::Rebalance => entry.source,
@@ -34,7 +34,7 @@ pub(super) fn read(
 ) -> Result<OwnRecords, HistoryError> {
     let tables = Tables::create(history)?;
     let rebalances = tables.rebalances_since(now_s.saturating_sub(TRIAL_S))?;
-    let marked = rebalances.iter().filter_map(marked).collect();
+    let marked = rebalances.iter().filter_map(marked_payment).collect();
     let mut records = OwnRecords { marked, ..OwnRecords::default() };
 
     let mut since_s = approvals.book(|book| book.read().payments_needed_since_s(now_s));
@@ -46,11 +46,11 @@ pub(super) fn read(
         since_s = Some(from_s);
     }
     if let Some(since_s) = since_s {
-        tables.visit_sent(since_s, &mut |entry| records.sent.extend(sent(&entry)))?;
+        tables.visit_sent(since_s, &mut |entry| records.sent.extend(sent_htlc(&entry)))?;
 
         // While a channel is closing, lnd lists it nowhere, and only a mark names its peer.
         let of_marks = (rebalances.iter())
-            .filter_map(|rebalance| Some((rebalance.entry.channel, self::marked(rebalance)?)))
+            .filter_map(|rebalance| Some((rebalance.entry.channel, marked_payment(rebalance)?)))
             .map(|(channel, payment)| (channel, payment.mark.peer));
         let of_books = tables.channels()?.into_iter().map(|(channel, row)| (channel, row.peer));
         records.former_peers = (of_marks.chain(of_books))
@@ -64,8 +64,9 @@ fn peer_key(hex: &str) -> Option<NodeKey> {
     hex.parse().ok()
 }
 
-/// A new data directory rebuilds its accounts before the books have read the closed channels. If
-/// the node does not list them, some sales stay uncredited, which only makes the limit stricter.
+/// Adds the peers of closed channels. A new data directory rebuilds its accounts before the books
+/// have read those. If the node does not list them, some sales stay uncredited, which only makes
+/// the limit stricter.
 pub(super) async fn add_closed_channels(records: &mut OwnRecords, node: &NodeClient) {
     if records.forwards.is_none() {
         return;
@@ -103,7 +104,8 @@ fn forwards_since(history: &FeeHistory, since_s: u64) -> Result<Vec<Forward>, Hi
 /// The fees of the recent circular payments without a mark that were made before `until_s`.
 pub(super) fn unmarked_fees_msat(tables: Tables<'_>, until_s: u64) -> Result<u64, HistoryError> {
     let mut rebalances = tables.rebalances_since(until_s.saturating_sub(TRIAL_S))?;
-    rebalances.retain(|rebalance| rebalance.entry.at_s < until_s && marked(rebalance).is_none());
+    rebalances
+        .retain(|rebalance| rebalance.entry.at_s < until_s && marked_payment(rebalance).is_none());
     let fees = rebalances.iter().map(|rebalance| rebalance.entry.fee_msat.unsigned_abs());
     Ok(fees.fold(0, u64::saturating_add))
 }

@@ -1,23 +1,25 @@
-//! How often payments of each size come. Swaps are large, and come less than daily.
+//! Measures how often payments of each size occur. That tells regular demand from swaps, which are
+//! large and occur less than daily.
 
 use std::collections::{BTreeMap, VecDeque};
 
 const HOUR_S: u64 = 3_600;
-/// Payments within this time are one occasion, as the parts and retries of a swap are.
+/// Payments within this time count as one occasion, like the parts and retries of a swap.
 const OCCASION_S: u64 = 12 * HOUR_S;
 /// A day, and a margin for a daily payment that is sometimes late.
 const DAILY_S: u64 = 29 * HOUR_S;
 const OCCASIONS_KEPT: usize = 14;
 
-/// The payments of one direction.
+/// The recent occasions of payments in one direction.
 #[derive(Clone, Default)]
 pub(super) struct Rhythm {
-    /// By exponent: when the last occasions with a payment of at least that power of two began.
+    /// The start times of the last occasions, by an exponent n. Each had a payment of at least 2^n
+    /// sat.
     occasions_s: BTreeMap<u32, VecDeque<u64>>,
 }
 
 impl Rhythm {
-    /// Adds the next payment in the order of time.
+    /// Adds a payment. Payments must be added oldest first.
     pub(super) fn add(&mut self, at_s: u64, sat: u64) {
         for exponent in 0..=sat.max(1).ilog2() {
             let occasions_s = self.occasions_s.entry(exponent).or_default();
@@ -30,8 +32,8 @@ impl Rhythm {
         }
     }
 
-    /// Whether payments of about this size come less than daily. It counts those from between a
-    /// quarter and half of the size.
+    /// Whether payments of about this size occur less than daily. Smaller ones count too, down to
+    /// the power of two that lies between a quarter and half of the size.
     pub(super) fn is_rare(&self, sat: u64, now_s: u64) -> bool {
         let Some(occasions_s) = self.occasions_s.get(&(sat / 2).max(1).ilog2()) else {
             return false;

@@ -18,15 +18,16 @@ use std::collections::{BTreeMap, BTreeSet};
 const DAY_S: u64 = 86_400;
 /// A failure stays on the to-do list for this long.
 const FAILURE_LISTED_S: u64 = 3 * DAY_S;
-/// The capacity warning counts a failure or a success for this long.
+/// The time for which the capacity warning counts a swap that has ended.
 const END_COUNTED_S: u64 = 30 * DAY_S;
 
 #[derive(Default)]
 pub(super) struct SwapTracker {
-    /// As of the last successful reading, so that a failed one makes no swap look stuck.
+    /// The payments in flight at the last successful reading, so that a failed one makes no swap
+    /// look stuck.
     pub(super) in_flight: BTreeMap<String, InFlight>,
     swaps: Vec<Swap>,
-    /// The payments and receipts that are no demand; `None` before the first update.
+    /// The hashes of the own swaps' payments and receipts; `None` before the first update.
     labelled: Option<BTreeSet<String>>,
 }
 
@@ -34,13 +35,15 @@ fn is_under_way(swap: &Swap, now_s: u64) -> bool {
     swap.outcome == Outcome::UnderWay && now_s.saturating_sub(swap.started_s) < LONGEST_S
 }
 
-/// A customer's failed withdrawal must not hold the next warning back.
+/// Whether one of the node's own swaps has ended with `outcome` recently. Others do not count,
+/// because a customer's failed withdrawal must not delay the next warning.
 fn has_ended_within(swap: &Swap, outcome: Outcome, period_s: u64, now_s: u64) -> bool {
     swap.is_own && swap.outcome == outcome && now_s.saturating_sub(swap.ended_s) < period_s
 }
 
 impl SwapTracker {
-    /// Reads the swaps, and takes them out of the demand. Returns whether that has changed it.
+    /// Reads the swaps, and labels their payments so that they do not count as demand. Returns
+    /// whether the labels have changed.
     pub(super) fn update(&mut self, tables: Tables<'_>) -> Result<bool, HistoryError> {
         self.swaps = swaps::read(tables)?;
         let own = self.swaps.iter().filter(|swap| swap.is_own);

@@ -12,8 +12,9 @@ use std::collections::BTreeMap;
 const DAY_S: u64 = 86_400;
 /// Newer records are read again in each pass, because the books may still add to them.
 pub(super) const SETTLED_AFTER_S: u64 = 3_600;
-/// Without a declared role, fewer outgoing payments of a size may be swaps or transfers. With the
-/// half-life of the volume, one each week stays below this number for ever.
+/// The number of outgoing payments of a size from which they count as demand, without a declared
+/// role. Fewer may be swaps or transfers. The volume decays, so one payment a week never reaches
+/// this number.
 const REGULAR_PAYMENTS: u8 = 7;
 
 /// Decides which payments are demand.
@@ -87,8 +88,8 @@ impl Sums {
         }
     }
 
-    /// Two to four times the largest regular payment. It is rounded, because each change costs a
-    /// reading of the whole window.
+    /// The limit for [`Filter::max_sent_sat`]: two to four times the largest regular payment. It is
+    /// rounded to a power of two, because after each change the whole window is read again.
     fn max_sent_sat(&self) -> u64 {
         let regular_sat = self.largest_sent_sat.get(usize::from(REGULAR_PAYMENTS) - 1);
         regular_sat
@@ -96,7 +97,8 @@ impl Sums {
     }
 }
 
-/// Remembers what it has read, so that a pass reads only the last hour.
+/// Reads the own payments incrementally. It caches the sums of older ones, so that a pass reads
+/// only the last hour.
 #[derive(Default)]
 pub(super) struct TrafficReader {
     settled: Sums,
@@ -119,24 +121,24 @@ impl TrafficReader {
     ) -> Result<Traffic, HistoryError> {
         let role = policy.role;
         let from_s = now_s.saturating_sub(u64::from(window_days) * DAY_S);
-        let anew = |filter| Self {
+        let restarted = |filter| Self {
             settled: Sums::default(),
             from_s,
             until_s: from_s,
             ids: ids.clone(),
             filter,
         };
-        // It starts anew each day, so that records leave the window.
+        // The cache is rebuilt each day, so that old records leave the window.
         let is_outdated = from_s.abs_diff(self.from_s) > DAY_S || self.until_s > now_s;
         if is_outdated || self.ids != *ids || self.filter.role != role {
-            *self = anew(Filter { role, ..self.filter });
+            *self = restarted(Filter { role, ..self.filter });
         }
 
-        let mut sums = self.read_on(tables, answers, now_s)?;
+        let mut sums = self.read_new_payments(tables, answers, now_s)?;
         let filter = Filter { role, max_sent_sat: sums.max_sent_sat() };
         if filter != self.filter {
-            *self = anew(filter);
-            sums = self.read_on(tables, answers, now_s)?;
+            *self = restarted(filter);
+            sums = self.read_new_payments(tables, answers, now_s)?;
         }
 
         let OwnDemand { sent, received } = sums.tally.of_node(now_s.cast_signed());
@@ -155,13 +157,14 @@ impl TrafficReader {
         Ok(Traffic { tally, uncounted_sent_sat, is_rare, first_receipt_s, answered_sat })
     }
 
-    fn read_on(
+    fn read_new_payments(
         &mut self,
         tables: Tables<'_>,
         answers: &BTreeMap<String, Answer>,
         now_s: u64,
     ) -> Result<Sums, HistoryError> {
         let until_s = now_s.saturating_sub(SETTLED_AFTER_S).max(self.until_s);
+
         let mut sums = self.settled.clone();
         let mut settled = None;
         visit_payments(tables, &self.ids, self.until_s, &mut |payment| {
@@ -176,7 +179,7 @@ impl TrafficReader {
     }
 }
 
-/// Joins the HTLCs of each payment, which settle together. It has the time of the last one.
+/// Visits each payment once, with its HTLCs combined and the time of the last one.
 fn visit_payments(
     tables: Tables<'_>,
     ids: &ChannelIds,
@@ -283,7 +286,7 @@ mod tests {
         traffic.unwrap().tally.of_node(now_s.cast_signed())
     }
 
-    /// The number that count without a role, and for a router, a receiver and a payer.
+    /// The number of payments that count without a role, and for a router, a receiver and a payer.
     fn counted(kind: EntryKind, amounts_sat: &[u64], every_s: u64) -> [u64; 4] {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();

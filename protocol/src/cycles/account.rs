@@ -108,7 +108,7 @@ pub(crate) fn sum<'a>(items: impl Iterator<Item = &'a Item>) -> i64 {
 
 impl Account {
     pub(crate) fn undisputed(&self) -> impl Iterator<Item = (CycleId, i64)> {
-        self.items.iter().filter(|(_, it)| !it.disputed).map(|(id, it)| (*id, it.msat))
+        self.items.iter().filter(|(_, item)| !item.disputed).map(|(id, item)| (*id, item.msat))
     }
 
     /// The amount that a statement would bill.

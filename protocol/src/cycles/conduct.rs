@@ -93,7 +93,8 @@ impl Standing {
     /// Notes an outage, and returns whether a single restart of the member's node explains it.
     fn excuses_outage(&mut self, incident: Incident) -> bool {
         let Incident { waste, epoch, round, was_disconnected, .. } = incident;
-        // Or every new guest could hold our offers for one more epoch without any effort.
+        // Without this condition, every new guest could hold our offers for one more epoch at no
+        // cost.
         let is_plausible = waste == Waste::Silent || was_disconnected || self.has_committed;
         let is_excused = is_plausible
             && self.outage.is_none_or(|last| {
@@ -105,7 +106,7 @@ impl Standing {
         is_excused
     }
 
-    /// Returns the end of the suspension that these strikes begin, if they do.
+    /// Adds strikes. If they begin a suspension, returns its end.
     fn strike(&mut self, strikes: u8, epoch: u64) -> Option<u64> {
         if epoch < self.until_epoch {
             return None;
@@ -116,6 +117,7 @@ impl Standing {
         if self.strikes < STRIKES {
             return None;
         }
+
         let epochs = SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(self.suspensions));
         self.until_epoch =
             epoch.saturating_add(1).saturating_add(epochs.min(SUSPENSION_EPOCHS_MAX));
@@ -141,7 +143,7 @@ impl Conduct {
         standing.has_committed = true;
     }
 
-    /// Returns the suspension that this incident begins, if any.
+    /// Records an incident, and returns the suspension that it begins, if any.
     pub(crate) fn wasted(
         &mut self,
         member: NodeKey,
@@ -150,7 +152,8 @@ impl Conduct {
     ) -> Option<Suspension> {
         let Incident { waste, amount_msat, epoch, round, .. } = incident;
         let standing = self.0.entry((member, role)).or_default();
-        // The leader chooses the cycles, and could fill one plan with hopeless ones.
+        // A repeated failure in one plan counts once, because the leader could fill a plan with
+        // hopeless cycles.
         let is_repeated = standing
             .last
             .replace(incident)
@@ -158,9 +161,11 @@ impl Conduct {
         if is_repeated && waste != Waste::Unpaid {
             return None;
         }
+
         let wasted_msat = amount_msat.saturating_mul(waste.strikes().into());
         let wasted_msat = wasted_msat.div_ceil(STRIKES.into());
         standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
+
         // The amount counts even without strikes, or a small cycle would shield the large ones of
         // its plan.
         if waste != Waste::Failed && standing.excuses_outage(incident) {

@@ -11,8 +11,9 @@ use crate::cycles::summary::{Summary, Tiers};
 use debal_types::{Bounded, ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The spoiled rounds after which a member that has served no cycle loses its offers (F10).
-const SPOILED_ROUNDS: usize = 2;
+/// The number of rounds in which a member may cause a failure before it loses its offers, unless it
+/// has been part of a committed cycle (F10).
+const MAX_FAILED_ROUNDS: usize = 2;
 
 /// A cycle of one of this epoch's plans.
 #[derive(Clone, Debug)]
@@ -46,7 +47,7 @@ pub struct Leader {
     // The rest follows from the summaries and the outcomes.
     offers: BTreeMap<NodeKey, Summary>,
     stuck: BTreeSet<ChannelId>,
-    spoiled: BTreeMap<NodeKey, BTreeSet<u8>>,
+    failed_rounds: BTreeMap<NodeKey, BTreeSet<u8>>,
     /// The parties of committed cycles.
     served: BTreeSet<NodeKey>,
 }
@@ -282,7 +283,7 @@ impl Leader {
         self.exhausted = false;
         self.offers = self.published.clone();
         self.stuck.clear();
-        self.spoiled.clear();
+        self.failed_rounds.clear();
         self.served.clear();
         let mut cycles: Vec<Planned> = self.cycles.values().cloned().collect();
         cycles.sort_by_key(|planned| planned.round);
@@ -306,28 +307,28 @@ impl Leader {
             Outcome::Refused { node, reason } => {
                 self.refused(cycle, node, reason);
                 if let Some(party) = cycle.party(node) {
-                    self.spoil(party.node, planned);
+                    self.note_failed_round(party.node, planned);
                 }
                 if let Some(opener) = cycle.opener().filter(|_| reason == Refusal::Credit) {
-                    self.spoil(opener.node, planned);
+                    self.note_failed_round(opener.node, planned);
                 }
             }
-            // The estimator has learned from it.
+            // The estimator learns from the failure, so the offers stay as they are.
             Outcome::RolledBack { .. } => {
                 if let Some(party) = cycle.failed_party(*outcome) {
-                    self.spoil(party.node, planned);
+                    self.note_failed_round(party.node, planned);
                 }
             }
         }
     }
 
-    fn spoil(&mut self, member: NodeKey, planned: &Planned) {
+    fn note_failed_round(&mut self, member: NodeKey, planned: &Planned) {
         if !self.is_newer_than_offers(planned, member) {
             return;
         }
-        let rounds = self.spoiled.entry(member).or_default();
+        let rounds = self.failed_rounds.entry(member).or_default();
         rounds.insert(planned.round);
-        if rounds.len() >= SPOILED_ROUNDS && !self.served.contains(&member) {
+        if rounds.len() >= MAX_FAILED_ROUNDS && !self.served.contains(&member) {
             self.offers.remove(&member);
         }
     }
@@ -337,8 +338,8 @@ impl Leader {
         for party in &cycle.parties {
             let Some(summary) = self.offers.get_mut(&party.node) else { continue };
             let Some((into, out)) = cycle.hops_of(party) else { continue };
-            summary.change_offer(into.channel, |it| it.receive.take(into.amount_msat));
-            summary.change_offer(out.channel, |it| it.send.take(out.amount_msat));
+            summary.change_offer(into.channel, |offer| offer.receive.take(into.amount_msat));
+            summary.change_offer(out.channel, |offer| offer.send.take(out.amount_msat));
             let cost_sat = party.share_msat.saturating_sub(party.price_msat).div_ceil(1_000);
             summary.budget_sat = summary.budget_sat.saturating_sub(cost_sat);
         }
@@ -347,6 +348,7 @@ impl Leader {
             cycle.opener().filter(|opener| self.is_newer_than_offers(planned, opener.node));
         let opener = opener.and_then(|opener| self.offers.get_mut(&opener.node));
         let Some(credit) = opener.and_then(|summary| summary.credit.as_mut()) else { return };
+
         let mut reduced: BTreeMap<NodeKey, u64> = credit.reduced.iter().copied().collect();
         for party in cycle.forwarders() {
             let rebate_sat = cycle.rebate_msat(party).div_ceil(1_000);
@@ -354,13 +356,17 @@ impl Leader {
             *left_sat = left_sat.saturating_sub(rebate_sat);
             credit.total_sat = credit.total_sat.saturating_sub(rebate_sat);
         }
+
         let mut reduced: Vec<_> = reduced.into_iter().collect();
         reduced.sort_by_key(|(_, sat)| *sat);
-        reduced.get(REDUCED_CREDITS).inspect(|(_, sat)| credit.per_member_sat = *sat);
+        // The members that do not fit in the list all get the lowest credit among them.
+        if let Some((_, sat)) = reduced.get(REDUCED_CREDITS) {
+            credit.per_member_sat = *sat;
+        }
         credit.reduced = Bounded::first_of(reduced);
     }
 
-    /// Leaves out as much of a member's offer as makes the same refusal unlikely.
+    /// Removes enough of a member's offer to make the same refusal unlikely.
     fn refused(&mut self, cycle: &Cycle, node: NodeKey, reason: Refusal) {
         let Some((into, out)) = cycle.party(node).and_then(|party| cycle.hops_of(party)) else {
             return;
@@ -380,14 +386,18 @@ impl Leader {
             }
             Refusal::Credit | Refusal::Route | Refusal::StuckPayment => {
                 let opener = cycle.opener().and_then(|opener| self.offers.get_mut(&opener.node));
-                opener.map(|summary| summary.credit.take());
+                if let Some(summary) = opener {
+                    summary.credit = None;
+                }
             }
             Refusal::Amount | Refusal::Price | Refusal::Expiry | Refusal::Malformed => {
                 let halve = |tiers: &Tiers, msat: u64| tiers.limited(msat / 2_000);
-                summary.change_offer(into.channel, |it| {
-                    it.receive = halve(&it.receive, into.amount_msat);
+                summary.change_offer(into.channel, |offer| {
+                    offer.receive = halve(&offer.receive, into.amount_msat);
                 });
-                summary.change_offer(out.channel, |it| it.send = halve(&it.send, out.amount_msat));
+                summary.change_offer(out.channel, |offer| {
+                    offer.send = halve(&offer.send, out.amount_msat)
+                });
             }
         }
     }

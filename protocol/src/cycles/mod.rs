@@ -7,7 +7,7 @@
 //!
 //! Each member runs two state machines. [`Epoch`] decides when to publish, plan and accept a plan;
 //! [`Member`] decides on each cycle and rebate. Neither reads a clock, draws randomness or does IO.
-//! The internal module `participant` connects the two, and is the place to start reading.
+//! The module [`participant`] connects the two, and is the place to start reading.
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(
     test,

@@ -135,6 +135,9 @@ impl Offers {
 
     /// The peer of an offered channel.
     pub(crate) fn peer_of(&self, channel: ChannelId) -> Option<NodeKey> {
-        self.peers.iter().find(|(_, it)| it.channels.contains(&channel)).map(|(peer, _)| *peer)
+        self.peers
+            .iter()
+            .find(|(_, offer)| offer.channels.contains(&channel))
+            .map(|(peer, _)| *peer)
     }
 }

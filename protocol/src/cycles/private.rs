@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The private channels that one member can share.
 pub const PRIVATE_CHANNELS: usize = 64;
 
-/// The first byte of every name. It stands for a block above lnd's aliases, three centuries away.
+/// The first byte of every private channel's name. As a channel id, it gives a block above lnd's
+/// aliases, three centuries away.
 const NAME_PREFIX: u8 = 0xff;
 /// A member's messages for one roster in one epoch, apart from withdrawals.
 const MESSAGES_PER_EPOCH: u8 = 16;

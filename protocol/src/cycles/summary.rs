@@ -203,9 +203,9 @@ impl Summary {
         change: impl FnOnce(&mut ChannelSummary),
     ) {
         let mut channels = std::mem::take(&mut self.channels).into_vec();
-        let index = channels.iter().position(|it| it.channel == channel);
+        let index = channels.iter().position(|entry| entry.channel == channel);
         let before = index.and_then(|index| channels.get_mut(..=index)).unwrap_or_default();
-        before.iter_mut().rfind(|it| !it.parallel).map(change);
+        before.iter_mut().rfind(|entry| !entry.parallel).map(change);
         self.channels = Bounded::first_of(channels);
     }
 }

@@ -99,7 +99,7 @@ impl Pair {
         self.journal_b.extend(step.records.into_iter().filter(|_| who == B));
         for effect in step.effects {
             match effect {
-                Effect::Send(_, Message::Statement(it)) => self.statements.push(it),
+                Effect::Send(_, Message::Statement(statement)) => self.statements.push(statement),
                 Effect::Send(_, message) | Effect::Publish(message) => {
                     self.give(A + B - who, Input::Message(key(who), message));
                 }
@@ -229,7 +229,8 @@ fn a_restarted_debtor_follows_the_payment_that_it_began() {
     pair.bill(|_| {});
     let tasks = pair.b.tasks();
     assert!(matches!(tasks[..], [Task::PayInvoice { max_fee_msat: 13_000, .. }]), "{tasks:?}");
-    let journal = pair.journal_b.iter().map(|it| Record::decode(&it.encode().unwrap()).unwrap());
+    let journal =
+        pair.journal_b.iter().map(|record| Record::decode(&record.encode().unwrap()).unwrap());
     pair.b = Member::new(key(B), CreditLimits::default(), journal);
     assert_eq!(pair.b.tasks(), tasks);
     pair.give(B, Input::RebatePaid([5; 32], 1_000));
@@ -388,7 +389,7 @@ fn a_write_off_beyond_the_credit_limit_takes_our_own_debt_with_it() {
     use crate::cycles::state::{Change, State};
     let plan = Plan::new(1, 0, [1, 2, 3].map(|number| cycle(100_000 * number, 0, 60)));
     let item = |msat| Item { msat, at_ms: NOW, disputed: msat > 0 };
-    let items = plan.identified().map(|it| it.0).zip([3_500_000, -1_900_000, -50_000].map(item));
+    let items = plan.identified().map(|(id, _)| id).zip([3_500_000, -1_900_000, -50_000].map(item));
     let accounts = [(key(B), Account { items: items.collect(), ..Account::default() })].into();
     let journal = [Record(Change::Snapshot(State { accounts, ..State::default() }))];
     let mut member = Member::new(key(A), CreditLimits::default(), journal);

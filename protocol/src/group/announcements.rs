@@ -101,8 +101,8 @@ impl Announcements {
         self.known.capabilities.insert(member, capabilities) != Some(capabilities)
     }
 
-    /// A member that sends tickets without announcements is old, or has been downgraded. One that
-    /// is offline keeps its capabilities.
+    /// Updates the capabilities at the end of an epoch. A member that sends tickets without
+    /// announcements is old, or has been downgraded. One that is offline keeps its capabilities.
     pub(crate) fn end_epoch(&mut self, roster: &Roster, sent_ticket: impl Fn(&NodeId) -> bool) {
         self.known.capabilities.retain(|member, _| roster.member(member).is_some());
         self.recent.retain(|member, _| roster.member(member).is_some());
@@ -125,8 +125,8 @@ impl Announcements {
         }
     }
 
-    /// G21: a start is only ever set or brought forward, so all members end up with the earliest,
-    /// and no later claim undoes it.
+    /// Updates the capabilities' start epochs (G21). A start is only ever set or brought forward,
+    /// so all members end up with the earliest, and no later claim undoes it.
     pub(crate) fn agree(&mut self, roster: &Roster, epoch: u64) {
         // A founder who is still alone does not know whom it will admit.
         if roster.members().len() < 2 {

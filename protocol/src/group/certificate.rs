@@ -18,6 +18,7 @@ pub const HEADER: &str = "debal-certificate 2\n";
 /// Largest file; the longest chain of the largest roster is smaller.
 pub const FILE_MAX_BYTES: usize = 40 << 20;
 
+/// The signed part of a certificate: the roster, the tally, and the issuer.
 type Content = (StoredRoster, Tally, NodeId);
 
 /// The content of a verified certificate.
@@ -29,7 +30,7 @@ pub struct VerifiedCertificate {
     pub name: String,
     /// The digest of the roster.
     pub roster: Digest,
-    /// The epoch led.
+    /// The epoch of the election.
     pub epoch: u64,
     /// The round that elected the leader.
     pub round: u8,
@@ -60,7 +61,7 @@ pub enum CertificateError {
 }
 
 pub(crate) fn write(crypto: &Crypto, roster: &Roster, tally: &Tally) -> String {
-    let records = roster.records().filter(|it| !matches!(it, Record::Contact(_))).collect();
+    let records = roster.records().filter(|record| !matches!(record, Record::Contact(_))).collect();
     let content: Content =
         (StoredRoster { records, ..roster.store() }, tally.clone(), crypto.suite.node());
     let signature = crypto.sign(Purpose::Certificate, &content);
@@ -68,7 +69,7 @@ pub(crate) fn write(crypto: &Crypto, roster: &Roster, tally: &Tally) -> String {
     [HEADER, &HEXLOWER.encode(&bytes), "\n"].concat()
 }
 
-/// Verifies a file. `crypto` may be anybody's.
+/// Verifies a certificate file. No private key is used, so any `crypto` will do.
 ///
 /// # Errors
 /// [`CertificateError`] names the part that is wrong.
@@ -91,7 +92,10 @@ fn verify_roster(crypto: &Crypto, stored: StoredRoster) -> Option<Roster> {
     let length = stored.decisions.len();
     roster.merge_decisions(crypto, stored.decisions, 0);
     for record in stored.records {
-        (roster.judge(crypto, &record) == Merged::New).then(|| roster.add(record))?;
+        if roster.check_record(crypto, &record) != Merged::New {
+            return None;
+        }
+        roster.add(record);
     }
     (roster.council.decisions.len() == length).then_some(roster)
 }
@@ -108,19 +112,25 @@ pub(crate) fn verify_tally(
     let is_candidate = candidates(&electorate, &barred_voters(roster, epoch)).contains(&leader);
     let winner = roster.member(&leader).filter(|_| is_candidate)?;
     ticket.rank(crypto, election, &winner.admitted.admission.profile.vrf)?;
+
     let mut nodes = Vec::new();
     let mut votes = Vec::new();
     for (member, signature) in counted {
         let node = roster.member(member)?.node();
         nodes.push(node);
         if let Some(signature) = *signature {
-            Vote { round, leader, signature }
-                .verify(crypto, election, member)
-                .then(|| votes.push(node))?;
+            let vote = Vote { round, leader, signature };
+            if !vote.verify(crypto, election, member) {
+                return None;
+            }
+            votes.push(node);
         }
     }
-    let absent =
-        roster.members().iter().filter(|it| it.voter && !distinct.contains(&it.identity()));
+
+    let absent = roster
+        .members()
+        .iter()
+        .filter(|member| member.voter && !distinct.contains(&member.identity()));
     let issuer = roster.member(issuer)?.node();
     (distinct.len() == nodes.len() && is_majority(votes.len(), nodes.len())).then(|| {
         VerifiedCertificate {

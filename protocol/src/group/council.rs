@@ -1,4 +1,8 @@
-//! The voters, as a chain of majority decisions makes them.
+//! The group's voters, which follow from a chain of majority decisions.
+//!
+//! Each voter holds a *seat*. A decision gives a seat to a guest, removes a member, or passes a
+//! seat to a new identity of the same node. A *bloc* is an independent voter with all voters that
+//! descend from its invitations. Automatic promotions keep each bloc a minority (G7).
 
 use crate::cycles::mutant::{Mutant, planted};
 use crate::group::crypto::Crypto;
@@ -63,9 +67,16 @@ pub(crate) fn has_approved_by(replacement: Option<&Replacement>, seat: &Admitted
 
 impl Council {
     pub(crate) fn new(charter: Charter) -> Self {
-        let (decisions, ids, seats, ended, blocs) = Default::default();
-        let lineage = Lineage::default();
-        Self { group: charter.id(), charter, decisions, ids, seats, ended, blocs, lineage }
+        Self {
+            group: charter.id(),
+            charter,
+            decisions: Vec::new(),
+            ids: Vec::new(),
+            seats: Vec::new(),
+            ended: BTreeMap::new(),
+            blocs: BTreeMap::new(),
+            lineage: Lineage::default(),
+        }
     }
 
     pub(crate) fn head(&self) -> Digest {
@@ -146,12 +157,16 @@ impl Council {
         if !allowed || *base != self.head() || self.decisions.len() >= DECISIONS {
             return false;
         }
+
+        // The first decision seats the founder, and needs no approval.
         if self.decisions.is_empty() {
             let founder = self.charter.founder;
-            let is_founder =
-                |it: &Admission| it.inviter == founder && it.profile.identity == founder;
+            let is_founder = |admission: &Admission| {
+                admission.inviter == founder && admission.profile.identity == founder
+            };
             return approvals.is_empty() && decision.admission().is_some_and(is_founder);
         }
+
         let replacement = decision.replacement();
         self.has_majority(approvals.len(), *change)
             && approvals.is_sorted_by(|earlier, later| earlier.0 < later.0)
@@ -203,7 +218,7 @@ impl Council {
         self.decisions.push(decision);
     }
 
-    /// Takes a peer's consecutive decisions; returns whether the chain has changed. Our first
+    /// Merges a peer's consecutive decisions, and returns whether the chain has changed. Our first
     /// `final_height` decisions yield only to a branch that our present voters have signed.
     pub(crate) fn merge(
         &mut self,
@@ -218,10 +233,12 @@ impl Council {
         let Some(fork) = branch.first().and_then(|first| self.height_of(&first.base)) else {
             return false;
         };
+
         let mut other = Self::new(self.charter.clone());
         self.decisions.iter().take(fork).for_each(|decision| other.apply(decision.clone()));
         let had_sole_voter = other.seats.len() <= 1;
         let signers = other.extend(crypto, branch);
+
         // G6. Without the condition on the signers, the founder could rewrite the chain from the
         // time when it was the only voter. Half of the seats suffice when two majorities have
         // competed, which a sole voter's decisions never do: it may be one of two seats now.
@@ -229,23 +246,28 @@ impl Council {
             signers.contains(&seat.identity())
                 || signers.contains(&self.lineage.origin(seat.identity()))
         };
-        let ours = self.seats.iter().filter(has_signed).count();
-        let is_half = !had_sole_voter && ours >= self.seats.len().div_ceil(2);
+        let own_signers = self.seats.iter().filter(has_signed).count();
+        let is_half = !had_sole_voter && own_signers >= self.seats.len().div_ceil(2);
+
         // Competing promotions can add seats faster than the branches meet, until the voters whom
         // they share are a minority on both. Removals get no such benefit: a departure approves one
         // on every base, so a single voter could sign it.
         let is_promotion = |decision: &Decision| decision.change.is_promotion();
         let only_promotes = other.decisions.iter().skip(fork).all(is_promotion);
         let is_provisional = !had_sole_voter && only_promotes && fork >= final_height;
-        let credible = fork == self.ids.len()
+
+        let is_credible = fork == self.ids.len()
             || is_provisional
             || is_half
-            || is_majority(ours, self.seats.len());
-        let better = (other.ids.len(), self.head()) > (self.ids.len(), other.head());
-        if credible && better {
+            || is_majority(own_signers, self.seats.len());
+        // The longer chain wins, and between two of equal length the one with the lower head.
+        let is_better = (other.ids.len(), self.head()) > (self.ids.len(), other.head());
+
+        let is_adopted = is_credible && is_better;
+        if is_adopted {
             *self = other;
         }
-        credible && better
+        is_adopted
     }
 
     /// Appends the decisions of `branch` as far as they verify, and returns their signers (G25).
@@ -253,6 +275,7 @@ impl Council {
         // A seat that only this branch has could be a copy, with a successor that it has deceived.
         let shared: BTreeSet<_> =
             self.seats.iter().map(|seat| self.lineage.origin(seat.identity())).collect();
+
         let mut signers = BTreeSet::new();
         let mut replaced = BTreeSet::new();
         let mut only_replaces = true;
@@ -272,6 +295,7 @@ impl Council {
             }
             self.apply(decision);
         }
+
         if only_replaces {
             signers.append(&mut replaced);
         }

@@ -1,4 +1,4 @@
-//! The leader of each epoch: a lottery by VRF, confirmed by a majority of those who are present.
+//! Elects each epoch's leader by a VRF lottery, which a majority of the present voters confirms.
 //!
 //! Two leaders in one epoch cost some failed cycles and never funds (G15), so nothing here is
 //! stored and no vote is locked. Rule numbers refer to `protocol/spec/group.md`.
@@ -15,13 +15,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// Results kept for `debal certificate`.
+/// The number of results that are kept for `debal certificate`.
 const RESULTS_KEPT: usize = 16;
-/// The first round in which recent leaders do not yield: members may disagree on who they were.
+/// The first round in which recent leaders no longer rank last, because members may disagree on who
+/// they were.
 const FIRST_ROUND_WITHOUT_REST: u8 = 2;
 const LAST_ROUND: u8 = ROUNDS - 1;
 
-/// A member's lot for one epoch (G12).
+/// A member's lottery ticket for one epoch (G12).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ticket {
     preout: VrfPreout,
@@ -110,13 +111,16 @@ impl Ballots {
         if !is_majority(self.votes.len(), electorate.len()) {
             return None;
         }
+
         let vote = |voter: &NodeId| self.votes.get(&(round, *voter));
         let mut votes = BTreeMap::<NodeId, usize>::new();
         for vote in electorate.iter().filter_map(vote) {
             let count = votes.entry(vote.leader).or_default();
             *count = count.saturating_add(1);
         }
-        let (leader, _) = votes.into_iter().find(|(_, n)| is_majority(*n, electorate.len()))?;
+
+        let (leader, _) =
+            votes.into_iter().find(|(_, count)| is_majority(*count, electorate.len()))?;
         let is_candidate = candidates(electorate, barred).contains(&leader);
         let (ticket, _) = self.tickets.get(&leader).filter(|_| is_candidate)?;
         let signature = |voter: &NodeId| {
@@ -143,7 +147,7 @@ pub(crate) struct Election {
     pub(crate) rules: Rules,
     /// The ballots of the previous, the current and the next epoch.
     ballots: BTreeMap<u64, Ballots>,
-    /// Epochs begun since each member was last seen.
+    /// The number of epochs that have begun since each member was last seen.
     pub(crate) silence: BTreeMap<NodeId, u8>,
     results: VecDeque<(Tally, Arc<Roster>)>,
     /// The lowest rank known a round length before the first round without rest. Every voter has
@@ -180,6 +184,7 @@ impl Election {
         let has_failed =
             rounds_passed == ROUNDS && result.is_none_or(|(tally, _)| tally.round == LAST_ROUND);
         let electorate = if has_failed { self.electorate(roster) } else { Vec::new() };
+
         let record = |member: NodeId| {
             let mut identities = roster.council.lineage.identities(member);
             let earlier = identities.find_map(|identity| self.failures.get(&identity));
@@ -305,7 +310,9 @@ impl Election {
             let admitted_ms = member.admitted.admission.admitted_ms;
             admitted_ms > start_ms && (self.rules == Rules::Released || admitted_ms <= end_ms)
         };
-        let present = || roster.members().iter().filter(|it| !self.has_lapsed(&it.identity()));
+
+        let present =
+            || roster.members().iter().filter(|member| !self.has_lapsed(&member.identity()));
         let voters = present().filter(|member| member.voter && !is_new(member));
         let voters: Vec<_> = voters.map(Member::identity).collect();
         if voters.is_empty() { present().map(Member::identity).collect() } else { voters }
@@ -362,8 +369,9 @@ impl Election {
                 (LAST_ROUND, self.best_candidate(ballots, &candidates, LAST_ROUND)?)
             }
             None => {
-                let complete = electorate.iter().all(|it| ballots.tickets.contains_key(it));
-                let round = rounds_passed.checked_sub(1).or(complete.then_some(0))?;
+                let has_all_tickets =
+                    electorate.iter().all(|voter| ballots.tickets.contains_key(voter));
+                let round = rounds_passed.checked_sub(1).or(has_all_tickets.then_some(0))?;
                 (round, self.best_candidate(ballots, electorate, round)?)
             }
         };
@@ -378,11 +386,14 @@ impl Election {
     ) -> Option<NodeId> {
         let rest = if round < FIRST_ROUND_WITHOUT_REST { electorate.len() / 2 } else { 0 };
         let since = self.epoch.saturating_sub(rest.min(REST_EPOCHS) as u64);
-        // The office rotates: recent leaders rank last, unless the early rounds have failed (G14).
-        let rests = |candidate: &NodeId| {
+        // Recent leaders rank last, so that the role rotates, unless the early rounds have failed
+        // (G14).
+        let has_led_recently = |candidate: &NodeId| {
             self.results.iter().any(|(tally, _)| tally.epoch >= since && tally.leader == *candidate)
         };
-        let ranked = |it: &NodeId| Some((rests(it), ballots.tickets.get(it)?.1, *it));
+        let ranked = |candidate: &NodeId| {
+            Some((has_led_recently(candidate), ballots.tickets.get(candidate)?.1, *candidate))
+        };
         let candidates = candidates(electorate, &self.barred);
         candidates.iter().filter_map(ranked).min().map(|(_, _, candidate)| candidate)
     }
@@ -399,12 +410,14 @@ impl Election {
             let tickets = candidates.iter().filter_map(|voter| ballots.tickets.get(voter));
             self.rank_to_beat = tickets.map(|(_, rank)| *rank).min();
         }
+
         let tally = |round, electorate| ballots.tally(self.epoch, round, electorate, &self.barred);
         let mut won = (0..ROUNDS).find_map(|round| tally(round, electorate));
         if won.is_none() && rounds_passed == ROUNDS {
             let cooperating = self.cooperating(electorate);
             won = ballots.tally(self.epoch, LAST_ROUND, &cooperating, &self.barred);
         }
+
         let Some(tally) = won else { return };
         let is_counted = |voter: &NodeId| tally.counted.iter().any(|(counted, _)| counted == voter);
         self.bypassed = electorate.iter().copied().filter(|voter| !is_counted(voter)).collect();

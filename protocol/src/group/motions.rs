@@ -1,4 +1,4 @@
-//! Approvals that have not yet become a decision.
+//! Collects the voters' signed motions, until a majority of them forms a decision.
 
 use crate::group::council::{Admitted, Council, has_approved_by, is_majority};
 use crate::group::limits::{DECISIONS, MOTIONS_PER_VOTER};
@@ -68,8 +68,10 @@ impl Motions {
             }
             let departure =
                 roster.departure(&seat.id).filter(|_| change == Change::Remove(seat.id));
-            let motion = self.of(&seat.identity(), head).find(|it| it.change == change).copied();
-            Some((number, motion.map(|it| it.signature).or(departure.map(|it| it.signature))?))
+            let motion =
+                self.of(&seat.identity(), head).find(|motion| motion.change == change).copied();
+            let signature = motion.map(|motion| motion.signature);
+            Some((number, signature.or(departure.map(|departure| departure.signature))?))
         };
         (0..=u8::MAX).zip(&roster.council.seats).filter_map(approval).collect()
     }
@@ -88,10 +90,11 @@ impl Motions {
         tally
     }
 
-    /// A change that has a majority.
+    /// Builds the decision for a change that has a majority, if there is one.
     pub(crate) fn decision(&self, roster: &Roster) -> Option<Decision> {
         let council = &roster.council;
         let base = Some(council.head()).filter(|_| council.decisions.len() < DECISIONS)?;
+
         let mut tally = BTreeMap::<Change, usize>::new();
         for motion in self.on(base) {
             let count = tally.entry(motion.change).or_default();
@@ -99,12 +102,13 @@ impl Motions {
         }
         // A departure or a replacement may supply the last approval.
         tally.retain(|_, count| is_majority(count.saturating_add(1), council.seats.len()));
+
         tally.into_keys().find_map(|change| {
             let evidence = match change {
                 Change::Promote(digest) => {
                     let mut members = roster.members().iter().map(|member| &member.admitted);
-                    let guest =
-                        members.find(|it| it.digest == digest && council.may_promote(it))?;
+                    let guest = members
+                        .find(|guest| guest.digest == digest && council.may_promote(guest))?;
                     Evidence::Promotion(guest.admission.clone())
                 }
                 Change::Remove(member) => council.may_remove(&member).then_some(Evidence::None)?,

@@ -163,7 +163,8 @@ impl Lineage {
         self.successions.get(identity).map_or(0, |succession| succession.count)
     }
 
-    /// Without a limit, two voters could use up the chain's decisions and so freeze the roster.
+    /// Whether a seat has replacements left. Without a limit, two voters could use up the chain's
+    /// decisions and so freeze the roster.
     pub(crate) fn may_replace(&self, identity: &NodeId) -> bool {
         self.count(identity) < REPLACEMENTS_PER_SEAT
     }

@@ -92,7 +92,8 @@ impl Roster {
     }
 
     pub(crate) fn store(&self) -> StoredRoster {
-        let admissions = self.slots.values().map(|it| Record::Admission(it.admission.clone()));
+        let admissions =
+            self.slots.values().map(|admitted| Record::Admission(admitted.admission.clone()));
         let departures = self.departures.values().copied().map(Record::Departure);
         let contacts = self.contacts.values().cloned().map(Record::Contact);
         let replacements = self.replacements.values().cloned().map(Record::Replacement);
@@ -208,18 +209,20 @@ impl Roster {
         })
     }
 
-    /// Seats and admissions that no decision has ended.
-    fn standing(&self) -> impl Iterator<Item = &Admitted> {
+    /// The seats and admissions that no decision has ended.
+    fn unended_admissions(&self) -> impl Iterator<Item = &Admitted> {
         let all = self.council.seats.iter().chain(self.admissions());
-        all.filter(|it| !self.council.ended.contains_key(&it.id))
+        all.filter(|admitted| !self.council.ended.contains_key(&admitted.id))
     }
 
     /// The records that every member should hold.
     pub(crate) fn records(&self) -> impl Iterator<Item = Record> {
-        let admissions = self.admissions().map(|it| Record::Admission(it.admission.clone()));
-        let standing: BTreeSet<_> = self.standing().map(|it| it.id).collect();
-        let departures = standing.into_iter().filter_map(|id| self.departure(&id).copied());
-        let contacts = self.members.iter().filter_map(|it| self.contact(&it.admitted.id).cloned());
+        let admissions =
+            self.admissions().map(|admitted| Record::Admission(admitted.admission.clone()));
+        let unended: BTreeSet<_> = self.unended_admissions().map(|admitted| admitted.id).collect();
+        let departures = unended.into_iter().filter_map(|id| self.departure(&id).copied());
+        let contacts =
+            self.members.iter().filter_map(|member| self.contact(&member.admitted.id).cloned());
         admissions
             .chain(self.replacements.values().cloned().map(Record::Replacement))
             .chain(departures.map(Record::Departure))
@@ -229,7 +232,8 @@ impl Roster {
     /// The roster's digest, which is equal at two members if and only if they have the same voters
     /// and guests.
     pub(crate) fn digest(&self) -> Digest {
-        let members: Vec<_> = self.members.iter().map(|it| (it.admitted.id, it.voter)).collect();
+        let members: Vec<_> =
+            self.members.iter().map(|member| (member.admitted.id, member.voter)).collect();
         digest(Purpose::Roster, &(self.council.head(), members))
     }
 
@@ -253,25 +257,28 @@ impl Roster {
         self.refresh();
     }
 
-    /// G4: each record replaces only a lesser one, so the order of arrival does not matter.
-    pub(crate) fn judge(&self, crypto: &Crypto, record: &Record) -> Merged {
+    /// Checks whether a record is new and valid. Each record replaces only a lesser one, so the
+    /// order of arrival does not matter (G4).
+    pub(crate) fn check_record(&self, crypto: &Crypto, record: &Record) -> Merged {
         let group = &self.council.group;
         let valid = match record {
             Record::Admission(new) => self.is_wanted(new).then(|| {
                 new.slot < self.council.guest_slots(&new.inviter) && new.verify(crypto, group)
             }),
             Record::Departure(new) => self
-                .standing()
-                .find(|it| it.id == new.member)
+                .unended_admissions()
+                .find(|admitted| admitted.id == new.member)
                 .filter(|_| {
                     self.departure(&new.member).is_none_or(|old| old.signature < new.signature)
                 })
-                .map(|it| new.verify(crypto, group, &it.identity())),
+                .map(|admitted| new.verify(crypto, group, &admitted.identity())),
             Record::Contact(new) => {
-                let order = |it: &Contact| (it.version, digest(Purpose::Contact, it));
+                let order =
+                    |contact: &Contact| (contact.version, digest(Purpose::Contact, contact));
                 let newer = self.contact(&new.member).is_none_or(|old| order(old) < order(new));
-                let member = self.members.iter().find(|it| newer && it.admitted.id == new.member);
-                member.map(|it| new.verify(crypto, group, &it.identity()))
+                let member =
+                    self.members.iter().find(|member| newer && member.admitted.id == new.member);
+                member.map(|member| new.verify(crypto, group, &member.identity()))
             }
             Record::Replacement(new) => {
                 let is_newer =
@@ -291,7 +298,7 @@ impl Roster {
             && self.slot(new.slot, new.inviter).is_none_or(older)
     }
 
-    /// Adds a record that was judged new.
+    /// Adds a record that [`Self::check_record`] has found to be new.
     pub(crate) fn add(&mut self, record: Record) {
         let changes_members = !matches!(record, Record::Contact(_));
         self.insert(record);
@@ -302,11 +309,15 @@ impl Roster {
 
     fn insert(&mut self, record: Record) {
         match record {
-            Record::Admission(it) => {
-                drop(self.slots.insert((it.slot, it.inviter), Admitted::new(it)))
+            Record::Admission(admission) => {
+                self.slots.insert((admission.slot, admission.inviter), Admitted::new(admission));
             }
-            Record::Departure(it) => drop(self.departures.insert(it.member, it)),
-            Record::Contact(it) => drop(self.contacts.insert(it.member, it)),
+            Record::Departure(departure) => {
+                self.departures.insert(departure.member, departure);
+            }
+            Record::Contact(contact) => {
+                self.contacts.insert(contact.member, contact);
+            }
             Record::Replacement(replacement) => {
                 self.replacements.insert(replacement.node(), replacement);
             }
@@ -331,6 +342,7 @@ impl Roster {
         let mut replacements = std::mem::take(&mut self.replacements);
         replacements.retain(|_, replacement| self.is_relevant(replacement));
         self.replacements = replacements;
+
         let mut members = Vec::new();
         let mut positions = BTreeMap::new();
         let mut nodes = BTreeSet::new();
@@ -340,7 +352,7 @@ impl Roster {
             !self.departures.contains_key(&admitted.id)
                 && (seats.contains(&admitted.id) || rightful.contains(&admitted.digest))
         };
-        for admitted in self.standing().filter(applies) {
+        for admitted in self.unended_admissions().filter(applies) {
             let profile = &admitted.admission.profile;
             if members.len() < MEMBERS
                 && !positions.contains_key(&profile.identity)
@@ -353,12 +365,16 @@ impl Roster {
                 });
             }
         }
-        let known: BTreeSet<_> = self.slots.values().map(|it| it.id).chain(seats).collect();
+
+        let known: BTreeSet<_> =
+            self.slots.values().map(|admitted| admitted.id).chain(seats).collect();
         // G8: the decision that removed a departed voter can be rolled back.
         let ended = &self.council.ended;
         self.departures.retain(|member, _| known.contains(member) || ended.contains_key(member));
         self.contacts.retain(|member, _| known.contains(member));
-        (self.members, self.positions) = (members, positions);
+
+        self.members = members;
+        self.positions = positions;
     }
 
     /// The admissions that are still known, including those of former members.
@@ -367,7 +383,8 @@ impl Roster {
         promoted.chain(self.slots.values().map(|held| &held.admission))
     }
 
-    /// Former members, each with the number of decisions that show it that it is none (G9).
+    /// The former members, each with its node and the length of the chain that proves its removal
+    /// (G9).
     pub(crate) fn former(&self) -> BTreeMap<NodeId, (NodeKey, usize)> {
         let mut former = BTreeMap::<NodeId, (NodeKey, usize)>::new();
         for Admission { profile, inviter, .. } in self.known_admissions() {

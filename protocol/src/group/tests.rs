@@ -152,8 +152,10 @@ impl World {
             if self.elapsed_ms == end_ms {
                 return;
             }
-            let due =
-                self.online().into_iter().map(|it| self.groups[&it].next_tick_ms(self.now(it)));
+            let due = self
+                .online()
+                .into_iter()
+                .map(|number| self.groups[&number].next_tick_ms(self.now(number)));
             self.elapsed_ms = end_ms.min(self.elapsed_ms + due.min().unwrap().max(1));
         }
     }
@@ -224,7 +226,9 @@ impl World {
         cast: fn(&mut Group, NodeKey, Now) -> Result<(), GroupError>,
         on: u8,
     ) {
-        voters.iter().for_each(|it| self.at(*it, |group, now| cast(group, node(on), now)).unwrap());
+        voters
+            .iter()
+            .for_each(|voter| self.at(*voter, |group, now| cast(group, node(on), now)).unwrap());
         self.pass(5_000);
     }
 
@@ -232,15 +236,15 @@ impl World {
     fn roster(&self, member: u8) -> (Vec<u8>, Vec<u8>) {
         let members = self.groups[&member].members();
         let with = |voter| {
-            let numbers = members.iter().filter(|it| it.voter == voter);
-            numbers.map(|it| it.node.0[0]).collect::<BTreeSet<_>>().into_iter().collect()
+            let numbers = members.iter().filter(|member| member.voter == voter);
+            numbers.map(|member| member.node.0[0]).collect::<BTreeSet<_>>().into_iter().collect()
         };
         (with(true), with(false))
     }
 
     fn leader(&self) -> Option<NodeKey> {
         let leaders: BTreeSet<_> =
-            self.online().iter().map(|it| self.groups[it].leader()).collect();
+            self.online().iter().map(|number| self.groups[number].leader()).collect();
         assert_eq!(leaders.len(), 1, "{leaders:?}");
         leaders.into_iter().next().flatten()
     }
@@ -415,7 +419,10 @@ fn guests_tell_which_of_two_voters_has_the_wrong_clock() {
         world.skew_ms.insert(wrong, -300_000);
         (0..3).for_each(|_| world.next_epoch());
         let corrections = [0, 1, 2, 3].map(|member| world.groups[&member].clock_correction_ms());
-        assert_eq!(corrections, [0, 1, 2, 3].map(|it| if it == wrong { 300_000 } else { 0 }));
+        assert_eq!(
+            corrections,
+            [0, 1, 2, 3].map(|number| if number == wrong { 300_000 } else { 0 })
+        );
     }
 }
 
@@ -529,7 +536,7 @@ fn damaged_messages_from_a_member_change_no_roster() {
             group.receive_direct(sender, &damaged, now);
         }
         // An undamaged part may have brought the genuine guest.
-        let known = |it: &MemberStatus| [0, 1, 2, 5].map(node).contains(&it.node);
+        let known = |member: &MemberStatus| [0, 1, 2, 5].map(node).contains(&member.node);
         assert!(group.members().iter().all(known) && group.majority() == 2);
         assert!(group.members().len() == 4 || group.roster_digest() == before);
     }

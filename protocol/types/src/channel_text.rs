@@ -11,7 +11,7 @@ use crate::ids::{ChannelId, ChannelIdError};
 
 /// A channel id, or a collection of them.
 pub trait ChannelIds: Sized {
-    /// The same value, with a string for each id.
+    /// The type with a string in place of each id.
     type Text: Serialize + DeserializeOwned;
 
     /// Prints each id.

@@ -1,7 +1,7 @@
 //! The basic types of DEBAL: amounts, ids, time, bounded lists and the canonical encoding.
 //!
-//! Start with [`NodeKey`], [`ChannelId`] and [`Now`]. [`codec`] is the only module that knows the byte format,
-//! and [`Bounded`] limits the length of a list while it is decoded.
+//! Start with [`NodeKey`], [`ChannelId`] and [`Now`]. [`codec`] is the only module that knows the
+//! byte format, and [`Bounded`] limits the length of a list while it is decoded.
 //!
 //! Like the protocol that is built on it, this crate reads no clock, does no IO, draws no random
 //! numbers, uses no floats and iterates no hash map. Every machine therefore gets the same result.

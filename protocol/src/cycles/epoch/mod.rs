@@ -138,6 +138,7 @@ impl Epoch {
         if self.current.as_ref().is_none_or(|current| current.epoch != view.epoch) {
             self.begin(view, now_ms);
         }
+
         if let Some(leader) = view.leader {
             self.leaders.insert(view.epoch, leader);
         }
@@ -146,6 +147,7 @@ impl Epoch {
         if view.leader == Some(self.me) {
             self.lead(view, now_ms);
         }
+
         let Some(current) = &mut self.current else { return };
         if let Some(published_ms) = current.published_ms
             && let Some(asks_circle) = self.refreshes.take_due(self.me, view, published_ms, now_ms)

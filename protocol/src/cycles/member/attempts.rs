@@ -1,4 +1,4 @@
-//! One attempt, from the opener's request to the end of the payment.
+//! Runs one cycle, from the opener's request for consent to the end of the payment.
 
 use super::{Effect, Event, Member, Turn};
 use crate::cycles::conduct::Waste;
@@ -13,8 +13,8 @@ use crate::cycles::report::{Outcome, Refusal};
 use crate::cycles::state::{Attempt, Change, Role};
 use debal_types::NodeKey;
 
-/// Pause before a request is repeated.
-const ASK_EVERY_MS: u64 = 5_000;
+/// The pause before a request for consent is repeated.
+const REQUEST_INTERVAL_MS: u64 = 5_000;
 
 impl Attempt {
     fn consent(&self) -> Option<Consent> {
@@ -41,7 +41,7 @@ impl Attempt {
     fn is_forward(&self, forward: &Forward, node: &NodeState) -> bool {
         let mut sides = forward.channels.iter().zip(self.channels).zip(self.peers);
         let between_peers = sides.all(|((used, planned), peer)| {
-            *used == planned || node.channel(*used).is_some_and(|it| it.peer == peer)
+            *used == planned || node.channel(*used).is_some_and(|channel| channel.peer == peer)
         });
         forward.amounts_msat == self.amounts_msat
             && forward.settled_ms.saturating_add(NODE_CLOCK_MS) >= self.started_ms
@@ -56,7 +56,9 @@ impl Attempt {
     pub(super) fn is_pending(&self, node: &NodeState) -> bool {
         self.peers.iter().zip(self.amounts_msat).any(|(peer, msat)| {
             let channels = node.channels.iter().filter(|channel| channel.peer == *peer);
-            channels.flat_map(|it| &it.pending_sat).any(|sat| sat.abs_diff(msat / 1_000) <= 1)
+            channels
+                .flat_map(|channel| &channel.pending_sat)
+                .any(|sat| sat.abs_diff(msat / 1_000) <= 1)
         })
     }
 }
@@ -104,7 +106,7 @@ impl Turn<'_> {
                         self.note_waste(node, id, Waste::Silent);
                     }
                 }
-                Some(_) if now_ms.abs_diff(reserved.asked_ms) >= ASK_EVERY_MS => {
+                Some(_) if now_ms.abs_diff(reserved.asked_ms) >= REQUEST_INTERVAL_MS => {
                     reserved.asked_ms = now_ms;
                     let ask = |to: &NodeKey| Effect::Send(*to, Message::Request(id));
                     self.step.effects.extend(reserved.missing.iter().map(ask));
@@ -115,9 +117,12 @@ impl Turn<'_> {
     }
 
     fn pay(&mut self, id: CycleId) {
-        let Some(attempt) = self.member.reserved.remove(&id).map(|it| it.attempt) else { return };
-        let late = self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS;
-        if late || self.member.conditions.paused {
+        let Some(attempt) = self.member.reserved.remove(&id).map(|reserved| reserved.attempt)
+        else {
+            return;
+        };
+        let is_late = self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS;
+        if is_late || self.member.conditions.paused {
             let outcome = Outcome::Refused { node: self.member.me, reason: Refusal::Unavailable };
             return self.report(id, outcome);
         }
@@ -135,21 +140,26 @@ impl Turn<'_> {
 
         let me = self.member.me;
         let height = self.member.node.height;
-        let reserved = self.member.reserved.get_mut(&id).filter(|it| it.attempt.is_opener());
-        let Some(reserved) = reserved.filter(|it| it.missing.contains(&from)) else { return };
+        let reserved =
+            self.member.reserved.get_mut(&id).filter(|reserved| reserved.attempt.is_opener());
+        let Some(reserved) = reserved.filter(|reserved| reserved.missing.contains(&from)) else {
+            return;
+        };
         let cycle = &reserved.attempt.cycle;
+
+        // `None` if the terms differ from the route; otherwise whether the expiry is acceptable.
         let agrees = cycle.party(from).and_then(|party| {
             let (into, out) = cycle.hops_of(party)?;
             let mut nodes = [&me].into_iter().chain(&reserved.nodes).copied();
             let before = nodes.nth(usize::from(party.hop).checked_sub(1)?)?;
             let (node, after) = nodes.next().zip(nodes.next())?;
             let cost = i128::from(party.share_msat).checked_sub(party.price_msat.into())?;
-            let same = (node, [before, after]) == (from, consent.peers)
+            let matches_route = (node, [before, after]) == (from, consent.peers)
                 && consent.amount_msat == out.amount_msat
                 && consent.fee_msat == cycle.fee_received_msat(party)
                 && i128::from(consent.cost_msat) == cost
                 && consent.start_within_ms >= START_WITHIN_MS;
-            same.then(|| height.saturating_add(into.cltv_delta) <= consent.max_expiry)
+            matches_route.then(|| height.saturating_add(into.cltv_delta) <= consent.max_expiry)
         });
         match agrees {
             None => self.refused(from, id, Refusal::Malformed),
@@ -167,18 +177,21 @@ impl Turn<'_> {
     /// we paid. Either way it need not wait for its consent to lapse.
     fn answer_reminder(&mut self, from: NodeKey, id: CycleId) {
         let Member { state, planned, me, .. } = &*self.member;
-        let billed = state.accounts.get(&from).is_some_and(|it| it.items.contains_key(&id));
-        let committed = billed || self.member.committed_since(0).any(|it| it.id == id);
+        let billed =
+            state.accounts.get(&from).is_some_and(|account| account.items.contains_key(&id));
+        let committed = billed || self.member.committed_since(0).any(|attempt| attempt.id == id);
         if !committed && !state.open.contains_key(&id) {
             let forgotten = Outcome::Refused { node: *me, reason: Refusal::Unavailable };
-            let outcome = planned.get(&id).and_then(|it| it.outcome).unwrap_or(forgotten);
+            let outcome = planned.get(&id).and_then(|planned| planned.outcome).unwrap_or(forgotten);
             self.send(from, Message::Report(id, outcome));
         }
     }
 
     pub(super) fn refused(&mut self, node: NodeKey, id: CycleId, reason: Refusal) {
         let reserved = self.member.reserved.get(&id);
-        if reserved.is_some_and(|it| it.attempt.is_opener() && it.missing.contains(&node)) {
+        if reserved.is_some_and(|reserved| {
+            reserved.attempt.is_opener() && reserved.missing.contains(&node)
+        }) {
             self.member.reserved.remove(&id);
             self.report(id, Outcome::Refused { node, reason });
         }
@@ -196,7 +209,11 @@ impl Turn<'_> {
             Outcome::RolledBack { .. } | Outcome::Refused { .. } => self.release(id),
             // Need, budget and credit stay reserved (F7).
             Outcome::Stuck
-                if self.member.planned.get(&id).is_some_and(|it| it.outcome.is_none()) => {}
+                if self
+                    .member
+                    .planned
+                    .get(&id)
+                    .is_some_and(|planned| planned.outcome.is_none()) => {}
             Outcome::Stuck => return,
         }
         self.report(id, outcome);
@@ -211,16 +228,18 @@ impl Turn<'_> {
 /// The forwarders, and the members that are no party.
 impl Turn<'_> {
     pub(super) fn request(&mut self, from: NodeKey, id: CycleId) {
-        let reserved = self.member.reserved.get(&id).map(|it| &it.attempt);
-        if let Some(attempt) = reserved.filter(|it| it.opener() == Some(from)).cloned() {
+        let reserved = self.member.reserved.get(&id).map(|reserved| &reserved.attempt);
+        if let Some(attempt) = reserved.filter(|attempt| attempt.opener() == Some(from)).cloned() {
             self.member.reserved.remove(&id);
             if !self.member.conditions.paused {
                 self.open(Attempt { started_ms: self.now_ms, ..attempt });
             }
         }
-        let open = self.member.state.open.get(&id).filter(|it| it.opener() == Some(from));
+
+        let open = self.member.state.open.get(&id).filter(|attempt| attempt.opener() == Some(from));
         // A later request is not answered from an old consent, which would lapse too early for it.
-        let fresh = open.filter(|it| self.now_ms.saturating_sub(it.started_ms) < CONSENT_WAIT_MS);
+        let fresh =
+            open.filter(|attempt| self.now_ms.saturating_sub(attempt.started_ms) < CONSENT_WAIT_MS);
         // A refusal's reason is for the opener alone.
         let planned = self.member.planned.get(&id).filter(|planned| {
             planned.cycle.party(self.member.me).is_some()
@@ -236,9 +255,14 @@ impl Turn<'_> {
     /// Handles an opener's report. An opener that reports a failure and pays all the same has paid
     /// the public fee, like any customer. Its report of a success proves nothing (D1).
     pub(super) fn reported(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
-        let theirs = |it: &Attempt| !it.is_opener() && it.opener() == Some(from);
-        let is_reserved = self.member.reserved.get(&id).is_some_and(|it| theirs(&it.attempt));
-        let is_open = self.member.state.open.get(&id).is_some_and(theirs);
+        let is_opened_by_sender =
+            |attempt: &Attempt| !attempt.is_opener() && attempt.opener() == Some(from);
+        let is_reserved = self
+            .member
+            .reserved
+            .get(&id)
+            .is_some_and(|reserved| is_opened_by_sender(&reserved.attempt));
+        let is_open = self.member.state.open.get(&id).is_some_and(is_opened_by_sender);
         if is_reserved {
             self.member.reserved.remove(&id);
         }
@@ -252,6 +276,7 @@ impl Turn<'_> {
                 Outcome::Committed | Outcome::Stuck => {}
             }
         }
+
         self.note_outcome(from, id, outcome);
         // The report blames us for a cycle that we accepted, or has it paid without our consent.
         let is_false = match outcome {
@@ -265,8 +290,8 @@ impl Turn<'_> {
 
     fn note_outcome(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
         let Some(planned) = self.member.planned.get_mut(&id) else { return };
-        let news = planned.outcome.is_none_or(|old| old == Outcome::Stuck && old != outcome);
-        if news && planned.cycle.opener().is_some_and(|opener| opener.node == from) {
+        let is_new = planned.outcome.is_none_or(|old| old == Outcome::Stuck && old != outcome);
+        if is_new && planned.cycle.opener().is_some_and(|opener| opener.node == from) {
             planned.outcome = Some(outcome);
             let outcome = match outcome {
                 Outcome::Refused { node, reason: Refusal::Unavailable }
@@ -300,21 +325,26 @@ impl Turn<'_> {
                 planned.lost_opener |=
                     attempt.opener().is_some_and(|opener| disconnected.contains(&opener));
             }
+
             let pending = attempt.is_pending(&node);
             if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS {
                 unpaid.extend(attempt.opener().map(|opener| (opener, *id)));
             }
             if (pending || self.now_ms < attempt.deadline_ms()) && node.height <= max_expiry {
                 self.member.quiet_ms.remove(id);
-                if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= ASK_EVERY_MS {
+                if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= REQUEST_INTERVAL_MS
+                {
                     let reminder = attempt.opener().zip(attempt.consent().map(Message::Consent));
-                    self.step.effects.extend(reminder.map(|(to, it)| Effect::Send(to, it)));
+                    self.step
+                        .effects
+                        .extend(reminder.map(|(to, consent)| Effect::Send(to, consent)));
                 }
             } else {
                 let since_ms = *self.member.quiet_ms.entry(*id).or_insert(self.now_ms);
                 lapsed.extend((self.now_ms.saturating_sub(since_ms) >= QUIET_MS).then_some(*id));
             }
         }
+
         self.member.node = node;
         for (id, settled_ms) in forwarded {
             self.book(id, Change::Forwarded { id, at_ms: self.now_ms, settled_ms });

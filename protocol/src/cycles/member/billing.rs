@@ -1,7 +1,7 @@
 //! The creditor's side of an account: statements, disputes and write-offs.
 
 use super::paying::Repayment;
-use super::view::used;
+use super::view::positive_part;
 use super::{Event, Member, Turn};
 use crate::cycles::PaymentHash;
 use crate::cycles::account::{Account, Bill, MIN_INVOICE_MSAT, SMALL_MSAT, sum};
@@ -28,13 +28,14 @@ pub(super) struct Billing {
     requested: bool,
     /// The time to resend the statement, or to make the next one.
     next_ms: u64,
-    /// The sendings of this statement. Each doubles the pause, as does each of the `failures`.
+    /// How often this statement was sent. Each time doubles the pause, as does each of the
+    /// `failures`.
     sendings: u32,
     failures: u32,
     overdue: bool,
 }
 
-pub(super) fn after(now_ms: u64, doublings: u32) -> u64 {
+pub(super) fn retry_time_ms(now_ms: u64, doublings: u32) -> u64 {
     let pause_ms = RETRY_MS.saturating_mul(2_u64.saturating_pow(doublings));
     now_ms.saturating_add(pause_ms.min(RETRY_MAX_MS))
 }
@@ -43,26 +44,33 @@ impl Member {
     /// Whether a statement is due (D3).
     fn is_due(&self, member: NodeKey, account: &Account, now_ms: u64) -> bool {
         let net_msat = account.net_msat();
-        let old = account.oldest_ms().is_some_and(|ms| now_ms.saturating_sub(ms) >= DUE_AFTER_MS);
+        let is_old =
+            account.oldest_ms().is_some_and(|ms| now_ms.saturating_sub(ms) >= DUE_AFTER_MS);
         // Many small claims can use up the total credit; the largest is billed then.
-        let crowded = || {
+        let is_largest_of_many = || {
             let accounts = self.state.accounts.iter();
-            let all_msat = accounts.clone().map(|(_, it)| used(it.at_risk_msat()));
-            let billable = accounts
-                .filter(|(key, it)| self.conditions.online.contains(key) && it.billed_ms.is_none());
+            let all_msat =
+                accounts.clone().map(|(_, account)| positive_part(account.at_risk_msat()));
+            let billable = accounts.filter(|(key, account)| {
+                self.conditions.online.contains(key) && account.billed_ms.is_none()
+            });
             all_msat.fold(0, u64::saturating_add) >= self.limits.total_msat / 2
-                && billable.map(|(_, it)| it.net_msat()).max() == Some(net_msat)
+                && billable.map(|(_, account)| account.net_msat()).max() == Some(net_msat)
         };
-        let urgent = account.billed_ms.is_some()
+        let is_urgent = account.billed_ms.is_some()
             || account.items.len() >= ACCOUNT_ITEMS / 2
-            || used(account.at_risk_msat()) >= self.limits.per_member_msat / 2
-            || self.billing.get(&member).is_some_and(|it| it.requested);
-        net_msat >= MIN_INVOICE_MSAT && (urgent || (net_msat >= SMALL_MSAT && (old || crowded())))
+            || positive_part(account.at_risk_msat()) >= self.limits.per_member_msat / 2
+            || self.billing.get(&member).is_some_and(|billing| billing.requested);
+        net_msat >= MIN_INVOICE_MSAT
+            && (is_urgent || (net_msat >= SMALL_MSAT && (is_old || is_largest_of_many())))
     }
 
     fn issued(&self, hash: PaymentHash) -> Option<(NodeKey, &Bill)> {
-        let mut bills =
-            self.state.accounts.iter().filter_map(|(key, it)| Some(*key).zip(it.issued.as_ref()));
+        let mut bills = self
+            .state
+            .accounts
+            .iter()
+            .filter_map(|(key, account)| Some(*key).zip(account.issued.as_ref()));
         bills.find(|(_, bill)| bill.hash == hash)
     }
 }
@@ -106,13 +114,15 @@ impl Turn<'_> {
                 billing.withdrawing.get_or_insert_default();
             }
             if ready && billing.withdrawing.is_none() {
-                billing.next_ms = after(now_ms, billing.sendings);
+                billing.next_ms = retry_time_ms(now_ms, billing.sendings);
                 billing.sendings = billing.sendings.saturating_add(1);
                 resend.push((*key, bill.statement.clone()));
             }
         }
-        resend.into_iter().for_each(|(to, it)| self.send(to, Message::Statement(it)));
-        overdue.into_iter().for_each(|(key, msat)| self.event(Event::Overdue(key, used(msat))));
+        resend.into_iter().for_each(|(to, statement)| self.send(to, Message::Statement(statement)));
+        overdue
+            .into_iter()
+            .for_each(|(key, msat)| self.event(Event::Overdue(key, positive_part(msat))));
     }
 
     /// Issues the draft with its invoice. An invoice that is dropped here was never shown to
@@ -124,7 +134,7 @@ impl Turn<'_> {
 
         let current = draft.items.iter().all(|(id, _)| account.items.contains_key(id));
         if invoice.len() > INVOICE_BYTES {
-            billing.next_ms = after(self.now_ms, u32::MAX);
+            billing.next_ms = retry_time_ms(self.now_ms, u32::MAX);
         } else if current && account.issued.is_none() && account.paying.is_none() {
             billing.next_ms = 0;
             billing.sendings = 0;
@@ -154,10 +164,11 @@ impl Turn<'_> {
         let items = bill.statement.items.clone();
         let billing = self.member.billing.entry(member).or_default();
         let named = billing.withdrawing.take().unwrap_or_default();
-        billing.next_ms = after(self.now_ms, billing.failures);
+        billing.next_ms = retry_time_ms(self.now_ms, billing.failures);
         billing.failures = billing.failures.saturating_add(1);
         let claims = items.iter().filter(|(id, msat)| *msat > 0 && named.contains(id));
-        let msat = claims.clone().map(|(_, msat)| used(*msat)).fold(0, u64::saturating_add);
+        let msat =
+            claims.clone().map(|(_, msat)| positive_part(*msat)).fold(0, u64::saturating_add);
         self.record(Change::Withdrawn { member, disputed: claims.map(|(id, _)| *id).collect() });
         if msat > 0 {
             self.event(Event::Disputed(member, msat));
@@ -177,8 +188,13 @@ impl Turn<'_> {
     }
 
     pub(super) fn settle_all(&mut self) {
-        let nets: Vec<_> =
-            self.member.state.accounts.iter().map(|(key, it)| (*key, it.net_msat())).collect();
+        let nets: Vec<_> = self
+            .member
+            .state
+            .accounts
+            .iter()
+            .map(|(key, account)| (*key, account.net_msat()))
+            .collect();
         for (member, net_msat) in nets {
             let billing = self.member.billing.entry(member).or_default();
             billing.requested = net_msat > 0;
@@ -204,7 +220,7 @@ impl Turn<'_> {
         debts.retain(|(id, item)| item.msat < 0 && !account.being_paid().contains(id));
         debts.sort_by_key(|(_, item)| item.msat);
         for (id, debt) in debts {
-            if used(msat) > self.member.limits.per_member_msat {
+            if positive_part(msat) > self.member.limits.per_member_msat {
                 cycles.push(*id);
                 msat = msat.saturating_add(debt.msat);
             }

@@ -12,8 +12,8 @@ use crate::cycles::state::{Attempt, Role};
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Cycles remembered of one epoch, which may have had two leaders.
-const PLANNED_MAX: usize = 2 * ALL_ROUNDS as usize * PLAN_CYCLES;
+/// The most cycles that are remembered of one epoch, which may have had two leaders.
+const MAX_PLANNED: usize = 2 * ALL_ROUNDS as usize * PLAN_CYCLES;
 
 fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
@@ -49,12 +49,13 @@ impl Turn<'_> {
         let mut room = self.member.cycle_limits(epoch);
         let known = self.member.planned_in(epoch).count();
         let is_our_round = plan.round < ROUNDS || self.member.group.refreshed_epoch == Some(epoch);
-        for (id, cycle) in plan.identified().take(PLANNED_MAX.saturating_sub(known)) {
-            let seen =
-                self.member.knows(id) || self.member.committed_since(0).any(|it| it.id == id);
+        for (id, cycle) in plan.identified().take(MAX_PLANNED.saturating_sub(known)) {
+            let seen = self.member.knows(id)
+                || self.member.committed_since(0).any(|attempt| attempt.id == id);
             if seen {
                 continue;
             }
+
             let route = own.remove(&id);
             let verdict = cycle.party(me).map(|_| {
                 require(accepted < self.member.group.offers.max_cycles, Refusal::Unavailable)?;
@@ -66,7 +67,8 @@ impl Turn<'_> {
                 )?;
                 self.member.check((id, epoch), cycle, route.as_ref(), self.now_ms)
             });
-            let refusal = verdict.as_ref().and_then(|it| it.as_ref().err().copied());
+
+            let refusal = verdict.as_ref().and_then(|verdict| verdict.as_ref().err().copied());
             let planned = Planned {
                 group,
                 epoch,
@@ -85,7 +87,7 @@ impl Turn<'_> {
                     accepted = accepted.saturating_add(1);
                     self.reserve(attempt, route);
                 }
-                Some(Err(reason)) if cycle.opener().is_some_and(|it| it.node == me) => {
+                Some(Err(reason)) if cycle.opener().is_some_and(|opener| opener.node == me) => {
                     let reason =
                         if reason == Refusal::StuckPayment { Refusal::Credit } else { reason };
                     self.report(id, Outcome::Refused { node: me, reason });
@@ -94,6 +96,7 @@ impl Turn<'_> {
                 _ => {}
             }
         }
+
         self.drive_reserved();
         for (from, messages) in std::mem::take(&mut self.member.group.early) {
             messages.into_iter().for_each(|(_, message)| self.message(from, message));
@@ -106,7 +109,7 @@ impl Turn<'_> {
         let [peer, _] = attempt.peers;
         self.member.conditions.payback.reserve(peer, attempt.budget_msat());
         let missing = attempt.cycle.forwarders().map(|party| party.node).collect();
-        let nodes = route.map(|it| it.nodes).unwrap_or_default();
+        let nodes = route.map(|route| route.nodes).unwrap_or_default();
         self.member.reserved.insert(attempt.id, Reserved { attempt, nodes, missing, asked_ms: 0 });
     }
 }
@@ -134,8 +137,9 @@ impl Member {
         require(!self.has_suspended_party(cycle, &party, epoch), Refusal::Credit)?;
         // A decline makes every leader choose another opener, even one that does not know L8.
         require(party.hop == 0 || !self.opens_only(), Refusal::Credit)?;
-        // Before the route, so that a refusal does not distinguish a private channel from an
-        // unknown one.
+
+        // This precedes the check of the route, so that a refusal does not distinguish a private
+        // channel from an unknown one.
         let own_id = |hop: &Hop| self.group.offers.own_id(hop.channel).ok_or(Refusal::Amount);
         let channels @ [incoming, outgoing] = [own_id(into)?, own_id(out)?];
         let peer = |channel| self.group.offers.peer_of(channel).ok_or(Refusal::Amount);
@@ -152,6 +156,7 @@ impl Member {
         let sizes = self.group.offers.min_amount_sat..=self.group.offers.max_amount_sat;
         let sized = |hop: &Hop| sizes.contains(&(hop.amount_msat / 1_000));
         require(sized(into) && sized(out), Refusal::Amount)?;
+
         let attempt = Attempt {
             id,
             epoch,
@@ -164,6 +169,7 @@ impl Member {
             started_ms: now_ms,
             role,
         };
+
         match self.check_offers(&attempt) {
             Err(_) if self.lends_to(cycle, epoch) => self.check_loans(&attempt)?,
             verdict => verdict?,
@@ -175,8 +181,8 @@ impl Member {
             require(self.group.offers.opens, Refusal::Credit)?;
         } else {
             require(self.is_unique(out.amount_msat), Refusal::DuplicateAmount)?;
-            // Last and under a common reason, so that each wrong guess at a customer's payment uses
-            // up the offers, and a right one looks like a moved balance.
+            // This check comes last, and gives a common reason. Each wrong guess at a customer's
+            // payment then uses up the offers, and a right one looks like a moved balance.
             require(!self.resembles_customer(&attempt), Refusal::Amount)?;
         }
         Ok(attempt)
@@ -235,7 +241,8 @@ impl Member {
     /// not chosen (D2).
     fn may_owe(&self, opener: NodeKey, rebate_msat: i64) -> bool {
         let booked_msat = self.state.accounts.get(&opener).map_or(0, Account::at_risk_msat);
-        let open = self.in_flight().flat_map(Attempt::rebates).filter(|it| it.0 == opener);
+        let open =
+            self.in_flight().flat_map(Attempt::rebates).filter(|(other, _)| *other == opener);
         let debts = open.map(|(_, msat)| msat.min(0)).chain([rebate_msat]);
         let limit_msat = self.limits.per_member_msat.max(DEBT_MSAT);
         debts.fold(booked_msat, i64::saturating_add).min(0).unsigned_abs() <= limit_msat
@@ -244,8 +251,9 @@ impl Member {
     fn check_credit(&self, attempt: &Attempt) -> Result<(), Refusal> {
         let mut at_risk = self.at_risk();
         for (member, msat) in attempt.rebates() {
-            let booked = self.state.accounts.get(&member).map_or(0, |it| it.items.len());
-            let open = self.in_flight().flat_map(Attempt::rebates).filter(|it| it.0 == member);
+            let booked = self.state.accounts.get(&member).map_or(0, |account| account.items.len());
+            let open =
+                self.in_flight().flat_map(Attempt::rebates).filter(|(other, _)| *other == member);
             require(booked.saturating_add(open.count()) < ACCOUNT_ITEMS, Refusal::Credit)?;
             if msat < 0 {
                 require(self.may_owe(member, msat), Refusal::Credit)?;

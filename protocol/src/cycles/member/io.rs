@@ -1,4 +1,4 @@
-//! Everything that a member receives and does.
+//! The inputs, effects and events of a [`Member`](super::Member).
 
 use crate::cycles::PaymentHash;
 use crate::cycles::conduct::Suspension;

@@ -1,8 +1,8 @@
 //! The debtor's side of an account: checking a statement and paying it once.
 
-use super::billing::after;
+use super::billing::retry_time_ms;
 use super::unverified::Treatment;
-use super::view::used;
+use super::view::positive_part;
 use super::{Event, InvoiceTerms, Member, Turn};
 use crate::cycles::PaymentHash;
 use crate::cycles::account::{
@@ -46,8 +46,9 @@ impl Member {
                 && account.items.values().any(|item| item.at_ms >= recent_ms)
         });
         let debts = unpaid.map(|(_, account)| account.net_msat().saturating_neg());
-        let fees =
-            debts.filter(|msat| *msat >= SMALL_MSAT).map(|msat| rebate_fee_cap_msat(used(msat)));
+        let fees = debts
+            .filter(|msat| *msat >= SMALL_MSAT)
+            .map(|msat| rebate_fee_cap_msat(positive_part(msat)));
         fees.fold(self.conditions.budget_msat, u64::saturating_sub)
     }
 
@@ -84,7 +85,7 @@ impl Member {
 
     fn paying(&self, hash: PaymentHash) -> Option<(NodeKey, u64)> {
         self.state.accounts.iter().find_map(|(member, account)| {
-            let payment = account.paying.as_ref().filter(|it| it.bill.hash == hash)?;
+            let payment = account.paying.as_ref().filter(|payment| payment.bill.hash == hash)?;
             Some((*member, payment.bill.statement.total_msat().unwrap_or(0)))
         })
     }
@@ -98,9 +99,32 @@ impl Member {
             && self.paying(terms.hash).is_none()
     }
 
+    /// The items of a statement that differ from our account with its sender.
+    fn mismatched_items(
+        &self,
+        from: NodeKey,
+        statement: &Statement,
+        account: &Account,
+    ) -> Vec<(CycleId, i64)> {
+        // A member that returns bills the whole account that we have written off, our debts with
+        // our claims. Those debts are not disputed as long as the claims come with them.
+        let written_off = self.state.written_off.get(&from).cloned().unwrap_or_default();
+        let unbooked = statement.items.iter().filter(|(id, _)| !account.items.contains_key(id));
+        let is_offset = unbooked.map(|(_, msat)| i128::from(*msat)).sum::<i128>() <= 0;
+
+        let mismatched = statement.items.iter().filter(|(id, msat)| match account.items.get(id) {
+            Some(item) => item.msat.checked_neg() != Some(*msat),
+            None => {
+                let is_returned = is_offset && written_off.contains(&(*id, msat.saturating_neg()));
+                *msat > 0 && !is_returned && !planted(Mutant::PayUnknownItems)
+            }
+        });
+        mismatched.copied().collect()
+    }
+
     /// Whether we may pay a statement. One that leaves out our own claims must not take the member
     /// beyond its credit (D4).
-    fn can_part_with(&self, member: NodeKey, account: &Account, clears: &[CycleId]) -> bool {
+    fn may_pay(&self, member: NodeKey, account: &Account, clears: &[CycleId]) -> bool {
         let more_msat = account.at_risk_without(clears).saturating_sub(account.at_risk_msat());
         self.has_credit(&self.at_risk(), member, more_msat)
     }
@@ -110,7 +134,8 @@ impl Turn<'_> {
     /// Checks a statement, and pays or disputes it. One that we cannot judge yet gets no answer;
     /// the creditor sends it again (D4).
     pub(super) fn statement(&mut self, from: NodeKey, statement: Statement, terms: &InvoiceTerms) {
-        // It comes again until the creditor sees the payment, and `terms` may predate that payment.
+        // The statement is repeated until the creditor sees the payment, and `terms` may predate
+        // that payment.
         if self.member.last_paid.get(&from) == Some(&terms.hash) {
             return;
         }
@@ -121,38 +146,31 @@ impl Turn<'_> {
         let undecided = ids.iter().any(|id| self.member.state.open.contains_key(id));
         let busy = account.paying.is_some() && !planted(Mutant::PayTwice);
         let Some(total_msat) = total_msat.filter(|_| !undecided && !busy) else { return };
-        // A member that returns bills the whole account that we have written off, our debts with
-        // our claims. Those debts are not disputed as long as the claims come with them.
-        let written_off = self.member.state.written_off.get(&from).cloned().unwrap_or_default();
-        let unbooked = statement.items.iter().filter(|(id, _)| !account.items.contains_key(id));
-        let offset = unbooked.map(|(_, msat)| i128::from(*msat)).sum::<i128>() <= 0;
-        let wrong = statement.items.iter().filter(|(id, msat)| match account.items.get(id) {
-            Some(item) => item.msat.checked_neg() != Some(*msat),
-            None => {
-                let returned = offset && written_off.contains(&(*id, msat.saturating_neg()));
-                *msat > 0 && !returned && !planted(Mutant::PayUnknownItems)
-            }
-        });
-        let treatment = match wrong.clone().next() {
-            Some(_) => {
-                self.treat_mismatch(from, &statement, &account, terms.unused.then_some(terms.hash))
-            }
-            None => Treatment::Pay,
+
+        let mismatched = self.member.mismatched_items(from, &statement, &account);
+        let treatment = if mismatched.is_empty() {
+            Treatment::Pay
+        } else {
+            self.treat_mismatch(from, &statement, &account, terms.unused.then_some(terms.hash))
         };
         if treatment == Treatment::Hold {
             return;
         }
         if treatment == Treatment::Dispute {
-            let msat = wrong.clone().map(|(_, msat)| used(*msat)).fold(0, u64::saturating_add);
-            self.send(from, Message::Unpaid(terms.hash, Bounded::first_of(wrong.map(|it| it.0))));
+            let amounts = mismatched.iter().map(|(_, msat)| positive_part(*msat));
+            let msat = amounts.fold(0, u64::saturating_add);
+            let disputed = Bounded::first_of(mismatched.iter().map(|(id, _)| *id));
+            self.send(from, Message::Unpaid(terms.hash, disputed));
             // A statement that we paid before a restart has a used hash.
             if terms.unused && self.member.warned.insert(from) {
                 self.event(Event::StatementRejected(from, msat));
             }
             return;
         }
+
         if account.issued.is_some() {
-            // Both have billed each other. The larger key gives way.
+            // Both members have billed each other. The one with the larger key withdraws its
+            // statement.
             if self.member.me > from {
                 self.member.billing.entry(from).or_default().withdrawing.get_or_insert_default();
             }
@@ -166,9 +184,10 @@ impl Turn<'_> {
         if is_pausing || signed(total_msat) < MIN_INVOICE_MSAT {
             return;
         }
+
         let mut clears = statement.cycles();
         clears.retain(|id| account.items.contains_key(id) || planted(Mutant::ClearsLaterItems));
-        if !self.member.conditions.read_only && self.member.can_part_with(from, &account, &clears) {
+        if !self.member.conditions.read_only && self.member.may_pay(from, &account, &clears) {
             let cap_msat = self.member.fee_cap_msat(from, &statement, self.now_ms);
             let budget_msat = &mut self.member.conditions.budget_msat;
             let max_fee_msat = cap_msat.min(*budget_msat);
@@ -193,7 +212,7 @@ impl Turn<'_> {
     pub(super) fn rebate_failed(&mut self, hash: PaymentHash) {
         let Some((member, msat)) = self.member.paying(hash) else { return };
         let repayment = self.member.repayments.entry(member).or_default();
-        repayment.next_ms = after(self.now_ms, repayment.failures);
+        repayment.next_ms = retry_time_ms(self.now_ms, repayment.failures);
         repayment.failures = repayment.failures.saturating_add(1);
         self.record(Change::PaymentFailed { member });
         self.send(member, Message::Unpaid(hash, Bounded::new()));

@@ -1,6 +1,6 @@
 //! Debts from before the node lost its journal, which only its operator can accept (D10).
 
-use super::view::used;
+use super::view::positive_part;
 use super::{Event, Member, Turn};
 use crate::cycles::PaymentHash;
 use crate::cycles::account::Account;
@@ -31,7 +31,7 @@ pub(super) struct UnverifiedDebt {
 
 fn sum_msat(items: &BTreeMap<CycleId, i64>) -> u64 {
     let sum = items.values().map(|msat| i128::from(*msat)).sum::<i128>();
-    used(i64::try_from(sum.max(0)).unwrap_or(i64::MAX))
+    positive_part(i64::try_from(sum.max(0)).unwrap_or(i64::MAX))
 }
 
 /// The treatment of a statement that does not match our records.

@@ -20,19 +20,20 @@ const fn published_sat(msat: u64) -> u64 {
     (msat / 1_000 / STEP_SAT).saturating_mul(STEP_SAT)
 }
 
-fn total(amounts: impl Iterator<Item = u64>) -> u64 {
+fn saturating_sum(amounts: impl Iterator<Item = u64>) -> u64 {
     amounts.fold(0, u64::saturating_add)
 }
 
 impl Member {
     /// The cycles that hold a part of our offers, budget and credit.
     pub fn in_flight(&self) -> impl Iterator<Item = &Attempt> {
-        self.state.open.values().chain(self.reserved.values().map(|it| &it.attempt))
+        self.state.open.values().chain(self.reserved.values().map(|reserved| &reserved.attempt))
     }
 
     /// Our cycles that have committed since `since_ms`; those of the last day at most.
     pub fn committed_since(&self, since_ms: u64) -> impl Iterator<Item = &Attempt> {
-        let recent = self.state.committed.iter().rev().take_while(move |it| it.0 >= since_ms);
+        let recent =
+            self.state.committed.iter().rev().take_while(move |(at_ms, _)| *at_ms >= since_ms);
         recent.map(|(_, attempt)| attempt)
     }
 
@@ -78,10 +79,11 @@ impl Member {
     pub fn spent_msat(&self, since_ms: u64) -> u64 {
         let begun = self.in_flight().filter(|attempt| attempt.started_ms >= since_ms);
         let cycles = self.committed_since(since_ms).chain(begun).map(Attempt::budget_msat);
-        let fees = self.state.rebate_fees.iter().filter(|it| it.0 >= since_ms).map(|it| it.1);
+        let fees = self.state.rebate_fees.iter().filter(|(at_ms, _)| *at_ms >= since_ms);
+        let fees = fees.map(|(_, fee_msat)| *fee_msat);
         let paying = self.state.accounts.values().flat_map(|account| &account.paying);
         let paying = paying.filter(|payment| payment.bill.at_ms >= since_ms);
-        total(cycles.chain(fees).chain(paying.map(|payment| payment.max_fee_msat)))
+        saturating_sum(cycles.chain(fees).chain(paying.map(|payment| payment.max_fee_msat)))
     }
 
     /// The members that are suspended in `epoch`.
@@ -98,8 +100,8 @@ impl Member {
     /// The time from which the next reading of the node must list its forwards.
     #[must_use]
     pub fn forwards_since_ms(&self, now_ms: u64) -> u64 {
-        let open = self.state.open.values().filter(|it| !it.is_opener());
-        open.map(|it| it.started_ms).fold(now_ms, u64::min).saturating_sub(NODE_CLOCK_MS)
+        let open = self.state.open.values().filter(|attempt| !attempt.is_opener());
+        open.map(|attempt| attempt.started_ms).fold(now_ms, u64::min).saturating_sub(NODE_CLOCK_MS)
     }
 
     /// The remaining offer for `peer`.
@@ -107,35 +109,45 @@ impl Member {
         let Some(mut offer) = self.group.offers.peers.get(&peer).cloned() else {
             return Offer::default();
         };
+
         let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
         // Either node may forward over any channel between the two. One that the offer does not
         // count would be drained, or be filled again and again for the same bid.
         let mut with_peer = self.node.channels.iter().filter(|channel| channel.peer == peer);
         let is_complete = with_peer.all(|channel| offer.channels.contains(&channel.id));
         let is_online = channels.clone().any(|channel| channel.online);
-        let capacity_sat = total(channels.clone().map(|channel| channel.capacity_sat));
+        let capacity_sat = saturating_sum(channels.clone().map(|channel| channel.capacity_sat));
         let is_spliced = offer.capacity_sat.is_some_and(|offered_sat| offered_sat != capacity_sat);
         if self.conditions.paused || !is_complete || !is_online || is_spliced {
             return Offer::default();
         }
+
         // Customers move the balance too. One bucket is tolerated, or a busy channel would refuse
         // every cycle that was planned on its summary.
-        let local_sat = total(channels.map(|channel| channel.local_sat));
+        let local_sat = saturating_sum(channels.map(|channel| channel.local_sat));
         let step_sat = self.step_sat(&offer);
         let drift = |from_sat: u64, to_sat: u64| {
             let drift_sat = to_sat.saturating_sub(from_sat.saturating_add(step_sat));
             drift_sat.checked_next_multiple_of(step_sat).unwrap_or(drift_sat).saturating_mul(1_000)
         };
-        let used = |side: usize, drift_msat: u64| {
-            let part = |it: &Attempt| {
-                it.amounts_msat.get(side).copied().filter(|_| it.peers.get(side) == Some(&peer))
+        // The part of one side's offer that is used up: 0 is the receiving side, 1 the sending one.
+        let used_msat = |side: usize, drift_msat: u64| {
+            let part = |attempt: &Attempt| {
+                attempt
+                    .amounts_msat
+                    .get(side)
+                    .copied()
+                    .filter(|_| attempt.peers.get(side) == Some(&peer))
             };
             let committed_msat =
-                total(self.committed_since(self.group.offers.made_ms).filter_map(part));
-            committed_msat.max(drift_msat).saturating_add(total(self.in_flight().filter_map(part)))
+                saturating_sum(self.committed_since(self.group.offers.made_ms).filter_map(part));
+            committed_msat
+                .max(drift_msat)
+                .saturating_add(saturating_sum(self.in_flight().filter_map(part)))
         };
-        let received_msat = used(0, drift(offer.local_sat, local_sat));
-        let sent_msat = used(1, drift(local_sat, offer.local_sat));
+        let received_msat = used_msat(0, drift(offer.local_sat, local_sat));
+        let sent_msat = used_msat(1, drift(local_sat, offer.local_sat));
+
         // Refusals would reveal any amount that is more exact than the summary (F4).
         offer.receive = offer.receive.rounded(step_sat);
         offer.send = offer.send.rounded(step_sat);
@@ -150,16 +162,19 @@ impl Member {
 
     fn step_sat(&self, offer: &Offer) -> u64 {
         let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
-        total(channels.map(|it| it.capacity_sat)).checked_div(BUCKETS.into()).unwrap_or(0)
+        saturating_sum(channels.map(|channel| channel.capacity_sat))
+            .checked_div(BUCKETS.into())
+            .unwrap_or(0)
     }
 
     /// Each member's net debt to us if every cycle that we open committed.
     pub(super) fn at_risk(&self) -> BTreeMap<NodeKey, i64> {
         let accounts = self.state.accounts.iter();
         let mut at_risk: BTreeMap<_, _> =
-            accounts.map(|(key, it)| (*key, it.at_risk_msat())).collect();
-        let opened =
-            self.in_flight().filter(|it| it.is_opener() && !planted(Mutant::OpenCyclesFree));
+            accounts.map(|(key, account)| (*key, account.at_risk_msat())).collect();
+        let opened = self
+            .in_flight()
+            .filter(|attempt| attempt.is_opener() && !planted(Mutant::OpenCyclesFree));
         for (member, msat) in opened.flat_map(Attempt::rebates) {
             let sum = at_risk.entry(member).or_default();
             *sum = sum.saturating_add(msat);
@@ -175,17 +190,20 @@ impl Member {
         member: NodeKey,
         more_msat: i64,
     ) -> bool {
-        let used_msat = used(at_risk.get(&member).copied().unwrap_or(0).saturating_add(more_msat));
-        let others = at_risk.iter().filter(|(key, _)| **key != member).map(|(_, it)| used(*it));
+        let used_msat =
+            positive_part(at_risk.get(&member).copied().unwrap_or(0).saturating_add(more_msat));
+        let others =
+            at_risk.iter().filter(|(key, _)| **key != member).map(|(_, msat)| positive_part(*msat));
         used_msat == 0
             || (used_msat <= self.limits.per_member_msat
-                && total(others).saturating_add(used_msat) <= self.limits.total_msat)
+                && saturating_sum(others).saturating_add(used_msat) <= self.limits.total_msat)
     }
 
     fn credit(&self, epoch: u64) -> Credit {
         let limits = self.limits;
         let at_risk = self.at_risk();
-        let left = |msat: i64| published_sat(limits.per_member_msat.saturating_sub(used(msat)));
+        let left =
+            |msat: i64| published_sat(limits.per_member_msat.saturating_sub(positive_part(msat)));
         let indebted = at_risk.iter().filter(|(_, msat)| **msat > 0);
         let mut reduced: BTreeMap<_, _> = indebted.map(|(key, msat)| (*key, left(*msat))).collect();
         for suspension in self.suspensions(epoch) {
@@ -196,9 +214,10 @@ impl Member {
         if let Some(roster) = &self.group.offers.roster {
             reduced.retain(|member, _| roster.contains(member));
         }
+
         let mut reduced: Vec<_> = reduced.into_iter().collect();
         reduced.sort_by_key(|(_, sat)| *sat);
-        let used_msat = total(at_risk.values().copied().map(used));
+        let used_msat = saturating_sum(at_risk.values().copied().map(positive_part));
         Credit {
             total_sat: published_sat(limits.total_msat.saturating_sub(used_msat)),
             per_member_sat: reduced.get(REDUCED_CREDITS).map_or(left(0), |(_, sat)| *sat),
@@ -225,21 +244,23 @@ impl Member {
             let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
             let summarise = |(index, channel): (usize, &crate::cycles::ChannelState)| {
                 let id = self.group.offers.published_id(channel.id);
-                let mut it = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
-                it.parallel = index > 0;
+                let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
+                summary.parallel = index > 0;
                 if index == 0 {
-                    it.receive = left.receive.rounded(step_sat);
-                    it.send = left.send.rounded(step_sat);
+                    summary.receive = left.receive.rounded(step_sat);
+                    summary.send = left.send.rounded(step_sat);
                 }
-                it
+                summary
             };
             peers.push(channels.enumerate().map(summarise).collect::<Vec<_>>());
         }
+
         // A very large node publishes the peers for which it bids most, then its largest surpluses.
         peers.sort_by_cached_key(|channels| {
-            let rank = |it: &ChannelSummary| {
-                let bid_msat = it.receive.price_msat(it.receive.total_sat().saturating_mul(1_000));
-                (bid_msat, it.send.total_sat())
+            let rank = |channel: &ChannelSummary| {
+                let bid_msat =
+                    channel.receive.price_msat(channel.receive.total_sat().saturating_mul(1_000));
+                (bid_msat, channel.send.total_sat())
             };
             std::cmp::Reverse(channels.first().map(rank))
         });
@@ -263,8 +284,8 @@ impl Member {
         let balance = |(member, account): (&NodeKey, &crate::cycles::account::Account)| Balance {
             member: *member,
             net_msat: account.net_msat(),
-            disputed_msat: used(sum(account.items.values().filter(|item| item.disputed))),
-            credit_used_msat: at_risk.get(member).copied().map_or(0, used),
+            disputed_msat: positive_part(sum(account.items.values().filter(|item| item.disputed))),
+            credit_used_msat: at_risk.get(member).copied().map_or(0, positive_part),
             cycles: account.items.len(),
             oldest_ms: account.oldest_ms().unwrap_or(now_ms),
             overdue: account.is_overdue(now_ms),
@@ -284,9 +305,9 @@ impl Member {
         }
         for (member, account) in &self.state.accounts {
             let billing = self.billing.get(member);
-            let draft = billing.and_then(|it| it.draft.as_ref()?.total_msat());
+            let draft = billing.and_then(|billing| billing.draft.as_ref()?.total_msat());
             tasks.extend(draft.map(|msat| Task::CreateInvoice(*member, msat)));
-            let cancel = billing.is_some_and(|it| it.withdrawing.is_some());
+            let cancel = billing.is_some_and(|billing| billing.withdrawing.is_some());
             let task = if cancel { Task::CancelInvoice } else { Task::WatchInvoice };
             tasks.extend(account.issued.iter().map(|bill| task(bill.hash)));
             tasks.extend(account.paying.iter().map(|payment| Task::PayInvoice {
@@ -300,7 +321,7 @@ impl Member {
     }
 }
 
-/// The credit that a net position uses.
-pub(super) fn used(net_msat: i64) -> u64 {
+/// A signed amount, or 0 if it is negative. For an account, that is the credit that it uses.
+pub(super) fn positive_part(net_msat: i64) -> u64 {
     u64::try_from(net_msat).unwrap_or(0)
 }

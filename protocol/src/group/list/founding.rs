@@ -1,4 +1,4 @@
-//! When an agent founds the group of its list (G30).
+//! Decides when an agent founds the group of its list (G30).
 
 use super::{FORMING_MS, Formation, ListEffect, Peer, Position, ROUND_MS, Situation};
 use crate::group::council::is_majority;
@@ -7,7 +7,7 @@ use debal_types::NodeKey;
 /// In one round, a node could be admitted after its answer by a voter that loses its data before
 /// its own. The second round shows that node.
 const CONFIRMING_ROUNDS: u64 = 2;
-/// A late founder leaves so many rounds to each lower key.
+/// The rounds that a node waits for each lower key, before it founds the group itself.
 const ROUNDS_PER_KEY: u64 = 2;
 
 impl Formation {

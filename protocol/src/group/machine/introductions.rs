@@ -1,7 +1,8 @@
-//! A node that has returned under a new identity reaches the members that have missed that (G38).
+//! Lets a node with a new identity introduce itself to the members that have missed its return
+//! (G38).
 //!
-//! Members hear only the identities on their rosters. If the inviter is gone before it has told
-//! them, nobody else can.
+//! Members accept messages only from the identities on their rosters. If the inviter is gone before
+//! it has told them of the new one, nobody else can.
 
 use super::{Group, Standing};
 use crate::group::budgets::Delivery;
@@ -185,7 +186,8 @@ impl Group {
         let member = self.roster.member_of_node(node)?;
         let council = &self.roster.council;
 
-        // Or an earlier identity, which may have been stolen, could return with its old statement.
+        // Otherwise an earlier identity, which may have been stolen, could return with its old
+        // statement.
         let introduced = self.introductions.get(&node).and_then(Introduction::replacement);
         let mut known = self.roster.replacement(node).into_iter().chain(introduced);
         let is_newest = known.all(|known| !known.is_newer_than(replacement));

@@ -70,8 +70,8 @@ impl Group {
         Ok(Self { unsaved: true, ..Self::new(crypto, profile, roster) })
     }
 
-    /// For simulations and measurements, which hold all keys: a group that the first of `members`
-    /// has founded and in which all have a seat, as each of them holds it.
+    /// Builds a group that the first of `members` has founded, and in which all have a seat.
+    /// Returns each member's state. This is for simulations and measurements, which hold all keys.
     ///
     /// # Errors
     /// As [`Group::found`]; also if there is no member.
@@ -87,8 +87,8 @@ impl Group {
             let admission = Admission::new(founder, &group, profile.clone(), 0, charter.created_ms);
             let change = Change::Promote(admission.digest());
             let majority = (0..=u8::MAX).zip(&members).take((seats / 2).saturating_add(1));
-            let approvals =
-                majority.map(|(seat, it)| (seat, Motion::new(&it.0, base, change).signature));
+            let approvals = majority
+                .map(|(seat, (voter, _))| (seat, Motion::new(voter, base, change).signature));
             let evidence = Evidence::Promotion(admission);
             let approvals = Bounded::first_of(approvals);
             Arc::make_mut(&mut roster).decide(Decision { base, change, evidence, approvals });
@@ -153,6 +153,7 @@ impl Group {
         if self.invitations.len() >= INVITATIONS {
             return Err(GroupError::TooManyInvitations);
         }
+
         let expires_ms = time_ms.saturating_add(valid_ms);
         let issued = Issued { secret: checksum(&secret), expires_ms, used: false };
         self.invitations.push(issued);
@@ -170,12 +171,13 @@ impl Group {
     /// Invitations that have not expired: those still unused, and all.
     #[must_use]
     pub fn invitations(&self, now: Now) -> (usize, usize) {
-        let valid = self.invitations.iter().filter(|it| it.expires_ms > self.clock.time_ms(now));
-        (valid.clone().filter(|it| !it.used).count(), valid.count())
+        let valid =
+            self.invitations.iter().filter(|issued| issued.expires_ms > self.clock.time_ms(now));
+        (valid.clone().filter(|issued| !issued.used).count(), valid.count())
     }
 
-    /// The slot that has been free the longest, so that a promotion that is rolled back still
-    /// finds its admission, and the time of its last use.
+    /// Returns the time of a slot's last use, and that slot. It is the one that has been free the
+    /// longest, so that a promotion that is rolled back still finds its admission.
     fn free_slot(&self) -> Result<(u64, u8), JoinRefusal> {
         if self.roster.members().len() >= MEMBERS {
             return Err(JoinRefusal::Full);
@@ -184,7 +186,8 @@ impl Group {
             None => Some((0, slot)),
             Some(held) => {
                 let holder = self.roster.member(&held.identity());
-                let occupied = holder.is_some_and(|it| !it.voter && it.admitted.id == held.id);
+                let occupied =
+                    holder.is_some_and(|member| !member.voter && member.admitted.id == held.id);
                 (!occupied).then_some((held.admission.admitted_ms, slot))
             }
         };
@@ -214,19 +217,25 @@ impl Group {
         let JoinRequest { secret, profile, replacement } = request;
         let secret = checksum(&secret);
         let time_ms = self.clock.time_ms(now);
-        let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
-        let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
+        let is_presented = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
+        let issued = self
+            .invitations
+            .iter()
+            .find(|issued| is_presented(issued))
+            .ok_or(JoinRefusal::Expired)?;
         if !self.admits(&secret, profile.node) {
             return Err(JoinRefusal::Expired.into());
         }
         // A member may repeat its request: it may have missed the response.
-        if self.roster.member(&profile.identity).is_some_and(|it| it.node() == profile.node) {
+        if self.roster.member(&profile.identity).is_some_and(|member| member.node() == profile.node)
+        {
             return Ok(());
         }
         if issued.used {
             let is_repeated = self.awaits_seat(&profile.identity, now);
             return if is_repeated { Ok(()) } else { Err(JoinRefusal::Used.into()) };
         }
+
         if !profile.verify(&self.crypto, &self.group_id()) {
             return Err(JoinRefusal::Binding.into());
         }
@@ -243,8 +252,12 @@ impl Group {
             .then(|| self.check_replacement(&profile, replacement, now))
             .transpose()
             .map_err(AdmissionError::Replacement)?;
+
         let (last_used_ms, slot) = self.free_slot()?;
-        self.invitations.iter_mut().filter(|it| is_it(it)).for_each(|it| it.used = true);
+        self.invitations
+            .iter_mut()
+            .filter(|issued| is_presented(issued))
+            .for_each(|issued| issued.used = true);
         self.end_votes_by_invitation(&secret, profile.node);
         let admitted_ms = time_ms.max(last_used_ms.saturating_add(1));
         let admission = Admission::new(&self.crypto, &self.group_id(), profile, slot, admitted_ms);
@@ -258,13 +271,18 @@ impl Group {
     /// Ends the joining once the inviter's roster shows this identity. An earlier attempt may have
     /// been admitted without learning of it, so the profile there is the one that counts.
     pub(super) fn finish_joining(&mut self) {
-        let me =
-            self.roster.member(&self.profile.identity).filter(|it| it.node() == self.profile.node);
+        let me = self
+            .roster
+            .member(&self.profile.identity)
+            .filter(|member| member.node() == self.profile.node);
         if let Some(me) = me.filter(|_| self.joining.is_some()) {
-            (self.id, self.profile) = (me.admitted.id, me.admitted.admission.profile.clone());
-            (self.joining, self.unsaved) = (None, true);
+            self.id = me.admitted.id;
+            self.profile = me.admitted.admission.profile.clone();
+            self.joining = None;
+            self.unsaved = true;
             self.rejoining = None;
-            // Or the group's former majorities could each replace a newcomer's chain.
+            // All decisions so far count as final. Otherwise any former majority could replace a
+            // newcomer's chain.
             self.finality = Finality::new(self.roster.council.ids.len());
         }
     }
@@ -298,7 +316,7 @@ impl Group {
         let change = self.promotion_of(node)?;
         // The other operators should see this vote at once.
         self.promotion_timer.skip_first_wait();
-        self.wish(change, now);
+        self.add_operator_vote(change, now);
         Ok(())
     }
 
@@ -314,7 +332,7 @@ impl Group {
     pub fn remove(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
         let profile = self.subject(node)?.admitted.id;
         self.list.oppose(node, profile);
-        self.wish(Change::Remove(profile), now);
+        self.add_operator_vote(Change::Remove(profile), now);
         Ok(())
     }
 
@@ -325,11 +343,12 @@ impl Group {
         self.roster.member_of_node(node).ok_or(GroupError::UnknownMember)
     }
 
-    fn wish(&mut self, change: Change, now: Now) {
-        self.wishes.retain(|wish| *wish != change);
+    fn add_operator_vote(&mut self, change: Change, now: Now) {
+        self.wishes.retain(|vote| *vote != change);
         self.wishes.insert(0, change);
         self.wishes.truncate(MEMBERS);
-        (self.unsaved, self.motions_changed) = (true, true);
+        self.unsaved = true;
+        self.motions_changed = true;
         self.advance(now);
     }
 

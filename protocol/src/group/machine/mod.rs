@@ -52,7 +52,7 @@ pub enum Effect {
     Deliver(NodeKey, Vec<u8>),
 }
 
-/// Whether a gossip message travels on.
+/// Whether a gossip message is forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Forward the message.
@@ -118,7 +118,7 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    /// Whether the member is known to run a release before 0.1.9. Unknown is not older.
+    /// Whether the member is known to run a release before 0.1.9; false if its release is unknown.
     #[must_use]
     pub fn is_older(&self) -> bool {
         self.capabilities.is_some_and(|theirs| !theirs.contains(Capability::RollCall))
@@ -251,7 +251,8 @@ impl Group {
     fn correct_clock(&mut self, now: Now) {
         let members = || self.roster.members().iter();
         // As in elections, guests stand in when no voter is present.
-        let has_voters = members().any(|it| it.voter && !self.election.has_lapsed(&it.identity()));
+        let has_voters =
+            members().any(|member| member.voter && !self.election.has_lapsed(&member.identity()));
         let voters = members().filter(|member| member.voter || !has_voters);
         let voters: Vec<_> = voters.map(Member::identity).collect();
         let keepers = Timekeepers {
@@ -297,8 +298,11 @@ impl Group {
             }
             self.election.begin(epoch, self.announcements.rules(epoch), &self.roster);
             self.budgets.begin(epoch);
-            (self.started, self.rounds_passed, self.motions_changed) = (true, 0, true);
+            self.started = true;
+            self.rounds_passed = 0;
+            self.motions_changed = true;
         }
+
         let passed = self.elapsed_ms(now).checked_div(self.charter().round_ms()).unwrap_or(0);
         let passed = u8::try_from(passed).unwrap_or(ROUNDS).min(ROUNDS);
         if passed > self.rounds_passed {
@@ -311,18 +315,20 @@ impl Group {
         }
     }
 
-    /// Draws every conclusion from the present state.
+    /// Takes every step that the present state allows: our ticket, motions, the count and our vote.
     fn advance(&mut self, now: Now) {
         self.follow_clock(now);
         if self.standing() != Standing::Member {
             return;
         }
+
         let me = self.profile.identity;
         if !self.election.has_ticket(self.epoch(), &me) {
             self.publish_ticket(now);
         }
         self.advance_motions(now);
         self.election.heard(me);
+
         let electorate = self.election.electorate(&self.roster);
         self.election.count(&self.roster, &electorate, self.rounds_passed);
 
@@ -497,9 +503,9 @@ impl Group {
             MemberStatus {
                 node: member.node(),
                 identity: member.identity(),
-                alias: contact.map(|it| it.alias.clone()).unwrap_or_default(),
+                alias: contact.map(|contact| contact.alias.clone()).unwrap_or_default(),
                 has_contact: contact.is_some(),
-                addresses: contact.map(|it| it.addresses.to_vec()).unwrap_or_default(),
+                addresses: contact.map(|contact| contact.addresses.to_vec()).unwrap_or_default(),
                 inviter: self.roster.inviter_of(member),
                 voter: member.voter,
                 online: self.is_online(&member.identity()),

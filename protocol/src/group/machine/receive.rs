@@ -23,7 +23,7 @@ impl From<Merged> for Verdict {
 }
 
 impl Group {
-    /// A peer is connected, member or not.
+    /// Notes that a peer has connected, whether or not it is a member.
     pub fn connected(&mut self, peer: NodeId, now: Now) {
         if self.neighbours.is_empty() {
             self.ticket_at = Some(self.soon(now));
@@ -35,13 +35,14 @@ impl Group {
         self.introduce_soon(now);
     }
 
-    /// The last connection to a peer is gone.
+    /// Notes that the last connection to a peer has closed.
     pub fn disconnected(&mut self, peer: &NodeId) {
         self.neighbours.remove(peer);
         self.introductions.retain(|_, introduction| introduction.identity() != *peer);
     }
 
-    /// A simulated agent without a capability cannot read its messages, as a real one cannot.
+    /// Decodes a message. A simulated agent without a capability drops its messages, like a real
+    /// one.
     fn decode(&self, bytes: &[u8]) -> Option<Message> {
         let reads_all = self.knows_replacement(&self.profile.identity);
         Message::decode(bytes).filter(|message| reads_all || !message.concerns_replacement())
@@ -60,6 +61,7 @@ impl Group {
             self.greet_soon(now);
             return Verdict::Ignore;
         };
+
         let message = self.decode(bytes);
         // A ticket of a distant epoch still shows a member that its own clock is wrong.
         if let Some(Message::Ticket { clock_ms, state, .. }) = message {
@@ -68,6 +70,7 @@ impl Group {
                 self.greet_soon(now);
             }
         }
+
         let verdict = match message {
             Some(
                 Message::Payload { epoch, .. }
@@ -87,7 +90,8 @@ impl Group {
         verdict
     }
 
-    /// A record names no epoch, so it is charged only if it was of use or had to be verified.
+    /// Merges a gossiped record. It names no epoch, so it is charged only if it was new or had to
+    /// be verified.
     fn take_record(&mut self, author: NodeId, record: Record, bytes: &[u8], now: Now) -> Verdict {
         let epoch = self.epoch();
         if !self.budgets.of(author, epoch, Delivery::Gossip).would_admit(bytes) {
@@ -112,7 +116,8 @@ impl Group {
     }
 
     fn take_vote(&mut self, from: NodeId, epoch: u64, vote: Vote) -> Verdict {
-        let known = self.election.ballots(epoch).and_then(|it| it.votes.get(&(vote.round, from)));
+        let known =
+            self.election.ballots(epoch).and_then(|ballots| ballots.votes.get(&(vote.round, from)));
         if known == Some(&vote) {
             return Verdict::Accept;
         }
@@ -128,8 +133,9 @@ impl Group {
         self.follow_clock(now);
         let sender = self.roster.member(&from).map(Member::node);
         let is_inviter = self.joining.is_some_and(|(inviter, _)| inviter == from);
-        let trusted = sender.is_some() || is_inviter;
+        let is_trusted = sender.is_some() || is_inviter;
         let message = self.decode(bytes);
+
         // Payloads are also relayed, so they may be replays.
         if let Some(Message::Payload { epoch, bytes: payload, .. }) = message {
             if let Some(sender) = sender
@@ -141,7 +147,8 @@ impl Group {
             }
             return;
         }
-        if trusted && !self.budgets.of(from, self.epoch(), Delivery::Direct).spend(bytes.len()) {
+
+        if is_trusted && !self.budgets.of(from, self.epoch(), Delivery::Direct).spend(bytes.len()) {
             return;
         }
         let Some(message) = message else { return };
@@ -153,8 +160,8 @@ impl Group {
                 let replacement = Some(replacement);
                 self.answer_join(from, JoinRequest { secret, profile, replacement }, now);
             }
-            Message::Hello { decisions, .. } if !trusted => self.notify_former(from, decisions),
-            _ if !trusted => self.receive_from_stranger(from, message, bytes.len(), now),
+            Message::Hello { decisions, .. } if !is_trusted => self.notify_former(from, decisions),
+            _ if !is_trusted => self.receive_from_stranger(from, message, bytes.len(), now),
             Message::Refused(why) if is_inviter => self.refusal = Some(why),
             Message::SignReplacement { replaced } if is_inviter => {
                 self.take_replacement_request(replaced, now);

@@ -131,7 +131,9 @@ impl Group {
             .split_last_chunk()
             .filter(|(content, sum)| checksum(content).0 == **sum)
             .and_then(|(content, _)| codec::decode_record::<Snapshot>(content).ok())
-            .filter(|it| it.version == VERSION && it.profile.identity == crypto.suite.node())
+            .filter(|stored| {
+                stored.version == VERSION && stored.profile.identity == crypto.suite.node()
+            })
             .ok_or(GroupError::Damaged)?;
         let Snapshot { profile, roster, motions, wishes, invitations, lapsed, .. } = snapshot;
         let mut group =

@@ -26,8 +26,9 @@ pub(super) struct ChangeNotice {
     latest_at: u64,
 }
 
-/// One quarter of an id. The quarter changes with the epoch, so no collision lasts.
-fn short(id: &Digest, word: u8) -> u64 {
+/// Eight of an id's 32 bytes, selected by `word`. That changes with the epoch, so no collision
+/// lasts.
+fn short_id(id: &Digest, word: u8) -> u64 {
     let (words, _) = id.0.as_chunks::<8>();
     words.get(usize::from(word % 4)).map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
@@ -85,7 +86,7 @@ impl Group {
     /// exchange.
     pub(super) fn state(&mut self) -> u64 {
         let ids: Vec<[u8; 32]> = self.inventory().iter().map(|id| id.0).collect();
-        short(&checksum(ids.as_flattened()), 0)
+        short_id(&checksum(ids.as_flattened()), 0)
     }
 
     pub(super) fn greet_soon(&mut self, now: Now) {
@@ -122,10 +123,11 @@ impl Group {
             self.send_inventory(peer, true);
         }
         let Some((epoch, ballots)) =
-            undecided.and_then(|it| Some((it, self.election.ballots(it)?)))
+            undecided.and_then(|epoch| Some((epoch, self.election.ballots(epoch)?)))
         else {
             return;
         };
+
         let tickets = ballots.tickets.iter().map(|(member, (ticket, _))| (*member, *ticket));
         let mut messages = vec![Message::Tickets { epoch, tickets: Bounded::first_of(tickets) }];
         for round in 0..ROUNDS {
@@ -138,13 +140,13 @@ impl Group {
 
     pub(super) fn send_inventory(&mut self, peer: NodeId, wants_inventory: bool) {
         let [word, ..] = self.epoch().to_le_bytes();
-        let ids = Bounded::first_of(self.inventory().iter().map(|id| short(id, word)));
+        let ids = Bounded::first_of(self.inventory().iter().map(|id| short_id(id, word)));
         self.send(peer, &Message::Inventory { word, ids, wants_inventory });
     }
 
     pub(super) fn answer_inventory(&mut self, peer: NodeId, word: u8, ids: &[u64], reply: bool) {
         let theirs: BTreeSet<u64> = ids.iter().copied().collect();
-        let lacks = |id: &Digest| !theirs.contains(&short(id, word));
+        let lacks = |id: &Digest| !theirs.contains(&short_id(id, word));
         let council = &self.roster.council;
         let decisions = council.ids.iter().zip(&council.decisions).skip_while(|(id, _)| !lacks(id));
         let decisions: Vec<_> = decisions.map(|(_, decision)| decision).collect();
@@ -152,7 +154,8 @@ impl Group {
         for page in self.pages_for(peer, &decisions, &records) {
             self.send(peer, &page);
         }
-        let ours: BTreeSet<u64> = self.inventory().iter().map(|id| short(id, word)).collect();
+
+        let ours: BTreeSet<u64> = self.inventory().iter().map(|id| short_id(id, word)).collect();
         if reply && !theirs.is_subset(&ours) {
             self.send_inventory(peer, false);
         }
@@ -205,7 +208,7 @@ impl Group {
         if let Record::Motion(motion) = record {
             return self.merge_motion(motion, now);
         }
-        let merged = self.roster.judge(&self.crypto, &record);
+        let merged = self.roster.check_record(&self.crypto, &record);
         if merged == Merged::New {
             Arc::make_mut(&mut self.roster).add(record);
             self.roster_changed(now);
@@ -224,10 +227,13 @@ impl Group {
         if !motion.verify(&self.crypto) {
             return Merged::Forged;
         }
+
         self.motions.insert(motion);
-        // Nobody would cast it again if its voter is offline when all the others restart.
+        // A vote for a removal is stored. It would otherwise be lost if all members restart while
+        // its voter is offline.
         self.unsaved |= matches!(change, Change::Remove(_));
-        (self.inventory, self.motions_changed) = (None, true);
+        self.inventory = None;
+        self.motions_changed = true;
         self.greet_after_changes(now);
         Merged::New
     }
@@ -238,8 +244,10 @@ impl Group {
         self.promotion_timer.follow(self.roster.council.head());
         self.pass_on_removal_votes();
         self.pass_on_votes_against_nodes();
-        (self.inventory, self.former) = (None, None);
-        (self.unsaved, self.motions_changed) = (true, true);
+        self.inventory = None;
+        self.former = None;
+        self.unsaved = true;
+        self.motions_changed = true;
         self.greet_after_changes(now);
     }
 

@@ -51,7 +51,8 @@ impl PromotionTimer {
         }
     }
 
-    /// The promotions that one of `seats` voters may have signed, while `signers` have signed any.
+    /// The number of promotions that one of `seats` voters may have signed, while `signers` voters
+    /// have signed any.
     fn allowance(&self, seats: usize, signers: usize) -> usize {
         if self.waits == 0 {
             return 1;

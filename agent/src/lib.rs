@@ -46,7 +46,7 @@
 //! | gossip | `agent/net/src/gossip.rs` |
 //! | leader election | `protocol/src/group/election.rs` |
 //! | graph neural network (GNN) | `agent/learning/src/gnn` |
-//! | engine | `agent/rebalance/joint`, `protocol/src/cycles/member`, `agent/rebalance/src/engine` |
+//! | engine | `agent/rebalance/src/{group,engine}`, `protocol/src/cycles/member` |
 //! | scheduler | `protocol/src/cycles/epoch`, `agent/liquidity/src/trigger.rs` |
 //!
 //! Thresholds and a policy from deep reinforcement learning (DRL) decide which channels need

@@ -2,7 +2,7 @@
 //!
 //! This module only parses; the sibling modules run the commands.
 
-use super::filter::Books;
+use super::filter::HistoryCommand;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
@@ -184,7 +184,7 @@ pub enum Command {
         target: Target,
     },
     #[command(flatten)]
-    History(Books),
+    History(HistoryCommand),
     /// Pause automatic rebalancing and fee changes.
     Pause {
         /// Resume rebalancing.

@@ -2,7 +2,7 @@
 //!
 //! These commands only read the agent's databases, so they also work while it is stopped.
 
-use super::filter::{Books, Moves, Rows, Since};
+use super::filter::{HistoryCommand, Moves, Rows, Since};
 use super::routes::{self, Attempt, GroupCycles};
 use super::{Failure, Shown, paid, show};
 use crate::clock;
@@ -56,16 +56,16 @@ impl Aliases {
 }
 
 /// Runs one of the history commands.
-pub fn run(command: Books) -> Result<Shown, Failure> {
+pub fn run(command: HistoryCommand) -> Result<Shown, Failure> {
     match command {
-        Books::Payments { direction, failed, min_sat, rows } => {
+        HistoryCommand::Payments { direction, failed, min_sat, rows } => {
             let found = paid::payments(&rows, msat(min_sat), |row_direction, outcome| {
                 direction.as_ref().is_none_or(|name| json!(row_direction) == *name)
                     && (!failed || outcome != paid::COMMITTED)
             })?;
             Ok(shown(&rows.since, &rows.span(), &found, &Aliases::default(), ""))
         }
-        Books::Forwards(options) => {
+        HistoryCommand::Forwards(options) => {
             let (records, selection) = select(&options)?;
             let first_ms = crate::books::forwards_unread_before_ms(&records)?;
             if let Some(first_ms) = first_ms.filter(|first_ms| *first_ms > selection.time_ms.start)
@@ -75,10 +75,14 @@ pub fn run(command: Books) -> Result<Shown, Failure> {
             }
             moves(&options.rows, &records, records.forwards(&selection)?)
         }
-        Books::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),
-        Books::Cycles { id: None, kind, all, moves } => cycles(&moves, kind.as_deref(), all),
-        Books::Events { kind, channel, rows } => events(&rows, kind.as_deref(), channel.as_deref()),
-        Books::Profit(args) => super::profit::run(&args),
+        HistoryCommand::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),
+        HistoryCommand::Cycles { id: None, kind, all, moves } => {
+            cycles(&moves, kind.as_deref(), all)
+        }
+        HistoryCommand::Events { kind, channel, rows } => {
+            events(&rows, kind.as_deref(), channel.as_deref())
+        }
+        HistoryCommand::Profit(args) => super::profit::run(&args),
     }
 }
 

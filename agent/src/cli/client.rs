@@ -65,7 +65,7 @@ pub(super) fn ask_within(
 ///
 /// # Errors
 /// The socket cannot be located.
-pub fn runs(target: &Target) -> Result<bool, Failure> {
+pub fn is_running(target: &Target) -> Result<bool, Failure> {
     Ok(ControlClient::new(socket_of(target)?).is_listening())
 }
 
@@ -136,7 +136,7 @@ pub(crate) fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
     if let (Some(file), None) = (&target.config, &target.data_dir) {
         let environment = std::env::vars().collect();
         let sources = Sources { file: Some(file.clone()), environment, flags: Vec::new() };
-        let config = AgentConfig::load(sources).map_err(|e| Failure::invalid(e.to_string()))?;
+        let config = AgentConfig::load(sources)?;
         return Ok(config.data_dir.join(SOCKET_NAME));
     }
     let named = target.data_dir.clone().map(|directory| data_dir_in(directory).join(SOCKET_NAME));

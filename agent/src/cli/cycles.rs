@@ -1,7 +1,7 @@
 //! `debal rebates`, and the group's part of `debal privacy`.
 
 use super::args::Target;
-use super::show::{number, right, table, text, thousands};
+use super::show::{list, number, right, table, text, thousands};
 use super::{Failure, Shown, client};
 use crate::api::Op;
 use comfy_table::Cell;
@@ -18,10 +18,6 @@ pub struct RebatesArgs {
     clear: Option<String>,
     #[command(flatten)]
     target: Target,
-}
-
-fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
-    value[field].as_array().map_or(&[], Vec::as_slice)
 }
 
 fn sat(msat: u64) -> Cell {

@@ -30,7 +30,7 @@ pub struct Args {
 
 pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let sources = agent::sources(args.config.or(args.data_dir.map(agent::config_of)), args.set);
-    let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
+    let config = AgentConfig::load(sources.clone())?;
     let mut doctor = Doctor::new(&config, &LiquidityConfig::load(&sources)?).ok_or_else(|| {
         Failure::invalid(format!(
             "no Lightning node is configured; pass --config FILE, --set lightning.lnddir=DIR or \
@@ -39,6 +39,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         ))
     })?;
     doctor.lnd_conf = args.lnd_conf;
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
         .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
@@ -49,6 +50,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         text: variable.problem(),
         fix: Some(variable.remedy()),
     }));
+
     let ok = findings.iter().all(|finding| finding.severity != Severity::Error);
     let text = findings.iter().map(row).collect();
     Ok(Shown { json: json!({ "ok": ok, "findings": findings }), text, code: u8::from(!ok) })

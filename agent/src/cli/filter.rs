@@ -21,9 +21,9 @@ fn parse_min_sat(word: &str) -> Result<u64, debal_text::amount::AmountError> {
     debal_text::whole(word).or_else(|_| debal_text::amount::sat(word))
 }
 
-/// What happened, out of the history beside the agent, running or not.
+/// The commands that read the history, whether or not the agent is running.
 #[derive(Debug, Subcommand)]
-pub enum Books {
+pub enum HistoryCommand {
     /// List payments sent, received and forwarded.
     Payments {
         /// Only payments of this direction.
@@ -69,7 +69,7 @@ pub enum Books {
     Profit(super::profit::Args),
 }
 
-/// Which part of the history.
+/// The length of the period, the output format, and the location of the history.
 #[derive(Debug, Args)]
 pub struct Since {
     /// Number of days to include.
@@ -99,7 +99,7 @@ pub struct Days {
     pub last_day_ms: Option<u64>,
 }
 
-/// Which rows of a list.
+/// The options that select the rows of a list.
 #[derive(Debug, Args)]
 pub struct Rows {
     #[command(flatten)]
@@ -111,7 +111,7 @@ pub struct Rows {
     pub since: Since,
 }
 
-/// Which moves between two channels.
+/// The options that select forwards, cycles and circular payments.
 #[derive(Debug, Args)]
 pub struct Moves {
     /// Only this incoming or outgoing channel, or the channels of this peer (alias or key).

@@ -1,4 +1,4 @@
-//! `debal group`: each command is a request to the running agent.
+//! `debal group`, whose subcommands are requests to the running agent.
 
 pub(super) mod overview;
 pub(super) mod selection;
@@ -177,6 +177,7 @@ fn promote_all(target: &Target, group: &mut Selection) -> Result<Shown, Failure>
             return Err(failure);
         }
     }
+
     let (status, _) = guests()?;
     let summary = match keys.len() {
         0 => "There is no guest to promote.".to_owned(),
@@ -189,8 +190,9 @@ fn promote_all(target: &Target, group: &mut Selection) -> Result<Shown, Failure>
 
 fn pending(answer: &Value, verb: &str, votes: &str) -> String {
     let key: String = text(answer, "key").chars().take(12).collect();
-    let (alias, votes, needed) =
-        (text(answer, "alias"), number(answer, votes), number(answer, "majority"));
+    let alias = text(answer, "alias");
+    let votes = number(answer, votes);
+    let needed = number(answer, "majority");
     format!(
         "Voted to {verb} {alias}: {votes} of the {needed} votes needed.\n\
          Other voters can vote with: debal group {verb} {key}\n"
@@ -237,7 +239,7 @@ pub(super) fn confirm(question: &str) -> Result<bool, Failure> {
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
-/// The rebates in the status of cycles, if any are worth a payment.
+/// A note on the unsettled rebates, if they amount to at least one sat.
 fn unsettled(cycles: &Value) -> Option<String> {
     let owed = ["owed_to_us_msat", "owed_by_us_msat"].map(|field| number(cycles, field));
     let [to_us, by_us] = owed.map(sat);
@@ -269,6 +271,7 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Fai
             }
         }
     }
+
     let has_others = selection::groups_of(&client::ask(target, &Request::Status {})?)?.len() > 1;
     let answer = group.ask(target, &Request::Leave {})?;
     let rest = if has_others { "" } else { " The agent continues in standalone mode." };
@@ -300,13 +303,14 @@ fn join(pasted: &str, yes: bool, target: &Target, group: &mut Selection) -> Resu
     if !yes && !confirm("Join?")? {
         return Err(Failure::failed("not joined; the invitation is still valid"));
     }
+
     let status = super::join_progress::join(target, group, invitation)?;
     let members = status["members"].as_array().map_or(0, Vec::len);
     let text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
     Ok(Shown::new(status, text))
 }
 
-/// The consequences of membership for this node, as its agent words them.
+/// The consequences of membership for this node, as its agent describes them.
 fn notice(terms: &Value) -> String {
     let notice = super::typed::<Vec<Term>>(&terms["notice"]).unwrap_or_default();
     notice.iter().map(|term| group_status::line(&term.label.to_lowercase(), &term.text)).collect()

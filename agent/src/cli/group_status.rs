@@ -1,4 +1,4 @@
-//! A group's status and its certificates as text.
+//! Formats a group's status and its certificates as text.
 
 use super::Shown;
 use super::show::table;
@@ -59,6 +59,7 @@ fn details(status: &GroupStatus) -> String {
         }
         GroupState::Member => {}
     }
+
     let id: String = status.id.chars().take(16).collect();
     let mut text = line("group", &format!("{} ({id})", status.shown_name()));
     let [length, remaining] = [status.epoch_ms, status.epoch_remaining_ms].map(duration);
@@ -73,6 +74,7 @@ fn details(status: &GroupStatus) -> String {
         text += &line("connect", error);
     }
     text += &upgrades(&status.members);
+
     let mut sections = vec![text + &problems, members(status)];
     if let Some(cycles) = &status.cycles {
         sections.extend(cycles.network.as_ref().map(super::group_network::text));
@@ -81,7 +83,7 @@ fn details(status: &GroupStatus) -> String {
     sections.join("\n")
 }
 
-/// Who should upgrade, as far as this agent can tell.
+/// The lines on the agents that should be upgraded.
 fn upgrades(members: &[GroupMember]) -> String {
     let advise = |advice: &str, applies: fn(&&GroupMember) -> bool| {
         let aliases: Vec<&str> =
@@ -96,7 +98,7 @@ fn upgrades(members: &[GroupMember]) -> String {
     advise(older, |member| member.should_upgrade) + &advise(newer, |member| member.newer)
 }
 
-/// What keeps a member and this node from lending to each other, under the goal `balance`.
+/// A note on whether a member lends to this node, or why not, under the goal `balance`.
 fn lending_note(status: &GroupStatus, member: &GroupMember) -> &'static str {
     let mut others = status.cycles.iter().flat_map(|cycles| &cycles.trust);
     match others.find(|other| other.key == member.key) {
@@ -133,6 +135,7 @@ fn members(status: &GroupStatus) -> String {
             note,
         ]);
     }
+
     let mut text = format!("{}\n", rows.trim_fmt());
     if status.members.iter().any(|member| member.role == "guest") {
         text += &format!(
@@ -158,6 +161,7 @@ pub(super) fn certificate(verified: VerifiedCertificate, members: &[Value]) -> S
         let alias = alias(node).map(|alias| format!("{:INDENT$}{alias}\n", ""));
         format!("{label:INDENT$}{node}\n{}", alias.unwrap_or_default())
     };
+
     let named = alias(&leader).map(|alias| format!(" {alias}")).unwrap_or_default();
     let mut text =
         format!("valid: the leader of epoch {epoch} (round {round}) is{named}\n  {leader}\n");
@@ -176,6 +180,7 @@ pub(super) fn certificate(verified: VerifiedCertificate, members: &[Value]) -> S
             "The issuer's claim that the excluded voters were offline or new is not verified.\n";
     }
     text += "Check that the id is your group's: `debal group status` prints it.\n";
+
     let json = json!({
         "version": 2,
         "group": group.to_string(),

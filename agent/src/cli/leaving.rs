@@ -17,7 +17,7 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs `debal stop`, and waits until the agent has exited.
 pub fn stop(target: &Target) -> Result<Shown, Failure> {
     let directory = client::directory_of(target).ok().map(DataDir::new);
-    let was_running = client::runs(target).unwrap_or(false);
+    let was_running = client::is_running(target).unwrap_or(false);
     let answer = match client::ask(target, &Op::Stop) {
         // An idle agent can exit before its response is written. The wait below decides.
         Err(_) if was_running => json!({}),
@@ -26,7 +26,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
 
     let mut waited = Duration::ZERO;
     // In the usual directories, an agent is found by its socket, which is gone once it has stopped.
-    while client::runs(target).unwrap_or(false) {
+    while client::is_running(target).unwrap_or(false) {
         if waited >= STOP_TIMEOUT {
             let seconds = STOP_TIMEOUT.as_secs();
             let text = format!(

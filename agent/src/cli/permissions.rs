@@ -61,6 +61,7 @@ pub(super) fn run(mut args: Args) -> Result<Shown, Failure> {
         let tasks: Vec<Task> = args.tasks.into_iter().flat_map(|word| word.0).collect();
         return Ok(commands(&tasks, group, args.profit));
     }
+
     let sources = agent::sources(args.config, Vec::new());
     if sources.file.is_none() && args.profit && !args.group {
         return Ok(commands(&[Task::Observe], false, true));
@@ -70,6 +71,7 @@ pub(super) fn run(mut args: Args) -> Result<Shown, Failure> {
             "there is no debal.toml here; pass --config FILE, or name the tasks to allow",
         ));
     }
+
     let config = AgentConfig::load(sources.clone())?;
     let mut needs = Requirements::of(&config, &LiquidityConfig::load(&sources)?);
     needs.in_group |= args.group;
@@ -89,18 +91,20 @@ fn bake(args: Args) -> Result<Shown, Failure> {
     let config = AgentConfig::load(sources.clone())?;
     crate::store::DataDir::new(&config.data_dir).check_config(&sources)?;
     let liquidity = LiquidityConfig::load(&sources)?;
-    let NodeAccess::Lnd(place) = crate::daemon::configured_node(&config)?.access else {
+    let NodeAccess::Lnd(settings) = crate::daemon::configured_node(&config)?.access else {
         return Err(Failure::invalid("only lnd needs a macaroon"));
     };
+
     let mut needs = Requirements::of(&config, &liquidity);
     needs.in_group |= args.group;
     if liquidity.has_web_admin() {
         needs = needs.with_dashboard();
     }
+
     let at_start = liquidity.baking();
     let file = at_start.as_ref().map_or(path.with_file_name(BAKED_NAME), |own| own.file.clone());
-    let is_in_use = place.macaroon.as_ref() == Some(&file);
-    let mut baking = at_start.unwrap_or(Baking { place, file });
+    let is_in_use = settings.macaroon.as_ref() == Some(&file);
+    let mut baking = at_start.unwrap_or(Baking { place: settings, file });
     if args.admin_macaroon.is_some() || baking.is_restricted() {
         baking.place.macaroon = args.admin_macaroon;
     }
@@ -108,6 +112,7 @@ fn bake(args: Args) -> Result<Shown, Failure> {
         let baked = crate::node::bake(&baking, &needs).await;
         baked.map_err(|error| Failure::failed(format!("cannot bake a macaroon: {error}")))
     })?;
+
     let mut text = format!("Baked {} for: {}\n", baking.file.display(), needs.arguments());
     text += &format!("`lncli deletemacaroonid {ROOT_KEY_ID}` revokes it.\n");
     if !is_in_use {
@@ -121,6 +126,7 @@ fn bake(args: Args) -> Result<Shown, Failure> {
 fn commands(tasks: &[Task], group: bool, profit: bool) -> Shown {
     let (mut lnd, mut cln) =
         if group { with_group(tasks) } else { (bake_macaroon(tasks), create_rune(tasks)) };
+
     // The agent keeps the books, and protects the liquidity that own payments need.
     let reads_books = profit || group || tasks.contains(&Task::Observe);
     let of_books =
@@ -137,6 +143,7 @@ fn commands(tasks: &[Task], group: bool, profit: bool) -> Shown {
             cln.insert_str(end, &format!(",{grant}"));
         }
     }
+
     let text = format!(
         "lnd:\n  {lnd}\n\nCore Lightning (no rune is needed for its RPC socket):\n  {cln}\n"
     );

@@ -5,7 +5,7 @@ use super::books::exact_sat;
 use super::filter::Rows;
 use super::group::selection::Selection;
 use super::routes::{EVENT_KIND, describe, outcome, percent, sender};
-use super::show::{number, right, sat, table, text, thousands};
+use super::show::{list, number, right, sat, table, text, thousands};
 use super::{Failure, Shown, client, paid};
 use crate::api::Op;
 use crate::clock;
@@ -16,15 +16,11 @@ use debal_text::wrapped;
 use debal_web::words::{line, plain, span};
 use serde_json::Value;
 
-/// Characters of a name in a table.
-const NAME_MAX: usize = 12;
-
-fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
-    value[field].as_array().map_or(&[], Vec::as_slice)
-}
+/// The maximum length of a name in a table, in characters.
+const MAX_NAME_CHARS: usize = 12;
 
 fn name(name: &str) -> Cell {
-    Cell::new(name.chars().take(NAME_MAX).collect::<String>())
+    Cell::new(name.chars().take(MAX_NAME_CHARS).collect::<String>())
 }
 
 fn or_dash(figure: Option<String>) -> Cell {
@@ -35,16 +31,18 @@ fn labelled(label: &str, text: &str) -> String {
     wrapped(&format!("{label:<10} {text}"), 11)
 }
 
-/// `debal cycles ID`. The history has this node's cycles; a running agent also has the others'.
-pub(super) fn cycle(id: &str, asked: &Rows) -> Result<Shown, Failure> {
+/// Runs `debal cycles ID`. The history has this node's cycles, and a running agent also has the
+/// others'.
+pub(super) fn cycle(id: &str, options: &Rows) -> Result<Shown, Failure> {
     let prefix = id.to_ascii_lowercase();
     let is_named = |cycle: &Value| !prefix.is_empty() && text(cycle, "id").starts_with(&prefix);
     let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_named(&row.detail);
-    let stored = paid::history_rows(&paid::records(&asked.since)?, asked, is_wanted)?;
+    let stored = paid::history_rows(&paid::records(&options.since)?, options, is_wanted)?;
     let mut found: Vec<Value> = stored.into_iter().map(|row| row.detail).collect();
-    if let Ok(recent) = client::ask(&asked.since.target, &Op::GroupCycles { last: None }) {
+    if let Ok(recent) = client::ask(&options.since.target, &Op::GroupCycles { last: None }) {
         found.extend(list(&recent, "cycles").iter().filter(|cycle| is_named(cycle)).cloned());
     }
+
     let Some(newest) = found.pop() else {
         let text = format!("no group cycle has the id {id:?}; `debal cycles` lists them");
         return Err(Failure::invalid(text));
@@ -102,12 +100,14 @@ fn details(cycle: &Value) -> String {
     let source = score_source(cycle);
     let probability = percent(number(cycle, "probability_ppm"));
     let reason = cycle["reason"].as_str().map(|reason| format!(": {}", line(reason)));
+
     let mut out = labelled("cycle", text(cycle, "id"));
     out += &labelled("planned", &format!("{time} UTC, in epoch {}", number(cycle, "epoch")));
     out += &labelled("amount", &format!("{} sat", sat(number(cycle, "amount_msat"))));
     out += &labelled("scored", &format!("probability {probability}, by {source}"));
     out.extend(loan_score(cycle).map(|score| labelled("loan score", &score)));
     out += &labelled("outcome", &(outcome(cycle) + &reason.unwrap_or_default()));
+
     let hops = list(cycle, "route");
     if !hops.is_empty() {
         out += &format!("\n{}\n", hop_table(hops));
@@ -124,7 +124,7 @@ fn details(cycle: &Value) -> String {
 }
 
 fn hop_table(hops: &[Value]) -> String {
-    let mut shown = table(&["from", "to", "channel", "fee sat", "ppm", "probability"]);
+    let mut rows = table(&["from", "to", "channel", "fee sat", "ppm", "probability"]);
     for (hop, next) in hops.iter().zip(hops.iter().cycle().skip(1)) {
         let fee_msat = hop["fee_msat"].as_u64();
         let amount_msat = number(hop, "amount_msat");
@@ -133,7 +133,7 @@ fn hop_table(hops: &[Value]) -> String {
         };
         let is_offered = hop["member"] == true || next["member"] == true;
         let probability = hop_probability(hop);
-        shown.add_row([
+        rows.add_row([
             name(&sender(hop)),
             name(&sender(next)),
             Cell::new(text(hop, "channel")),
@@ -142,15 +142,15 @@ fn hop_table(hops: &[Value]) -> String {
             or_dash(probability.or_else(|| is_offered.then(|| "offered".to_owned()))),
         ]);
     }
-    shown.trim_fmt()
+    rows.trim_fmt()
 }
 
 fn party_table(hops: &[Value]) -> String {
-    let mut shown = table(&["party", "role", "price sat", "share sat", "net cost sat"]);
+    let mut rows = table(&["party", "role", "price sat", "share sat", "net cost sat"]);
     for (index, hop) in hops.iter().enumerate().filter(|(_, hop)| hop["member"] == true) {
         let price_msat = signed(number(hop, "price_msat"));
         let share_msat = signed(number(hop, "share_msat"));
-        shown.add_row([
+        rows.add_row([
             name(&sender(hop)),
             Cell::new(if index == 0 { "opener" } else { "forwarder" }),
             right(exact_sat(price_msat)),
@@ -158,22 +158,24 @@ fn party_table(hops: &[Value]) -> String {
             right(exact_sat(share_msat.saturating_sub(price_msat))),
         ]);
     }
-    shown.trim_fmt()
+    rows.trim_fmt()
 }
 
-/// `debal group plan`.
+/// Runs `debal group plan`.
 pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure> {
     let plan = group.send(target, &Op::GroupPlan {})?;
     let remaining = span(number(&plan, "remaining_s"));
     let mut out = plan["label"].as_str().map(|label| labelled("group", label)).unwrap_or_default();
     out += &labelled("epoch", &format!("{}, ends in {remaining}", number(&plan, "epoch")));
     out += &labelled("leader", &plan["leader_alias"].as_str().map_or("none yet".to_owned(), plain));
+
     let members = list(&plan, "members");
     let has_bids = members.iter().any(|member| number(&member["offers"], "bid_sat") > 0);
     out += "\n";
     if has_bids || plan["lends"] != true {
         out += &format!("{}\n\n", offer_table(members));
     }
+
     let cycles: String = list(&plan, "cycles").iter().map(describe).collect();
     out += match (cycles.is_empty(), plan["planned"] == true) {
         (false, _) => "Cycles (* only forwards; `debal cycles ID` shows one):\n",
@@ -184,6 +186,7 @@ pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure
         out += &wrapped(&format!("Reason: {reason}."), 2);
     }
     out += &cycles;
+
     if let loans @ [_, ..] = list(&plan, "loans") {
         out += &format!("\nLoans that these cycles have used:\n{}\n", loan_table(loans));
     }
@@ -198,22 +201,22 @@ pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure
 }
 
 fn loan_table(loans: &[Value]) -> String {
-    let mut shown = table(&["member", "channel", "lent sat"]);
+    let mut rows = table(&["member", "channel", "lent sat"]);
     for loan in loans {
         let lent = right(thousands(number(loan, "lent_sat")));
-        shown.add_row([name(&plain(text(loan, "alias"))), Cell::new(text(loan, "channel")), lent]);
+        rows.add_row([name(&plain(text(loan, "alias"))), Cell::new(text(loan, "channel")), lent]);
     }
-    shown.trim_fmt()
+    rows.trim_fmt()
 }
 
 fn offer_table(members: &[Value]) -> String {
-    let mut shown = table(&["member", "bids sat", "highest ppm", "asks sat", "lowest ppm"]);
+    let mut rows = table(&["member", "bids sat", "highest ppm", "asks sat", "lowest ppm"]);
     for member in members {
         let figures = ["bid_sat", "highest_bid_ppm", "ask_sat", "lowest_ask_ppm"]
             .map(|field| or_dash(member["offers"][field].as_u64().map(thousands)));
-        shown.add_row([name(&plain(text(member, "alias")))].into_iter().chain(figures));
+        rows.add_row([name(&plain(text(member, "alias")))].into_iter().chain(figures));
     }
-    shown.trim_fmt()
+    rows.trim_fmt()
 }
 
 #[cfg(test)]

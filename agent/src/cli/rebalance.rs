@@ -1,4 +1,4 @@
-//! `debal rebalance`: one command line, on a node that is named or on the running agent's.
+//! `debal rebalance`, on the node that its options name or on the running agent's.
 //!
 //! Both cases run `debal_rebalance::cli`.
 
@@ -52,7 +52,7 @@ pub(super) fn run(words: &[String]) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
 
-    // The node decides which options are required or valid, so this pass admits those of any.
+    // The valid options depend on the node, so this first parse accepts those of any node.
     let lenient = command().mut_arg("amount", |arg| arg.value_parser(debal_text::amount::sat));
     let Parsed::<Target> { args: named, matches } = match parse(lenient, words) {
         Ok(parsed) => parsed,
@@ -78,37 +78,40 @@ fn run_on_node(
             inputs.variables = debal_lightning::access::Access::default();
             through_agent(&target, &inputs, words)
         }
-        [Source::Options | Source::Variables, ..] => {
-            let selection = select(&inputs, Precedence::REBALANCE, || None);
-            let mut file = named.config.or(named.data_dir.map(|path| path.join(CONFIG_NAME)));
-            let mut budget_sat = None;
-            if let Ok(directory) = client::directory_of(&target)
-                && block_on(async { Ok(is_node_of_agent(&selection, &directory).await) })?
-            {
-                if client::runs(&target)? {
-                    return with_grant(
-                        &target,
-                        request_grant(&target, u64::MAX, true)?,
-                        &selection,
-                        words,
-                    );
-                }
-                file = file.or_else(|| locate::config_in(directory));
-                budget_sat = Some(daily_budget_sat(file.clone())?);
-            }
-
-            let settings = settings(file)?;
-            Ok(match parse::<CommandLine>(lightning_command(), words) {
-                Ok(Parsed { args: mut line, .. }) => {
-                    line.args.max_fee_day =
-                        line.args.max_fee_day.into_iter().chain(budget_sat).min();
-                    pay(&line, &selection, &settings)
-                }
-                Err(code) => code,
-            })
-        }
+        [Source::Options | Source::Variables, ..] => on_named_node(named, &target, &inputs, words),
         _ => through_agent(&target, &inputs, words),
     }
+}
+
+/// Pays on the node that options or variables name. If that is the agent's, its budget applies.
+fn on_named_node(
+    named: Target,
+    target: &Target,
+    inputs: &Inputs,
+    words: &[String],
+) -> Result<u8, Failure> {
+    let selection = select(inputs, Precedence::REBALANCE, || None);
+    let mut file = named.config.or(named.data_dir.map(|path| path.join(CONFIG_NAME)));
+    let mut budget_sat = None;
+    if let Ok(directory) = client::directory_of(target)
+        && block_on(async { Ok(is_node_of_agent(&selection, &directory).await) })?
+    {
+        if client::is_running(target)? {
+            let grant = request_grant(target, u64::MAX, true)?;
+            return with_grant(target, grant, &selection, words);
+        }
+        file = file.or_else(|| locate::config_in(directory));
+        budget_sat = Some(daily_budget_sat(file.clone())?);
+    }
+
+    let settings = settings(file)?;
+    Ok(match parse::<CommandLine>(lightning_command(), words) {
+        Ok(Parsed { args: mut line, .. }) => {
+            line.args.max_fee_day = line.args.max_fee_day.into_iter().chain(budget_sat).min();
+            pay(&line, &selection, &settings)
+        }
+        Err(code) => code,
+    })
 }
 
 /// Whether the `LND_*` variables name another node than the installed agent's.
@@ -148,7 +151,7 @@ fn request_grant(target: &Target, max_fee_msat: u64, dry_run: bool) -> Result<Gr
 
 fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u8, Failure> {
     let grant = request_grant(target, u64::MAX, true).map_err(|mut failure| {
-        if !client::runs(target).unwrap_or(false) {
+        if !client::is_running(target).unwrap_or(false) {
             failure.message += ". Without an agent, specify the node with --lnddir or --cln-rpc";
         }
         failure
@@ -196,7 +199,8 @@ fn with_grant(
 
     let code = pay(&line, selection, &grant.settings);
     if matches!(code, 4 | 5) && grant.max_fee_msat < max_fee_msat {
-        let (sat, key) = (thousands(grant.max_fee_msat / 1_000), grant.limited_by);
+        let sat = thousands(grant.max_fee_msat / 1_000);
+        let key = grant.limited_by;
         let _ = writeln!(debal_text::stderr(), "The agent's budget allowed {sat} sat ({key}).");
     }
     if let Some(reservation) = grant.reservation {

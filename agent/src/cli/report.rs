@@ -55,7 +55,7 @@ pub(super) enum Entry {
 }
 
 /// Formats a table. Numbers are never wrapped, because they would be misread.
-pub(super) fn table(heads: &[&str], rows: &[Vec<Entry>]) -> String {
+pub(super) fn table(headers: &[&str], rows: &[Vec<Entry>]) -> String {
     let build = |characters: usize| {
         let cell = |entry: &Entry| match entry {
             Entry::Text(text) => Cell::new(text),
@@ -64,17 +64,18 @@ pub(super) fn table(heads: &[&str], rows: &[Vec<Entry>]) -> String {
             }
             Entry::Number(number) => show::right(number.clone()),
         };
-        let head = |(index, head): (usize, &&str)| match rows.first().and_then(|row| row.get(index))
-        {
-            Some(Entry::Number(_)) => show::right((*head).to_owned()),
-            _ => Cell::new(head),
-        };
-        let mut table = show::table(heads);
-        table.set_header(heads.iter().enumerate().map(head));
+        let header =
+            |(index, header): (usize, &&str)| match rows.first().and_then(|row| row.get(index)) {
+                Some(Entry::Number(_)) => show::right((*header).to_owned()),
+                _ => Cell::new(header),
+            };
+        let mut table = show::table(headers);
+        table.set_header(headers.iter().enumerate().map(header));
         table.set_content_arrangement(ContentArrangement::Disabled);
         table.add_rows(rows.iter().map(|row| row.iter().map(cell)));
         table
     };
+
     let fits = |table: &Table| {
         let widths = table.column_max_content_widths();
         widths.iter().map(|width| width.saturating_add(2)).fold(0, u16::saturating_add) <= WIDTH + 2

@@ -1,4 +1,5 @@
-//! A group's cycles in `debal cycles`: route, probability and outcome, of failed attempts too.
+//! The group cycles in `debal cycles`, including failed ones, with their routes, probabilities and
+//! outcomes.
 
 use super::filter::Rows;
 use super::{Failure, client, paid, show};
@@ -31,27 +32,29 @@ pub(super) struct Attempt {
 impl GroupCycles {
     pub(super) fn read(
         records: &HistoryReader,
-        asked: &Rows,
+        options: &Rows,
         selection: &Selection,
         with_open: bool,
     ) -> Result<Self, Failure> {
         let ids: Vec<String> = selection.channels.iter().map(ToString::to_string).collect();
         let is_selected = |cycle: &Value| {
-            let over = |id: &String| cycle["from"] == *id || cycle["to"] == *id;
-            (ids.is_empty() || ids.iter().any(over))
+            let uses_channel = |id: &String| cycle["from"] == *id || cycle["to"] == *id;
+            (ids.is_empty() || ids.iter().any(uses_channel))
                 && show::number(cycle, "amount_msat") >= selection.min_msat
         };
+
         let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_selected(&row.detail);
-        let rows = paid::history_rows(records, asked, is_wanted)?;
-        let mut open = if with_open { open_cycles(asked) } else { Vec::new() };
+        let rows = paid::history_rows(records, options, is_wanted)?;
+        let mut open = if with_open { open_cycles(options) } else { Vec::new() };
         open.retain(|cycle| {
-            is_selected(cycle) && asked.span().contains(&show::number(cycle, "unix_ms"))
+            is_selected(cycle) && options.span().contains(&show::number(cycle, "unix_ms"))
         });
+
         // A stuck cycle is stored again when it ends; only its last state is shown.
         let mut seen = BTreeSet::new();
         let newest_first = rows.into_iter().map(|row| row.detail).chain(open).rev();
         let mut cycles: Vec<Value> =
-            newest_first.filter(|it| seen.insert(show::text(it, "id").to_owned())).collect();
+            newest_first.filter(|cycle| seen.insert(show::text(cycle, "id").to_owned())).collect();
         cycles.reverse();
         Ok(Self(cycles))
     }
@@ -82,6 +85,7 @@ impl GroupCycles {
             outcome: show::text(cycle, "outcome").to_owned(),
             reason: cycle["reason"].as_str().map(str::to_owned),
         };
+
         // A forwarder shows its opener's report before its own node has the forward.
         let booked: BTreeSet<String> = moves.iter().map(|row| row.transfer_id.clone()).collect();
         let others = self.0.iter().filter(|cycle| {
@@ -127,8 +131,8 @@ impl GroupCycles {
 }
 
 /// The cycles in flight, which only a running agent knows.
-fn open_cycles(asked: &Rows) -> Vec<Value> {
-    let status = client::ask(&asked.since.target, &Op::Status).unwrap_or_default();
+fn open_cycles(options: &Rows) -> Vec<Value> {
+    let status = client::ask(&options.since.target, &Op::Status).unwrap_or_default();
     status["cycles"]["open_cycles"].as_array().cloned().unwrap_or_default()
 }
 
@@ -159,7 +163,8 @@ pub(super) fn outcome(cycle: &Value) -> String {
         ("rolled_back", _) => "failed".to_owned(),
         (stage @ ("pending" | "stuck"), _) => {
             let age_s = clock::unix_ms().saturating_sub(show::number(cycle, "unix_ms")) / 1_000;
-            // An opener reports a cycle that it has sent, also one that is stuck.
+            // An opener reports even a stuck cycle, so one that is still pending now lacks its
+            // report.
             if stage == "pending" && age_s > (START_WITHIN_MS + ARRIVE_WITHIN_MS) / 1_000 {
                 return format!("no report for {}", span(age_s));
             }
@@ -174,17 +179,18 @@ pub(super) fn outcome(cycle: &Value) -> String {
 
 pub(super) fn describe(cycle: &Value) -> String {
     let name = |hop: &Value| sender(hop) + if hop["member"] == true { "" } else { "*" };
-    let hops = cycle["route"].as_array().map_or(&[][..], Vec::as_slice);
+    let hops = show::list(cycle, "route");
     let route: Vec<String> = hops.iter().chain(hops.first()).map(name).collect();
-    let head = format!(
+    let heading = format!(
         "{}  {} sat, probability {}, {}",
         clock::date_time(show::number(cycle, "unix_ms")),
         show::sat(show::number(cycle, "amount_msat")),
         percent(show::number(cycle, "probability_ppm")),
         outcome(cycle),
     );
+
     let id: String = show::text(cycle, "id").chars().take(8).collect();
-    let mut out = debal_text::wrapped(&head, 2);
+    let mut out = debal_text::wrapped(&heading, 2);
     out += &debal_text::wrapped(format!("  {id}  {}", route.join(" -> ")).trim_end(), 12);
     if let Some(score) = super::plan::loan_score(cycle) {
         out += &debal_text::wrapped(&format!("  score {score}"), 2);

@@ -16,6 +16,11 @@ pub(crate) fn number(value: &Value, field: &str) -> u64 {
     value[field].as_u64().unwrap_or(0)
 }
 
+/// The elements of an array in a JSON object; empty if the field is missing.
+pub(crate) fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
+    value[field].as_array().map_or(&[], Vec::as_slice)
+}
+
 /// Formats an amount in sat, rounded down.
 pub(crate) fn sat(msat: u64) -> String {
     thousands(msat / 1_000)

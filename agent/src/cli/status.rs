@@ -65,6 +65,7 @@ fn capacity_lines(status: &Status, verbose: bool) -> String {
     };
     let mut out = row("can receive", &format!("{} sat", sat(receive_msat)));
     out += &row("can send", &format!("{} sat", sat(send_msat)));
+
     let shown = if verbose { usize::MAX } else { UNUSABLE_SHOWN };
     for part in status.unusable.iter().take(shown) {
         out += &row("unusable", &line(&part.text));
@@ -150,6 +151,7 @@ fn todo_list(status: &Status, verbose: bool) -> String {
         let has_remedy = status.verdicts().any(|verdict| verdict.remedy.is_some());
         return format!("Nothing {}to do.\n", if has_remedy { "else " } else { "" });
     }
+
     let mut out = "To do:\n".to_owned();
     let shown = if verbose { items.len() } else { items.len().min(ITEMS_SHOWN) };
     for item in items.iter().take(shown) {
@@ -203,8 +205,8 @@ fn channel_table(channels: &[ChannelStatus]) -> String {
             Entry::Text(state.to_owned()),
         ]
     };
-    let heads = ["channel", "peer", "capacity sat", "local", "our ppm", "peer ppm", "state"];
-    table(&heads, &sorted.into_iter().map(cells).collect::<Vec<_>>())
+    let headers = ["channel", "peer", "capacity sat", "local", "our ppm", "peer ppm", "state"];
+    table(&headers, &sorted.into_iter().map(cells).collect::<Vec<_>>())
 }
 
 #[cfg(test)]

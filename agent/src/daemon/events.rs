@@ -9,11 +9,11 @@ use std::time::{Duration, SystemTime};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Event {
-    /// When it happened.
+    /// The time of the event.
     pub time: SystemTime,
-    /// What happened.
+    /// The kind of the event.
     pub kind: EventKind,
-    /// The details, for people.
+    /// The details, for the operator.
     pub message: String,
     /// The cycle that has committed, rolled back or become stuck.
     pub cycle: Option<CycleReport>,
@@ -34,7 +34,7 @@ pub enum EventKind {
     /// An epoch has ended without a leader.
     #[non_exhaustive]
     EpochSkipped {
-        /// That epoch.
+        /// The epoch without a leader.
         epoch: u64,
     },
     /// The group was created, joined or left, or its members have changed.

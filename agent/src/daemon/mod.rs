@@ -76,7 +76,7 @@ pub struct Daemon {
     epoch_length: Option<Duration>,
     services: Services,
     failure_handled: watch::Receiver<()>,
-    // Held until the very end: nobody else may use the directory while anything here still runs.
+    // The lock is dropped last, so that no other agent uses the directory while a task still runs.
     _lock: DirLock,
 }
 
@@ -98,7 +98,8 @@ impl Daemon {
         liquidity: LiquidityConfig,
     ) -> Result<Self, StartError> {
         let directory = DataDir::new(&config.data_dir);
-        // This comes before the node is required, because some old directories never had one.
+        // The migration runs before the node is required, because some old directories never had
+        // one.
         let migration = Migration::run(&config).await?;
         let node = configured_node(&config)?.with_ldk_messages(!liquidity.rings.is_empty());
         let io =

@@ -1,4 +1,4 @@
-//! The daemon's tasks around the liquidity manager and the group.
+//! Starts the daemon's background tasks, other than the liquidity manager and the groups.
 
 use super::watchdog::Watchdog;
 use crate::api::DaemonApi;
@@ -57,7 +57,8 @@ impl Services {
         ));
     }
 
-    /// The returned channel closes once a core task has failed and the operator is notified.
+    /// Starts the watchdog. The returned channel closes once a core task has failed and the
+    /// operator is notified.
     pub(super) fn start_watchdog(
         &mut self,
         api: &Arc<DaemonApi>,
@@ -83,11 +84,11 @@ impl Services {
         liquidity: &LiquidityConfig,
     ) -> Result<(Option<Door>, watch::Receiver<Option<Notifier>>), StartError> {
         let web = match &config.web {
-            Some(page) => {
+            Some(dashboard) => {
                 let setup = Setup {
-                    listen: page.listen,
-                    hosts: page.hosts.clone(),
-                    password: page.password.clone(),
+                    listen: dashboard.listen,
+                    hosts: dashboard.hosts.clone(),
+                    password: dashboard.password.clone(),
                     key: Some(cookie_key(config)?),
                     logins_file: Some(DataDir::new(&config.data_dir).dashboard_logins()),
                     admin: liquidity.has_web_admin(),
@@ -101,6 +102,7 @@ impl Services {
         if let Some(web) = web {
             self.spawn(Task::Dashboard, web.run());
         }
+
         let directory = DataDir::new(&config.data_dir);
         let (notifier, task) = web::start_notifications(
             liquidity.sources.clone(),
@@ -157,10 +159,12 @@ pub(super) async fn serve_metrics(
         metrics.observe_group(others_online, led_epoch);
         metrics.observe_network(api.cycles.status.network().as_ref());
         metrics.observe_rings(&ring_samples(&api));
+
         let api = Arc::clone(&api);
         let metrics = Arc::clone(&metrics);
         async move {
-            // The scrape that reports a manager that hangs must not wait for it.
+            // A scrape must not wait for the manager, because it has to report a manager that
+            // hangs.
             if api.manager.overdue().is_none()
                 && wait_for_queue(api.manager.approvals()).await.is_ok()
             {
@@ -173,7 +177,7 @@ pub(super) async fn serve_metrics(
 }
 
 fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
-    // A verdict takes the lock that a manager that hangs may hold.
+    // A verdict needs a lock that a hanging manager may hold.
     let is_responsive = api.manager.overdue().is_none();
     let sample = |membership: Arc<Membership>| {
         let link = membership.link();
@@ -191,7 +195,8 @@ fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
     api.group.all().into_iter().map(sample).collect()
 }
 
-/// Signs the page's cookies. Without an identity browsers are let in anew after each start.
+/// The key that signs the dashboard's cookies. Without an identity, browsers must log in again
+/// after each start.
 fn cookie_key(config: &AgentConfig) -> Result<[u8; 32], StartError> {
     if let Ok(identity) = SeedFile::in_directory(&config.data_dir).open() {
         return Ok(web::cookie_key(&identity));

@@ -45,9 +45,9 @@ pub struct RingStatus {
     pub label: String,
     /// The verdict.
     pub state: RingState,
-    /// Its cause, for people.
+    /// The cause of the verdict, for the operator.
     pub reason: String,
-    /// The operator's action, for people.
+    /// The action that the operator should take.
     pub remedy: Option<String>,
     /// A complete command for that action.
     pub command: Option<String>,
@@ -126,7 +126,7 @@ pub struct Network {
 pub struct MemberChannel {
     /// The member that has published the balance.
     pub from: NodeKey,
-    /// Its peer.
+    /// The member at the other end.
     pub to: NodeKey,
     /// The capacity.
     pub capacity_sat: u64,
@@ -140,9 +140,9 @@ pub struct MemberChannel {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberStatus {
-    /// Its node's key.
+    /// The key of the member's node.
     pub node: NodeKey,
-    /// Its node's alias.
+    /// The alias of the member's node.
     pub alias: String,
     /// Whether its agent was heard from recently.
     pub online: bool,

@@ -16,7 +16,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 pub(super) struct Watchdog {
     pub(super) api: Arc<DaemonApi>,
     pub(super) supervisor: Supervisor,
-    /// Read by `/health`.
+    /// The flag that `/health` reports.
     pub(super) is_unhealthy: Arc<AtomicBool>,
 }
 
@@ -63,7 +63,8 @@ impl Watchdog {
         self.send_alarm(self.supervisor.describe(&failure)).await;
     }
 
-    /// The usual path needs two tasks, and either may be the one that has failed.
+    /// Sends an alarm directly. The usual path needs two tasks, and either may be the one that has
+    /// failed.
     async fn send_alarm(&self, text: String) {
         let notifier = self.api.notifier.borrow().clone();
         if let Some(notifier) = notifier {

@@ -249,7 +249,8 @@ mod tests {
     #[test]
     fn an_old_queue_is_imported_once_and_an_approval_outlives_only_restarts() {
         let directory = tempfile::tempdir().unwrap();
-        let (file, old) = (DataDir::new(directory.path()).old_fee_approvals(), Policy::default());
+        let file = DataDir::new(directory.path()).old_fee_approvals();
+        let old = Policy::default();
         let open = |mode| open(directory.path(), mode);
         let proposal = Proposal { chan_id: 1, old, new: Policy { fee_ppm: 9, ..old } };
         let queue = json!({ "count": 7, "open": [{ "id": "f7", "proposal": proposal, "what": "what",

@@ -26,7 +26,8 @@ pub(super) enum SkippedAddress {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AddressPolicy {
     allows_local: bool,
-    /// A DNS query from the agent would show a member where a node behind Tor is.
+    /// Whether the agent may resolve names. Its DNS query would show a member where a node behind
+    /// Tor is.
     resolves_names: bool,
     /// Whether the node announces only onion addresses, and may still dial directly.
     is_hidden: bool,

@@ -79,7 +79,8 @@ impl Alerts {
         }
     }
 
-    /// The members cannot be reached then, and the liquidity manager reports the real cause.
+    /// Whether our own node is offline. No member can be reached then, and the liquidity manager
+    /// reports the real cause.
     pub(super) fn is_own_node_offline(&self) -> bool {
         self.own_node.as_ref().is_some_and(NodeClient::is_offline)
     }

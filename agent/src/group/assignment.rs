@@ -22,7 +22,8 @@ pub(super) struct GroupNodes<Slot> {
 }
 
 impl<Slot> GroupNodes<Slot> {
-    /// Whether `node` is a partner here. A ring's unlisted guest is none, as any voter can add one.
+    /// Whether `node` is a partner in this group. A ring's unlisted guest is not, because any voter
+    /// can add one.
     fn has_partner(&self, node: NodeKey) -> bool {
         if self.listed.is_empty() {
             self.roster.contains(&node)

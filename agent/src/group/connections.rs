@@ -1,5 +1,7 @@
-//! Selects the members to connect to. Each connection in the gossip mesh costs a copy of every
-//! message, so it keeps a few, and prefers members whose nodes are its node's peers anyway.
+//! Selects the members to connect to, and dials them.
+//!
+//! Each connection in the gossip mesh costs a copy of every message. A member therefore keeps only
+//! a few, and prefers members whose nodes are already peers of its own.
 
 use super::addresses::AddressPolicy;
 use super::node_dial::{KnownAddresses, NodeDialer};
@@ -16,13 +18,14 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-/// Lets the subscription begin before an answer can come.
+/// The pause before the first dial, so that the subscription to custom messages is ready for the
+/// response.
 const SUBSCRIBE_PAUSE: Duration = Duration::from_millis(500);
 
-/// Up to this many connections, a member also connects to those it has direct messages for.
-const MAX: usize = 48;
+/// The number of connections up to which a member also dials the recipients of its direct messages.
+const MAX_CONNECTIONS: usize = 48;
 /// A dial counts as a connection for this long; a handshake over Tor takes about as long.
-const PENDING: Duration = Duration::from_secs(10);
+const PENDING_DIAL_TIME: Duration = Duration::from_secs(10);
 const FIRST_RETRY: Duration = Duration::from_secs(2);
 /// Longest pause between two dials of a member while there is no connection at all.
 const ISOLATED_RETRY: Duration = Duration::from_secs(30);
@@ -72,7 +75,7 @@ struct Policy {
     max_retry: Duration,
     attempts: BTreeMap<NodeId, Attempts>,
     next_probe: Instant,
-    /// Makes members prefer different peers.
+    /// A random order of the members, so that each agent prefers different peers.
     order: RandomState,
 }
 
@@ -91,42 +94,53 @@ impl Policy {
     ) -> Vec<&'a Peer> {
         let connected = peers.iter().filter(|peer| peer.connected).count();
         let absent = || peers.iter().filter(|peer| !peer.connected);
-        // A connection that ends at once is no reason to hurry.
+        // The attempts outlast a new connection for a moment, so one that ends at once does not
+        // reset the backoff.
         self.attempts.retain(|identity, attempts| {
             attempts.is_running
-                || now - attempts.at < PENDING
+                || now - attempts.at < PENDING_DIAL_TIME
                 || absent().any(|peer| peer.identity == *identity)
         });
-        let max = if connected == 0 { self.max_retry.min(ISOLATED_RETRY) } else { self.max_retry };
+
+        let max_pause =
+            if connected == 0 { self.max_retry.min(ISOLATED_RETRY) } else { self.max_retry };
         let is_due = |peer: &&Peer| {
             self.attempts.get(&peer.identity).is_none_or(|attempts| {
                 let pause = FIRST_RETRY.saturating_mul(1 << (attempts.count - 1).min(16));
-                !attempts.is_running && now - attempts.at >= pause.min(max)
+                !attempts.is_running && now - attempts.at >= pause.min(max_pause)
             })
         };
         let is_needed = |peer: &&Peer| {
             connected < LINKS
-                || (connected < MAX && wanted.contains(&peer.identity))
+                || (connected < MAX_CONNECTIONS && wanted.contains(&peer.identity))
                 || (!peer.online && self.next_probe <= now)
         };
         absent().filter(is_needed).filter(is_due).collect()
     }
 
-    /// Chooses among the `due` members; `near` are the nodes that ours is connected to.
+    /// Chooses among the `due` members, and returns each with the number of its attempt.
+    /// `node_peers` are the nodes that ours is connected to.
     fn choose<'a>(
         &mut self,
         peers: &[Peer],
         mut due: Vec<&'a Peer>,
-        (wanted, near): (&BTreeSet<NodeId>, &BTreeSet<NodeKey>),
+        (wanted, node_peers): (&BTreeSet<NodeId>, &BTreeSet<NodeKey>),
         now: Instant,
     ) -> Vec<(&'a Peer, u32)> {
         let attempts = |peer: &Peer| self.attempts.get(&peer.identity).copied();
         due.sort_by_key(|peer| {
             let tried = attempts(peer).map(|attempts| attempts.at);
-            (tried, !near.contains(&peer.node), !peer.online, self.order.hash_one(peer.identity))
+            (
+                tried,
+                !node_peers.contains(&peer.node),
+                !peer.online,
+                self.order.hash_one(peer.identity),
+            )
         });
+
         let is_pending = |peer: &Peer| {
-            attempts(peer).is_some_and(|first| first.count == 1 && now - first.at < PENDING)
+            attempts(peer)
+                .is_some_and(|first| first.count == 1 && now - first.at < PENDING_DIAL_TIME)
         };
         let expected = peers.iter().filter(|peer| peer.connected || is_pending(peer)).count();
         let missing = if peers.len() <= LINKS { LINKS } else { LINKS.saturating_sub(expected) };
@@ -135,6 +149,7 @@ impl Policy {
         if probe.is_some() {
             self.next_probe = now + self.max_retry / 4;
         }
+
         let chosen = due.into_iter().enumerate().filter(|(rank, peer)| {
             *rank < missing || Some(*rank) == probe || wanted.contains(&peer.identity)
         });
@@ -147,7 +162,7 @@ impl Policy {
         chosen.map(record).collect()
     }
 
-    /// The pause before the next dial counts from here.
+    /// Notes the end of a dial, from which the pause before the next one counts.
     fn end_dial(&mut self, identity: NodeId, now: Instant) {
         if let Some(attempts) = self.attempts.get_mut(&identity) {
             attempts.at = now;
@@ -193,14 +208,14 @@ impl Dialer {
 
             let mut due = policy.due(&current, &wanted, Instant::now());
             due.retain(|peer| self.can_dial(peer));
-            if !due.is_empty() && dials.len() < MAX {
-                let near = self.near().await;
+            if !due.is_empty() && dials.len() < MAX_CONNECTIONS {
+                let node_peers = self.node_peers().await;
                 for (peer, attempt) in
-                    policy.choose(&current, due, (&wanted, &near), Instant::now())
+                    policy.choose(&current, due, (&wanted, &node_peers), Instant::now())
                 {
-                    let is_near = near.contains(&peer.node);
+                    let is_node_peer = node_peers.contains(&peer.node);
                     let identity = peer.identity;
-                    let dial = self.clone().dial(peer.clone(), is_near, attempt);
+                    let dial = self.clone().dial(peer.clone(), is_node_peer, attempt);
                     dials.spawn(dial.map(move |()| identity).boxed());
                 }
             }
@@ -221,17 +236,18 @@ impl Dialer {
         self.node.is_some() || !announced.is_empty() || !invited.is_empty()
     }
 
-    async fn near(&self) -> BTreeSet<NodeKey> {
+    async fn node_peers(&self) -> BTreeSet<NodeKey> {
         let Some(node) = &self.node else { return BTreeSet::new() };
         node.peers().await.unwrap_or_default().into_keys().collect()
     }
 
     /// Dials a member. Where both transports are possible, they take turns.
-    async fn dial(self, peer: Peer, is_near: bool, attempt: u32) {
+    async fn dial(self, peer: Peer, is_node_peer: bool, attempt: u32) {
         let mut tcp: Vec<Multiaddr> = Vec::new();
         for text in peer.addresses.announced.iter().chain(&peer.addresses.invited) {
             tcp.extend(text.parse().ok().filter(|address| self.tcp && !tcp.contains(address)));
         }
+
         let identity = PeerKey(peer.identity.0);
         let Some(node) =
             self.node.as_deref().filter(|_| tcp.is_empty() || attempt.is_multiple_of(2))
@@ -239,7 +255,7 @@ impl Dialer {
             return self.net.dial(identity, tcp);
         };
         let key = peer.node;
-        let result = match is_near {
+        let result = match is_node_peer {
             true => Ok(()),
             false => self.nodes.connect(node, key, peer.addresses, self.address_policy).await,
         };
@@ -263,11 +279,11 @@ mod tests {
         (0..count).map(peer).collect()
     }
 
-    fn dialled(policy: &mut Policy, peers: &[Peer], near: &[u8], now: Instant) -> Vec<u8> {
+    fn dialled(policy: &mut Policy, peers: &[Peer], node_peers: &[u8], now: Instant) -> Vec<u8> {
         let wanted = BTreeSet::new();
-        let near = near.iter().map(|number| NodeKey([*number; 33])).collect();
+        let node_peers = node_peers.iter().map(|number| NodeKey([*number; 33])).collect();
         let due = policy.due(peers, &wanted, now);
-        let chosen = policy.choose(peers, due, (&wanted, &near), now);
+        let chosen = policy.choose(peers, due, (&wanted, &node_peers), now);
         let mut numbers: Vec<u8> = chosen.iter().map(|(peer, _)| peer.identity.0[0]).collect();
         numbers.sort_unstable();
         numbers
@@ -286,7 +302,7 @@ mod tests {
         peers[3].online = false;
         peers[4].online = false;
         let first = dialled(&mut policy, &peers, &[], later);
-        assert!(dialled(&mut policy, &peers, &[], later + PENDING).is_empty());
+        assert!(dialled(&mut policy, &peers, &[], later + PENDING_DIAL_TIME).is_empty());
         let second = dialled(&mut policy, &peers, &[], later + Duration::from_secs(150));
         assert!(matches!([first, second].concat()[..], [3, 4] | [4, 3]));
     }

@@ -1,9 +1,9 @@
-//! Custom messages with nodes that the group does not reach. The Lightning connection
-//! authenticates them.
+//! Exchanges custom messages directly with nodes that no group reaches.
 //!
-//! They carry the rebates of former members and of members that seem offline. Only a node with an
-//! open account is heard. The node's one subscription is here too, and also serves the lists and
-//! the groups' transports.
+//! The messages carry the rebates of former members and of members that seem offline. The Lightning
+//! connection authenticates them, and only nodes with an open account are accepted. This module
+//! also owns the node's one subscription to custom messages, which the lists and the groups'
+//! transports share.
 
 use super::addresses::AddressPolicy;
 use super::frames::FrameRouter;
@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
-/// Pause before a node that is offline is subscribed to again.
+/// The pause before the subscription to an offline node is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The first byte of a frame. The lists and the groups' transports use others.
@@ -34,7 +34,8 @@ const FIRST_PING_AFTER: Duration = Duration::from_secs(15);
 const PING_EVERY: Duration = Duration::from_secs(60);
 const ONLINE_FOR: Duration = Duration::from_secs(150);
 const DIAL_EVERY: Duration = Duration::from_secs(600);
-/// Frames that wait in each direction. More are dropped, and their senders repeat them.
+/// The capacity of the queue in each direction. Further frames are dropped, and their senders
+/// repeat them.
 pub(super) const QUEUE: usize = 256;
 /// A contact's frames beyond this number in [`PING_EVERY`] are dropped. Settling takes a few.
 const FRAMES_PER_PERIOD: u32 = 30;

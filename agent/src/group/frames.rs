@@ -21,7 +21,8 @@ pub(super) const UNKNOWN_NODE_TIMEOUT: Duration = Duration::from_secs(60);
 /// about 3 kB.
 const UNKNOWN_NODE_BYTES: usize = 64 << 10;
 
-/// A node's relation to a group. The greatest gets a stream that names no group.
+/// A node's relation to a group. A stream that names no group goes to the group with the greatest
+/// value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Presence {
     /// The node is offline, a former member, or may hold an invitation.

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 use tokio::sync::{mpsc, watch};
 
-/// Messages that wait in each direction; more are dropped, as a network would drop them.
+/// The capacity of the queue in each direction. Further messages are dropped, as on a network.
 const QUEUE: usize = 2_048;
 
 /// The group as this member knows it now.
@@ -30,7 +30,7 @@ pub(crate) struct GroupView {
     pub(crate) me: NodeKey,
     /// The certified leader of this epoch. Once set, it stays until the epoch ends.
     pub(crate) leader: Option<NodeKey>,
-    /// Everybody who takes part in cycles, this node included.
+    /// All members that take part in cycles, including this node.
     pub(crate) members: Vec<MemberView>,
     /// The time at which this agent replaced an earlier identity of its node, if it did.
     pub(crate) replaced_at_ms: Option<u64>,

@@ -1,4 +1,4 @@
-//! The life of a membership: created or joined, resumed after a restart, and left.
+//! Creates or joins one group, resumes its session after a restart, and leaves it.
 
 use super::alerts::{Alerts, NEWS, PROBLEM};
 use super::joining::{JoinError, RosterCheck, await_admission};
@@ -41,7 +41,7 @@ const EXPIRY_SLACK_MS: u64 = 3_600_000;
 struct State {
     session: Option<SessionHandle>,
     /// A task that ends after the session, once the node is free for another agent.
-    occupation: Option<JoinHandle<()>>,
+    marker_task: Option<JoinHandle<()>>,
     /// The reason why a member has no session.
     problem: Option<String>,
 }
@@ -234,6 +234,7 @@ impl Membership {
                 ..GroupStatus::default()
             },
         };
+
         status.problems.extend(list_problems);
         status.problems.extend(self.other_epoch(status.epoch_ms));
         status.problems.extend(missing_list(&self.link.role().borrow()));
@@ -282,14 +283,15 @@ impl Membership {
             return Ok(());
         }
         let keys = Keys::open(&self.settings.directory)?;
-        let in_file = |error: &dyn std::fmt::Display| {
+        let with_path = |error: &dyn std::fmt::Display| {
             let path = self.files.state.path().display();
             ApiError::failed(format!(
                 "{path}: {error}; restore it, or run `debal group leave` and join again"
             ))
         };
-        let snapshot = self.files.state.load().map_err(|error| in_file(&error))?;
-        let group = Group::restore(keys.crypto(), &snapshot).map_err(|error| in_file(&error))?;
+        let snapshot = self.files.state.load().map_err(|error| with_path(&error))?;
+        let group = Group::restore(keys.crypto(), &snapshot).map_err(|error| with_path(&error))?;
+
         let node = Node::connect(&self.settings.node).await?;
         let member = group.profile().node;
         let key = node.info.key;
@@ -347,7 +349,7 @@ impl Membership {
 
         let watched = session.clone();
         let shared = Arc::clone(&self.shared);
-        let occupation = self.settings.supervisor.spawn(Task::GroupMarker, async move {
+        let marker_task = self.settings.supervisor.spawn(Task::GroupMarker, async move {
             let replaced = async {
                 match &marker {
                     Some(marker) => marker.replaced().await,
@@ -365,20 +367,20 @@ impl Membership {
             release(marker).await;
         });
         *self.state() =
-            State { session: Some(session.clone()), occupation: Some(occupation), problem: None };
+            State { session: Some(session.clone()), marker_task: Some(marker_task), problem: None };
         Ok(session)
     }
 
     /// Ends the session, if there is one; the membership stays.
     pub(crate) async fn stop(&self) {
         let session = self.session();
-        let occupation = self.state().occupation.take();
+        let marker_task = self.state().marker_task.take();
         if let Some(session) = session {
             session.stop().await;
         }
-        if let Some(occupation) = occupation {
-            // It does not panic, and is never aborted.
-            let _ = occupation.await;
+        if let Some(marker_task) = marker_task {
+            // The task does not panic, and is never aborted.
+            let _ = marker_task.await;
         }
     }
 
@@ -411,11 +413,13 @@ impl Membership {
         let _changing = self.changing.lock().await;
         let node = self.check().await?;
         let keys = self.keys()?;
+
         let charter = Charter::new(name, epoch_ms, clock::unix_ms(), keys.identity());
         let charter = charter.map_err(group_error)?;
         let profile = node.profile(&keys, &charter.id()).await?;
         let group = Group::found(keys.crypto(), charter, profile).map_err(group_error)?;
         self.start(node, keys, group, None, RosterCheck::Passed).await?;
+
         let saved = self.call(|_| Ok(())).await;
         match &saved {
             Ok(()) => self.report(NEWS, format!("Created {}", self.subject(name))),
@@ -457,7 +461,8 @@ impl Membership {
         Ok(self.call(|_| Ok(())).await?)
     }
 
-    /// Returns how many members have acknowledged the departure, and the rebates that stay open.
+    /// Leaves the group. The result has the number of members that have acknowledged that, and the
+    /// rebates that stay open.
     pub(crate) async fn leave(&self) -> Result<Value, ApiError> {
         if !self.files.state.exists() {
             return Err(self.no_session());
@@ -467,29 +472,29 @@ impl Membership {
             self.files.store_list_followed(true).map_err(ApiError::failed)?;
         }
 
-        // Its label ends with the membership.
+        // The text is made first, because the label ends with the membership.
         let news = self.link.role().borrow().labelled("This node has left its group".to_owned());
-        let told = self.depart().await?;
+        let acknowledged = self.depart().await?;
         report(&self.shared.feed, NEWS, news);
         Ok(
-            json!({ "members_told": told, "listed": is_listed, "cycles": self.link.cycles_status() }),
+            json!({ "members_told": acknowledged, "listed": is_listed, "cycles": self.link.cycles_status() }),
         )
     }
 
     /// Ends the membership. Returns how many members have acknowledged that.
     pub(super) async fn depart(&self) -> Result<u64, ApiError> {
         let _changing = self.changing.lock().await;
-        let mut told = 0;
+        let mut acknowledged = 0;
         if let Some(session) = self.session() {
-            // Debts that stay open stay in the books.
+            // Debts that cannot be settled now stay in the books.
             self.link.settle().await;
             let departure = session.call(Departure::send).await;
             self.stop().await;
-            told = departure.map_or(0, |departure| departure.acknowledgements());
+            acknowledged = departure.map_or(0, |departure| departure.acknowledgements());
         }
         self.files.state.remove().map_err(ApiError::failed)?;
         self.shared.changed.notify_one();
-        Ok(told)
+        Ok(acknowledged)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The Lightning node as a group needs it: its key, its signature, its connections.
+//! The Lightning node's key, signature and connections, as a group needs them.
 
 use super::settings::Settings;
 use crate::clock;
@@ -43,7 +43,7 @@ impl Node {
         Ok(Self { info: client.info().await?, client, peers: node.peers().ok() })
     }
 
-    /// Has the node and the identity sign each other.
+    /// Builds our profile, in which the node and the agent's identity sign each other.
     pub(super) async fn profile(&self, keys: &Keys, group: &Digest) -> Result<Profile, NodeError> {
         let identity = keys.suite.identity();
         let signed = self.client.sign(&KeyBinding::text(&identity.node(), group)).await?;
@@ -58,7 +58,7 @@ impl Node {
     }
 }
 
-/// Makes this agent the only one beside the node: two would answer each other's messages, and offer
+/// Marks the node as used by this agent. Two agents would answer each other's messages, and offer
 /// the same liquidity twice.
 pub(super) async fn mark(settings: &Settings) -> Result<Option<Marker>, NodeError> {
     match settings.node.mark(&settings.directory, &settings.supervisor).await {

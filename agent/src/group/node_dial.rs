@@ -36,7 +36,8 @@ impl NodeDialer {
         running.get(&key).is_some_and(|lock| lock.strong_count() > 0)
     }
 
-    /// The error is for the operator, and names the node that has failed.
+    /// Connects our node to a member's. The error is for the operator, and names the node that has
+    /// failed.
     pub(super) async fn connect(
         &self,
         node: &dyn PeerLink,
@@ -53,7 +54,7 @@ impl NodeDialer {
         let mut tried = Vec::new();
         let mut node_error = None;
         let mut skipped = None;
-        // Multiaddrs belong to the agent.
+        // Multiaddrs are the addresses of the agent, and not of the node.
         for (address, policy) in invited.chain(others).filter(|(host, _)| !host.starts_with('/')) {
             if tried.contains(&address) {
                 continue;

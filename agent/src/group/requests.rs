@@ -29,7 +29,7 @@ pub(crate) enum Request {
         #[serde(default)]
         addresses: Vec<String>,
     },
-    /// Whether a group could be joined, and on which terms; it changes nothing.
+    /// Checks whether a group could be joined, and on which terms. It changes nothing.
     #[serde(rename = "group_check")]
     Check { invitation: Option<String> },
     #[serde(rename = "group_join")]
@@ -142,6 +142,7 @@ impl Membership {
                 );
                 return Err(ApiError::new("unavailable", text));
             }
+
             let addresses = if addresses.is_empty() { session.addresses() } else { addresses };
             let group = &mut session.group;
             let now = session.clock.now();
@@ -151,7 +152,7 @@ impl Membership {
         .await
     }
 
-    /// Casts this node's vote, and says how the count stands.
+    /// Casts this node's vote, and returns the count of the votes.
     async fn vote(
         &self,
         word: String,
@@ -171,6 +172,7 @@ impl Membership {
                     "this node cannot vote on itself; to leave, run `debal group leave`",
                 ));
             }
+
             cast(group, node, now).map_err(|error| explain(group, error))?;
             let after = group.members().into_iter().find(|member| member.node == node);
             Ok(json!({

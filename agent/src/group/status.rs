@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// The most names in one sentence; the rest is counted.
+/// The most names in one sentence. Further ones are only counted.
 const LISTED: usize = 8;
 /// Shortest beginning of a key that names a member.
 const KEY_PREFIX: usize = 6;

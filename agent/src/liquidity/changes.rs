@@ -43,7 +43,7 @@ impl<'a> ChannelChanges<'a> {
             ("channel_opened", "opened", &self.opened, &self.closed),
         ] {
             let is_renamed =
-                |channel: &LocalChannel| others.iter().any(|it| it.peer == channel.peer);
+                |channel: &LocalChannel| others.iter().any(|other| other.peer == channel.peer);
             let event = |channel: &&LocalChannel| Event {
                 kind,
                 text: format!("{} has {verb}", describe(channel)),

@@ -22,7 +22,7 @@ const DRAIN_HORIZON_S: u64 = 86_400;
 pub struct DepletionForecast {
     /// The 10, 50 and 90 % quantiles of the time until the channel is empty; `None` beyond a week.
     pub depletion_s: [Option<u64>; 3],
-    /// The same quantiles of the time until the channel is full.
+    /// The quantiles of the time until the channel is full.
     pub saturation_s: [Option<u64>; 3],
     /// The probabilities that the channel is empty within ten minutes, one hour and three hours.
     pub depleted_ppm: [u32; 3],

@@ -333,12 +333,14 @@ impl Manual {
         let budget = FeeAllowance { run_msat: Some(grant.max_fee_msat), day_msat: None };
         let state = Some(self.directory.clone());
         let terms = run::Terms { budget, state, dry_run, ..run::Terms::default() };
-        let mut options = Options::default();
-        options.settings = grant.settings.clone();
-        options.stop = Some(self.approvals.stop_signal());
+        let mut options = Options {
+            settings: grant.settings.clone(),
+            stop: Some(self.approvals.stop_signal()),
+            records_moves: true,
+            stuck_cycles: self.approvals.stuck_cycles(),
+            ..Options::default()
+        };
         options.settings.min_payment_sat = min_payment_sat;
-        options.records_moves = true;
-        options.stuck_cycles = self.approvals.stuck_cycles();
 
         let key = self.key.get().filter(|_| !dry_run);
         let place = key.map(|key| moves::place(&self.directory, key));

@@ -29,7 +29,8 @@ pub(super) fn write(
     add_events(&mut history, member, swaps, now_ms)
 }
 
-/// The budget never stored the fees of cycles, but read them from the journal at each start.
+/// Adds the fees of cycles to the budget. Earlier releases read them from the journal at each
+/// start.
 fn book_fees(book: &mut Spending, member: &Member, now_ms: u64) {
     for (index, fee) in member.fees.iter().enumerate() {
         if fee.msat > 0 && fee.at_ms.saturating_add(DAY_MS) > now_ms {
@@ -42,7 +43,7 @@ fn book_fees(book: &mut Spending, member: &Member, now_ms: u64) {
 /// Ends the reservations and proposals of swaps, which nothing else would end any more.
 fn close_swaps(book: &mut Spending, swaps: &[Swap], now_s: u64) {
     let reservations: Vec<_> = book.reservations().collect();
-    for reservation in reservations.iter().filter(|it| it.method == Method::Swap) {
+    for reservation in reservations.iter().filter(|held| held.method == Method::Swap) {
         let reference = reservation.reference.as_deref().unwrap_or_default();
         let outcome = match swaps.iter().find(|swap| reference.ends_with(&swap.hash.to_string())) {
             Some(swap) if swap.has_bought() => Outcome::Moved { cost_msat: swap.cost_msat() },

@@ -53,7 +53,7 @@ impl Migration {
         let node = config.node.clone().map(NodeClient::new);
         let result = migrate(&directory, node, clock::unix_ms()).await;
 
-        // A service manager may be the only one who sees the message, and the funds cannot wait.
+        // The operator may never see the log, and the funds cannot wait, so an alarm is sent too.
         if let Err(error) = &result
             && let Ok(Some(notifier)) = crate::web::notifier(config.tell.as_deref(), &directory)
         {
@@ -110,7 +110,7 @@ async fn migrate(
         tracing::info!("migrated the data directory of a version 1 network; continuing alone");
     }
 
-    // A fee history belongs to one node, and the ledger's would keep a real one out.
+    // A fee history belongs to one node, so the ledger's would lock a Lightning node out.
     if node.is_some() && directory.fee_history_owner() == Some(identity.to_string()) {
         directory.set_ledger_fees_aside().map_err(failed)?;
     }

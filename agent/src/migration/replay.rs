@@ -1,4 +1,4 @@
-//! Adds up a member's journal. It checks no rule, because release 0.1.9 did that before it wrote.
+//! Replays a member's journal. No rule is checked, because release 0.1.9 did that before it wrote.
 
 use super::ReadError;
 use super::records::{

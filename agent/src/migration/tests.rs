@@ -90,7 +90,10 @@ impl Sample {
         while let Some(path) = pending.pop() {
             if path.is_dir() {
                 pending.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
-            } else if !path.extension().is_some_and(|it| it == "sqlite-wal" || it == "sqlite-shm") {
+            } else if !path
+                .extension()
+                .is_some_and(|suffix| suffix == "sqlite-wal" || suffix == "sqlite-shm")
+            {
                 files.insert(path.clone(), std::fs::read(path).unwrap());
             }
         }

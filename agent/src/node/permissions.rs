@@ -39,7 +39,7 @@ impl Requirements {
         matches!(self.mode, Some(Mode::Suggest | Mode::Act))
     }
 
-    /// These requirements without fee changes and announced limits.
+    /// Drops the requirements of fee changes and announced limits.
     pub(crate) const fn without_policies(self) -> Self {
         Self { has_rules: false, announces_limits: false, has_lowered_limits: false, ..self }
     }

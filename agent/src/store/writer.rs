@@ -171,7 +171,8 @@ mod tests {
         let history = History::open(&store.directory.history()).unwrap();
         let mut fees = FeeHistory::open(&store.directory.fee_history()).unwrap();
         for day in [1, 3, 400] {
-            let (at_ms, channel) = (day * DAY_MS, "1x1x1".to_owned());
+            let at_ms = day * DAY_MS;
+            let channel = "1x1x1".to_owned();
             let detail = serde_json::Value::Null;
             history.insert(&EventRow { at_ms, kind: "test".to_owned(), detail }).unwrap();
             let sample = ChannelSampleRow { channel, at_ms, local_msat: 1, capacity_msat: 2 };
@@ -188,8 +189,8 @@ mod tests {
         }
         let kept = |keep_days| {
             prune(&store, keep_days, 401 * DAY_MS).unwrap();
-            let (events, samples) =
-                (history.count::<EventRow>(), history.count::<ChannelSampleRow>());
+            let events = history.count::<EventRow>();
+            let samples = history.count::<ChannelSampleRow>();
             (events.unwrap(), fees.forwards_since(0).unwrap().len(), samples.unwrap())
         };
         assert_eq!([None, Some(365)].map(kept), [(3, 3, 1), (1, 1, 1)]);

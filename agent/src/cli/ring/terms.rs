@@ -173,7 +173,7 @@ impl Terms<'_> {
     }
 }
 
-/// What the members could move at today's balances.
+/// Describes the amounts that the members could move at today's balances.
 fn takings(channels: &[LocalChannel], thresholds: &Thresholds) -> String {
     let mut local_sat = 0;
     let mut inbound_sat = 0;

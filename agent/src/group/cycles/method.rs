@@ -1,4 +1,4 @@
-//! The cycle service as the liquidity manager sees it.
+//! Implements the liquidity manager's interface to the cycle service.
 
 use super::Handle;
 use super::policy::CustomerForwards;

@@ -21,7 +21,7 @@ use table::Table;
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, JoinSet};
 
-/// A failed write is repeated after this time.
+/// The interval of the reviews, which also repeat a failed write.
 const REVIEW_EVERY: Duration = Duration::from_secs(10);
 
 pub(crate) struct Memberships {

@@ -33,7 +33,8 @@ impl Session {
         }
     }
 
-    /// Returns whether the state must be saved before anything is sent.
+    /// Handles a network event, and returns whether the state must be saved before anything is
+    /// sent.
     fn on_event(&mut self, event: NetEvent) -> bool {
         let now = self.clock.now();
         match event {
@@ -116,7 +117,7 @@ impl Session {
     pub(super) fn send(&mut self, message: Outbound) {
         let now = self.clock.now();
         let sent = match message {
-            // It was queued for the group that this link had before.
+            // The payload was queued for the group that this link had before.
             _ if self.invitation.is_some() => return,
             Outbound::Publish(topic, payload) => {
                 self.net.publish(topic, self.group.wrap(payload, now))

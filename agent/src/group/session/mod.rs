@@ -1,4 +1,4 @@
-//! One membership at work: the task that runs the protocol's state machine on the network.
+//! The task that runs one group's state machine on the network.
 
 mod messages;
 mod roll_call;
@@ -40,7 +40,7 @@ const DEPARTURE_POLL: Duration = Duration::from_millis(50);
 
 type Call = Box<dyn FnOnce(&mut Session) + Send>;
 
-/// Reaches a running session.
+/// A handle for calls to a running session.
 #[derive(Clone)]
 pub(super) struct SessionHandle {
     calls: mpsc::Sender<Call>,
@@ -176,6 +176,7 @@ impl Session {
                 }
             }
         }
+
         self.finish().await;
         // A caller that awaits the end may start the next session at once.
         drop(self);
@@ -239,7 +240,8 @@ impl Session {
         listening.take(room).chain(self.node_addresses.iter().cloned()).collect()
     }
 
-    /// Saves, updates everything that follows from the state, and sends.
+    /// Saves the state, updates everything that follows from it, and then sends the queued
+    /// messages.
     fn flush(&mut self, must_save: bool) {
         let now = self.clock.now();
         let is_member =
@@ -250,12 +252,14 @@ impl Session {
         self.unsaved |= self.group.take_unsaved();
         let has_joined = is_member && self.invitation.take().is_some();
         let observed = Observed::of(&self.group);
-        // Nobody accepts a second version of a sole voter's decision (G6), so a crash must not lose
-        // the first. It leaves two seats.
+
+        // Nobody accepts a second version of a sole voter's decision (G6), so it is saved at once.
+        // After such a decision there are two seats.
         let is_final = self.group.majority() == 2 && observed.voters().ne(self.observed.voters());
         if must_save || has_joined || is_final || self.saved_at.elapsed() >= SAVE_EVERY {
             self.save();
         }
+
         self.update_network(&observed.members);
         if is_member {
             self.alerts.observe(&self.group, &observed.members, now);

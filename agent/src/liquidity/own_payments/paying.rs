@@ -20,7 +20,7 @@ pub(super) struct PaymentSearch {
 }
 
 impl PaymentSearch {
-    /// Whether the node has paid at any time. `has_recent_payment` is the result for the demand's window.
+    /// Whether the node has ever paid. `has_recent_payment` covers the demand's window.
     pub(super) async fn has_paid(
         &mut self,
         shared: &Shared,

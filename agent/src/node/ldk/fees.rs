@@ -17,7 +17,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// LDK reports a settlement before the balance has it, so the balances are polled instead.
+/// The interval at which the balances are polled. LDK reports a settlement before the balance shows
+/// it.
 const SETTLEMENTS_POLL: Duration = Duration::from_millis(500);
 
 pub(crate) struct LdkFees(pub(crate) LdkNode);

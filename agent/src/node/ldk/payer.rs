@@ -48,7 +48,8 @@ impl LdkPayer {
 
     /// Waits for the result of a payment that may have been sent.
     async fn result(&self, hash: [u8; 32]) -> Result<SendResult> {
-        let (mut backoff, mut missed) = (Backoff::new(), 0);
+        let mut backoff = Backoff::new();
+        let mut missed = 0;
         while missed < MAX_MISSED {
             backoff.pause().await;
             match self.state(hash).await.map(|state| state.outgoing) {
@@ -134,7 +135,7 @@ impl Payer for LdkPayer {
             id: edge.channel.0,
             capacity_sat: edge.capacity_sat,
             ends: edge.ends,
-            policies: edge.policies.map(|it| it.map(policy)),
+            policies: edge.policies.map(|side| side.map(policy)),
         };
         let names = graph.aliases;
         Ok(PublicGraph { edges: graph.edges.into_iter().map(edge).collect(), names })
@@ -191,7 +192,8 @@ impl Payer for LdkPayer {
             amount_msat: hop.amount_msat,
             cltv_delta: hop.delta.saturating_add(EXTRA_BLOCKS),
         };
-        let (hash, secret) = (LockHash(payment.hash), PaymentSecret::new(payment.secret));
+        let hash = LockHash(payment.hash);
+        let secret = PaymentSecret::new(payment.secret);
         match self.node.send_to_route(hash, secret, payment.hops.iter().map(htlc).collect()).await {
             Err(refusal @ CallError::Refused(_)) => Err(PayerError::rejected(refusal)),
             // The client repeats a request, so even a refused connection may be the second one.
@@ -207,8 +209,13 @@ impl Payer for LdkPayer {
                 Incoming::Waiting => {}
                 Incoming::Held { channel, amount_msat, expiry } => {
                     let secret = self.secrets().get(&hash).copied().unwrap_or_default();
-                    let (channel, msat, expiry) = (channel.0, amount_msat.0, expiry.0);
-                    return Ok(Arrival { hash, secret, channel, msat, expiry });
+                    return Ok(Arrival {
+                        hash,
+                        secret,
+                        channel: channel.0,
+                        msat: amount_msat.0,
+                        expiry: expiry.0,
+                    });
                 }
                 _ => return Err(PayerError::NotHeld),
             }

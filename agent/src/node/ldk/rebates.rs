@@ -27,11 +27,11 @@ const fn invoice_state(status: Option<InvoiceStatus>) -> InvoiceState {
 #[async_trait]
 impl RebateNode for LdkRebates {
     async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
-        let read = |it: SettledForward| {
+        let read = |forward: SettledForward| {
             Forward::new(
-                (it.channel_in.0, it.amount_out_msat.saturating_add(it.fee_msat)),
-                (it.channel_out.0, it.amount_out_msat),
-                it.settled_us / 1_000,
+                (forward.channel_in.0, forward.amount_out_msat.saturating_add(forward.fee_msat)),
+                (forward.channel_out.0, forward.amount_out_msat),
+                forward.settled_us / 1_000,
             )
         };
         let forwards = self.0.forwards(since_s.saturating_mul(1_000)).await.map_err(call_error)?;
@@ -40,7 +40,10 @@ impl RebateNode for LdkRebates {
 
     async fn public_channels(&self) -> Result<BTreeSet<u64>> {
         let channels = self.0.channel_details().await.map_err(call_error)?.into_iter();
-        Ok(channels.filter(|it| it.announced).map(|it| it.fields.channel.0).collect())
+        Ok(channels
+            .filter(|channel| channel.announced)
+            .map(|channel| channel.fields.channel.0)
+            .collect())
     }
 
     async fn create_invoice(
@@ -50,8 +53,9 @@ impl RebateNode for LdkRebates {
         description: &str,
         expiry_s: u32,
     ) -> Result<String> {
-        let (preimage, description) = (Secret::new(preimage), description.to_owned());
-        let created = self.0.create_invoice(preimage, amount_msat, description, expiry_s);
+        let preimage = Secret::new(preimage);
+        let created =
+            self.0.create_invoice(preimage, amount_msat, description.to_owned(), expiry_s);
         created.await.map_err(call_error)
     }
 

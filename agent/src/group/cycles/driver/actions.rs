@@ -109,14 +109,14 @@ impl<'a> GroupService<'a> {
         self.spawned.push(Box::pin(task.in_current_span()));
     }
 
-    /// Calls `work` once the member has a fresh reading of the node. Failed polls are repeated for
-    /// as long as the work is of use, which `patience` states.
+    /// Calls `work` once the member has a fresh reading of the node. Failed polls are repeated
+    /// until `timeout`, after which the work is of no use.
     fn after_poll(
         &mut self,
-        patience: Duration,
+        timeout: Duration,
         work: impl FnOnce(&mut GroupService<'_>, &NodeState) + 'static,
     ) {
-        let until = Instant::now() + patience;
+        let until = Instant::now() + timeout;
         self.awaiting_poll.push(AfterPoll { group: self.id(), until, work: Box::new(work) });
     }
 }
@@ -271,8 +271,8 @@ impl GroupService<'_> {
             }
 
             let checked = checked.unwrap_or_default();
-            let patience = Duration::from_millis(CONSENT_WAIT_MS);
-            group.after_poll(patience, |group, node| group.accept_plan(plan, checked, node));
+            let timeout = Duration::from_millis(CONSENT_WAIT_MS);
+            group.after_poll(timeout, |group, node| group.accept_plan(plan, checked, node));
         });
     }
 

@@ -7,7 +7,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
-/// Salts the checksums. An identity is optional for this agent, so none is used here.
+/// The salt of the checksums. It is a constant, because the agent need not have an identity.
 const ID: [u8; 16] = *b"debal cycles  v1";
 /// A snapshot replaces the journal at this size.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -67,7 +67,7 @@ impl CycleJournal {
         if journal.wants_rotation()
             && let Err(error) = journal.rotate(&snapshot().encode()?)
         {
-            // If this has stopped the journal, the next write says so.
+            // If this error has stopped the journal, the next write reports it.
             tracing::warn!(%error, "failed to compact the cycle journal");
         }
         Ok(())

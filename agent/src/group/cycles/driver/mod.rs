@@ -43,7 +43,7 @@ enum Command {
     Operator(Input, oneshot::Sender<()>),
 }
 
-/// The driver's thread, as other threads reach it.
+/// A handle by which other threads reach the driver's thread.
 pub(super) struct Driver {
     commands: mpsc::Sender<Command>,
     ended: watch::Receiver<bool>,

@@ -21,7 +21,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// One group's jobs that wait. The summaries and reports of a full group's round fit.
+/// The capacity of one group's queue of jobs. It holds the summaries and reports of a full group's
+/// round.
 const QUEUE: usize = 2_048;
 /// A group's turn ends with the first job that finishes after this time.
 const TURN: Duration = Duration::from_millis(200);

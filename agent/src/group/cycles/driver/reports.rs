@@ -1,4 +1,4 @@
-//! All that the driver reports to the status. Nothing returns from there to a cycle.
+//! Sends the driver's reports to the status. No result flows back into a cycle.
 
 pub(super) use crate::group::cycles::status::Route;
 

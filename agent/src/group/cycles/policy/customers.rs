@@ -1,5 +1,7 @@
-//! The node without the forwards that were cycles. Fee rules, forecasts and the books read it, so
-//! none of them takes a cycle for customer demand or income.
+//! Wraps the node's fee client, and hides the forwards that were cycles.
+//!
+//! The fee rules, the forecasts and the books all read through it, so none of them takes a cycle
+//! for customer demand or income.
 
 use super::CyclePolicy;
 use async_trait::async_trait;

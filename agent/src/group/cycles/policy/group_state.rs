@@ -55,7 +55,7 @@ pub(crate) struct SharedGroupState(Arc<Mutex<GroupState>>);
 
 impl SharedGroupState {
     pub(crate) fn lock(&self) -> MutexGuard<'_, GroupState> {
-        // Every change under this lock is complete in itself.
+        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

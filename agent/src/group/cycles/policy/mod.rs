@@ -119,7 +119,7 @@ impl CyclePolicy {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        // Every change under this lock is complete in itself.
+        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

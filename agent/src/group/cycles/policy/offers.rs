@@ -1,4 +1,5 @@
-//! One group's part of the manager's offers and loans, and their end (M3).
+//! Selects one group's part of the manager's offers and loans, and withdraws it when the settings
+//! change (M3).
 
 use super::private::is_withheld;
 use super::{CyclePolicy, GroupState, Standing};

@@ -1,4 +1,5 @@
-//! The groups' part in a pass of the liquidity manager: its settings, its terms and its result.
+//! Supplies the groups' settings and terms to a pass of the liquidity manager, and takes its
+//! result.
 
 use super::CyclePolicy;
 use super::offers::{OfferLimits, Pass, PassInputs};

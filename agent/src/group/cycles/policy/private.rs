@@ -10,7 +10,7 @@ use debal_rebalance::rebates::PrivateChannel;
 use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::{ChannelId, NodeKey};
 
-/// No channel has this id, so its settings are those of the peer.
+/// A placeholder id. No channel has it, so the settings of the peer apply.
 const FUTURE_CHANNEL: ChannelId = ChannelId(0);
 
 /// One of our private channels. Its peer may join the group at any time.
@@ -42,7 +42,7 @@ pub(super) fn is_withheld(policy: &debal_liquidity::Policy, id: ChannelId, peer:
 }
 
 fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
-    // The limit shrinks with each pending HTLC, which is nobody's business.
+    // The limit shrinks with each pending HTLC, and must not reveal those.
     let max_msat = own.max_msat.min(channel.max_forward_msat);
     let unit_msat = 10_u64.pow(max_msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
 

@@ -1,4 +1,4 @@
-//! Collects the conditions of one ring for its verdict, and words them.
+//! Collects the conditions of one ring for its verdict, and describes them.
 
 use super::Status;
 use super::log::Setback;

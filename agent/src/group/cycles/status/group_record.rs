@@ -105,7 +105,7 @@ pub(crate) struct SharedGroupRecord(Arc<Mutex<GroupRecord>>);
 
 impl SharedGroupRecord {
     pub(crate) fn lock(&self) -> MutexGuard<'_, GroupRecord> {
-        // Every change under this lock is complete in itself.
+        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

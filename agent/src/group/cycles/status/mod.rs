@@ -72,7 +72,7 @@ impl Status {
     }
 
     fn records(&self) -> MutexGuard<'_, Records> {
-        // Every change under this lock is complete in itself.
+        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

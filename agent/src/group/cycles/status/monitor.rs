@@ -172,7 +172,7 @@ impl Status {
         quote.ok_or_else(|| ApiError::new("refused", "no payment is offered for this ring now"))
     }
 
-    /// Judges the rings until the task is dropped, also while nobody looks at them.
+    /// Updates the rings' verdicts until the task is dropped, even if no view requests them.
     pub(crate) async fn monitor_rings(self: Arc<Self>, directory: DataDir) {
         let mut pause = TICK;
         loop {

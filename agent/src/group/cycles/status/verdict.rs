@@ -13,7 +13,7 @@ const GRACE: Duration = Duration::from_secs(90);
 /// Cycles that raise a shortage by this many percentage points are making progress.
 const PROGRESS_POINTS: u64 = 1;
 
-/// A cause, in words.
+/// A cause of a verdict, with its description.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Finding {
     pub(super) cause: RingCause,
@@ -163,7 +163,7 @@ impl Judge {
     fn update_waits(&mut self, findings: &Findings, now: Instant) {
         let Findings { epoch, last_cycle_ms, ref balances, .. } = *findings;
         let grace = findings.grace();
-        let patience = if findings.obstacle.is_some() { grace } else { epoch + grace };
+        let allowed_wait = if findings.obstacle.is_some() { grace } else { epoch + grace };
         let mut earlier = std::mem::take(&mut self.waits);
 
         for &shortage in &balances.shortages {
@@ -186,7 +186,8 @@ impl Judge {
             // Customers may have ended it since the figure that began the wait.
             let waited = now.duration_since(wait.since);
             let is_confirmed = waited >= age.unwrap_or_default() + grace / 2;
-            wait.is_late |= waited >= patience && is_confirmed && findings.is_current(&shortage);
+            wait.is_late |=
+                waited >= allowed_wait && is_confirmed && findings.is_current(&shortage);
             wait.lowest_percent = wait.lowest_percent.min(percent);
             self.waits.push(Wait { shortage, seen_at: now, ..wait });
         }

@@ -46,7 +46,7 @@ fn a_share_with_the_digits_of_a_float_is_rounded() {
 }
 
 #[test]
-fn files_are_read_in_whatever_an_editor_saves_them() {
+fn files_are_read_as_utf_8_or_as_their_byte_order_mark_says() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("debal.toml");
     let text = "log = \"warn\"\r\n[policy]\r\nkappa = 0.2\r\n";
@@ -57,9 +57,13 @@ fn files_are_read_in_whatever_an_editor_saves_them() {
         let values = super::raw::from_file(&file).unwrap();
         assert_eq!(values["policy.kappa"].0, Value::Share(200_000));
     }
-    std::fs::write(&file, b"log = \"\xe9\"\n").unwrap();
-    let refused = super::raw::from_file(&file).unwrap_err().to_string();
-    assert!(refused.contains("line 1: the byte 0xe9 is not UTF-8"), "{refused}");
+
+    let unmarked_utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [b"log = \"\xe9\"\n".to_vec(), unmarked_utf16] {
+        std::fs::write(&file, bytes).unwrap();
+        let refused = super::raw::from_file(&file).unwrap_err().to_string();
+        assert!(refused.contains("it is not UTF-8 text"), "{refused}");
+    }
 }
 
 #[test]

@@ -4,8 +4,8 @@
 //! loaded like any other before it replaces the old one.
 
 use super::channels::{self, Subject};
+use super::document::{self, KeyPath};
 use super::effects::{self, BUDGET, DAY_CAP, GOAL, MODE};
-use super::lines::{self, Address};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
@@ -230,20 +230,27 @@ impl SettingsFile {
     fn edited(&self, path: &Path, changes: &Changes) -> Result<String, EditError> {
         let mut text = raw::read(path)?;
         raw::Reader::new(path, &text).parse()?;
+        if !text.is_empty() && !text.ends_with('\n') {
+            text.push('\n');
+        }
+
+        let unsupported = || EditError::Layout(path.to_owned());
         let mut services = Vec::new();
         for (key, value) in changes {
-            let (address, knob) = match value {
-                None if super::retired::is_retired(key) => (Address::of(key), None),
+            let (key_path, knob) = match value {
+                None if super::retired::is_retired(key) => (KeyPath::of(key), None),
                 _ => self.locate(path, &text, key)?,
             };
-            let value = value.as_deref().map(|text| parse(key, knob, text)).transpose()?;
-            let edited = lines::edited(&text, &address, value.as_deref());
-            text = edited.ok_or_else(|| EditError::Layout(path.to_owned()))?;
-            services.extend(knob.is_none().then_some(address.table));
+            let edited = match value {
+                Some(value) => document::set(&text, &key_path, &parse(key, knob, value)?),
+                None => document::remove(&text, &key_path),
+            };
+            text = edited.ok_or_else(unsupported)?;
+            services.extend(knob.is_none().then_some(key_path.table));
         }
         // A notification service without keys would be invalid.
         for table in services {
-            text = lines::without_empty_table(&text, &table);
+            text = document::remove_table_if_empty(&text, &table).ok_or_else(unsupported)?;
         }
         // Reading has normalised the line breaks.
         if std::fs::read(path).is_ok_and(|bytes| bytes.contains(&b'\r')) {
@@ -258,27 +265,27 @@ impl SettingsFile {
         path: &Path,
         text: &str,
         key: &str,
-    ) -> Result<(Address, Option<&'static table::Knob>), EditError> {
+    ) -> Result<(KeyPath, Option<&'static table::Knob>), EditError> {
         if telling::KEYS.contains(&key) {
-            return Ok((Address::of(key), None));
+            return Ok((KeyPath::of(key), None));
         }
         if let Some(name) = RingName::of_key(key) {
             let name = name.map_err(|error| EditError::Invalid(error.to_string()))?;
             let overrides = rings::overrides(&self.sources)?;
             return match overrides.get(&name).and_then(|list| fixed_by(&list.place)) {
                 Some(by) => Err(EditError::Overridden { key: key.to_owned(), by }),
-                None => Ok((Address::of(key), Some(&rings::KNOB))),
+                None => Ok((KeyPath::of(key), Some(&rings::KNOB))),
             };
         }
 
         let unknown = |error: ConfigError| {
             EditError::Invalid(error.to_string().replace(&format!("{}: ", Place::Flag), ""))
         };
-        let (address, knob, overrides) = match channels::split(key) {
+        let (key_path, knob, overrides) = match channels::split(key) {
             Some((table, name, key)) => {
                 let subject = Subject::parse(table, name, &Place::Flag).map_err(unknown)?;
                 let knob = channels::find(subject, key, &Place::Flag).map_err(unknown)?;
-                let mut address = Address::of(&format!("{subject}.{key}"));
+                let mut key_path = KeyPath::of(&format!("{subject}.{key}"));
                 // The file may spell the channel in another way.
                 let document = raw::Reader::new(path, text).parse()?;
                 let named = document.get(table).and_then(|all| all.get_ref().as_table());
@@ -286,22 +293,22 @@ impl SettingsFile {
                 if let Some(name) = names
                     .find(|name| Subject::parse(table, name, &Place::Flag).ok() == Some(subject))
                 {
-                    address.table = vec![table.to_owned(), name.to_string()];
+                    key_path.table = vec![table.to_owned(), name.to_string()];
                 }
                 let mut flags = channels::written(&self.without_file())?;
-                (address, knob, flags.remove(&subject).unwrap_or_default())
+                (key_path, knob, flags.remove(&subject).unwrap_or_default())
             }
             None => {
                 let knob = table::find(key).ok_or_else(|| {
                     let nearest = table::nearest(key);
                     unknown(ConfigError::Unknown { place: Place::Flag, key: key.into(), nearest })
                 })?;
-                (Address::of(key), knob, self.without_file().written()?)
+                (KeyPath::of(key), knob, self.without_file().written()?)
             }
         };
         match overrides.get(knob.key).and_then(|(_, place)| fixed_by(place)) {
             Some(by) => Err(EditError::Overridden { key: knob.key.to_owned(), by }),
-            None => Ok((address, Some(knob))),
+            None => Ok((key_path, Some(knob))),
         }
     }
 
@@ -466,9 +473,36 @@ mod tests {
     }
 
     #[test]
+    fn the_final_comments_stay_above_a_new_table() {
+        let text = "[channels.1x1x1]\nfloor = 0\n[caps]\n# fee_max_ppm = 9\n";
+        let after = format!("{text}\n[channels.\"800000x4x0\"]\nfloor = 0\n");
+        assert_eq!(edit(text, None, &[("floor", Some("0"))]), after);
+    }
+
+    #[test]
+    fn inline_tables_and_dotted_keys_are_edited_in_place() {
+        let changes = [("floor", None), ("managed", Some("false")), ("target", Some("0.5"))];
+        for (before, after) in [
+            (
+                "[channels]\n800000x4x0 = { target = 0.4, floor = 0.1 } # ada\n",
+                "[channels]\n800000x4x0 = { target = 0.5, managed = false } # ada\n",
+            ),
+            (
+                "[channels]\n# ada\n800000x4x0.floor = 0.1\n800000x4x0.target = 0.4\n",
+                "[channels]\n# ada\n800000x4x0.target = 0.5\n800000x4x0.managed = false\n",
+            ),
+            (
+                "channels = {}\n",
+                "channels = { \"800000x4x0\" = { managed = false, target = 0.5 } }\n",
+            ),
+        ] {
+            assert_eq!(edit(before, None, &changes), after);
+        }
+    }
+
+    #[test]
     fn a_refusal_names_its_cause_and_changes_nothing() {
         let table = "[channels.800000x4x0]\ntarget = 0.4\n";
-        let inline = "[channels]\n800000x4x0 = { target = 0.4, floor = 0.1 }\n";
         let flag = Some("channels.800000x4x0.managed=true");
         for (text, flag, change, cause) in [
             (table, None, ("target", Some("40")), "target must be 0 to 1 share"),
@@ -479,8 +513,7 @@ mod tests {
             (table, flag, ("managed", Some("false")), "--set flag"),
             (table, None, ("fee_max_ppm", Some("1.000")), "it can mean 1000 or 1"),
             ("[caps\n", None, ("floor", Some("0")), "debal.toml:1:"),
-            (inline, None, ("floor", None), "by hand"),
-            (inline, None, ("managed", Some("false")), "by hand"),
+            ("channels = 5\n", None, ("floor", Some("0")), "by hand"),
         ] {
             let refusal = edit(text, flag, &[change]);
             assert!(refusal.contains(cause), "{change:?}: {refusal}");

@@ -5,13 +5,13 @@
 mod agent;
 mod baking;
 pub(crate) mod channels;
+mod document;
 mod edit;
 mod effects;
 mod group;
 pub mod keeping;
 mod knobs;
 pub mod lightning;
-mod lines;
 mod liquidity;
 mod models;
 pub mod raw;

@@ -6,7 +6,7 @@ use crate::store::DataDir;
 use crate::supervisor::{Supervisor, Task};
 use debal_crypto::{Digest, Domain, Identity};
 use debal_fees_manager::history::FeeHistory;
-use debal_web::tell::Notifier;
+use debal_web::notify::Notifier;
 use debal_web::{Setup, Socket, Source, Web};
 use std::path::Path;
 use std::sync::Arc;

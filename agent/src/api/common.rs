@@ -13,7 +13,7 @@ use debal_rebalance::keeper::NotOpen;
 use debal_rebalance::search::names::Names;
 use debal_types::ChannelId;
 use debal_web::Door;
-use debal_web::tell::Notifier;
+use debal_web::notify::Notifier;
 use serde_json::{Value, json};
 use std::path::Path;
 

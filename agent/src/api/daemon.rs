@@ -10,7 +10,7 @@ use crate::store::DataDir;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
 use debal_liquidity::status::{Explanation, GroupStatus, Status};
 use debal_web::Door;
-use debal_web::tell::Notifier;
+use debal_web::notify::Notifier;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! configuration that is shown has no part of it.
 
 use super::raw::{ConfigError, FILE_MAX_BYTES};
-use debal_web::tell::Telling;
+use debal_web::notify::Telling;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 use std::path::Path;

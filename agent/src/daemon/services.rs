@@ -13,7 +13,7 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
 use crate::{books, task, web};
 use debal_crypto::SeedFile;
-use debal_web::tell::Notifier;
+use debal_web::notify::Notifier;
 use debal_web::{Door, Setup, Web};
 use std::path::PathBuf;
 use std::sync::Arc;

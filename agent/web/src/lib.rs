@@ -29,11 +29,11 @@ mod control;
 mod http;
 pub mod metrics;
 mod money;
+pub mod notify;
 mod number;
 mod secret;
 mod serve;
 mod source;
-pub mod tell;
 mod top;
 pub mod words;
 

@@ -12,7 +12,7 @@
 //! | `status` | `alias` | what the node calls itself |
 //! | `status` | `mode` | `observe`, `suggest` or `act` |
 //! | `status` | `budget_hour_msat`, `budget_day_msat` | most that rebalancing may cost |
-//! | `status` | `messages` | names of the services that [`crate::tell`] writes to |
+//! | `status` | `messages` | names of the services that [`crate::notify`] writes to |
 //! | `status` | `trouble` | why the Lightning node cannot be looked after |
 //! | `status` | `stale`, `warnings` | whether the channels predate that; lasting problems |
 //! | `status` | `hanging` | HTLCs that are open for over ten minutes |

@@ -3,7 +3,7 @@
 //! Which certificates are trusted comes from the environment, so the sender is a second process:
 //! this same program, told where to send.
 
-use debal_web::tell::{Notifier, Telling};
+use debal_web::notify::{Notifier, Telling};
 use serde_json::json;
 use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};

@@ -1,6 +1,6 @@
 //! Answers about approvals, fee changes, notifications and login links.
 //!
-//! It must never answer for a decision before that is on disk.
+//! A decision is answered only after it has been stored.
 
 use super::channel_id;
 use crate::error::ApiError;
@@ -50,9 +50,9 @@ fn missing_permission(manager: &LiquidityService, id: &str, now_s: u64) -> Optio
     if manager.fees().listed(now_s).iter().any(|change| change.id == id) {
         return manager.missing_permissions().fees;
     }
-    let waits =
+    let is_waiting =
         manager.approvals().book(|book| book.read().waiting().any(|proposal| proposal.id == id));
-    manager.missing_permissions().payments.filter(|_| waits)
+    manager.missing_permissions().payments.filter(|_| is_waiting)
 }
 
 /// Resolves a channel argument: its id, alias id or channel point, or a peer with one channel.
@@ -71,7 +71,7 @@ pub(crate) async fn channel_named(
     let names = Names::new(&[], &channels).with_aliases(&manager.manual().channel_aliases().await);
     let found = match names.channels(word, &channels) {
         Ok(found) => found,
-        // The caller says that there is no such channel.
+        // The caller reports an id that belongs to no channel.
         Err(_) if id.is_ok() => return id,
         Err(failure) => return Err(ApiError::invalid(failure.message)),
     };
@@ -115,16 +115,16 @@ pub(crate) async fn roll_back(
     Ok(json!({ "channel": channel, "fee_ppm": change.old.fee_ppm }))
 }
 
-/// Sends a test message everywhere.
+/// Sends a test message to every configured service.
 pub(crate) async fn test_message(notifier: Option<&Notifier>) -> Result<Value, ApiError> {
     let Some(notifier) = notifier else {
         let text = "no notification service is configured; see docs/guide/notifications.md";
         return Err(ApiError::new("unsupported", text));
     };
-    notifier.tested().await.map_err(|refusal| ApiError::new("failed", refusal.message))
+    notifier.answer_test_request().await.map_err(|refusal| ApiError::new("failed", refusal.message))
 }
 
-/// A link that lets a browser in.
+/// Issues a login link for the dashboard.
 pub(crate) fn web_link(door: Option<&Door>, at: Option<&str>) -> Result<Value, ApiError> {
     let Some(door) = door else {
         let text = "the dashboard is disabled; start the agent with --web, or set web.listen";
@@ -134,7 +134,7 @@ pub(crate) fn web_link(door: Option<&Door>, at: Option<&str>) -> Result<Value, A
     Ok(json!({ "link": link }))
 }
 
-/// Resident memory of this process, bytes; 0 where the system does not tell.
+/// The resident memory of this process in bytes, or 0 if the system does not report it.
 #[must_use]
 pub fn rss_bytes() -> u64 {
     const PAGE_BYTES: u64 = 4_096;

@@ -1,8 +1,10 @@
-//! The table `[tell]`: where messages go. It holds secrets, so it is read where it is used, and the
-//! configuration that is shown has no part of it.
+//! Reads the table `[tell]`, which configures the notifications.
+//!
+//! The table contains secrets, so it is read only where it is used, and is not part of the
+//! configuration that is displayed.
 
 use super::raw::{ConfigError, FILE_MAX_BYTES};
-use debal_web::notify::Telling;
+use debal_web::notify::NotifyConfig;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 use std::path::Path;
@@ -29,7 +31,7 @@ pub(crate) const KEYS: [&str; 16] = [
 
 #[derive(Deserialize)]
 struct File {
-    tell: Option<Telling>,
+    tell: Option<NotifyConfig>,
 }
 
 /// A digest of the table, by which a change is noticed without keeping its secrets.
@@ -43,7 +45,7 @@ pub(crate) fn digest(path: &Path) -> Option<[u8; 32]> {
 ///
 /// # Errors
 /// [`ConfigError`] with line and key.
-pub fn read(path: &Path) -> Result<Option<Telling>, ConfigError> {
+pub fn read(path: &Path) -> Result<Option<NotifyConfig>, ConfigError> {
     let invalid = |error: &dyn std::fmt::Display| {
         ConfigError::Invalid(format!("{}: {error}", path.display()))
     };

@@ -1,4 +1,4 @@
-//! Which requests a browser may send, and the credential that each needs.
+//! Classifies the requests that a browser may send, and the credential that each needs.
 //!
 //! Both tables match exhaustively, so a new request does not compile until it is classified.
 

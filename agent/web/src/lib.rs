@@ -1,8 +1,9 @@
 //! The dashboard, `debal top`, notifications and the metrics endpoint.
 //!
-//! Start with [`Web`], which serves the page. The page, the terminal view and the notifications all
-//! read one [`Source`], which has the interface of the agent's control socket. [`metrics`] serves
-//! Prometheus, for the agent and for the fee daemon.
+//! Start with [`Web`], which serves the page. The page, the terminal view [`top()`] and the
+//! notifications in [`notify`] all read one [`Source`], which answers a [`ControlRequest`] as the
+//! agent's control socket does. [`ControlClient`] is the client of that socket. [`words`] formats
+//! text for all three, and [`metrics`] serves Prometheus, for the agent and for the fee daemon.
 //!
 //! This crate depends on neither the agent nor the protocol, and decides nothing about funds. It
 //! shows what its source reports, and passes on the decisions of an operator who has a session.

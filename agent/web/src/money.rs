@@ -1,4 +1,4 @@
-//! The sums in an answer about earnings, and calendar dates.
+//! Reads the totals in an answer about earnings, and converts days to calendar dates.
 
 use serde_json::Value;
 
@@ -28,7 +28,7 @@ impl Sums {
     }
 }
 
-/// Year, month and day of a day since 1970, up to the year 9999.
+/// The year, month and day of a number of days since 1970, up to the year 9999.
 pub const fn date(day: u64) -> (u64, u64, u64) {
     const EPOCH: i32 = time::UtcDateTime::UNIX_EPOCH.to_julian_day();
     const LAST: u64 = (time::Date::MAX.to_julian_day() - EPOCH) as u64;

@@ -1,11 +1,11 @@
-//! Reads the numbers that are typed into the page, with the parser of the commands.
+//! Parses the numbers that are typed into the page, with the same parser as the commands.
 
 use crate::source::{Answer, Refusal};
 use debal_text::amount::{self, AmountError};
 use serde_json::json;
 
 /// The largest integer that a browser holds exactly.
-const EXACT_MAX: u64 = (1 << 53) - 1;
+const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 pub(crate) fn read(text: &str, unit: &str, old: Option<&str>) -> Answer {
     let is_share = matches!(unit, "share" | "%" | "times");
@@ -23,7 +23,7 @@ pub(crate) fn read(text: &str, unit: &str, old: Option<&str>) -> Answer {
             format!("it must be 0 to 100 %, found {}", text.trim()),
         ));
     }
-    if new > EXACT_MAX {
+    if new > MAX_SAFE_INTEGER {
         return Err(Refusal::new("invalid", format!("{new} is too large")));
     }
     let old = old.and_then(|old| parse(old).ok());

@@ -1,4 +1,4 @@
-//! A password or token that no log shows and that is wiped when it is no longer needed.
+//! A password or token, which is redacted in logs and wiped from memory when it is dropped.
 
 use serde::Deserialize;
 use zeroize::Zeroizing;
@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 pub struct Secret(Zeroizing<String>);
 
 impl Secret {
-    /// Keeps a text.
+    /// Wraps a secret text.
     #[must_use]
     pub fn new(text: String) -> Self {
         Self(Zeroizing::new(text))

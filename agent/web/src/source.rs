@@ -1,26 +1,25 @@
-//! What is asked of the agent, and how it answers.
+//! The interface through which this crate queries and controls an agent.
 //!
-//! The words are those of the control socket, so that an agent passes them on as they are. Whatever
-//! it does not know, it refuses as [`Refusal::absent`], and the operator does not see it at all.
+//! Requests and answers are those of the control socket. A source refuses a request that it does
+//! not support with [`Refusal::absent`], and the page then hides that feature.
 //!
-//! Answers are the control socket's, too. A field that is missing is left out on the page; amounts
-//! are msat, times Unix milliseconds unless they end in `_s`. Beyond what `status` always had,
-//! these are shown where they exist:
+//! The page also omits any field that is missing from an answer. Amounts are in msat, and times in
+//! Unix milliseconds unless their name ends in `_s`. These optional fields are shown if they exist:
 //!
 //! | in | field | meaning |
 //! | --- | --- | --- |
-//! | `status` | `alias` | what the node calls itself |
+//! | `status` | `alias` | the node's alias |
 //! | `status` | `mode` | `observe`, `suggest` or `act` |
-//! | `status` | `budget_hour_msat`, `budget_day_msat` | most that rebalancing may cost |
+//! | `status` | `budget_hour_msat`, `budget_day_msat` | the budgets for rebalancing |
 //! | `status` | `messages` | names of the services that [`crate::notify`] writes to |
-//! | `status` | `trouble` | why the Lightning node cannot be looked after |
+//! | `status` | `trouble` | why the Lightning node cannot be managed |
 //! | `status` | `stale`, `warnings` | whether the channels predate that; lasting problems |
 //! | `status` | `hanging` | HTLCs that are open for over ten minutes |
 //! | `status` | `cluster` | a whole network in place of one node; see `page/cluster.js` |
-//! | `status` | `read_only` | nothing can be decided here |
+//! | `status` | `read_only` | whether the page offers no actions |
 //! | `status` | `requests` | crossed thresholds; `text` has the answer, as in `why.request` |
 //! | `why` | `reason`, `next` | stable code; the smallest change that would help |
-//! | `status.channels` | `alias` | what the peer calls itself |
+//! | `status.channels` | `alias` | the peer's alias |
 //! | `status.channels` | `fee_ppm`, `peer_fee_ppm` | both fee rates; likewise `base_fee_msat` |
 //! | `status.channels` | `depletion_ms`, `saturation_ms` | median time until empty, and full |
 //! | `status.channels` | `target_msat`, `fee_rule` | target balance; matching fee rule |
@@ -35,30 +34,30 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::sync::Arc;
 
-/// Why something was not done.
+/// An error with which a source answers a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
-    /// Stable name.
+    /// A stable identifier, such as `not_found`.
     pub kind: String,
-    /// For people, with the next step.
+    /// A message for the operator, with the next step.
     pub message: String,
 }
 
 impl Refusal {
-    /// A refusal of that kind.
+    /// Creates a refusal.
     pub fn new(kind: impl Into<String>, message: impl Into<String>) -> Self {
         Self { kind: kind.into(), message: message.into() }
     }
 
-    /// This source has no such thing.
+    /// The refusal of a request that the source does not support.
     #[must_use]
     pub fn absent() -> Self {
         Self::new("unsupported", "this agent does not support that")
     }
 
-    /// Whether the source has no such thing. A control socket calls a word it does not know a
-    /// `bad_request`, and everything that is asked here is well formed.
+    /// Whether the source does not support the request. The control socket reports an unknown
+    /// request as `bad_request`, which cannot have another cause, because ours are well formed.
     #[must_use]
     pub(crate) fn is_absent(&self) -> bool {
         matches!(self.kind.as_str(), "unsupported" | "bad_request")
@@ -68,11 +67,11 @@ impl Refusal {
 /// An answer in the control socket's JSON.
 pub type Answer = Result<Value, Refusal>;
 
-/// Something that can be looked at: an agent, its control socket, or a test.
+/// An agent, its control socket, or a test double.
 #[async_trait]
 pub trait Source: Send + Sync + 'static {
-    /// Answers, or carries out what was decided.
-    async fn ask(&self, ask: ControlRequest) -> Answer;
+    /// Executes a request.
+    async fn ask(&self, request: ControlRequest) -> Answer;
 
     /// Injects a fault by name. Only a test network has any.
     async fn inject_fault(&self, _name: &str) -> Answer {

@@ -1,6 +1,6 @@
-//! Numbers and events in words, for the page, the terminal and messages alike.
+//! Formats numbers and events as text, for the page, the terminal and notifications.
 //!
-//! Names come from other nodes: here they are text and nothing else.
+//! Aliases come from other nodes, so control characters are removed from them.
 
 pub mod failures;
 mod group;
@@ -15,35 +15,33 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Longest name shown, characters.
-const NAME_MAX: usize = 40;
-/// Longest sentence shown.
-const LINE_MAX: usize = 400;
+const MAX_NAME_CHARS: usize = 40;
+const MAX_LINE_CHARS: usize = 400;
 
-/// `1 cycle`, `2 cycles`.
+/// A number with its noun, as in `1 cycle` and `2 cycles`.
 fn counted(number: u64, what: &str) -> String {
     format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }
 
-/// How much something matters.
+/// The severity of an event.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Weight {
-    /// The course of things.
+    /// A routine event.
     Info,
-    /// Money moved, or something was decided.
+    /// Funds have moved, or a decision was made.
     #[default]
     Notice,
-    /// Something is not as it should be.
+    /// A problem that needs attention.
     Warning,
-    /// Money is at risk, or the operator has to act.
+    /// Funds are at risk, or the operator has to act.
     Alarm,
 }
 
 impl Weight {
-    /// Its name.
+    /// The name that the configuration and JSON use.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -55,21 +53,21 @@ impl Weight {
     }
 }
 
-/// An event in words.
+/// An event or a condition, described for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
-    /// How much it matters.
+pub struct Notification {
+    /// The severity.
     pub weight: Weight,
-    /// One sentence.
+    /// The description, on one line.
     pub text: String,
 }
 
-/// What nodes call themselves.
+/// The aliases of nodes, by their keys.
 #[derive(Clone, Debug, Default)]
 pub struct Names(BTreeMap<String, String>);
 
 impl Names {
-    /// The names that a status tells.
+    /// Collects the aliases of the peers and group members in a status.
     #[must_use]
     pub fn of(status: &Value) -> Self {
         let channels = status["channels"].as_array().into_iter().flatten();
@@ -78,6 +76,7 @@ impl Names {
             Some((channel["peer"].as_str()?.to_owned(), name)).filter(|(_, name)| !name.is_empty())
         });
         let mut names: BTreeMap<String, String> = known.collect();
+
         let groups = status["groups"].as_array().into_iter().flatten().chain([&status["group"]]);
         for member in groups.filter_map(|group| group["members"].as_array()).flatten() {
             let alias = member["alias"].as_str().map(plain).unwrap_or_default();
@@ -94,30 +93,30 @@ impl Names {
         Self(names)
     }
 
-    /// What to call a node.
+    /// A node's alias, or else its shortened key.
     #[must_use]
     pub fn name(&self, node: &str) -> String {
         self.0.get(node).cloned().unwrap_or_else(|| short(node))
     }
 }
 
-/// A name without what could disturb a terminal or turn text around.
+/// Truncates a name, and removes the characters that control a terminal or the text's direction.
 #[must_use]
 pub fn plain(name: &str) -> String {
-    clean(name, NAME_MAX)
+    clean(name, MAX_NAME_CHARS)
 }
 
-/// The same for a sentence.
+/// Cleans a sentence as [`plain`] cleans a name, with a higher length limit.
 #[must_use]
 pub fn line(text: &str) -> String {
-    clean(text, LINE_MAX)
+    clean(text, MAX_LINE_CHARS)
 }
 
-fn clean(text: &str, most: usize) -> String {
-    debal_text::printable(text, most).trim().to_owned()
+fn clean(text: &str, max_chars: usize) -> String {
+    debal_text::printable(text, max_chars).trim().to_owned()
 }
 
-/// An identity, shortened.
+/// Shortens a key to its first eight and last four digits.
 #[must_use]
 pub fn short(hex: &str) -> String {
     match (hex.get(..8), hex.get(hex.len().saturating_sub(4)..)) {
@@ -126,13 +125,13 @@ pub fn short(hex: &str) -> String {
     }
 }
 
-/// A number with separators between thousands.
+/// Formats a number with thousands separators.
 #[must_use]
 pub fn thousands(number: u64) -> String {
     debal_liquidity::thousands(number)
 }
 
-/// An amount; below one sat in msat.
+/// Formats an amount in sat, or in msat if it is below one sat.
 #[must_use]
 pub fn sat(msat: u64) -> String {
     match msat {
@@ -141,7 +140,7 @@ pub fn sat(msat: u64) -> String {
     }
 }
 
-/// So long, roughly: people plan by one figure.
+/// Formats a duration, rounded to a single unit.
 #[must_use]
 pub fn span(seconds: u64) -> String {
     match seconds {
@@ -152,7 +151,7 @@ pub fn span(seconds: u64) -> String {
     }
 }
 
-/// When a channel will be depleted or full: seconds, and the words for it.
+/// The forecast time until a channel is depleted or full, in seconds and as text.
 #[must_use]
 pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
     let ends = [(channel.depletion_ms, "Depleted"), (channel.saturation_ms, "Full")].into_iter();
@@ -169,7 +168,8 @@ pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
     ))
 }
 
-/// The 10th and 90th percentile of a forecast, for the end that comes first.
+/// The 10th and 90th percentile of the time until a channel is depleted or full, whichever is
+/// expected first.
 #[must_use]
 pub fn percentiles(forecast: &Forecast) -> Option<String> {
     let ends = [(forecast.depletion_s, "depleted"), (forecast.saturation_s, "full")].into_iter();
@@ -199,17 +199,18 @@ pub fn own_payments(own: &OwnFlows) -> Option<String> {
     Some(text)
 }
 
-/// `no_route` as `no route`.
+/// Turns an identifier such as `no_route` into `no route`.
 fn spaced(name: &str) -> String {
     plain(name).replace('_', " ")
 }
 
-/// What an event of the feed says, and how much it matters.
+/// Describes an event of the agent's log.
 #[must_use]
-pub fn event(event: &Value, names: &Names) -> Said {
+pub fn event(event: &Value, names: &Names) -> Notification {
     let text = |field: &str| event[field].as_str().unwrap_or("-");
     let number = |field: &str| event[field].as_u64().unwrap_or(0);
     let node = |field: &str| names.name(text(field));
+
     let (weight, text) = match text("kind") {
         "epoch_certified" => {
             let leader = node("leader");
@@ -224,12 +225,12 @@ pub fn event(event: &Value, names: &Names) -> Said {
             (weight, event["text"].as_str().map_or_else(|| spaced(kind), line))
         }
     };
-    // A name can stand first: "this node".
+    // A sentence can begin with the name "this node".
     let text = match text.strip_prefix("this node") {
         Some(rest) => format!("This node{rest}"),
         None => text,
     };
-    Said { weight, text }
+    Notification { weight, text }
 }
 
 #[cfg(test)]
@@ -238,7 +239,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn amounts_and_times_are_said_as_people_say_them() {
+    fn amounts_and_durations_are_rounded_to_one_unit() {
         assert_eq!([0, 999, 1_234_567_890].map(sat), ["0 sat", "999 msat", "1,234,567 sat"]);
         assert_eq!([40, 600, 10_800, 259_200].map(span), ["40 s", "10 min", "3 h", "3 days"]);
     }
@@ -266,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn events_name_nodes_by_the_names_a_status_tells() {
+    fn events_name_nodes_by_their_aliases_in_the_status() {
         let status = json!({ "node": "aa".repeat(32), "channels": [
             { "peer": "bb".repeat(32), "alias": "ACINQ\u{1b}[2J\u{202e}" },
         ]});

@@ -1,18 +1,19 @@
-//! Announces the warnings on the node's totals: each shortage, its alarm, and its end.
+//! Announces capacity warnings, which say that the node as a whole can send or receive too little.
 //!
-//! A program may answer each with a swap, so each is a message of its own, and waits for no other.
-//! Every id begins with an amount, and is closed before the next one of its direction opens.
+//! A program may react to a warning with a swap, so each warning is sent at once as a message of
+//! its own. A warning has an id. The first message of an id has an amount, and a closing message is
+//! sent before the next id of the same direction opens.
 
-use super::Data;
-use crate::words::{Said, Weight, line, sat};
+use super::WebhookFields;
+use crate::words::{Notification, Weight, line, sat};
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::{Shortage, Status};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The start of these warnings' keys among the sent ones.
-pub(super) const KEY: &str = "capacity ";
+/// The prefix of these warnings in a service's set of announced keys.
+pub(super) const KEY_PREFIX: &str = "capacity ";
 
 /// Why an id is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -29,35 +30,35 @@ enum CloseReason {
 /// A warning, or the message that closes its id.
 pub(super) struct Announcement {
     direction: Direction,
-    /// `None` if it closes an id.
+    /// The key to record after the delivery, or `None` for a closing message.
     pub(super) key: Option<String>,
-    pub(super) said: Said,
-    /// The weight that must reach `tell.floor`. A closing message has that of its warning.
-    pub(super) reach: Weight,
-    /// It closes an id without good news, which only a program needs.
-    pub(super) is_for_programs: bool,
-    pub(super) data: Data,
+    pub(super) notification: Notification,
+    /// The weight that is compared with `tell.floor`. A closing message has that of its warning.
+    pub(super) filter_weight: Weight,
+    /// Whether it closes an id although the total has not risen. Only a webhook needs that.
+    pub(super) is_webhook_only: bool,
+    pub(super) data: WebhookFields,
 }
 
 impl Announcement {
-    /// Records its delivery, in place of the earlier announcement of its direction.
+    /// Records the delivery, and forgets the earlier announcement of the same direction.
     pub(super) fn record(self, sent: &mut BTreeSet<String>) {
-        let start = format!("{KEY}{} ", self.direction.name());
-        sent.retain(|key| !key.starts_with(&start));
+        let prefix = format!("{KEY_PREFIX}{} ", self.direction.name());
+        sent.retain(|key| !key.starts_with(&prefix));
         sent.extend(self.key);
     }
 }
 
-/// A warning as one service receives it.
+/// The state of a warning when it was delivered. A change of this state can repeat the message.
 struct Delivery {
     weight: Weight,
     id: String,
     reminders: u32,
-    /// Remedies under way can reduce the amount to nothing.
+    /// Payments or swaps in flight can reduce the amount to zero.
     has_amount: bool,
     /// While a peer reconnects, the other channels may be too small for the swap.
     has_swap: bool,
-    /// A careful script ignores the id until then.
+    /// A careful script ignores a warning until the operator has declared the node's role.
     is_role_declared: bool,
 }
 
@@ -76,14 +77,14 @@ impl Delivery {
     fn key(&self, direction: Direction) -> String {
         let Self { weight, id, reminders, has_amount, has_swap, is_role_declared } = self;
         let flags = format!("{has_amount} {has_swap} {is_role_declared}");
-        format!("{KEY}{} {} {id} {reminders} {flags}", direction.name(), weight.name())
+        format!("{KEY_PREFIX}{} {} {id} {reminders} {flags}", direction.name(), weight.name())
     }
 
-    /// The keys of earlier releases have fewer fields.
+    /// Parses the last delivery from its key. The keys of earlier releases have fewer fields.
     fn last(direction: Direction, sent: &BTreeSet<String>) -> Option<Self> {
         [Weight::Alarm, Weight::Warning].into_iter().find_map(|weight| {
-            let start = format!("{KEY}{} {} ", direction.name(), weight.name());
-            let mut fields = sent.iter().find_map(|key| key.strip_prefix(&start))?.split(' ');
+            let prefix = format!("{KEY_PREFIX}{} {} ", direction.name(), weight.name());
+            let mut fields = sent.iter().find_map(|key| key.strip_prefix(&prefix))?.split(' ');
             Some(Self {
                 weight,
                 id: fields.next()?.to_owned(),
@@ -109,41 +110,44 @@ impl Delivery {
     }
 }
 
-/// Whether a shortage has an amount that can open its id. Payments in flight can reduce the amount
-/// to nothing, and it returns for a moment while they settle.
+/// Whether a shortage has an amount with which its id can open. Payments in flight can reduce the
+/// amount to zero, and it returns for a moment while they settle.
 fn can_open(shortage: &Shortage) -> bool {
     let may_be_settling = shortage.awaits_payments && shortage.in_flight_sat == 0;
     shortage.amount_sat > 0 && !may_be_settling
 }
 
 /// The ordinary notifications, with their keys, of the shortages that have no amount to open an id.
-pub(super) fn held_back(status: &Status, sent: &BTreeSet<String>) -> Vec<(String, Said)> {
+pub(super) fn held_back(status: &Status, sent: &BTreeSet<String>) -> Vec<(String, Notification)> {
     let notification = |shortage: &Shortage| {
         let is_open =
             Delivery::last(shortage.direction, sent).is_some_and(|last| last.id == shortage.id);
         let weight = Delivery::new(status, shortage).weight;
         let key = format!("held back {} {}", shortage.id, weight.name());
         let text = line(&format!("{}. {}", shortage.state, shortage.remedy));
-        (shortage.amount_sat == 0 && !is_open).then_some((key, Said { weight, text }))
+        (shortage.amount_sat == 0 && !is_open).then_some((key, Notification { weight, text }))
     };
     status.capacity_warnings.iter().filter_map(notification).collect()
 }
 
-/// The same for the shortages in doubt.
-pub(super) fn questions(status: &Status) -> impl Iterator<Item = (String, Said)> {
+/// The ordinary notifications, with their keys, that ask the operator about a doubtful shortage.
+pub(super) fn questions(status: &Status) -> impl Iterator<Item = (String, Notification)> {
     status.capacity_questions.iter().map(|question| {
         let text = format!("{question} {}: `debal set role ROLE`", question.advice());
-        (format!("question {}", question.direction.name()), Said { weight: Weight::Warning, text })
+        (
+            format!("question {}", question.direction.name()),
+            Notification { weight: Weight::Warning, text },
+        )
     })
 }
 
-/// The next announcement that a service lacks, if it has received those in `sent`.
+/// The next announcement for a service that has received those in `sent`.
 pub(super) fn due(
     status: &Status,
     direction: Direction,
     sent: &BTreeSet<String>,
 ) -> Option<Announcement> {
-    // Figures from before a restart or an outage could set off a needless swap.
+    // Figures from before a restart or an outage could trigger a needless swap.
     let available_msat = status.available_msat(direction).filter(|_| !status.stale)?;
     let last = Delivery::last(direction, sent);
     let shortage = status.capacity_warnings.iter().find(|low| low.direction == direction);
@@ -162,14 +166,15 @@ pub(super) fn due(
     Some(closing(status, &last, direction, available_msat, reason))
 }
 
-/// A service that was down may have missed the successor that was withdrawn. Ids sort by time.
+/// Whether `id` or a later one was withdrawn: a service that was down may have missed the later
+/// one. Ids sort by time.
 fn is_withdrawn(status: &Status, direction: Direction, id: &str) -> bool {
     let mut withdrawn = status.withdrawn_warnings.iter();
     withdrawn.any(|other| other.ends_with(direction.name()) && other.as_str() >= id)
 }
 
-fn data(status: &Status, kind: &str, fields: Value) -> Data {
-    let mut data: Data = serde_json::from_value(fields).unwrap_or_default();
+fn webhook_fields(status: &Status, kind: &str, fields: Value) -> WebhookFields {
+    let mut data: WebhookFields = serde_json::from_value(fields).unwrap_or_default();
     data.insert("kind".to_owned(), kind.into());
     data.insert("role_declared".to_owned(), status.role_declared.into());
     data
@@ -192,14 +197,15 @@ fn warning(status: &Status, shortage: &Shortage) -> Announcement {
     Announcement {
         direction: shortage.direction,
         key: Some(delivery.key(shortage.direction)),
-        said: Said { weight, text: line(&text) },
-        reach: weight,
-        is_for_programs: false,
-        data: data(status, "capacity_low", json!(shortage)),
+        notification: Notification { weight, text: line(&text) },
+        filter_weight: weight,
+        is_webhook_only: false,
+        data: webhook_fields(status, "capacity_low", json!(shortage)),
     }
 }
 
-/// Its amount is zero, so that a program that ignores `kind` swaps nothing.
+/// The message that closes an id. Its amount is zero, so a program that ignores `kind` swaps
+/// nothing.
 fn closing(
     status: &Status,
     last: &Delivery,
@@ -227,10 +233,10 @@ fn closing(
     Announcement {
         direction,
         key: None,
-        said: Said { weight: Weight::Warning, text },
-        reach: last.weight,
-        is_for_programs: reason != CloseReason::Risen,
-        data: data(status, "capacity_restored", fields),
+        notification: Notification { weight: Weight::Warning, text },
+        filter_weight: last.weight,
+        is_webhook_only: reason != CloseReason::Risen,
+        data: webhook_fields(status, "capacity_restored", fields),
     }
 }
 

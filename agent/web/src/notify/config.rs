@@ -1,44 +1,50 @@
-//! What is configured: where messages go, what is worth one, and when not to ring.
+//! The settings of notifications: the services, the minimum weight, and the quiet hours.
 //!
-//! Everything is read strictly; addresses are checked before anything is sent.
+//! Unknown keys are refused.
 
-use super::Fault;
+use super::SendError;
 use crate::secret::Secret;
 use crate::words::Weight;
 use serde::Deserialize;
 
-/// The table `[tell]`. Without a service in it nothing is sent.
+/// The table `[tell]`. Nothing is sent unless it has a service.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Telling {
-    /// What matters less is not told.
+pub struct NotifyConfig {
+    /// The minimum weight of a notification.
     pub floor: Weight,
-    /// Only alarms are told then, the rest afterwards.
-    pub quiet: Option<Quiet>,
-    /// A SOCKS5 proxy that everything goes through, `HOST:PORT`; Tor's is `127.0.0.1:9050`.
+    /// The hours in which only alarms are sent. Other notifications wait until they end.
+    pub quiet: Option<QuietHours>,
+    /// A SOCKS5 proxy for all services, as `HOST:PORT`. Tor's is `127.0.0.1:9050`.
     pub proxy: Option<String>,
     /// A Telegram bot.
     pub telegram: Option<Telegram>,
-    /// A topic of ntfy.
+    /// An ntfy topic.
     pub ntfy: Option<Ntfy>,
-    /// Any other service that takes JSON.
+    /// Any other service that accepts JSON.
     pub webhook: Option<Webhook>,
-    /// Mail.
+    /// An SMTP server.
     pub mail: Option<Mail>,
 }
 
-impl Default for Telling {
+impl Default for NotifyConfig {
     fn default() -> Self {
-        let floor = Weight::Warning;
-        let (quiet, proxy) = (None, None);
-        Self { floor, quiet, proxy, telegram: None, ntfy: None, webhook: None, mail: None }
+        Self {
+            floor: Weight::Warning,
+            quiet: None,
+            proxy: None,
+            telegram: None,
+            ntfy: None,
+            webhook: None,
+            mail: None,
+        }
     }
 }
 
-impl Telling {
-    /// Whether there is anywhere to send messages.
+impl NotifyConfig {
+    /// Whether any service is configured.
     #[must_use]
-    pub(crate) const fn is_on(&self) -> bool {
+    pub(crate) const fn has_service(&self) -> bool {
         self.telegram.is_some()
             || self.ntfy.is_some()
             || self.webhook.is_some()
@@ -46,102 +52,102 @@ impl Telling {
     }
 }
 
-/// A Telegram bot and whom it writes to.
+/// A Telegram bot and the chat that it writes to.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Telegram {
-    /// What @BotFather gave.
+    /// The bot's token from @BotFather.
     pub token: Secret,
     /// The chat, by number or `@channel`.
     #[serde(deserialize_with = "number_or_text")]
     pub chat: String,
-    /// The Bot API, if you run your own.
-    #[serde(default = "telegram")]
+    /// The URL of the Bot API, which can be self-hosted.
+    #[serde(default = "default_telegram_api")]
     pub api: String,
 }
 
-fn number_or_text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+fn number_or_text<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "a chat must be a number or an @name")]
     enum Chat {
         Number(i64),
         Text(String),
     }
-    Ok(match Chat::deserialize(from)? {
+    Ok(match Chat::deserialize(deserializer)? {
         Chat::Number(number) => number.to_string(),
         Chat::Text(text) => text,
     })
 }
 
-fn telegram() -> String {
+fn default_telegram_api() -> String {
     "https://api.telegram.org".to_owned()
 }
 
-/// A topic of ntfy. Whoever knows its name can read it.
+/// An ntfy topic. Anyone who knows the name of an unprotected topic can read it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ntfy {
-    /// Server and topic: `https://ntfy.sh/TOPIC`.
+    /// The server and the topic: `https://ntfy.sh/TOPIC`.
     pub url: Secret,
-    /// Access token of a protected topic.
+    /// The access token of a protected topic.
     #[serde(default)]
     pub token: Option<Secret>,
 }
 
-/// Any service that takes JSON.
+/// Any service that accepts JSON.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Webhook {
-    /// Where. Many services put a secret into it.
+    /// The URL, which for many services contains a secret.
     pub url: Secret,
-    /// Sent as `Authorization: Bearer`.
+    /// A token that is sent as `Authorization: Bearer`.
     #[serde(default)]
     pub token: Option<Secret>,
 }
 
-/// How a mail server is spoken to.
+/// The encryption of the connection to a mail server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Security {
-    /// Encrypted from the first byte; port 465.
+    /// Implicit TLS, usually on port 465.
     Tls,
-    /// Encrypted before the login; port 587.
+    /// STARTTLS before the login, usually on port 587.
     Starttls,
-    /// Not encrypted: only with a server on this machine.
+    /// No encryption, which is only allowed for a server on this machine.
     None,
 }
 
-/// Mail by a server that takes it.
+/// An SMTP server, and the addresses of the mails.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Mail {
-    /// `HOST:PORT`.
+    /// The server, as `HOST:PORT`.
     pub server: String,
-    /// By the port, if absent.
+    /// The default is implicit TLS on port 465, and STARTTLS on any other.
     #[serde(default)]
     pub security: Option<Security>,
-    /// The login.
+    /// The user name.
     #[serde(default)]
     pub user: Option<String>,
-    /// Its password.
+    /// The user's password.
     #[serde(default)]
     pub password: Option<Secret>,
     /// The sender's address.
     pub from: String,
-    /// Your address.
+    /// The recipient's address.
     pub to: String,
 }
 
-/// Quiet hours, UTC.
+/// The quiet hours, as minutes after midnight UTC. They can span midnight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Quiet {
+pub struct QuietHours {
     from_min: u64,
     to_min: u64,
 }
 
-impl Quiet {
-    /// Whether it is quiet at that time, Unix seconds.
+impl QuietHours {
+    /// Whether a Unix time is within the quiet hours.
     #[must_use]
     pub(crate) const fn is_at(&self, now_s: u64) -> bool {
         let now_min = now_s / 60 % 1_440;
@@ -153,18 +159,20 @@ impl Quiet {
     }
 }
 
-impl TryFrom<String> for Quiet {
-    type Error = Fault;
+impl TryFrom<String> for QuietHours {
+    type Error = SendError;
 
-    fn try_from(text: String) -> Result<Self, Fault> {
-        let minute = |time: &str| {
+    fn try_from(text: String) -> Result<Self, SendError> {
+        let parse_time = |time: &str| {
             let (hour, minute) = time.trim().split_once(':')?;
-            let (hour, minute): (u64, u64) = (hour.parse().ok()?, minute.parse().ok()?);
+            let hour: u64 = hour.parse().ok()?;
+            let minute: u64 = minute.parse().ok()?;
             (hour < 24 && minute < 60).then_some(hour * 60 + minute)
         };
-        let ends = text.split_once('-').and_then(|(from, to)| Some((minute(from)?, minute(to)?)));
+        let ends =
+            text.split_once('-').and_then(|(from, to)| Some((parse_time(from)?, parse_time(to)?)));
         let (from_min, to_min) = ends.ok_or_else(|| {
-            Fault::new(format!(
+            SendError::new(format!(
                 "quiet = {text:?}: expected HH:MM-HH:MM in UTC, such as 22:00-06:30"
             ))
         })?;

@@ -1,4 +1,4 @@
-//! A message as each service takes it: within its length limit, and with names that stay text.
+//! Formats a message for each service: within its length limit, and with markup escaped.
 //!
 //! Peers choose their own aliases, so nothing in a message may mention anyone or hide a link.
 
@@ -7,7 +7,7 @@ use super::Message;
 /// Keeps `@all` from being a mention, and `[text](url)` from being a link.
 const ZERO_WIDTH_SPACE: char = '\u{200b}';
 /// Room for the line that counts the omitted lines.
-const COUNT_ROOM: usize = 32;
+const OMISSION_LINE_LENGTH: usize = 32;
 
 fn utf16_len(text: &str) -> usize {
     text.encode_utf16().count()
@@ -19,19 +19,19 @@ fn with_title(message: &Message) -> String {
 
 /// Telegram takes 4,096 characters, and reads no markup without a parse mode.
 pub(super) fn telegram(message: &Message) -> String {
-    fit(&with_title(message), 4_096, utf16_len)
+    truncate(&with_title(message), 4_096, utf16_len)
 }
 
 /// ntfy turns more than 4,096 bytes into an attachment, and reads 8,192 bytes of JSON.
 pub(super) fn ntfy(message: &Message) -> String {
-    fit(&message.text, 4_000, str::len)
+    truncate(&message.text, 4_000, str::len)
 }
 
 /// Slack reads `&`, `<` and `>` as markup and advises at most 4,000 characters. Mattermost reads
 /// the same field as Markdown.
 pub(super) fn slack(message: &Message) -> String {
     let text = with_title(message).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    fit(&inert(&text), 4_000, utf16_len)
+    truncate(&break_mentions_and_links(&text), 4_000, utf16_len)
 }
 
 /// Discord takes 2,000 characters of Markdown.
@@ -41,31 +41,33 @@ pub(super) fn discord(message: &Message) -> String {
         text.extend("\\*_~`|<>[]#".contains(character).then_some('\\'));
         text.push(character);
     }
-    fit(&inert(&text), 2_000, utf16_len)
+    truncate(&break_mentions_and_links(&text), 2_000, utf16_len)
 }
 
-fn inert(text: &str) -> String {
+fn break_mentions_and_links(text: &str) -> String {
     let text = text.replace('@', &format!("@{ZERO_WIDTH_SPACE}"));
     text.replace("](", &format!("]{ZERO_WIDTH_SPACE}("))
 }
 
-/// The first lines that fit, and a count of the others. The most important lines come first.
-fn fit(text: &str, limit: usize, length: fn(&str) -> usize) -> String {
+/// Truncates a text to the lines that fit, and counts the others. The most important come first.
+fn truncate(text: &str, limit: usize, length: fn(&str) -> usize) -> String {
     if length(text) <= limit {
         return text.to_owned();
     }
-    let (mut kept, mut left_out) = (String::new(), 0_u64);
+
+    let mut kept = String::new();
+    let mut omitted = 0_u64;
     for line in text.lines() {
-        if left_out == 0 && length(&kept) + length(line) + COUNT_ROOM <= limit {
+        if omitted == 0 && length(&kept) + length(line) + OMISSION_LINE_LENGTH <= limit {
             kept += line;
             kept.push('\n');
             continue;
         }
         // The outbox may have counted further lines already.
         let counted = line.strip_prefix("and ").and_then(|rest| rest.strip_suffix(" more"));
-        left_out = left_out.saturating_add(counted.and_then(|it| it.parse().ok()).unwrap_or(1));
+        omitted = omitted.saturating_add(counted.and_then(|it| it.parse().ok()).unwrap_or(1));
     }
-    format!("{kept}and {left_out} more")
+    format!("{kept}and {omitted} more")
 }
 
 #[cfg(test)]

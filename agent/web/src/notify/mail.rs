@@ -2,7 +2,7 @@
 //!
 //! A password is only ever sent over an encrypted connection, or to this machine itself.
 
-use super::{Fault, Mail, Message, Security, connect};
+use super::{Mail, Message, Security, SendError, connect};
 use lettre::Address;
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
@@ -17,79 +17,83 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The name in EHLO. The real host name would identify the node.
-const CLIENT: ClientId = ClientId::Ipv4(Ipv4Addr::LOCALHOST);
+const CLIENT_ID: ClientId = ClientId::Ipv4(Ipv4Addr::LOCALHOST);
 
 /// Submits one mail.
 pub async fn send(
-    to: &Mail,
+    config: &Mail,
     message: &Message,
     proxy: Option<&str>,
     now_s: u64,
-) -> Result<(), Fault> {
-    let mail = compose(to, message, now_s)?;
-    if to.password.is_some() && to.user.is_none() {
-        return Err(Fault::new("tell.mail.password needs tell.mail.user"));
+) -> Result<(), SendError> {
+    let mail = compose(config, message, now_s)?;
+    if config.password.is_some() && config.user.is_none() {
+        return Err(SendError::new("tell.mail.password needs tell.mail.user"));
     }
-    let mut smtp = open(to, proxy).await?;
-    if let (Some(user), Some(password)) = (&to.user, &to.password) {
+    let mut smtp = open(config, proxy).await?;
+    if let (Some(user), Some(password)) = (&config.user, &config.password) {
         let mechanisms = [Mechanism::Plain, Mechanism::Login];
         if smtp.server_info().get_auth_mechanism(&mechanisms).is_none() {
-            return Err(Fault::new("the mail server offers neither AUTH PLAIN nor AUTH LOGIN"));
+            return Err(SendError::new("the mail server offers neither AUTH PLAIN nor AUTH LOGIN"));
         }
         let credentials = Credentials::new(user.clone(), password.reveal().to_owned());
-        smtp.auth(&mechanisms, &credentials).await.map_err(failed)?;
+        smtp.auth(&mechanisms, &credentials).await.map_err(smtp_error)?;
     }
-    smtp.send(mail.envelope(), &mail.formatted()).await.map_err(failed)?;
+    smtp.send(mail.envelope(), &mail.formatted()).await.map_err(smtp_error)?;
     // The mail has been accepted, whatever the server answers to this.
     let _ = smtp.quit().await;
     Ok(())
 }
 
-fn failed(error: impl std::fmt::Display) -> Fault {
-    Fault::new(format!("mail server: {}", crate::words::line(&error.to_string())))
+fn smtp_error(error: impl std::fmt::Display) -> SendError {
+    SendError::new(format!("mail server: {}", crate::words::line(&error.to_string())))
 }
 
-fn compose(to: &Mail, message: &Message, now_s: u64) -> Result<lettre::Message, Fault> {
+fn compose(config: &Mail, message: &Message, now_s: u64) -> Result<lettre::Message, SendError> {
     let address = |text: &String| {
         let invalid =
-            |_| Fault::new(format!("{text:?} is not an email address; expected NAME@HOST"));
+            |_| SendError::new(format!("{text:?} is not an email address; expected NAME@HOST"));
         text.parse::<Address>().map_err(invalid)
     };
-    let from = address(&to.from)?;
+    let from = address(&config.from)?;
     // Gmail refuses mail without a Message-ID.
     let id = format!("<{now_s}.{:016x}@{}>", getrandom::u64().unwrap_or_default(), from.domain());
     let mail = lettre::Message::builder()
         .from(Mailbox::new(Some("DEBAL".to_owned()), from))
-        .to(Mailbox::new(None, address(&to.to)?))
+        .to(Mailbox::new(None, address(&config.to)?))
         .subject(&message.title)
         .message_id(Some(id))
         .header(ContentType::TEXT_PLAIN);
-    mail.body(message.text.clone()).map_err(|error| Fault::new(error.to_string()))
+    mail.body(message.text.clone()).map_err(|error| SendError::new(error.to_string()))
 }
 
 /// Connects, through the proxy if there is one, and encrypts the session as configured.
-async fn open(to: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection, Fault> {
-    let (host, port) = to.server.rsplit_once(':').unwrap_or((&to.server, "587"));
-    let port: u16 = port.parse().map_err(|_| Fault::new("tell.mail.server must be HOST:PORT"))?;
+async fn open(config: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection, SendError> {
+    let (host, port) = config.server.rsplit_once(':').unwrap_or((&config.server, "587"));
+    let port: u16 =
+        port.parse().map_err(|_| SendError::new("tell.mail.server must be HOST:PORT"))?;
     let security =
-        to.security.unwrap_or(if port == 465 { Security::Tls } else { Security::Starttls });
+        config.security.unwrap_or(if port == 465 { Security::Tls } else { Security::Starttls });
     let stream = connect::tcp(proxy, host, port).await?;
-    let peer = stream.peer_addr().map_err(failed)?;
-    let local = proxy.is_none() && peer.ip().is_loopback();
+    let peer = stream.peer_addr().map_err(smtp_error)?;
+    let is_local = proxy.is_none() && peer.ip().is_loopback();
     let stream: Box<dyn AsyncTokioStream> = match security {
         Security::Tls => Box::new(Unbuffered(connect::tls(host, stream).await?, peer)),
-        Security::None if !local => {
-            return Err(Fault::new(
+        Security::None if !is_local => {
+            return Err(SendError::new(
                 "security = \"none\" is only allowed for a mail server on this machine",
             ));
         }
         Security::Starttls | Security::None => Box::new(Unbuffered(stream, peer)),
     };
-    let mut smtp =
-        AsyncSmtpConnection::connect_with_transport(stream, &CLIENT).await.map_err(failed)?;
+    let mut smtp = AsyncSmtpConnection::connect_with_transport(stream, &CLIENT_ID)
+        .await
+        .map_err(smtp_error)?;
     if matches!(security, Security::Starttls) {
         let name = connect::without_brackets(host).to_owned();
-        smtp.starttls(TlsParameters::new(name).map_err(failed)?, &CLIENT).await.map_err(failed)?;
+        smtp.starttls(TlsParameters::new(name).map_err(smtp_error)?, &CLIENT_ID)
+            .await
+            .map_err(smtp_error)?;
     }
     Ok(smtp)
 }

@@ -1,7 +1,11 @@
-//! Notifications to the operator by Telegram, ntfy, webhook or mail.
+//! Sends notifications to the operator by Telegram, ntfy, webhook or mail.
 //!
-//! One event stream feeds all services, above a minimum severity and outside quiet hours. Nothing
-//! is sent unless a service is configured, and a notification reveals no more than the dashboard.
+//! [`Notifier::run`] starts one task for each service (`recipient`). It collects the agent's events
+//! and the conditions in its status (`watch`), batches them (`outbox`), and delivers them (`post`,
+//! `mail`). Capacity warnings bypass the batching (`capacity`).
+//!
+//! Nothing is sent unless a service is configured, and a notification reveals no more than the
+//! dashboard does.
 
 mod capacity;
 mod config;
@@ -15,7 +19,7 @@ mod retry;
 mod state;
 mod watch;
 
-pub use config::{Mail, Ntfy, Quiet, Security, Telegram, Telling, Webhook};
+pub use config::{Mail, NotifyConfig, Ntfy, QuietHours, Security, Telegram, Webhook};
 
 use crate::source::Source;
 use crate::words::{self, Weight};
@@ -29,18 +33,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::task::JoinSet;
 
-/// A service may take so long.
-const PATIENCE: Duration = Duration::from_secs(20);
+const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Fields for programs, beside the text.
-type Data = Map<String, Value>;
+/// Machine-readable fields that a webhook receives beside the text.
+type WebhookFields = Map<String, Value>;
 
-/// Why a message did not get through. No secret is in it.
+/// A failed delivery. Its text contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
-pub struct Fault {
+pub struct SendError {
     text: String,
-    /// The service wants no request for this long.
+    /// The delay that the service has requested before the next attempt.
     retry_after: Option<Duration>,
     /// `None` without an HTTP response.
     rejection: Option<Rejection>,
@@ -61,27 +64,27 @@ impl Rejection {
     }
 }
 
-impl Fault {
+impl SendError {
     fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), retry_after: None, rejection: None }
     }
 }
 
-/// What is sent.
+/// A message to one service, which can combine several notifications.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The highest weight in it.
+    /// The highest weight of its notifications.
     pub weight: Weight,
-    /// One line.
+    /// A title of one line.
     pub title: String,
-    /// What happened, a line each.
+    /// The body, with one line for each notification.
     pub text: String,
 }
 
 /// Sends notifications to the configured services.
 #[derive(Clone, Debug)]
 pub struct Notifier {
-    telling: Arc<Telling>,
+    config: Arc<NotifyConfig>,
     pauses: Arc<Pauses>,
     refusals: Arc<Refusals>,
     state_file: Option<PathBuf>,
@@ -99,9 +102,9 @@ struct Node {
 impl Notifier {
     /// Returns `None` if no service is configured.
     #[must_use]
-    pub fn new(telling: Telling) -> Option<Self> {
-        telling.is_on().then(|| Self {
-            telling: Arc::new(telling),
+    pub fn new(config: NotifyConfig) -> Option<Self> {
+        config.has_service().then(|| Self {
+            config: Arc::new(config),
             pauses: Arc::default(),
             refusals: Arc::default(),
             state_file: None,
@@ -134,8 +137,8 @@ impl Notifier {
             let notifier = self.clone();
             let message = message.clone();
             sending.spawn(async move {
-                if let Err(fault) = notifier.send_by(service, &message, &Map::new()).await {
-                    tracing::warn!(service, %fault, "the alarm was not sent");
+                if let Err(error) = notifier.send_to(service, &message, &Map::new()).await {
+                    tracing::warn!(service, fault = %error, "the alarm was not sent");
                 }
             });
         }
@@ -143,7 +146,7 @@ impl Notifier {
     }
 
     /// Sends a test message to every service and returns each result.
-    pub async fn test(&self) -> Vec<(&'static str, Result<(), Fault>)> {
+    pub async fn test(&self) -> Vec<(&'static str, Result<(), SendError>)> {
         let message = Message {
             weight: Weight::Notice,
             title: "DEBAL: test message".to_owned(),
@@ -151,19 +154,19 @@ impl Notifier {
         };
         let mut results = Vec::new();
         for service in self.services() {
-            results.push((service, self.send_by(service, &message, &Map::new()).await));
+            results.push((service, self.send_to(service, &message, &Map::new()).await));
         }
         results
     }
 
-    /// The same as the answer to [`crate::ControlRequest::TestMessage`].
+    /// Sends a test message, and answers [`crate::ControlRequest::TestMessage`] with the results.
     ///
     /// # Errors
     /// The error of each service that failed.
-    pub async fn tested(&self) -> crate::Answer {
+    pub async fn answer_test_request(&self) -> crate::Answer {
         let results = self.test().await;
         let failed = results.iter().filter_map(|(service, result)| {
-            result.as_ref().err().map(|fault| format!("{service}: {fault}"))
+            result.as_ref().err().map(|error| format!("{service}: {error}"))
         });
         let failed: Vec<String> = failed.collect();
         if failed.is_empty() {
@@ -173,20 +176,20 @@ impl Notifier {
         Err(crate::Refusal::new("failed", failed.join("; ")))
     }
 
-    /// Names of the services that are configured.
+    /// The names of the configured services.
     #[must_use]
     pub fn services(&self) -> Vec<&'static str> {
-        let telling = &self.telling;
+        let config = &self.config;
         let all = [
-            ("telegram", telling.telegram.is_some()),
-            ("ntfy", telling.ntfy.is_some()),
-            ("webhook", telling.webhook.is_some()),
-            ("mail", telling.mail.is_some()),
+            ("telegram", config.telegram.is_some()),
+            ("ntfy", config.ntfy.is_some()),
+            ("webhook", config.webhook.is_some()),
+            ("mail", config.mail.is_some()),
         ];
         all.into_iter().filter(|(_, on)| *on).map(|(name, _)| name).collect()
     }
 
-    /// The HTTP status with which each service refuses messages for good, by its name.
+    /// The HTTP status of each service that persistently refuses messages, by the service's name.
     #[must_use]
     pub fn refusing_services(&self) -> BTreeMap<String, u16> {
         let status =
@@ -194,21 +197,24 @@ impl Notifier {
         self.services().into_iter().filter_map(status).collect()
     }
 
-    /// The chat to which Telegram's lasting refusal refers the operator.
+    /// The new id of the Telegram chat, if Telegram persistently refuses messages to the old one.
     #[must_use]
     pub fn new_telegram_chat(&self) -> Option<i64> {
         self.refusals.lasting("telegram")?.new_chat
     }
 
-    /// Only a webhook receives `data`.
-    async fn send_by(
+    /// Makes one attempt to deliver a message. Only a webhook receives `data`.
+    async fn send_to(
         &self,
         service: &'static str,
         message: &Message,
-        data: &Data,
-    ) -> Result<(), Fault> {
+        data: &WebhookFields,
+    ) -> Result<(), SendError> {
         if let Some(left) = self.pauses.left(service) {
-            return Err(Fault::new(format!("rate limited for another {} s", left.as_secs() + 1)));
+            return Err(SendError::new(format!(
+                "rate limited for another {} s",
+                left.as_secs() + 1
+            )));
         }
         let mut message = message.clone();
         let mut data = data.clone();
@@ -216,32 +222,18 @@ impl Notifier {
             message.title += &format!(" from {name}");
             data.extend([("node".to_owned(), key.into()), ("alias".to_owned(), name.into())]);
         }
-        let message = &message;
-        let telling = Arc::clone(&self.telling);
-        let proxy = telling.proxy.as_deref();
-        let sending = async {
-            match (service, &*telling) {
-                ("telegram", Telling { telegram: Some(to), .. }) => {
-                    post::telegram(to, message, proxy).await
-                }
-                ("ntfy", Telling { ntfy: Some(to), .. }) => post::ntfy(to, message, proxy).await,
-                ("webhook", Telling { webhook: Some(to), .. }) => {
-                    post::webhook(to, message, data, proxy).await
-                }
-                ("mail", Telling { mail: Some(to), .. }) => {
-                    mail::send(to, message, proxy, now_s()).await
-                }
-                _ => Ok(()),
-            }
-        };
-        let late = |_| Fault::new(format!("no response within {} s", PATIENCE.as_secs()));
-        let result = tokio::time::timeout(PATIENCE, sending).await.map_err(late)?;
-        if let Err(Fault { retry_after: Some(wait), .. }) = &result {
+
+        let timed_out =
+            |_| SendError::new(format!("no response within {} s", SEND_TIMEOUT.as_secs()));
+        let request = self.dispatch(service, &message, data);
+        let result = tokio::time::timeout(SEND_TIMEOUT, request).await.map_err(timed_out)?;
+
+        if let Err(SendError { retry_after: Some(wait), .. }) = &result {
             self.pauses.begin(service, *wait);
         }
         match &result {
             Ok(()) => self.refusals.end(service),
-            Err(Fault { rejection: Some(rejection), .. }) if rejection.is_refusal(service) => {
+            Err(SendError { rejection: Some(rejection), .. }) if rejection.is_refusal(service) => {
                 self.refusals.record(service, *rejection, now_s());
             }
             Err(_) => {}
@@ -249,7 +241,29 @@ impl Notifier {
         result
     }
 
-    /// Follows the agent's events and tells of them, until the task is dropped.
+    async fn dispatch(
+        &self,
+        service: &str,
+        message: &Message,
+        data: WebhookFields,
+    ) -> Result<(), SendError> {
+        let proxy = self.config.proxy.as_deref();
+        match (service, &*self.config) {
+            ("telegram", NotifyConfig { telegram: Some(to), .. }) => {
+                post::telegram(to, message, proxy).await
+            }
+            ("ntfy", NotifyConfig { ntfy: Some(to), .. }) => post::ntfy(to, message, proxy).await,
+            ("webhook", NotifyConfig { webhook: Some(to), .. }) => {
+                post::webhook(to, message, data, proxy).await
+            }
+            ("mail", NotifyConfig { mail: Some(to), .. }) => {
+                mail::send(to, message, proxy, now_s()).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends notifications about the agent's events and status, until the future is dropped.
     pub async fn run(self, source: Arc<dyn Source>) {
         let file = Arc::new(StateFile::open(self.state_file.clone(), &self.services()));
         let mut recipients = JoinSet::new();
@@ -257,12 +271,12 @@ impl Notifier {
             let recipient = Recipient::new(self.clone(), service, Arc::clone(&file));
             recipients.spawn(recipient.run(Arc::clone(&source)));
         }
-        // It passes a panic on.
+        // `join_all` propagates a task's panic.
         recipients.join_all().await;
     }
 }
 
-/// The fields that every service with JSON gets.
+/// The fields of a webhook's body that do not depend on the kind of message.
 fn fields(message: &Message) -> Value {
     json!({
         "source": "debal",

@@ -1,48 +1,48 @@
-//! What is told when: small heaps instead of single lines, nothing below the floor, and at night
-//! only alarms.
+//! Batches one service's notifications into messages, and decides when each message is due.
 //!
-//! It reads no clock and sends nothing.
+//! Notifications below the minimum weight are dropped, and only an alarm ends the wait during quiet
+//! hours. The outbox does no IO, and the caller passes the time.
 
 use super::retry::Backoff;
-use super::{Message, Quiet};
-use crate::words::{Said, Weight, span};
+use super::{Message, QuietHours};
+use crate::words::{Notification, Weight, span};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// So long is waited for more of the same, and at least between two alarms, seconds.
-const GATHER_S: u64 = 5;
-/// Between two other messages.
-const BETWEEN_S: u64 = 60;
-/// Lines of a message.
-const LINES_MAX: usize = 20;
-/// Lines that wait; more are only counted.
-const WAITING_MAX: usize = 200;
+/// The time to wait for further notifications, and the minimum time before an alarm's message.
+const BATCH_DELAY_S: u64 = 5;
+/// The minimum time between a message and the next one, unless that has an alarm.
+const MESSAGE_INTERVAL_S: u64 = 60;
+const MAX_MESSAGE_LINES: usize = 20;
+/// Further lines are dropped, and only counted.
+const MAX_QUEUED_LINES: usize = 200;
 
-/// An older line states its age.
-const LATE_S: u64 = 600;
+/// A delayed line of at least this age states its age.
+const SHOW_AGE_AFTER_S: u64 = 600;
 
 /// A line that has not been delivered yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
     weight: Weight,
     text: String,
-    /// That of its lasting condition; `None` for an event.
+    /// The key of the condition that it reports, or `None` for an event.
     key: Option<String>,
+    /// The number of occurrences.
     times: u64,
-    /// The last of those times, in Unix seconds.
+    /// The Unix time of its last occurrence.
     at_s: u64,
     /// Whether a delivery has failed.
     is_delayed: bool,
 }
 
 impl Line {
-    fn shown(&self, now_s: u64) -> String {
+    fn render(&self, now_s: u64) -> String {
         let mut text = self.text.clone();
         if self.times > 1 {
             text += &format!(" ({} times)", self.times);
         }
         let age_s = now_s.saturating_sub(self.at_s);
-        if self.is_delayed && age_s >= LATE_S {
+        if self.is_delayed && age_s >= SHOW_AGE_AFTER_S {
             text += &format!(" ({} ago)", span(age_s));
         }
         text
@@ -53,17 +53,20 @@ impl Line {
 #[derive(Debug, Default)]
 pub struct Outbox {
     floor: Weight,
-    quiet: Option<Quiet>,
+    quiet: Option<QuietHours>,
     waiting: Vec<Line>,
-    more: u64,
-    first_s: u64,
-    sent_s: u64,
+    /// The number of lines that did not fit into `waiting`.
+    dropped: u64,
+    /// The Unix time at which the outbox stopped being empty.
+    first_queued_s: u64,
+    /// The Unix time of the last delivery, or 0 before the first.
+    last_sent_s: u64,
     backoff: Backoff,
 }
 
 impl Outbox {
-    /// `waiting` is left from an earlier run.
-    pub fn new(floor: Weight, quiet: Option<Quiet>, mut waiting: Vec<Line>) -> Self {
+    /// Creates an outbox with the lines that an earlier run has left `waiting`.
+    pub fn new(floor: Weight, quiet: Option<QuietHours>, mut waiting: Vec<Line>) -> Self {
         waiting.retain(|line| line.weight >= floor);
         waiting.iter_mut().for_each(|line| line.is_delayed = true);
         Self { floor, quiet, waiting, ..Self::default() }
@@ -73,29 +76,37 @@ impl Outbox {
         &self.waiting
     }
 
-    /// Takes in what happened.
-    pub(crate) fn hear(&mut self, said: Said, now_s: u64) {
-        self.add(None, said, now_s);
+    /// Queues a notification that is not tied to a lasting condition.
+    pub(crate) fn add_event(&mut self, notification: Notification, now_s: u64) {
+        self.add(None, notification, now_s);
     }
 
-    pub fn add(&mut self, key: Option<String>, Said { weight, text }: Said, now_s: u64) {
+    pub fn add(
+        &mut self,
+        key: Option<String>,
+        Notification { weight, text }: Notification,
+        now_s: u64,
+    ) {
         if weight < self.floor {
             return;
         }
+
         if self.waiting.is_empty() {
-            self.first_s = now_s;
+            self.first_queued_s = now_s;
             // The lines that failed have been dropped.
             self.backoff = Backoff::default();
         }
 
         // A repeat moves to the end, so that a second outage follows the all-clear of the first.
-        let same = self.waiting.iter().position(|line| line.weight == weight && line.text == text);
-        let times = same.map_or(0, |index| self.waiting.remove(index).times).saturating_add(1);
-        if weight == Weight::Alarm && same.is_none() {
+        let duplicate =
+            self.waiting.iter().position(|line| line.weight == weight && line.text == text);
+        let times = duplicate.map_or(0, |index| self.waiting.remove(index).times).saturating_add(1);
+        if weight == Weight::Alarm && duplicate.is_none() {
             self.backoff = Backoff::default();
         }
         self.waiting.push(Line { weight, text, key, times, at_s: now_s, is_delayed: false });
-        self.more = self.more.saturating_add(keep_most_important(&mut self.waiting, WAITING_MAX));
+        self.dropped =
+            self.dropped.saturating_add(keep_most_important(&mut self.waiting, MAX_QUEUED_LINES));
     }
 
     /// Stops retrying the conditions that have ended.
@@ -105,30 +116,36 @@ impl Outbox {
         });
     }
 
-    /// The message to send now. Report its outcome before adding a line.
+    /// The message to send now, if any. The caller reports its outcome before it adds a line.
     pub fn due(&mut self, now_s: u64, is_refusing: bool) -> Option<Message> {
         // The clock may have been set back.
-        self.first_s = self.first_s.min(now_s);
-        self.sent_s = self.sent_s.min(now_s);
+        self.first_queued_s = self.first_queued_s.min(now_s);
+        self.last_sent_s = self.last_sent_s.min(now_s);
+
         let weight = self.waiting.iter().map(|line| line.weight).max()?;
-        let alarm = weight == Weight::Alarm;
-        let rest_s = if alarm { GATHER_S } else { BETWEEN_S };
-        let quiet = self.quiet.is_some_and(|quiet| quiet.is_at(now_s));
-        let gathered = now_s >= self.first_s.saturating_add(GATHER_S);
-        let rested = self.sent_s == 0 || now_s >= self.sent_s.saturating_add(rest_s);
-        let may_retry =
-            self.backoff.is_over(now_s, is_refusing) || self.has_news(now_s, is_refusing);
-        if !rested || !may_retry || !alarm && (quiet || !gathered) {
+        let is_alarm = weight == Weight::Alarm;
+        let is_quiet = self.quiet.is_some_and(|quiet| quiet.is_at(now_s));
+        let is_batching = now_s < self.first_queued_s.saturating_add(BATCH_DELAY_S);
+        if !is_alarm && (is_quiet || is_batching) {
             return None;
         }
-        compose(self.waiting.clone(), self.more, now_s)
+
+        let interval_s = if is_alarm { BATCH_DELAY_S } else { MESSAGE_INTERVAL_S };
+        let is_too_soon =
+            self.last_sent_s != 0 && now_s < self.last_sent_s.saturating_add(interval_s);
+        let may_retry =
+            self.backoff.is_over(now_s, is_refusing) || self.has_new_line(now_s, is_refusing);
+        if is_too_soon || !may_retry {
+            return None;
+        }
+        compose(self.waiting.clone(), self.dropped, now_s)
     }
 
     /// Whether a new line need not wait for the next retry of the old ones.
-    fn has_news(&self, now_s: u64, is_refusing: bool) -> bool {
+    fn has_new_line(&self, now_s: u64, is_refusing: bool) -> bool {
         let least = if is_refusing { Weight::Warning } else { self.floor };
-        let is_news = |line: &Line| !line.is_delayed && line.times == 1 && line.weight >= least;
-        self.backoff.since_failure_s(now_s) >= BETWEEN_S && self.waiting.iter().any(is_news)
+        let is_new = |line: &Line| !line.is_delayed && line.times == 1 && line.weight >= least;
+        self.backoff.since_failure_s(now_s) >= MESSAGE_INTERVAL_S && self.waiting.iter().any(is_new)
     }
 
     /// The message without the lines that had failed before, in case those are why it was rejected.
@@ -140,11 +157,11 @@ impl Outbox {
 
     pub(crate) fn delivered_new_lines(&mut self, now_s: u64) {
         self.waiting.retain(|line| line.is_delayed);
-        self.sent_s = now_s;
+        self.last_sent_s = now_s;
     }
 
     pub fn delivered(&mut self, now_s: u64) {
-        *self = Self { sent_s: now_s, ..Self::new(self.floor, self.quiet, Vec::new()) };
+        *self = Self { last_sent_s: now_s, ..Self::new(self.floor, self.quiet, Vec::new()) };
     }
 
     pub fn failed(&mut self, now_s: u64) {
@@ -155,12 +172,12 @@ impl Outbox {
 
 /// `dropped` counts the lines that did not fit into the queue.
 fn compose(mut lines: Vec<Line>, dropped: u64, now_s: u64) -> Option<Message> {
-    let more = keep_most_important(&mut lines, LINES_MAX).saturating_add(dropped);
+    let more = keep_most_important(&mut lines, MAX_MESSAGE_LINES).saturating_add(dropped);
     // The most severe come first, and otherwise the oldest.
     lines.sort_by_key(|line| std::cmp::Reverse(line.weight));
     let weight = lines.first()?.weight;
 
-    let mut text = lines.iter().map(|line| line.shown(now_s)).collect::<Vec<_>>().join("\n");
+    let mut text = lines.iter().map(|line| line.render(now_s)).collect::<Vec<_>>().join("\n");
     if more > 0 {
         text = format!("{text}\nand {more} more");
     }
@@ -190,47 +207,47 @@ mod tests {
         }
     }
 
-    fn said(weight: Weight, text: &str) -> Said {
-        Said { weight, text: text.to_owned() }
+    fn notification(weight: Weight, text: &str) -> Notification {
+        Notification { weight, text: text.to_owned() }
     }
 
     #[test]
     fn a_corrected_clock_delays_a_message_by_one_pause_at_most() {
         let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
-        outbox.hear(said(Weight::Alarm, "sent"), 9_000_000);
+        outbox.add_event(notification(Weight::Alarm, "sent"), 9_000_000);
         assert!(outbox.take(9_000_000).is_some());
-        outbox.hear(said(Weight::Warning, "waits"), 9_000_001);
+        outbox.add_event(notification(Weight::Warning, "waits"), 9_000_001);
         assert_eq!(outbox.take(1_000), None);
-        assert_eq!(outbox.take(1_000 + BETWEEN_S).unwrap().text, "waits");
+        assert_eq!(outbox.take(1_000 + MESSAGE_INTERVAL_S).unwrap().text, "waits");
     }
 
     #[test]
     fn lines_are_gathered_and_repeats_are_counted() {
         let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
-        outbox.hear(said(Weight::Info, "led"), 100);
+        outbox.add_event(notification(Weight::Info, "led"), 100);
         assert_eq!(outbox.take(200), None, "below the floor");
-        outbox.hear(said(Weight::Notice, "moved"), 200);
-        outbox.hear(said(Weight::Warning, "away"), 201);
-        outbox.hear(said(Weight::Notice, "moved"), 202);
+        outbox.add_event(notification(Weight::Notice, "moved"), 200);
+        outbox.add_event(notification(Weight::Warning, "away"), 201);
+        outbox.add_event(notification(Weight::Notice, "moved"), 202);
         assert_eq!(outbox.take(204), None);
         let message = outbox.take(205).unwrap();
         assert_eq!(message.text, "away\nmoved (2 times)");
         assert_eq!(message.title, "DEBAL: warning");
-        outbox.hear(said(Weight::Warning, "again"), 206);
+        outbox.add_event(notification(Weight::Warning, "again"), 206);
         assert_eq!(outbox.take(264), None, "a message a minute");
         assert!(outbox.take(265).is_some());
     }
 
     #[test]
-    fn at_night_only_alarms_ring_and_the_rest_is_told_in_the_morning() {
-        let quiet = Quiet::try_from("22:00-06:30".to_owned()).unwrap();
+    fn during_quiet_hours_only_alarms_are_sent_and_the_rest_afterwards() {
+        let quiet = QuietHours::try_from("22:00-06:30".to_owned()).unwrap();
         let mut outbox = Outbox::new(Weight::Notice, Some(quiet), Vec::new());
         let (night_s, morning_s) = (23 * 3_600, 86_400 + 6 * 3_600 + 1_800);
-        outbox.hear(said(Weight::Warning, "away"), night_s);
+        outbox.add_event(notification(Weight::Warning, "away"), night_s);
         assert_eq!(outbox.take(night_s + 60), None);
         assert_eq!(outbox.take(morning_s - 1), None);
         assert_eq!(outbox.take(morning_s).unwrap().text, "away");
-        outbox.hear(said(Weight::Alarm, "frozen"), night_s + 86_400);
+        outbox.add_event(notification(Weight::Alarm, "frozen"), night_s + 86_400);
         assert_eq!(outbox.take(night_s + 86_405).unwrap().weight, Weight::Alarm);
     }
 
@@ -238,10 +255,10 @@ mod tests {
     fn a_flood_becomes_one_message_of_bounded_length() {
         let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
         for index in 0..1_000 {
-            outbox.hear(said(Weight::Notice, &format!("line {index}")), 100);
+            outbox.add_event(notification(Weight::Notice, &format!("line {index}")), 100);
         }
         let message = outbox.take(200).unwrap();
-        assert_eq!(message.text.lines().count(), LINES_MAX + 1);
+        assert_eq!(message.text.lines().count(), MAX_MESSAGE_LINES + 1);
         assert!(message.text.ends_with("and 980 more"), "{}", message.text);
         assert_eq!(outbox.take(900), None);
     }
@@ -250,10 +267,10 @@ mod tests {
     fn a_failed_message_is_retried_in_order_without_the_conditions_that_have_ended() {
         let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
         for text in ["offline", "online", "offline"] {
-            outbox.hear(said(Weight::Warning, text), 0);
+            outbox.add_event(notification(Weight::Warning, text), 0);
         }
         for key in ["ended", "lasts"] {
-            outbox.add(Some(key.to_owned()), said(Weight::Warning, key), 0);
+            outbox.add(Some(key.to_owned()), notification(Weight::Warning, key), 0);
         }
         let attempts_s: Vec<u64> = (0..1_000)
             .filter(|now_s| outbox.due(*now_s, false).inspect(|_| outbox.failed(*now_s)).is_some())
@@ -270,12 +287,12 @@ mod tests {
         for (weight, wait_s) in [(Weight::Alarm, 0), (Weight::Warning, 60), (Weight::Notice, 3_600)]
         {
             let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
-            outbox.hear(said(Weight::Warning, "refused"), 0);
+            outbox.add_event(notification(Weight::Warning, "refused"), 0);
             outbox.failed(5);
             outbox.failed(700);
             assert_eq!(outbox.new_lines(700), None);
 
-            outbox.hear(said(weight, "new"), 700);
+            outbox.add_event(notification(weight, "new"), 700);
             assert_eq!(
                 (700..).find(|now_s| outbox.due(*now_s, true).is_some()),
                 Some(700 + wait_s)

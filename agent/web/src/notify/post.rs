@@ -3,7 +3,7 @@
 //! A URL can contain a secret, so errors name at most its host and port.
 
 use super::{
-    Fault, Message, Ntfy, Rejection, Telegram, Webhook, connect, fields, format, now_s, retry,
+    Message, Ntfy, Rejection, SendError, Telegram, Webhook, connect, fields, format, now_s, retry,
 };
 use crate::secret::Secret;
 use crate::words::{self, Weight};
@@ -19,7 +19,11 @@ const MAX_QUOTED_CHARS: usize = 200;
 const SUPPRESS_EMBEDS: u32 = 1 << 2;
 
 /// Writes to a Telegram chat.
-pub async fn telegram(to: &Telegram, message: &Message, proxy: Option<&str>) -> Result<(), Fault> {
+pub async fn telegram(
+    to: &Telegram,
+    message: &Message,
+    proxy: Option<&str>,
+) -> Result<(), SendError> {
     let text = format::telegram(message);
     let api = to.api.trim_end_matches('/');
     let url = Secret::new(format!("{api}/bot{}/sendMessage", to.token.reveal()));
@@ -30,14 +34,14 @@ pub async fn telegram(to: &Telegram, message: &Message, proxy: Option<&str>) -> 
     post(&url, None, &body, proxy).await
 }
 
-/// Publishes to a topic of ntfy.
-pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Option<&str>) -> Result<(), Fault> {
+/// Publishes to an ntfy topic.
+pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Option<&str>) -> Result<(), SendError> {
     // ntfy also takes a login as `?auth=`.
     let url = to.url.reveal();
     let (url, query) = url.split_at(url.find('?').unwrap_or(url.len()));
     let (server, topic) = url.trim_end_matches('/').rsplit_once('/').unwrap_or_default();
     if topic.is_empty() || server.ends_with('/') {
-        return Err(Fault::new("tell.ntfy.url needs a topic: https://ntfy.sh/TOPIC"));
+        return Err(SendError::new("tell.ntfy.url needs a topic: https://ntfy.sh/TOPIC"));
     }
     let priority = match message.weight {
         Weight::Info => 2,
@@ -56,18 +60,20 @@ pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Option<&str>) -> Result<(
 pub async fn webhook(
     to: &Webhook,
     message: &Message,
-    data: super::Data,
+    data: super::WebhookFields,
     proxy: Option<&str>,
-) -> Result<(), Fault> {
+) -> Result<(), SendError> {
     let mut body = fields(message);
     for (name, value) in data {
         body[name] = value;
     }
     // Slack and Mattermost read `text`, Discord reads `content`.
     body["text"] = json!(format::slack(message));
-    (body["mrkdwn"], body["unfurl_links"]) = (json!(false), json!(false));
+    body["mrkdwn"] = json!(false);
+    body["unfurl_links"] = json!(false);
     body["content"] = json!(format::discord(message));
-    (body["allowed_mentions"], body["flags"]) = (json!({ "parse": [] }), json!(SUPPRESS_EMBEDS));
+    body["allowed_mentions"] = json!({ "parse": [] });
+    body["flags"] = json!(SUPPRESS_EMBEDS);
     post(&to.url, to.token.as_ref(), &body, proxy).await
 }
 
@@ -76,7 +82,7 @@ async fn post(
     token: Option<&Secret>,
     body: &Value,
     proxy: Option<&str>,
-) -> Result<(), Fault> {
+) -> Result<(), SendError> {
     let mut url = parse_url(url)?;
     if token.is_some() {
         // reqwest would send the URL's login in a second `Authorization` header.
@@ -96,19 +102,21 @@ async fn post(
     if response.status().is_success() { Ok(()) } else { Err(rejection(response).await) }
 }
 
-fn parse_url(url: &Secret) -> Result<Url, Fault> {
+fn parse_url(url: &Secret) -> Result<Url, SendError> {
     let url = Url::parse(url.reveal()).ok().filter(|url| matches!(url.scheme(), "https" | "http"));
-    url.ok_or_else(|| Fault::new("the address must be a URL that begins with https:// or http://"))
+    url.ok_or_else(|| {
+        SendError::new("the address must be a URL that begins with https:// or http://")
+    })
 }
 
 /// Describes a request that got no response.
-fn transport_error(error: reqwest::Error, url: &Url, proxy: Option<&str>) -> Fault {
+fn transport_error(error: reqwest::Error, url: &Url, proxy: Option<&str>) -> SendError {
     if error.is_builder() {
-        return Fault::new("the URL or the token has invalid characters");
+        return SendError::new("the URL or the token has invalid characters");
     }
     if !error.is_connect() {
         // hyper's errors can quote the request.
-        return Fault::new("the connection was closed without a response");
+        return SendError::new("the connection was closed without a response");
     }
 
     let error = error.without_url();
@@ -118,11 +126,11 @@ fn transport_error(error: reqwest::Error, url: &Url, proxy: Option<&str>) -> Fau
     let host = url.host_str().unwrap_or_default();
     let port = url.port_or_known_default().unwrap_or_default();
     let route = proxy.map(|proxy| format!(" through tell.proxy {proxy}")).unwrap_or_default();
-    Fault::new(format!("cannot connect to {host}:{port}{route}: {root_cause}"))
+    SendError::new(format!("cannot connect to {host}:{port}{route}: {root_cause}"))
 }
 
 /// Describes an error response, with the delay that it requests.
-async fn rejection(response: Response) -> Fault {
+async fn rejection(response: Response) -> SendError {
     let status = response.status();
     let retry_header = response.headers().get(header::RETRY_AFTER).cloned();
     let retry_header = retry_header.as_ref().and_then(|value| value.to_str().ok());
@@ -133,9 +141,9 @@ async fn rejection(response: Response) -> Fault {
     let fields: Value = serde_json::from_slice(&body).unwrap_or_default();
     let new_chat = fields["parameters"]["migrate_to_chat_id"].as_i64();
 
-    Fault {
+    SendError {
         text: format!("refused with {status}: {quotation}"),
-        retry_after: retry::requested(retry_header, &body, now_s()),
+        retry_after: retry::requested_delay(retry_header, &body, now_s()),
         rejection: Some(Rejection { http_status: status.as_u16(), new_chat }),
     }
 }

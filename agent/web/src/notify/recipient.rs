@@ -1,15 +1,17 @@
-//! Keeps one service informed. Each has its own task and state, so one that is down neither delays
-//! the others nor makes them receive a message twice.
+//! Polls the agent, and delivers its notifications to one service.
+//!
+//! Each service has its own task and state, so one that is down neither delays the others nor makes
+//! them receive a message twice.
 
 use super::capacity::{self, Announcement};
 use super::outbox::Outbox;
 use super::retry::Backoff;
 use super::state::{ServiceState, StateFile};
-use super::watch::{self, Watch};
-use super::{Data, Fault, Message, Notifier, now_s};
+use super::watch::{self, StatusWatcher};
+use super::{Message, Notifier, SendError, WebhookFields, now_s};
 use crate::ControlRequest;
 use crate::source::Source;
-use crate::words::{self, Names, Said, Weight};
+use crate::words::{self, Names, Notification, Weight};
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::Status;
 use serde::Deserialize;
@@ -17,10 +19,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-const POLL_STATUS_S: u64 = 30;
-/// The same while a capacity warning has yet to be delivered.
-const POLL_STATUS_SOON_S: u64 = 5;
-const POLL_EVENTS: Duration = Duration::from_secs(1);
+const STATUS_INTERVAL_S: u64 = 30;
+/// The interval while a capacity warning has yet to be delivered.
+const SHORT_STATUS_INTERVAL_S: u64 = 5;
+const EVENT_INTERVAL: Duration = Duration::from_secs(1);
 const TOO_MANY_REQUESTS: u16 = 429;
 
 /// The attempts to deliver one [`Announcement`].
@@ -36,14 +38,14 @@ pub(super) struct Recipient {
     notifier: Notifier,
     service: &'static str,
     file: Arc<StateFile>,
-    watch: Watch,
+    watch: StatusWatcher,
     outbox: Outbox,
     retries: BTreeMap<Direction, Retry>,
     names: Names,
-    /// Earlier events are no news.
+    /// Events from before this Unix time are not announced.
     since_ms: u64,
     cursor: u64,
-    /// When the status was last read, and the time until the next reading.
+    /// The Unix time of the last status request, and the delay until the next one.
     polled_s: u64,
     poll_after_s: u64,
 }
@@ -52,8 +54,8 @@ impl Recipient {
     pub(super) fn new(notifier: Notifier, service: &'static str, file: Arc<StateFile>) -> Self {
         let ServiceState { known, waiting } = file.get(service);
         Self {
-            watch: Watch::new(known),
-            outbox: Outbox::new(notifier.telling.floor, notifier.telling.quiet, waiting),
+            watch: StatusWatcher::new(known),
+            outbox: Outbox::new(notifier.config.floor, notifier.config.quiet, waiting),
             notifier,
             service,
             file,
@@ -73,16 +75,16 @@ impl Recipient {
                 week = watch::week(now_s());
                 let money =
                     source.ask(ControlRequest::Money { days: 30 }).await.unwrap_or_default();
-                if let Some(said) = watch::earnings(&money) {
-                    self.outbox.hear(said, now_s());
+                if let Some(notification) = watch::earnings(&money) {
+                    self.outbox.add_event(notification, now_s());
                 }
             }
             self.step(&*source).await;
-            tokio::time::sleep(POLL_EVENTS).await;
+            tokio::time::sleep(EVENT_INTERVAL).await;
         }
     }
 
-    /// Reads the news, and sends the messages that are due.
+    /// Polls the agent once, and sends the messages that are due.
     pub(super) async fn step(&mut self, source: &dyn Source) {
         self.read_events(source).await;
         if now_s().abs_diff(self.polled_s) >= self.poll_after_s {
@@ -99,14 +101,14 @@ impl Recipient {
     }
 
     async fn deliver(&mut self, message: &Message) {
-        let Err(fault) = self.send(message, &Data::new()).await else {
+        let Err(error) = self.send(message, &WebhookFields::new()).await else {
             return self.outbox.delivered(now_s());
         };
 
-        if fault.rejection.is_some_and(|rejection| rejection.http_status != TOO_MANY_REQUESTS)
+        if error.rejection.is_some_and(|rejection| rejection.http_status != TOO_MANY_REQUESTS)
             && !self.is_paused()
             && let Some(new_lines) = self.outbox.new_lines(now_s())
-            && self.send(&new_lines, &Data::new()).await.is_ok()
+            && self.send(&new_lines, &WebhookFields::new()).await.is_ok()
         {
             self.outbox.delivered_new_lines(now_s());
         }
@@ -120,11 +122,11 @@ impl Recipient {
         for event in page["events"].as_array().into_iter().flatten() {
             let is_new = event["at_unix_ms"].as_u64().is_some_and(|at_ms| at_ms >= self.since_ms);
             match event["kind"].as_str() {
-                // The status has its figures.
+                // Only the status has the figures for this event.
                 Some("capacity_changed") => self.poll_after_s = 0,
                 // A failing agent uses `send_alarm`.
                 Some("agent_failed") => {}
-                _ if is_new => self.outbox.hear(words::event(event, &self.names), now_s()),
+                _ if is_new => self.outbox.add_event(words::event(event, &self.names), now_s()),
                 _ => {}
             }
         }
@@ -137,7 +139,7 @@ impl Recipient {
 
     async fn read_status(&mut self, source: &dyn Source) {
         self.polled_s = now_s();
-        let answer = source.ask(crate::ControlRequest::Status).await;
+        let answer = source.ask(ControlRequest::Status).await;
         let mut status = Status::default();
         if let Ok(answer) = &answer {
             self.names = Names::of(answer);
@@ -154,69 +156,72 @@ impl Recipient {
             && (status.stale || status.can_receive_msat.is_none());
         self.poll_after_s = match self.notifier.node() {
             None => 0,
-            Some(_) if self.is_paused() || self.is_refusing() => POLL_STATUS_S,
-            Some(_) if awaits_pass || !self.retries.is_empty() => POLL_STATUS_SOON_S,
-            Some(_) => POLL_STATUS_S,
+            Some(_) if self.is_paused() || self.is_refusing() => STATUS_INTERVAL_S,
+            Some(_) if awaits_pass || !self.retries.is_empty() => SHORT_STATUS_INTERVAL_S,
+            Some(_) => STATUS_INTERVAL_S,
         };
 
-        // A service would learn of its own refusal only after the end.
+        // A service could receive the report of its own refusal only after the refusal has ended.
         let own_refusal = format!("tell-{}", self.service);
-        for (key, said) in self.watch.look(&answer) {
+        for (key, notification) in self.watch.new_conditions(&answer) {
             if key != own_refusal {
-                self.outbox.add(Some(key), said, now_s());
+                self.outbox.add(Some(key), notification, now_s());
             }
         }
-        self.outbox.retain_conditions(&self.watch.told);
+        self.outbox.retain_conditions(&self.watch.announced);
         if let Ok(changes) = source.ask(ControlRequest::FeeChanges).await {
-            for said in self.watch.rollbacks(&changes) {
-                self.outbox.hear(said, now_s());
+            for notification in self.watch.rollbacks(&changes) {
+                self.outbox.add_event(notification, now_s());
             }
         }
     }
 
-    /// Each attempt is built from a new status, so a retry never names an outdated amount.
+    /// Delivers the capacity announcements of one direction. Each attempt is built from a new
+    /// status, so a retry never names an outdated amount.
     async fn announce(&mut self, status: &Status, direction: Direction) {
         let mut retry = self.retries.remove(&direction);
         let warning = status.capacity_warnings.iter().find(|open| open.direction == direction);
         let warning = warning.map(|open| open.id.clone());
-        while let Some(news) = capacity::due(status, direction, &self.watch.told) {
-            if news.is_for_programs && !self.is_webhook() {
-                news.record(&mut self.watch.told);
+        while let Some(announcement) = capacity::due(status, direction, &self.watch.announced) {
+            if announcement.is_webhook_only && !self.is_webhook() {
+                announcement.record(&mut self.watch.announced);
                 continue;
             }
-            if !self.is_wanted_now(&news) {
+            if !self.is_wanted_now(&announcement) {
                 return;
             }
 
-            let earlier =
-                retry.take().filter(|retry| retry.key == news.key && retry.warning == warning);
+            let earlier = retry
+                .take()
+                .filter(|retry| retry.key == announcement.key && retry.warning == warning);
             let mut backoff = earlier.unwrap_or_default().backoff;
             if backoff.is_over(now_s(), self.is_refusing()) && !self.is_paused() {
-                let Said { weight, text } = news.said.clone();
+                let Notification { weight, text } = announcement.notification.clone();
                 let message = Message { weight, title: format!("DEBAL: {}", weight.name()), text };
-                if self.send(&message, &news.data).await.is_ok() {
-                    news.record(&mut self.watch.told);
+                if self.send(&message, &announcement.data).await.is_ok() {
+                    announcement.record(&mut self.watch.announced);
                     self.save();
                     continue;
                 }
                 backoff.fail(now_s());
             }
-            self.retries.insert(direction, Retry { key: news.key, warning, backoff });
+            self.retries.insert(direction, Retry { key: announcement.key, warning, backoff });
             return;
         }
     }
 
-    /// In quiet hours only the webhook receives it, unless payments are failing.
-    fn is_wanted_now(&self, news: &Announcement) -> bool {
+    /// Applies the minimum weight and the quiet hours. During those, only a webhook receives an
+    /// announcement that is not an alarm.
+    fn is_wanted_now(&self, announcement: &Announcement) -> bool {
         // An id must be closed even if the floor has been raised since, or the next could not open.
-        if self.is_webhook() && news.key.is_none() {
+        if self.is_webhook() && announcement.key.is_none() {
             return true;
         }
 
-        let settings = &self.notifier.telling;
+        let settings = &self.notifier.config;
         let is_quiet = settings.quiet.is_some_and(|quiet| quiet.is_at(now_s()));
-        news.reach >= settings.floor
-            && (!is_quiet || news.reach == Weight::Alarm || self.is_webhook())
+        announcement.filter_weight >= settings.floor
+            && (!is_quiet || announcement.filter_weight == Weight::Alarm || self.is_webhook())
     }
 
     fn is_webhook(&self) -> bool {
@@ -231,15 +236,16 @@ impl Recipient {
         self.notifier.refusals.lasting(self.service).is_some()
     }
 
-    async fn send(&self, message: &Message, data: &Data) -> Result<(), Fault> {
-        let result = self.notifier.send_by(self.service, message, data).await;
-        result.inspect_err(|fault| {
-            tracing::warn!(service = self.service, %fault, "notification failed, will retry");
+    async fn send(&self, message: &Message, data: &WebhookFields) -> Result<(), SendError> {
+        let result = self.notifier.send_to(self.service, message, data).await;
+        result.inspect_err(|error| {
+            let service = self.service;
+            tracing::warn!(service, fault = %error, "notification failed, will retry");
         })
     }
 
     fn save(&self) {
-        let known = self.watch.told.clone();
+        let known = self.watch.announced.clone();
         let waiting = self.outbox.waiting().to_vec();
         self.file.set(self.service, ServiceState { known, waiting });
     }

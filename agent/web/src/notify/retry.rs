@@ -1,5 +1,5 @@
-//! When to try again: a back-off after a failure, the pause that a service requests, and the long
-//! one after it has refused for good.
+//! Decides when a failed delivery is retried: after an exponential back-off, after the delay that
+//! the service requests, or hourly while the service persistently refuses messages.
 
 use super::Rejection;
 use serde_json::Value;
@@ -8,28 +8,29 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::Instant;
 
-/// A longer wait is taken for an error of the service.
-const LONGEST_S: f64 = 86_400.0;
-/// A refusal is lasting after this long. A reverse proxy responds with 404 during a restart.
+/// The upper bound of a requested delay.
+const MAX_REQUESTED_DELAY_S: f64 = 86_400.0;
+/// A refusal counts as lasting after this time. A reverse proxy responds with 404 during a restart.
 const LASTING_AFTER_S: u64 = 600;
 
 /// The retry delay of an error response: by its `Retry-After` header, by Telegram's
 /// `parameters.retry_after` or by Discord's `retry_after`, whichever is longest.
-pub(super) fn requested(header: Option<&str>, body: &[u8], now_s: u64) -> Option<Duration> {
-    let header = header.and_then(|text| text.trim().parse().ok().or_else(|| until(text, now_s)));
+pub(super) fn requested_delay(header: Option<&str>, body: &[u8], now_s: u64) -> Option<Duration> {
+    let header =
+        header.and_then(|text| text.trim().parse().ok().or_else(|| seconds_until(text, now_s)));
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     let fields = [&body["parameters"]["retry_after"], &body["retry_after"]].map(Value::as_f64);
     let seconds = fields.into_iter().chain([header]).flatten().reduce(f64::max)?;
-    Duration::try_from_secs_f64(seconds.min(LONGEST_S)).ok()
+    Duration::try_from_secs_f64(seconds.min(MAX_REQUESTED_DELAY_S)).ok()
 }
 
 /// Seconds until an HTTP date such as `Wed, 21 Oct 2026 07:28:00 GMT`.
-fn until(text: &str, now_s: u64) -> Option<f64> {
+fn seconds_until(text: &str, now_s: u64) -> Option<f64> {
     let date = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
     Some(date.as_secs().saturating_sub(now_s) as f64)
 }
 
-/// A wait that doubles with each failure.
+/// A delay that doubles with each failure.
 #[derive(Debug, Default)]
 pub(super) struct Backoff {
     failed_s: u64,
@@ -42,14 +43,15 @@ impl Backoff {
     const MAX_S: u64 = 300;
     const REFUSED_S: u64 = 3_600;
 
-    /// Even a service that `is_refusing` gets the usual retries of each new message.
+    /// Whether the next attempt is due. Even a service that `is_refusing` gets the usual retries of
+    /// each new message.
     pub(super) fn is_over(&self, now_s: u64, is_refusing: bool) -> bool {
         let failing_s = self.first_failed_s.map_or(0, |first_s| self.failed_s.abs_diff(first_s));
         let is_refused = is_refusing && failing_s >= LASTING_AFTER_S;
         self.since_failure_s(now_s) >= if is_refused { Self::REFUSED_S } else { self.wait_s }
     }
 
-    /// The clock may have been set back.
+    /// The difference is absolute, because the clock may have been set back.
     pub(super) const fn since_failure_s(&self, now_s: u64) -> u64 {
         now_s.abs_diff(self.failed_s)
     }
@@ -61,15 +63,15 @@ impl Backoff {
     }
 }
 
-/// Until when each service wants no request.
+/// The end of the pause that each service has requested.
 #[derive(Debug, Default)]
 pub(super) struct Pauses(Mutex<BTreeMap<&'static str, Instant>>);
 
 impl Pauses {
     pub(super) fn begin(&self, service: &'static str, wait: Duration) {
-        let (mut all, end) =
-            (self.0.lock().unwrap_or_else(PoisonError::into_inner), Instant::now() + wait);
-        all.entry(service).and_modify(|known| *known = end.max(*known)).or_insert(end);
+        let end = Instant::now() + wait;
+        let mut pauses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        pauses.entry(service).and_modify(|known| *known = end.max(*known)).or_insert(end);
     }
 
     /// The remaining time of a service's pause.
@@ -123,13 +125,13 @@ mod tests {
     fn every_form_of_a_requested_wait_is_read() {
         // 31 December 2026, 23:59:59.
         let seconds = |header, body: &str| {
-            requested(header, body.as_bytes(), 1_798_761_599).map(|wait| wait.as_secs_f64())
+            requested_delay(header, body.as_bytes(), 1_798_761_599).map(|wait| wait.as_secs_f64())
         };
         assert_eq!(seconds(Some("30"), "slow down"), Some(30.0));
         assert_eq!(seconds(Some("Fri, 01 Jan 2027 00:01:00 GMT"), ""), Some(61.0));
         assert_eq!(seconds(None, r#"{"parameters":{"retry_after":45}}"#), Some(45.0));
         assert_eq!(seconds(Some("1"), r#"{"retry_after":64.5}"#), Some(64.5));
-        assert_eq!(seconds(Some("1e30"), ""), Some(LONGEST_S));
+        assert_eq!(seconds(Some("1e30"), ""), Some(MAX_REQUESTED_DELAY_S));
         assert_eq!([Some("-5"), Some("soon"), None].map(|it| seconds(it, "{}")), [None; 3]);
     }
 

@@ -21,7 +21,7 @@ enum Stored {
     Shared(BTreeSet<String>),
 }
 
-/// Notifications go on without a file that can be read or written, as on a full disk.
+/// The states of all services. Notifications continue if the file cannot be read or written.
 pub(super) struct StateFile {
     path: Option<PathBuf>,
     states: Mutex<BTreeMap<String, ServiceState>>,
@@ -45,7 +45,7 @@ impl StateFile {
         states.get(service).cloned().unwrap_or_default()
     }
 
-    /// Writes only a change.
+    /// Updates a service's state, and writes the file if the state has changed.
     pub(super) fn set(&self, service: &str, state: ServiceState) {
         let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         if states.get(service) == Some(&state) {

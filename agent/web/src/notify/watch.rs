@@ -1,13 +1,12 @@
-//! What no event tells but a look at the status does: channels
-//! that run dry, budgets that are used up, fees that were set back, and questions that
-//! wait for the operator.
+//! Finds the conditions that have no event, and show only in the agent's status: channels that are
+//! running out, exhausted budgets, reverted fees, and proposals that await approval.
 //!
-//! Each is told once, also across restarts.
+//! Each condition has a key, and is announced once for as long as it lasts, also across restarts.
 
 use super::capacity;
 use crate::money::Sums;
 use crate::source::Refusal;
-use crate::words::{Said, Weight, line, plain, sat, span};
+use crate::words::{Notification, Weight, line, plain, sat, span};
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::todo::TodoKind;
 use debal_liquidity::status::{RingState, Status, TodoItem};
@@ -15,104 +14,112 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// A channel that lasts less than this runs dry, here as on the page.
-const DRY_MS: u64 = 6 * 3_600_000;
-/// It has recovered only when it lasts this long, or every forward near the line would be news.
-const RECOVERED_MS: u64 = 4 * DRY_MS;
-/// A budget is rarely spent to the msat: the last twentieth pays for no refill.
-const BUDGET_REST: u64 = 20;
+/// A channel is reported if it is forecast to be depleted within this time, as on the page.
+const DEPLETION_WARNING_MS: u64 = 6 * 3_600_000;
+/// A reported channel counts as recovered only above this higher threshold, so that forwards near
+/// the lower one do not repeat the warning.
+const RECOVERED_MS: u64 = 4 * DEPLETION_WARNING_MS;
+/// A budget counts as used up when a twentieth is left, which rarely pays for a rebalance.
+const BUDGET_REMAINDER_DIVISOR: u64 = 20;
 
 const CLOSE_KEY: &str = "close ";
-const DRY_KEY: &str = "dry ";
+const DEPLETION_KEY: &str = "dry ";
 /// Marks a channel whose warning is held back while a ring rebalances it.
 const KEPT_KEY: &str = "dry kept ";
 
-/// Remembers what was told.
+/// Remembers which conditions have been announced.
 #[derive(Debug, Default)]
-pub struct Watch {
-    pub(super) told: BTreeSet<String>,
-    /// Fee changes up to this number are no news; unknown before the first look.
+pub struct StatusWatcher {
+    pub(super) announced: BTreeSet<String>,
+    /// The id of the newest fee change that has been seen, or `None` before the first request.
     newest_change: Option<i64>,
 }
 
-impl Watch {
-    pub const fn new(told: BTreeSet<String>) -> Self {
-        Self { told, newest_change: None }
+impl StatusWatcher {
+    pub const fn new(announced: BTreeSet<String>) -> Self {
+        Self { announced, newest_change: None }
     }
 
-    /// What is new, worth a message, and not an event; each with its key.
-    pub fn look(&mut self, answer: &Result<Value, Refusal>) -> Vec<(String, Said)> {
-        let mut found: Vec<(String, Said)> = Vec::new();
+    /// Returns the conditions in a status that have not been announced, each with its key.
+    pub fn new_conditions(
+        &mut self,
+        answer: &Result<Value, Refusal>,
+    ) -> Vec<(String, Notification)> {
+        let mut found: Vec<(String, Notification)> = Vec::new();
         let mut status = Status::default();
         match answer {
-            Ok(answer) => {
-                status = Status::deserialize(answer).unwrap_or_default();
-            }
+            Ok(answer) => status = Status::deserialize(answer).unwrap_or_default(),
             Err(refusal) => {
                 let text = format!("The agent is not responding: {refusal}");
-                found.push(("agent".to_owned(), Said { weight: Weight::Alarm, text }));
+                found.push(("agent".to_owned(), Notification { weight: Weight::Alarm, text }));
             }
         }
-        found.extend(budget(&status));
-        self.dry(&status, &mut found);
-        found.extend(capacity::held_back(&status, &self.told));
+        found.extend(exhausted_budget(&status));
+        found.extend(self.depleting_channels(&status));
+        found.extend(capacity::held_back(&status, &self.announced));
         found.extend(capacity::questions(&status));
-        found.extend(status.todo.iter().filter_map(announcement));
+        found.extend(status.todo.iter().filter_map(todo_notification));
+
         let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
-        // A channel that the ring has kept stays marked until it has had its warning.
+        // A channel that a ring has rebalanced stays marked until it has had its warning.
         for channel in &status.channels {
             let kept = format!("{KEPT_KEY}{}", channel.channel);
-            let is_warned = keys.contains(&format!("{DRY_KEY}{}", channel.channel));
-            if channel.kept_by_ring || (self.told.contains(&kept) && !is_warned) {
+            let is_warned = keys.contains(&format!("{DEPLETION_KEY}{}", channel.channel));
+            if channel.kept_by_ring || (self.announced.contains(&kept) && !is_warned) {
                 keys.insert(kept);
             }
         }
 
-        // A status from before the first poll of the node does not show that a channel is well,
-        // and advice takes longer still, so a close is announced only once.
-        let is_unknown = |key: &&String| {
+        // These keys are kept although the status lacks their condition. A status has no channels
+        // before the first poll of the node, and the advice to close one takes longer still.
+        // `capacity` removes its own keys.
+        let is_retained = |key: &&String| {
             key.starts_with(CLOSE_KEY)
-                || key.starts_with(capacity::KEY)
-                || (key.starts_with(DRY_KEY) && status.channels.is_empty())
+                || key.starts_with(capacity::KEY_PREFIX)
+                || (key.starts_with(DEPLETION_KEY) && status.channels.is_empty())
         };
-        keys.extend(self.told.iter().filter(is_unknown).cloned());
-        let told = std::mem::replace(&mut self.told, keys);
-        found.retain(|(key, _)| !told.contains(key));
+        keys.extend(self.announced.iter().filter(is_retained).cloned());
+        let announced = std::mem::replace(&mut self.announced, keys);
+        found.retain(|(key, _)| !announced.contains(key));
         found
     }
 
-    /// Fees that were set back since the last look, by the guard or by hand.
-    pub fn rollbacks(&mut self, answer: &Value) -> Vec<Said> {
+    /// Reports the fee changes that were reverted since the last call, automatically or by hand.
+    pub fn rollbacks(&mut self, answer: &Value) -> Vec<Notification> {
         let changes = answer["changes"].as_array().into_iter().flatten();
         let id = |change: &Value| change["id"].as_i64().unwrap_or(0);
         let newest = changes.clone().map(id).chain(self.newest_change).max().unwrap_or(0);
         let Some(known) = self.newest_change.replace(newest) else { return Vec::new() };
-        let say = |change: &Value| {
+
+        let describe = |change: &Value| {
             let channel = plain(change["channel"].as_str().unwrap_or("-"));
-            let (from, to) = (&change["old"]["fee_ppm"], &change["new"]["fee_ppm"]);
-            let why = change["reason"].as_str().map(|why| format!(": {}", line(why)));
-            let why = why.unwrap_or_default();
-            let text =
-                format!("The fee of channel {channel} was reverted from {from} to {to} ppm{why}");
-            Said { weight: Weight::Warning, text }
+            let from = &change["old"]["fee_ppm"];
+            let to = &change["new"]["fee_ppm"];
+            let reason = change["reason"].as_str().map(|reason| format!(": {}", line(reason)));
+            let reason = reason.unwrap_or_default();
+            let text = format!(
+                "The fee of channel {channel} was reverted from {from} to {to} ppm{reason}"
+            );
+            Notification { weight: Weight::Warning, text }
         };
         let new = changes.filter(|change| id(change) > known && change["origin"] == "rollback");
-        new.map(say).collect()
+        new.map(describe).collect()
     }
 
-    fn dry(&self, status: &Status, found: &mut Vec<(String, Said)>) {
-        // That warning has the same cause, and the remedy.
+    fn depleting_channels(&self, status: &Status) -> Vec<(String, Notification)> {
+        // A capacity warning has the same cause, and also names the remedy.
         let is_total_low =
             status.capacity_warnings.iter().any(|low| low.direction == Direction::Send);
         let is_ring_blocked = status.verdicts().any(|verdict| verdict.state == RingState::Blocked);
 
+        let mut found = Vec::new();
         for channel in &status.channels {
             let Some(lasts_ms) = channel.depletion_ms else { continue };
             let id = channel.channel;
-            let key = format!("{DRY_KEY}{id}");
-            let warned = self.told.contains(&key);
-            let limit_ms = if warned { RECOVERED_MS } else { DRY_MS };
-            let was_kept = self.told.contains(&format!("{KEPT_KEY}{id}"));
+            let key = format!("{DEPLETION_KEY}{id}");
+            let warned = self.announced.contains(&key);
+            let limit_ms = if warned { RECOVERED_MS } else { DEPLETION_WARNING_MS };
+            let was_kept = self.announced.contains(&format!("{KEPT_KEY}{id}"));
             // A channel that has been empty for long would be reported after every restart.
             if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned && !was_kept) {
                 continue;
@@ -120,7 +127,8 @@ impl Watch {
             if (channel.left_alone || channel.kept_by_ring || is_total_low) && !warned {
                 continue;
             }
-            let with = channel.alias.as_ref().map(|alias| format!(" with {}", plain(alias)));
+
+            let with_peer = channel.alias.as_ref().map(|alias| format!(" with {}", plain(alias)));
             let state = match lasts_ms {
                 0 => "is depleted".to_owned(),
                 _ => format!("will be depleted in about {}", span(lasts_ms / 1_000)),
@@ -132,21 +140,22 @@ impl Watch {
             };
             let text = format!(
                 "Channel {id}{} {state}: {} left.{cause} See `debal why {id}`",
-                with.unwrap_or_default(),
+                with_peer.unwrap_or_default(),
                 sat(channel.local_msat)
             );
-            found.push((key, Said { weight: Weight::Warning, text }));
+            found.push((key, Notification { weight: Weight::Warning, text }));
         }
+        found
     }
 }
 
-/// The number of the UTC week of a Unix second. Weeks begin on Monday, and 1970 on a Thursday.
+/// The number of the UTC week of a Unix time. Weeks begin on Monday, and 1970 began on a Thursday.
 pub(super) const fn week(at_s: u64) -> u64 {
     (at_s / 86_400 + 3) / 7
 }
 
 /// The weekly report, from an answer to [`crate::ControlRequest::Money`].
-pub(super) fn earnings(money: &Value) -> Option<Said> {
+pub(super) fn earnings(money: &Value) -> Option<Notification> {
     let sums = Sums::of(money)?;
     let mut text = format!(
         "Last {} days: earned {}, spent {}, net {}",
@@ -157,41 +166,44 @@ pub(super) fn earnings(money: &Value) -> Option<Said> {
     );
     let missing = money["not_counted"].as_array().into_iter().flatten().filter_map(Value::as_str);
     text.extend(missing.map(|part| format!("; without {}", line(part))));
-    Some(Said { weight: Weight::Notice, text })
+    Some(Notification { weight: Weight::Notice, text })
 }
 
 /// The notification of a new item of the to-do list. Most alerts and limits have events instead.
-fn announcement(item: &TodoItem) -> Option<(String, Said)> {
+fn todo_notification(item: &TodoItem) -> Option<(String, Notification)> {
     let mut text = line(&item.title);
     if !item.detail.is_empty() {
         text += &format!(". {}", line(&item.detail));
     }
     if item.needs_approval() {
         let text = format!("Awaiting approval: {text}");
-        return Some((format!("approval {:?}", item.id), Said { weight: Weight::Warning, text }));
+        return Some((
+            format!("approval {:?}", item.id),
+            Notification { weight: Weight::Warning, text },
+        ));
     }
     if item.kind == TodoKind::NotificationRefused {
-        return Some((item.id.clone(), Said { weight: Weight::Warning, text }));
+        return Some((item.id.clone(), Notification { weight: Weight::Warning, text }));
     }
     let key = format!("{CLOSE_KEY}{}", item.id);
-    (item.kind == TodoKind::Close).then_some((key, Said { weight: Weight::Notice, text }))
+    (item.kind == TodoKind::Close).then_some((key, Notification { weight: Weight::Notice, text }))
 }
 
-/// The longest period whose budget is used up.
-fn budget(status: &Status) -> Option<(String, Said)> {
+/// Reports the longest period whose budget is used up.
+fn exhausted_budget(status: &Status) -> Option<(String, Notification)> {
     let periods = [
         ("day", status.fees_day_msat, status.budget_day_msat, "budget"),
         ("hour", status.fees_hour_msat, status.budget_hour_msat, "caps.fees_hour_sat"),
     ];
     let (period, spent, budget, key) = periods.into_iter().find(|(_, spent, budget, _)| {
-        *budget > 0 && budget.saturating_sub(*spent) <= budget / BUDGET_REST
+        *budget > 0 && budget.saturating_sub(*spent) <= budget / BUDGET_REMAINDER_DIVISOR
     })?;
     let text = format!(
         "The {period}'s rebalancing budget is used up: {} of {} (`debal set {key}`)",
         sat(spent),
         sat(budget)
     );
-    Some((format!("budget {period}"), Said { weight: Weight::Warning, text }))
+    Some((format!("budget {period}"), Notification { weight: Weight::Warning, text }))
 }
 
 #[cfg(test)]
@@ -208,17 +220,17 @@ mod tests {
         Ok(json!(status))
     }
 
-    fn texts(said: Vec<(String, Said)>) -> Vec<String> {
-        said.into_iter().map(|(_, said)| said.text).collect()
+    fn texts(notification: Vec<(String, Notification)>) -> Vec<String> {
+        notification.into_iter().map(|(_, notification)| notification.text).collect()
     }
 
     #[test]
-    fn a_channel_that_runs_dry_is_news_again_only_after_it_has_recovered() {
-        let mut watch = Watch::default();
+    fn a_depleting_channel_is_reported_again_only_after_it_has_recovered() {
+        let mut watch = StatusWatcher::default();
         let mut lasting = |hours: u64| {
             let status = json!({ "channels": [{ "channel": "1x2x3", "alias": "ada",
                 "local_msat": 9_000_000, "depletion_ms": hours * 3_600_000 }] });
-            texts(watch.look(&Ok(status)))
+            texts(watch.new_conditions(&Ok(status)))
         };
         assert!(lasting(7).is_empty());
         let text = "Channel 1x2x3 with ada will be depleted in about 5 h: 9,000 sat left. \
@@ -229,29 +241,34 @@ mod tests {
 
     #[test]
     fn a_channel_that_a_ring_rebalances_is_reported_when_that_stops_even_if_empty() {
-        let mut watch = Watch::default();
-        let told = [(240_000, true), (0, true), (0, false), (0, false)].map(|(ms, is_kept)| {
-            let channel =
-                json!({ "channel": "1x2x3", "depletion_ms": ms, "kept_by_ring": is_kept });
-            let group =
-                json!({ "verdict": { "state": if is_kept { "working" } else { "blocked" } } });
-            texts(watch.look(&Ok(json!({ "channels": [channel], "groups": [group] })))).concat()
-        });
+        let mut watch = StatusWatcher::default();
+        let announced =
+            [(240_000, true), (0, true), (0, false), (0, false)].map(|(ms, is_kept)| {
+                let channel =
+                    json!({ "channel": "1x2x3", "depletion_ms": ms, "kept_by_ring": is_kept });
+                let group =
+                    json!({ "verdict": { "state": if is_kept { "working" } else { "blocked" } } });
+                texts(
+                    watch.new_conditions(&Ok(json!({ "channels": [channel], "groups": [group] }))),
+                )
+                .concat()
+            });
         let text = "Channel 1x2x3 is depleted: 0 sat left. The ring has stopped rebalancing it. \
                     See `debal why 1x2x3`";
-        assert_eq!(told, ["", "", text, ""]);
+        assert_eq!(announced, ["", "", text, ""]);
     }
 
     #[test]
     fn a_restart_repeats_no_warning() {
-        let mut watch = Watch::default();
+        let mut watch = StatusWatcher::default();
         let status = json!({ "fees_day_msat": 9_000, "budget_day_msat": 9_000 });
         let mut polled = status.clone();
         polled["channels"] = json!([{ "channel": "1x2x3", "depletion_ms": 3_600_000 }]);
         let waiting = json!({ "approvals": [{ "id": "r7", "what": "Move 5 sat" }] });
         let mut run = || {
-            watch = Watch::new(watch.told.clone());
-            [&status, &polled].map(|status| watch.look(&with_todo(status.clone(), &waiting)).len())
+            watch = StatusWatcher::new(watch.announced.clone());
+            [&status, &polled]
+                .map(|status| watch.new_conditions(&with_todo(status.clone(), &waiting)).len())
         };
         assert_eq!([run(), run()], [[2, 1], [0, 0]]);
     }
@@ -260,15 +277,15 @@ mod tests {
     fn a_channel_that_is_left_alone_on_purpose_raises_no_alarm() {
         let status = json!({ "channels": [{ "channel": "1x2x3", "local_msat": 9_000_000,
             "depletion_ms": 3_600_000, "left_alone": true }] });
-        assert!(Watch::default().look(&Ok(status)).is_empty());
+        assert!(StatusWatcher::default().new_conditions(&Ok(status)).is_empty());
     }
 
     #[test]
     fn a_budget_that_is_used_up_names_its_key() {
-        let mut watch = Watch::default();
+        let mut watch = StatusWatcher::default();
         let mut spent = |msat: u64| {
             let status = json!({ "fees_day_msat": msat, "budget_day_msat": 100_000 });
-            texts(watch.look(&Ok(status)))
+            texts(watch.new_conditions(&Ok(status)))
         };
         assert!(spent(90_000).is_empty());
         let text =
@@ -278,19 +295,19 @@ mod tests {
     }
 
     #[test]
-    fn only_a_rollback_after_the_start_is_news() {
+    fn only_a_rollback_after_the_start_is_reported() {
         let change = |id: i64, origin: &str| {
             json!({ "id": id, "origin": origin, "channel": "1x2x3", "reason": "it earned less",
                 "old": { "fee_ppm": 620 }, "new": { "fee_ppm": 500 } })
         };
-        let mut watch = Watch::default();
+        let mut watch = StatusWatcher::default();
         assert_eq!(watch.rollbacks(&json!({ "changes": [change(1, "rollback")] })), []);
         let all = [change(3, "rollback"), change(2, "rules"), change(1, "rollback")];
         let all = json!({ "changes": all });
         let text = "The fee of channel 1x2x3 was reverted from 620 to 500 ppm: it earned less";
         assert_eq!(
             watch.rollbacks(&all),
-            [Said { weight: Weight::Warning, text: text.to_owned() }]
+            [Notification { weight: Weight::Warning, text: text.to_owned() }]
         );
         assert_eq!(watch.rollbacks(&all), []);
     }
@@ -299,20 +316,22 @@ mod tests {
     fn an_approval_shows_its_price() {
         let waiting =
             json!({ "approvals": [{ "id": "7", "what": "Refill ada", "price": "81 sat" }] });
-        let told = texts(Watch::default().look(&with_todo(json!({}), &waiting)));
-        assert_eq!(told, ["Awaiting approval: Refill ada. Costs 81 sat; meets your target"]);
+        let announced =
+            texts(StatusWatcher::default().new_conditions(&with_todo(json!({}), &waiting)));
+        assert_eq!(announced, ["Awaiting approval: Refill ada. Costs 81 sat; meets your target"]);
     }
 
     #[test]
-    fn questions_and_an_agent_that_went_away_are_told_once_each() {
+    fn an_approval_and_an_unreachable_agent_are_reported_once_each() {
         let waiting = json!({ "approvals": [{ "id": "7", "what": "Raise a fee" }] });
-        let mut watch = Watch::default();
+        let mut watch = StatusWatcher::default();
         let gone = Err(Refusal::new("no_agent", "no agent answers"));
         let asking = with_todo(json!({}), &waiting);
-        let counts = [&asking, &asking, &gone, &gone].map(|status| watch.look(status).len());
+        let counts =
+            [&asking, &asking, &gone, &gone].map(|status| watch.new_conditions(status).len());
         assert_eq!(counts, [1, 0, 1, 0]);
-        assert_eq!(watch.look(&Ok(json!({}))), []);
-        assert_eq!(watch.look(&gone).len(), 1, "gone a second time");
+        assert_eq!(watch.new_conditions(&Ok(json!({}))), []);
+        assert_eq!(watch.new_conditions(&gone).len(), 1, "gone a second time");
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! The generation of the dashboard's logins. Every cookie is signed with it, so a new generation
-//! ends them all.
+//! Stores the generation of the dashboard's logins. Every cookie is signed with the generation, so
+//! changing it ends all sessions.
 //!
-//! A logout or another password starts a new one. So does a file that is missing or damaged.
+//! The generation changes on a logout, with a new password, and if its file is missing or damaged.
 
 use std::io;
 use std::path::PathBuf;
@@ -43,20 +43,21 @@ impl Logins {
         *self.generation.borrow()
     }
 
-    /// Changes when the current logins end.
+    /// A receiver that is notified when the current logins end.
     pub(super) fn subscribe(&self) -> watch::Receiver<blake3::Hash> {
         self.generation.subscribe()
     }
 
-    /// An error means that the logins could be valid again after a restart.
+    /// Starts a new generation. After an error, the old logins could be valid again after a
+    /// restart.
     pub(super) fn end_all(&self) -> io::Result<()> {
         let mut outcome = Ok(());
         // The lock keeps two logouts from writing at once.
         self.generation.send_modify(|generation| {
             let mut bytes = *blake3::hash(generation.as_bytes()).as_bytes();
-            let drawn = getrandom::fill(&mut bytes).map_err(io::Error::from);
+            let randomised = getrandom::fill(&mut bytes).map_err(io::Error::from);
             *generation = blake3::Hash::from_bytes(bytes);
-            outcome = self.store(*generation).and(drawn);
+            outcome = self.store(*generation).and(randomised);
         });
         outcome
     }
@@ -64,7 +65,7 @@ impl Logins {
     fn store(&self, generation: blake3::Hash) -> io::Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
         let text = format!("{generation} {}\n", self.password);
-        // A full disk still allows the removal.
+        // If the disk is full, removing the file ends the logins too.
         debal_text::replace(file, text.as_bytes()).or_else(|_| std::fs::remove_file(file))
     }
 }

@@ -1,4 +1,4 @@
-//! The screen: a header, one view, and the keys. It must fit into 80 columns.
+//! Draws the screen of `debal top`: a header, the current view, and a footer. It fits 80 columns.
 
 use super::model::{COLUMNS, MENU, Model, Row as ChannelRow, View};
 use crate::money::Sums;
@@ -12,14 +12,15 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Cell, Paragraph, Row, Table, TableState, Wrap};
 use serde_json::Value;
 
-const GAUGE: u64 = 10;
-/// Of the columns of the channels.
+const GAUGE_WIDTH: u64 = 10;
+/// The widths of the channel table's columns.
 const WIDTHS: [u16; 10] = [7, 11, 17, 11, 5, 5, 18, 11, 9, 14];
-const HEAD: Style = Style::new().fg(Color::Black).bg(Color::Green).add_modifier(Modifier::BOLD);
-const CHOSEN: Style = Style::new().fg(Color::Black).bg(Color::Cyan);
-const FOOT: Style = Style::new().fg(Color::Black).bg(Color::Cyan);
-const NAME: Style = Style::new().fg(Color::Cyan);
-const BAD: Style = Style::new().fg(Color::Red);
+const HEADER_STYLE: Style =
+    Style::new().fg(Color::Black).bg(Color::Green).add_modifier(Modifier::BOLD);
+const SELECTED_STYLE: Style = Style::new().fg(Color::Black).bg(Color::Cyan);
+const FOOTER_STYLE: Style = Style::new().fg(Color::Black).bg(Color::Cyan);
+const LABEL_STYLE: Style = Style::new().fg(Color::Cyan);
+const ALERT_STYLE: Style = Style::new().fg(Color::Red);
 
 const HELP: [(&str, &str); 11] = [
     ("up, down, k, j", "move by a line"),
@@ -35,7 +36,7 @@ const HELP: [(&str, &str); 11] = [
     ("q, F10, ctrl-c", "quit"),
 ];
 
-/// Draws everything.
+/// Draws the whole screen, and stores the scroll position in the model.
 pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
     let header = header(model);
     let height = u16::try_from(header.len()).unwrap_or(u16::MAX);
@@ -44,19 +45,20 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
     let [head, body, foot] = areas.areas(frame.area());
     frame.render_widget(Paragraph::new(header), head);
     model.page = usize::from(body.height.saturating_sub(1));
+
     match model.view {
-        View::Channels => channels(frame, body, model),
-        View::Channel => pairs(frame, body, &model.channel()),
+        View::Channels => draw_channels(frame, body, model),
+        View::Channel => draw_labelled_lines(frame, body, &model.channel()),
         View::Members => {
-            pairs(frame, body, &group_pairs(&model.status));
+            draw_labelled_lines(frame, body, &group_pairs(&model.status));
         }
         View::Help => {
-            let help = HELP.map(|(key, does)| (key.to_owned(), does.to_owned()));
-            pairs(frame, body, &help);
+            let help = HELP.map(|(key, effect)| (key.to_owned(), effect.to_owned()));
+            draw_labelled_lines(frame, body, &help);
         }
-        _ => list(frame, body, model),
+        _ => draw_list(frame, body, model),
     }
-    frame.render_widget(Paragraph::new(footer(model)).style(FOOT), foot);
+    frame.render_widget(Paragraph::new(footer(model)).style(FOOTER_STYLE), foot);
 }
 
 fn header(model: &Model) -> Vec<Line<'static>> {
@@ -70,16 +72,20 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         None if status.group.is_some() => "  mode not set: cycles run".to_owned(),
         None => String::new(),
     };
-    let moves = if status.is_paused() { "  rebalancing paused" } else { "" };
-    let second = match status.todo.first().filter(|item| item.priority == Priority::Alert) {
-        Some(alert) => Line::styled(line(&format!("{}: {}", alert.title, alert.detail)), BAD),
+    let paused = if status.is_paused() { "  rebalancing paused" } else { "" };
+
+    let alert_or_group = match status.todo.first().filter(|item| item.priority == Priority::Alert) {
+        Some(alert) => {
+            Line::styled(line(&format!("{}: {}", alert.title, alert.detail)), ALERT_STYLE)
+        }
         None => group_line(status),
     };
-    let mut third: Vec<String> = Vec::new();
+
+    let mut summary: Vec<String> = Vec::new();
     if !status.todo.is_empty() {
-        third.push(format!("{} to do (m)", status.todo.len()));
+        summary.push(format!("{} to do (m)", status.todo.len()));
     }
-    third.push(match Sums::of(&model.news.money) {
+    summary.push(match Sums::of(&model.update.money) {
         Some(sums) => format!(
             "30 days: +{} -{}, net {}",
             sat(sums.income_msat.max(0).unsigned_abs()),
@@ -88,16 +94,20 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         ),
         _ => format!("spent {} in 24 h", sat(status.fees_day_msat)),
     });
+
     let mut lines = vec![
-        Line::from(vec![Span::styled("DEBAL ", NAME), Span::raw(format!("{node}{mode}{moves}"))]),
-        second,
-        Line::from(third.join("   ")),
+        Line::from(vec![
+            Span::styled("DEBAL ", LABEL_STYLE),
+            Span::raw(format!("{node}{mode}{paused}")),
+        ]),
+        alert_or_group,
+        Line::from(summary.join("   ")),
     ];
     if let Some((send_msat, receive_msat)) = status.can_send_msat.zip(status.can_receive_msat) {
         let text = format!("can receive {}   can send {}", sat(receive_msat), sat(send_msat));
         lines.push(Line::styled(
             text,
-            if status.capacity_warnings.is_empty() { Style::new() } else { BAD },
+            if status.capacity_warnings.is_empty() { Style::new() } else { ALERT_STYLE },
         ));
     }
     lines.extend(
@@ -140,8 +150,8 @@ fn footer(model: &Model) -> String {
         // The keys come first, because a narrow terminal cuts the end off.
         return format!(" [y/N] {question}");
     }
-    if !model.said.is_empty() {
-        return format!(" {}", line(&model.said));
+    if !model.message.is_empty() {
+        return format!(" {}", line(&model.message));
     }
     let more = match model.view {
         View::Channels => "Enter Channel  a d Sort",
@@ -152,40 +162,35 @@ fn footer(model: &Model) -> String {
     format!(" F1 Help  F2 Menu  {more}  p Pause  F10 Quit")
 }
 
-fn channels(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
+fn draw_channels(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
     if model.rows.is_empty() {
         frame.render_widget(Paragraph::new("No channels yet."), area);
         return;
     }
-    let heads = COLUMNS.iter().enumerate().map(|(index, name)| {
+    let titles = COLUMNS.iter().enumerate().map(|(index, name)| {
         let mark = match model.order {
-            Some((column, descends)) if column == index => {
-                if descends {
-                    "v"
-                } else {
-                    "^"
-                }
-            }
+            Some((column, true)) if column == index => "v",
+            Some((column, false)) if column == index => "^",
             _ => "",
         };
-        let style = if index == model.column { CHOSEN } else { HEAD };
+        let style = if index == model.column { SELECTED_STYLE } else { HEADER_STYLE };
         Cell::from(format!("{name}{mark}")).style(style)
     });
-    let header = Row::new(heads.collect::<Vec<_>>()).style(HEAD);
-    let rows: Vec<Row<'_>> = model.rows.iter().map(channel).collect();
-    // As many as fit: capacity, earnings and ids need more than 80 columns.
+    let header = Row::new(titles.collect::<Vec<_>>()).style(HEADER_STYLE);
+    let rows: Vec<Row<'_>> = model.rows.iter().map(channel_row).collect();
+    // Only the columns that fit are shown. Capacity, earnings and ids need a wide terminal.
     let widths = WIDTHS.into_iter().scan(0, |used, width| {
         *used += width + 1;
         (*used <= area.width + 1).then_some(Constraint::Length(width))
     });
-    let table = Table::new(rows, widths).header(header).row_highlight_style(CHOSEN);
+    let table = Table::new(rows, widths).header(header).row_highlight_style(SELECTED_STYLE);
     let mut state = TableState::new().with_offset(model.offset).with_selected(model.cursor);
     frame.render_stateful_widget(table.column_spacing(1), area, &mut state);
     model.offset = state.offset();
 }
 
-fn channel(row: &ChannelRow) -> Row<'static> {
-    let full = usize::try_from(row.percent() * GAUGE / 100).unwrap_or(0);
+fn channel_row(row: &ChannelRow) -> Row<'static> {
+    let full = usize::try_from(row.percent() * GAUGE_WIDTH / 100).unwrap_or(0);
     let gauge = format!("[{:<10}] {:>3}%", "|".repeat(full), row.percent());
     let state = Style::new().fg(match row.state {
         "active" => Color::Green,
@@ -200,35 +205,39 @@ fn channel(row: &ChannelRow) -> Row<'static> {
     Row::new(vec![
         Cell::from(row.state).style(state),
         Cell::from(row.alias.clone()),
-        Cell::from(gauge).style(NAME),
+        Cell::from(gauge).style(LABEL_STYLE),
         Cell::from(format!("{:>11}", thousands(row.local_msat / 1_000))),
-        rate(row.fees_ppm[0]),
-        rate(row.fees_ppm[1]),
-        Cell::from(row.dry.as_ref().map_or_else(String::new, |(_, text)| text.clone())),
+        rate(row.fee_ppm),
+        rate(row.peer_fee_ppm),
+        Cell::from(row.forecast.as_ref().map_or_else(String::new, |(_, text)| text.clone())),
         Cell::from(format!("{:>11}", thousands(row.capacity_msat / 1_000))),
         Cell::from(format!("{net:>9}")),
         Cell::from(row.id.clone()),
     ])
 }
 
-fn pairs(frame: &mut Frame<'_>, area: Rect, pairs: &[(String, String)]) {
+fn draw_labelled_lines(frame: &mut Frame<'_>, area: Rect, pairs: &[(String, String)]) {
     let lines = pairs.iter().map(|(name, value)| {
-        Line::from(vec![Span::styled(format!("{name:>20}  "), NAME), Span::raw(value.clone())])
+        Line::from(vec![
+            Span::styled(format!("{name:>20}  "), LABEL_STYLE),
+            Span::raw(value.clone()),
+        ])
     });
     let text = Paragraph::new(lines.collect::<Vec<_>>()).wrap(Wrap { trim: false });
     frame.render_widget(text, area);
 }
 
-/// Views that are one column of lines.
-fn list(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
+/// Draws a view that is a list with one column.
+fn draw_list(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
     let (title, lines) = lines_of(model);
     let rows = if lines.is_empty() { vec![("none".to_owned(), Style::new())] } else { lines };
     let rows = rows.into_iter().map(|(text, style)| {
         let height = u16::try_from(text.lines().count()).unwrap_or(1);
         Row::new([Cell::from(text)]).style(style).height(height)
     });
-    let header = Row::new([Cell::from(title)]).style(HEAD);
-    let table = Table::new(rows, [Constraint::Fill(1)]).header(header).row_highlight_style(CHOSEN);
+    let header = Row::new([Cell::from(title)]).style(HEADER_STYLE);
+    let table =
+        Table::new(rows, [Constraint::Fill(1)]).header(header).row_highlight_style(SELECTED_STYLE);
     let mut state = TableState::new().with_offset(model.offset).with_selected(model.cursor);
     frame.render_stateful_widget(table, area, &mut state);
     model.offset = state.offset();
@@ -237,9 +246,9 @@ fn list(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
 fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
     let text = |value: &Value| line(value.as_str().unwrap_or("-"));
     let all = |value: &Value| value.as_array().cloned().unwrap_or_default().into_iter();
-    let plainly = |text: String| (text, Style::new());
+    let unstyled = |text: String| (text, Style::new());
     match model.view {
-        View::Menu => ("Menu", MENU.iter().map(|(_, name)| plainly((*name).to_owned())).collect()),
+        View::Menu => ("Menu", MENU.iter().map(|(_, name)| unstyled((*name).to_owned())).collect()),
         View::Todo => {
             let rows = model.items().enumerate().map(|(index, item)| {
                 let state = if index < model.status.todo.len() { "" } else { "Not executed: " };
@@ -249,28 +258,31 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
                 for part in more.into_iter().filter(|part| !part.is_empty()) {
                     text += &format!("\n  {}", line(part));
                 }
-                let style = if item.priority == Priority::Normal { Style::new() } else { BAD };
+                let style =
+                    if item.priority == Priority::Normal { Style::new() } else { ALERT_STYLE };
                 (debal_text::wrapped(&text, 2), style)
             });
             ("To do", rows.collect())
         }
         View::Fees => {
-            let said = all(&model.news.changes["changes"]).map(|change| {
-                let (old, new) = (&change["old"]["fee_ppm"], &change["new"]["fee_ppm"]);
-                let (channel, state) = (text(&change["channel"]), text(&change["state"]));
-                plainly(format!(
+            let rows = all(&model.update.changes["changes"]).map(|change| {
+                let old = &change["old"]["fee_ppm"];
+                let new = &change["new"]["fee_ppm"];
+                let channel = text(&change["channel"]);
+                let state = text(&change["state"]);
+                unstyled(format!(
                     "{channel:<14} {old} -> {new} ppm  {state}\n  {}",
                     text(&change["reason"])
                 ))
             });
-            ("Fee changes, newest first", said.collect())
+            ("Fee changes, newest first", rows.collect())
         }
         _ => {
-            let said = model.events.iter().rev().map(|said| {
-                let bad = said.weight >= Weight::Warning;
-                (said.text.clone(), if bad { BAD } else { Style::new() })
+            let rows = model.events.iter().rev().map(|event| {
+                let is_problem = event.weight >= Weight::Warning;
+                (event.text.clone(), if is_problem { ALERT_STYLE } else { Style::new() })
             });
-            ("Events, newest first", said.collect())
+            ("Events, newest first", rows.collect())
         }
     }
 }

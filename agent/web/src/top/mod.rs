@@ -1,17 +1,17 @@
-//! `debal top`: the node in a terminal, with lntop's keys.
+//! `debal top`, which shows the node in a terminal, with lntop's key bindings.
 //!
-//! One thread reads keys, one asks the agent, and this one draws. It must never wait for the agent
-//! with a key in hand.
+//! One thread reads the keyboard, a task polls the agent, and the main thread draws. They share one
+//! input queue, so a slow agent never delays the response to a key.
 
 mod draw;
 mod model;
 
 use crate::ControlRequest;
 use crate::source::Source;
-use model::{Key, Model, News, Then};
+use model::{Action, Key, Model, Update};
 use ratatui::Terminal;
 use ratatui::backend::TermionBackend;
-use ratatui::termion::event::Key as Pressed;
+use ratatui::termion::event::Key as TerminalKey;
 use ratatui::termion::input::TermRead;
 use ratatui::termion::raw::IntoRawMode;
 use ratatui::termion::screen::IntoAlternateScreen;
@@ -22,25 +22,23 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Keys and news that wait to be drawn.
-const WAITING_MAX: usize = 256;
-/// The agent is asked so often.
-const EVERY: Duration = Duration::from_secs(2);
-/// Rounds between two requests for earnings, which read a month of the books.
-const MONEY_EVERY: u32 = 5;
-/// Times on the screen go on without news.
-const REDRAW: Duration = Duration::from_secs(1);
+const MAX_QUEUED_INPUTS: usize = 256;
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The number of polls between two requests for the earnings, which read a month of the history.
+const POLLS_PER_EARNINGS_REQUEST: u32 = 5;
+/// The screen is redrawn without input too, because it shows ages.
+const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 
 enum Input {
     Key(Key),
-    News(Box<News>),
-    Said(String),
+    Update(Box<Update>),
+    Message(String),
 }
 
-/// Shows the source until `q` is pressed.
+/// Shows the source in the terminal until the user quits.
 ///
 /// # Errors
-/// There is no terminal, or it went away.
+/// There is no terminal, or it was closed.
 pub fn top(source: Arc<dyn Source>) -> io::Result<()> {
     if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
         let text = "this command needs a terminal; use `debal status` in scripts";
@@ -48,11 +46,12 @@ pub fn top(source: Arc<dyn Source>) -> io::Result<()> {
     }
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.worker_threads(1).enable_all().build()?;
-    let (inputs, received) = sync_channel(WAITING_MAX);
-    let (wanted, wants) = watch::channel(Vec::new());
-    runtime.spawn(fetch(Arc::clone(&source), wants, inputs.clone()));
+
+    let (inputs, received) = sync_channel(MAX_QUEUED_INPUTS);
+    let (open_channels_sender, open_channels) = watch::channel(Vec::new());
+    runtime.spawn(poll_agent(Arc::clone(&source), open_channels, inputs.clone()));
     let keys = inputs.clone();
-    // It waits for a key when the rest has ended; the process takes it along.
+    // The thread is never joined, because it blocks on standard input until the process exits.
     std::thread::Builder::new().name("keys".to_owned()).spawn(move || read_keys(&keys))?;
 
     let screen = io::stdout().into_raw_mode()?.into_alternate_screen()?;
@@ -60,35 +59,20 @@ pub fn top(source: Arc<dyn Source>) -> io::Result<()> {
     let mut model = Model::default();
     loop {
         terminal.draw(|frame| draw::draw(frame, &mut model))?;
-        wanted.send_if_modified(|now| {
-            let new = model.on_screen();
-            let other = *now != new;
-            *now = new;
-            other
-        });
-        let then = match received.recv_timeout(REDRAW) {
+        open_channels_sender.send_replace(model.open_channels());
+
+        let action = match received.recv_timeout(REDRAW_INTERVAL) {
             Ok(Input::Key(key)) => model.press(key),
-            Ok(Input::News(news)) => model.hear(*news),
-            Ok(Input::Said(text)) => model.say(text),
-            Err(RecvTimeoutError::Timeout) => Then::GoOn,
-            Err(RecvTimeoutError::Disconnected) => Then::Quit,
+            Ok(Input::Update(update)) => model.apply(*update),
+            Ok(Input::Message(text)) => model.show_message(text),
+            Err(RecvTimeoutError::Timeout) => Action::Continue,
+            Err(RecvTimeoutError::Disconnected) => Action::Quit,
         };
-        match then {
-            Then::GoOn => {}
-            Then::Quit => break,
-            Then::Do(ask) => {
-                let (source, inputs) = (Arc::clone(&source), inputs.clone());
-                runtime.spawn(async move {
-                    let said = match source.ask(ask).await {
-                        Ok(_) => "done".to_owned(),
-                        Err(refusal) if refusal.is_absent() => {
-                            "this agent does not support that".to_owned()
-                        }
-                        Err(refusal) => refusal.message,
-                    };
-                    // Without room for it the next look shows what became of it.
-                    let _ = inputs.try_send(Input::Said(said));
-                });
+        match action {
+            Action::Continue => {}
+            Action::Quit => break,
+            Action::Send(request) => {
+                runtime.spawn(execute(Arc::clone(&source), request, inputs.clone()));
             }
         }
     }
@@ -97,21 +81,33 @@ pub fn top(source: Arc<dyn Source>) -> io::Result<()> {
     Ok(())
 }
 
+/// Sends a request that the user has confirmed, and queues its result for the footer.
+async fn execute(source: Arc<dyn Source>, request: ControlRequest, inputs: SyncSender<Input>) {
+    let message = match source.ask(request).await {
+        Ok(_) => "done".to_owned(),
+        Err(refusal) if refusal.is_absent() => crate::Refusal::absent().message,
+        Err(refusal) => refusal.message,
+    };
+
+    // If the queue is full, the next poll still shows the result.
+    let _ = inputs.try_send(Input::Message(message));
+}
+
 fn read_keys(inputs: &SyncSender<Input>) {
     for key in io::stdin().keys() {
         let key = match key {
-            Ok(Pressed::Up) => Key::Up,
-            Ok(Pressed::Down) => Key::Down,
-            Ok(Pressed::Left) => Key::Left,
-            Ok(Pressed::Right) => Key::Right,
-            Ok(Pressed::Home) => Key::Home,
-            Ok(Pressed::End) => Key::End,
-            Ok(Pressed::PageUp) => Key::PageUp,
-            Ok(Pressed::PageDown) => Key::PageDown,
-            Ok(Pressed::F(number)) => Key::F(number),
-            Ok(Pressed::Ctrl('c')) | Err(_) => Key::F(10),
-            Ok(Pressed::Char(character)) => Key::Char(character),
-            Ok(Pressed::Esc) => Key::Char('\n'),
+            Ok(TerminalKey::Up) => Key::Up,
+            Ok(TerminalKey::Down) => Key::Down,
+            Ok(TerminalKey::Left) => Key::Left,
+            Ok(TerminalKey::Right) => Key::Right,
+            Ok(TerminalKey::Home) => Key::Home,
+            Ok(TerminalKey::End) => Key::End,
+            Ok(TerminalKey::PageUp) => Key::PageUp,
+            Ok(TerminalKey::PageDown) => Key::PageDown,
+            Ok(TerminalKey::F(number)) => Key::F(number),
+            Ok(TerminalKey::Ctrl('c')) | Err(_) => Key::F(10),
+            Ok(TerminalKey::Char(character)) => Key::Char(character),
+            Ok(TerminalKey::Esc) => Key::Char('\n'),
             Ok(_) => continue,
         };
         if inputs.send(Input::Key(key)).is_err() {
@@ -120,33 +116,37 @@ fn read_keys(inputs: &SyncSender<Input>) {
     }
 }
 
-/// Asks the agent again and again, and for what is on the screen in particular.
-async fn fetch(
+/// Polls the agent, also for the details of the channels in `open_channels`.
+async fn poll_agent(
     source: Arc<dyn Source>,
-    wants: watch::Receiver<Vec<String>>,
+    open_channels: watch::Receiver<Vec<String>>,
     inputs: SyncSender<Input>,
 ) {
-    let (mut cursor, mut money) = (0, Value::Null);
-    for round in (0..MONEY_EVERY).cycle() {
-        let mut news = News { status: source.ask(ControlRequest::Status).await, ..News::default() };
+    let mut cursor = 0;
+    let mut money = Value::Null;
+    for round in (0..POLLS_PER_EARNINGS_REQUEST).cycle() {
+        let mut update =
+            Update { status: source.ask(ControlRequest::Status).await, ..Update::default() };
         let events = source.ask(ControlRequest::Events { after: cursor }).await.unwrap_or_default();
         cursor = events["cursor"].as_u64().unwrap_or(cursor);
-        news.events = events["events"].as_array().cloned().unwrap_or_default();
-        let given = |answer: crate::Answer| answer.unwrap_or(Value::Null);
+        update.events = events["events"].as_array().cloned().unwrap_or_default();
+
         if round == 0 {
-            money = given(source.ask(ControlRequest::Money { days: 30 }).await);
+            money = source.ask(ControlRequest::Money { days: 30 }).await.unwrap_or_default();
         }
-        news.money = money.clone();
-        news.changes = given(source.ask(ControlRequest::FeeChanges).await);
-        let channels = wants.borrow().clone();
+        update.money = money.clone();
+        update.changes = source.ask(ControlRequest::FeeChanges).await.unwrap_or_default();
+
+        let channels = open_channels.borrow().clone();
         for channel in channels {
             if let Ok(why) = source.ask(ControlRequest::Why { channel: channel.clone() }).await {
-                news.whys.push((channel, why));
+                update.explanations.push((channel, why));
             }
         }
-        if let Err(TrySendError::Disconnected(_)) = inputs.try_send(Input::News(Box::new(news))) {
+        if let Err(TrySendError::Disconnected(_)) = inputs.try_send(Input::Update(Box::new(update)))
+        {
             return;
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Keys and the screen, without a terminal.
+//! Tests the keys and the screen without a terminal.
 
 use super::super::draw::draw;
 use super::*;
@@ -26,11 +26,11 @@ fn model() -> Model {
     let proposals = Deserialize::deserialize(json!({ "approvals": [change] })).unwrap();
     status.build_todo(&Findings { proposals, ..Findings::default() });
     status.todo.retain(|item| !item.dismissible);
-    model.hear(News {
+    model.apply(Update {
         status: Ok(json!(status)),
         changes: json!({ "changes": [{ "id": 3, "channel": "1x1x1", "state": "confirmed",
             "old": { "fee_ppm": 500 }, "new": { "fee_ppm": 620 }, "reason": "flow" }] }),
-        ..News::default()
+        ..Update::default()
     });
     model
 }
@@ -43,7 +43,7 @@ fn screen(model: &mut Model) -> String {
     lines.map(|cells| cells.iter().map(|cell| cell.symbol()).collect::<String>() + "\n").collect()
 }
 
-fn typed(model: &mut Model, keys: &str) -> Then {
+fn type_keys(model: &mut Model, keys: &str) -> Action {
     keys.chars().map(|key| model.press(Key::Char(key))).last().unwrap()
 }
 
@@ -65,7 +65,7 @@ fn channels_show_bars_names_and_when_they_run_dry_in_eighty_columns() {
     model.press(Key::Char('\n'));
     let why = json!({ "want": "receive", "receive_msat": 40_000,
         "forecast": { "depletion_s": [3_600, 10_800, null] } });
-    model.hear(News { whys: vec![("1x1x1".to_owned(), why)], ..model.news.clone() });
+    model.apply(Update { explanations: vec![("1x1x1".to_owned(), why)], ..model.update.clone() });
     let opened = screen(&mut model);
     for line in ["Plan  rebalance up to 40 sat in", "Depleted in 3 h", "in 60 min to over a week"] {
         assert!(opened.contains(line), "{opened}");
@@ -76,46 +76,52 @@ fn channels_show_bars_names_and_when_they_run_dry_in_eighty_columns() {
 fn lntops_keys_move_sort_and_leave() {
     let mut model = model();
     model.press(Key::Right);
-    typed(&mut model, "a");
+    type_keys(&mut model, "a");
     assert_eq!(model.rows.iter().map(|row| row.alias.as_str()).next(), Some("alice"));
-    typed(&mut model, "d");
+    type_keys(&mut model, "d");
     assert_eq!(model.rows[0].alias, "carol");
-    typed(&mut model, "jjjj");
+    type_keys(&mut model, "jjjj");
     assert_eq!(model.cursor, 2);
-    typed(&mut model, "g");
+    type_keys(&mut model, "g");
     assert_eq!(model.cursor, 0);
-    typed(&mut model, "G");
+    type_keys(&mut model, "G");
     assert_eq!(model.cursor, 2);
     model.press(Key::F(2));
     assert!(screen(&mut model).contains("Leader and members"));
-    assert_eq!(typed(&mut model, "q"), Then::Quit);
-    assert_eq!(model.press(Key::F(10)), Then::Quit);
+    assert_eq!(type_keys(&mut model, "q"), Action::Quit);
+    assert_eq!(model.press(Key::F(10)), Action::Quit);
 }
 
 #[test]
-fn nothing_is_decided_without_a_second_key() {
+fn every_action_needs_a_confirmation() {
     let mut model = model();
-    typed(&mut model, "mj\n");
+    type_keys(&mut model, "mj\n");
     assert_eq!(model.view, View::Todo);
-    assert_eq!(typed(&mut model, "y"), Then::GoOn);
+    assert_eq!(type_keys(&mut model, "y"), Action::Continue);
     assert!(screen(&mut model).contains("[y/N] Approve: Raise a fee?"));
-    assert_eq!(typed(&mut model, "x"), Then::GoOn);
-    assert_eq!(typed(&mut model, "yy"), Then::Do(ControlRequest::Approve { id: "7".to_owned() }));
-    assert_eq!(typed(&mut model, "ny"), Then::Do(ControlRequest::Decline { id: "7".to_owned() }));
-    typed(&mut model, "mjj\n");
-    assert!(screen(&mut model).contains("500 -> 620 ppm"));
-    assert_eq!(typed(&mut model, "ry"), Then::Do(ControlRequest::RollBackFee { id: 3 }));
+    assert_eq!(type_keys(&mut model, "x"), Action::Continue);
     assert_eq!(
-        typed(&mut model, "py"),
-        Then::Do(ControlRequest::SetRebalancing { enabled: false })
+        type_keys(&mut model, "yy"),
+        Action::Send(ControlRequest::Approve { id: "7".to_owned() })
+    );
+    assert_eq!(
+        type_keys(&mut model, "ny"),
+        Action::Send(ControlRequest::Decline { id: "7".to_owned() })
+    );
+    type_keys(&mut model, "mjj\n");
+    assert!(screen(&mut model).contains("500 -> 620 ppm"));
+    assert_eq!(type_keys(&mut model, "ry"), Action::Send(ControlRequest::RollBackFee { id: 3 }));
+    assert_eq!(
+        type_keys(&mut model, "py"),
+        Action::Send(ControlRequest::SetRebalancing { enabled: false })
     );
 }
 
 #[test]
-fn an_agent_that_went_away_leaves_what_was_known_and_says_so() {
+fn an_unreachable_agent_is_reported_beside_its_last_status() {
     let mut model = model();
     let status = Err(Refusal::new("no_agent", "no agent answers"));
-    model.hear(News { status, ..News::default() });
+    model.apply(Update { status, ..Update::default() });
     let shown = screen(&mut model);
     assert!(shown.contains("no agent answers") && shown.contains("carol"), "{shown}");
 }

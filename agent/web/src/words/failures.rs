@@ -1,4 +1,4 @@
-//! Failed forwards and announced limits in words, for the commands.
+//! Describes failed forwards and announced HTLC limits, for the commands.
 
 use super::{counted, line, plain, sat, thousands};
 use debal_liquidity::status::{ChannelStatus, FailedForwards, LimitStatus};
@@ -8,7 +8,7 @@ fn week_before(failed: FailedForwards) -> Option<String> {
     Some(format!(", {} the week before", thousands(failed.previous_week?)))
 }
 
-/// The count of both weeks, and the age of the record.
+/// The failed forwards of this week and the one before, and since when they are recorded.
 #[must_use]
 pub fn counts(failed: Option<FailedForwards>) -> String {
     let Some(failed) = failed else { return "unknown; no failed forwards are recorded".to_owned() };

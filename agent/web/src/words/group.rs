@@ -1,4 +1,4 @@
-//! A status's `group` and `cycles` in words, for `debal status` and `debal top`.
+//! Describes the groups and cycles in a status, for `debal status` and `debal top`.
 
 use super::{counted, line, plain, sat, span};
 use debal_liquidity::status::{
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 const DAY_S: u64 = 86_400;
 const OPEN_CYCLES_SHOWN: usize = 5;
-const RESULTS_TO_JUDGE: u64 = 30;
+const MIN_RESULTS_TO_JUDGE: u64 = 30;
 
 fn members(group: &GroupStatus) -> String {
     let offline = group.members.iter().filter(|member| !member.online);
@@ -27,7 +27,7 @@ fn leader(group: &GroupStatus) -> String {
     }
 }
 
-fn one_of_several(group: &GroupStatus) -> String {
+fn brief_summary(group: &GroupStatus) -> String {
     let imbalance = group.imbalance_percent().map(|percent| format!("imbalance {percent} %, "));
     let state = match group.state {
         GroupState::Member => members(group),
@@ -37,7 +37,7 @@ fn one_of_several(group: &GroupStatus) -> String {
     format!("{}: {}{state}", plain(&group.label), imbalance.unwrap_or_default())
 }
 
-/// `debal group status` has the whole statement.
+/// The totals of the committed cycles. `debal group status` has the whole statement.
 fn moved(totals: &CycleTotals) -> Option<String> {
     if totals.committed == 0 {
         return None;
@@ -67,19 +67,26 @@ fn rebates(cycles: &CycleStatus) -> Option<String> {
     (!open.is_empty()).then(|| open.join(", "))
 }
 
-/// The essentials of the node's group, each with a label; nothing for a node that was never in one.
+/// The verbose [`group_lines`] of a status in JSON.
 #[must_use]
 pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
     group_lines(&Status::deserialize(status).unwrap_or_default(), true)
 }
 
-/// The same. Only `verbose` adds the estimator's record, and the problems of the to-do list.
+/// A summary of the node's groups, as labelled lines. It is empty if the node was never in one.
+/// `verbose` adds the estimator's record, and the problems that the to-do list also shows.
 #[must_use]
 pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
+    let mut lines = membership_lines(status, verbose);
+    lines.extend(cycle_lines(status, verbose));
+    lines
+}
+
+fn membership_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     if status.groups.len() > 1 {
         for group in &status.groups {
-            lines.push(("group", one_of_several(group)));
+            lines.push(("group", brief_summary(group)));
             if verbose {
                 lines.extend(group.problems.iter().map(|problem| ("problem", line(problem))));
             }
@@ -101,7 +108,11 @@ pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)
             lines.extend(group.problems.iter().map(|problem| ("problem", line(problem))));
         }
     }
-    let Some(cycles) = &status.cycles else { return lines };
+    lines
+}
+
+fn cycle_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
+    let Some(cycles) = &status.cycles else { return Vec::new() };
     let of_others = status.groups.iter().skip(1).filter_map(|group| group.cycles.as_ref());
     let all = std::iter::once(cycles).chain(of_others);
     let failed = all
@@ -115,11 +126,12 @@ pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)
         .flat_map(|cycles| &cycles.open_cycles)
         .filter(|open| ids.insert(&open.id))
         .take(OPEN_CYCLES_SHOWN);
-    lines.extend(open.map(|open| ("open cycle", open_cycle(open))));
+    let mut lines: Vec<_> = open.map(|open| ("open cycle", open_cycle(open))).collect();
+
     let optional = [
         ("last failed", failed.and_then(last_failure)),
         ("estimator", cycles.estimator.as_ref().filter(|_| verbose).and_then(estimator)),
-        // A verdict has the books' figures.
+        // A ring's verdict already shows these figures.
         ("moved", moved(&cycles.totals).filter(|_| status.verdicts().next().is_none())),
         ("rebates", rebates(cycles)),
     ];
@@ -160,7 +172,7 @@ fn estimator(scores: &EstimatorScores) -> Option<String> {
             "{in_use}; over {} the GNN typically gave the actual result {model} %{rule}, and a \
              fixed prior {fixed} %{}",
             counted(count, "uncertain hop"),
-            if count < RESULTS_TO_JUDGE { "; too few to judge" } else { "" }
+            if count < MIN_RESULTS_TO_JUDGE { "; too few to judge" } else { "" }
         ),
     })
 }

@@ -1,4 +1,4 @@
-//! A ring's verdict and the age of figures in words, for the commands and `debal top`.
+//! Describes a ring's verdict and the age of figures, for the commands and `debal top`.
 
 use super::{counted, sat, span, thousands};
 use debal_liquidity::status::{RingPayment, RingVerdict, RingWeek};

@@ -1,6 +1,6 @@
-//! The page in a real browser: Debian's chromium, headless.
+//! Tests the page in a real browser: Debian's chromium, headless.
 //!
-//! `DEBAL_SHOTS=DIRECTORY` keeps pictures.
+//! `DEBAL_SHOTS=DIRECTORY` saves screenshots.
 
 use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE};
@@ -17,8 +17,9 @@ pub const WIDE: u32 = 1_280;
 pub const PHONE: u32 = 360;
 const READY: &str = "document.querySelector('#verdict').textContent";
 
-/// What another site's page can try: a request that needs nobody's leave, and one with an answer.
-const ELSEWHERE: &str = r#"(async () => {
+/// A script that sends cross-origin requests, with and without a CORS preflight, and returns the
+/// responses that it could read.
+const CROSS_ORIGIN_REQUESTS: &str = r#"(async () => {
   const url = "http://HOST/api/ask", method = "POST", credentials = "include";
   const headers = { "content-type": "application/json" };
   const told = [];
@@ -42,21 +43,21 @@ pub fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> Door {
     door
 }
 
-/// A page that was opened by its link and shows the node.
-pub fn enter(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Page {
+/// Opens the page with a login link, and waits until it shows the node.
+pub fn log_in(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Page {
     let page = browser.open(&door.link(None).unwrap(), width, dark);
     browser.until(&page, READY);
     assert_eq!(browser.eval(&page, "location.hash"), "", "the key leaves the address");
     page
 }
 
-/// Nothing went wrong on the page, and it asked nobody else.
-pub fn is_clean(browser: &mut Browser, page: &Page, door: &Door) {
+/// Asserts that the page has logged no error, and has sent no request to another origin.
+pub fn assert_clean(browser: &mut Browser, page: &Page, door: &Door) {
     assert_eq!(browser.faults(page), Vec::<String>::new());
     let own = format!("http://{}/", door.address());
-    let asked = browser.asked(page);
-    assert!(asked.len() > 5, "{asked:?}");
-    let elsewhere = asked.iter().filter(|url| !url.starts_with(&own) && !url.starts_with("blob:"));
+    let urls = browser.requested_urls(page);
+    assert!(urls.len() > 5, "{urls:?}");
+    let elsewhere = urls.iter().filter(|url| !url.starts_with(&own) && !url.starts_with("blob:"));
     assert_eq!(elsewhere.collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
@@ -72,7 +73,7 @@ pub fn in_browser(checks: &[fn(&mut Browser, &Runtime)]) {
 #[needs(chromium)]
 #[test]
 fn a_member_uses_every_view() {
-    in_browser(&[member, daily_look, double_click]);
+    in_browser(&[member, daily_routine, double_click]);
 }
 
 #[needs(chromium)]
@@ -96,32 +97,32 @@ fn the_page_shows_a_node_or_network_of_any_size() {
 #[needs(chromium)]
 #[test]
 fn strangers_and_other_sites_learn_nothing() {
-    in_browser(&[locked, elsewhere]);
+    in_browser(&[locked, other_origin]);
 }
 
 fn locked(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
     let page = browser.open(&format!("http://{}/", door.address()), WIDE, false);
     browser.until(&page, "!document.querySelector('#door').hidden");
-    let told = browser.eval(&page, "document.body.textContent").to_string();
-    assert!(told.contains("debal web-link") && !told.contains("ACINQ"), "{told}");
-    assert!(!told.contains("Corner Shop"), "{told}");
+    let text = browser.eval(&page, "document.body.textContent").to_string();
+    assert!(text.contains("debal web-link") && !text.contains("ACINQ"), "{text}");
+    assert!(!text.contains("Corner Shop"), "{text}");
     browser.shoot(&page, "locked");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
 fn first_start(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::first_start()));
-    let page = enter(browser, &door, WIDE, false);
+    let page = log_in(browser, &door, WIDE, false);
     browser.shows(&page, "#verdict", "No channels yet");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
-    only_what_is_told(&shown);
+    assert_no_missing_features(&shown);
     browser.shoot(&page, "first-start");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
-/// What the agent does not offer is not there, and leaves no hole.
-fn only_what_is_told(shown: &str) {
+/// Asserts that the page hides the features that the agent lacks, and shows no missing value.
+fn assert_no_missing_features(shown: &str) {
     for absent in [
         "approval",
         "Fee changes",
@@ -139,17 +140,17 @@ fn only_what_is_told(shown: &str) {
 
 fn bare(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::bare(4)));
-    let page = enter(browser, &door, WIDE, false);
+    let page = log_in(browser, &door, WIDE, false);
     for view in ["", "group", "history", "channels"] {
         browser.visit(&page, view);
-        only_what_is_told(&browser.eval(&page, "document.body.innerText").to_string());
+        assert_no_missing_features(&browser.eval(&page, "document.body.innerText").to_string());
     }
     browser.shows(&page, "#totals", "1 channel depleted or full within 6 h");
     browser.click(&page, ".name");
     browser.shows(&page, "#channel", "Blocked by");
-    only_what_is_told(&browser.eval(&page, "document.body.innerText").to_string());
+    assert_no_missing_features(&browser.eval(&page, "document.body.innerText").to_string());
     browser.shoot(&page, "bare");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
 fn paused(browser: &mut Browser, runtime: &Runtime) {
@@ -157,7 +158,7 @@ fn paused(browser: &mut Browser, runtime: &Runtime) {
     fake.set("mode", json!("act"));
     fake.set("rebalancing", json!(false));
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     let mut text = |id| browser.eval(&page, &format!("document.getElementById('{id}').innerText"));
     assert_eq!(text("mode"), "Act mode, paused");
     assert!(text("verdict").as_str().unwrap().starts_with("Rebalancing is paused. "));
@@ -171,15 +172,15 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
     fake.set("mode", json!("observe"));
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, WIDE, true);
+    let page = log_in(browser, &door, WIDE, true);
     let shown = browser.eval(&page, "document.querySelector('header').innerText").to_string();
     assert!(shown.contains("Observe mode") && !shown.contains("Pause"), "{shown}");
-    // What would be done is told, and nothing can be agreed to.
+    // Observe mode shows the proposals, without buttons to approve them.
     browser.until(&page, "!document.querySelector('#would').hidden");
     let would = browser.eval(&page, "document.querySelector('#would').innerText").to_string();
     assert!(would.contains("Move 400,000 sat") && would.contains("130 ppm"), "{would}");
     assert_eq!(browser.eval(&page, "document.querySelectorAll('#would button').length"), 0);
-    // Names are text, whatever is in them.
+    // Markup in an alias is shown as text.
     let names = "[...document.querySelectorAll('.name b')].map(name => name.textContent)";
     let names = browser.eval(&page, names);
     assert!(names.as_array().unwrap().iter().any(|name| name == HOSTILE), "{names}");
@@ -194,36 +195,36 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(browser.eval(&page, "document.activeElement.matches('#channel h1')"), true);
 
     browser.shoot(&page, "observe-dark");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
 fn deciding(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, WIDE, false);
+    let page = log_in(browser, &door, WIDE, false);
     browser.shows(&page, "#todo", "earns up to 410 sat within 90 days");
     browser.shoot(&page, "suggest");
-    assert_eq!(browser.nameless(&page), Vec::<String>::new());
+    assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
     browser.click(&page, "#todo .main");
     browser.until(&page, "!document.querySelector('#todo li')");
-    assert_eq!(fake.ordered(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
+    assert_eq!(fake.write_requests(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
 
     browser.visit(&page, "fees");
     browser.click(&page, "#fees button");
     browser.until(&page, "document.querySelector('#sure').open");
     browser.shoot(&page, "rollback");
-    assert_eq!(fake.ordered().len(), 1, "nothing is set back before it is confirmed");
+    assert_eq!(fake.write_requests().len(), 1, "nothing is set back before it is confirmed");
     browser.eval(&page, "document.querySelector('#sure [value=yes]').click()");
     browser.until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
-    assert_eq!(fake.ordered().last(), Some(&ControlRequest::RollBackFee { id: 3 }));
+    assert_eq!(fake.write_requests().last(), Some(&ControlRequest::RollBackFee { id: 3 }));
 
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
 fn member(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, WIDE, false);
+    let page = log_in(browser, &door, WIDE, false);
     browser.visit(&page, "channels");
     browser.click(&page, "#requests summary");
     let record = "result 66 %, the rule that the dearer side is empty 61 %, and a fixed prior 55 %";
@@ -259,11 +260,11 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "");
     browser.click(&page, "#approve-all");
     browser.shows(&page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
-    assert_eq!(fake.ordered(), []);
+    assert_eq!(fake.write_requests(), []);
     browser.click(&page, "#sure [value=yes]");
     browser.until(&page, "!document.querySelector('#todo li')");
     assert_eq!(
-        fake.ordered(),
+        fake.write_requests(),
         ["r1", "r2", "f1"].map(|id| ControlRequest::Approve { id: id.to_owned() })
     );
 
@@ -279,23 +280,23 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#alerts", "Too few voters");
     browser.click(&page, "#channel .buttons button:nth-child(4)");
     browser.shows(&page, "#activity", "Only channel 800000x10x0 with alice.");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
 fn double_click(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, WIDE, false);
+    let page = log_in(browser, &door, WIDE, false);
 
     browser.double_click(&page, "#todo [aria-label^=Approve]");
     browser.shows(&page, "#said", "Approved.");
-    assert_eq!(fake.ordered().len(), 1, "{:?}", fake.ordered());
+    assert_eq!(fake.write_requests().len(), 1, "{:?}", fake.write_requests());
 }
 
-fn daily_look(browser: &mut Browser, runtime: &Runtime) {
+fn daily_routine(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, WIDE, false);
+    let page = log_in(browser, &door, WIDE, false);
     browser.visit(&page, "channels");
     browser.shows(&page, "#totals", "%), inbound ");
     browser.shows(&page, "#rows", "[depleted]");
@@ -325,24 +326,24 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
         ),
         ("#invite", "Create an invitation?", "#invitation", "It expires in 24 h"),
     ] {
-        let earlier = fake.ordered().len();
+        let earlier = fake.write_requests().len();
         browser.click(&page, button);
         browser.shows(&page, "#sure", question);
-        assert_eq!(fake.ordered().len(), earlier);
+        assert_eq!(fake.write_requests().len(), earlier);
         browser.click(&page, "#sure [value=yes]");
         browser.shows(&page, place, answer);
     }
     let invitation = browser.eval(&page, "document.querySelector('#invitation textarea').value");
     assert_eq!(invitation, "debal1example");
     assert_eq!(
-        fake.ordered()[1..],
+        fake.write_requests()[1..],
         [
             ControlRequest::SettleRebates {},
             ControlRequest::GroupInvite { group: None, expires_in_s: None, addresses: Vec::new() }
         ]
     );
     browser.shoot(&page, "invitation");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
 fn lists(browser: &mut Browser, page: &Page) {
@@ -380,7 +381,7 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.eval(page, "document.querySelector('[name=ppm]').focus()");
     browser.key(page, "Enter");
     browser.shows(page, "#rebalance .result", "Nothing was sent.");
-    assert_eq!(browser.nameless(page), Vec::<String>::new());
+    assert_eq!(browser.unlabelled_controls(page), Vec::<String>::new());
     browser.shoot(page, "rebalance");
     browser.click(page, "#rebalance [value=pay]");
     browser.shows(page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
@@ -388,7 +389,7 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
         let to = "800000x10x0".to_owned();
         ControlRequest::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }
     };
-    assert!(fake.ordered().ends_with(&[true, false].map(order)));
+    assert!(fake.write_requests().ends_with(&[true, false].map(order)));
     browser.click(page, "#rebalance [value=close]");
 }
 
@@ -405,41 +406,41 @@ fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.click(page, "#settings [value=save]");
     browser.until(page, "!document.querySelector('#settings').open");
     let changes = json!({ "never_source": "true", "target": "0.57", "target_sat": null });
-    assert_eq!(json!(fake.ordered().last())["changes"], changes);
+    assert_eq!(json!(fake.write_requests().last())["changes"], changes);
 }
 
 fn phone(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     browser.shows(&page, "#now", "Yield");
     browser.shows(&page, "#todo", "Approve");
     let bottom = "document.querySelector('#todo li').getBoundingClientRect().bottom";
     assert!(browser.eval(&page, bottom).as_f64() < Some(640.0), "it needs no scrolling");
     for view in ["", "fees", "group", "history", "settings", "channels"] {
         browser.visit(&page, view);
-        fits(browser, &page, &format!("phone-{view}"));
-        assert_eq!(browser.nameless(&page), Vec::<String>::new());
+        assert_fits_phone(browser, &page, &format!("phone-{view}"));
+        assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
     }
     browser.click(&page, ".name");
     browser.shows(&page, "#channel .charts", "Forwarded out, sat per day");
-    fits(browser, &page, "phone-channel");
-    is_clean(browser, &page, &door);
+    assert_fits_phone(browser, &page, "phone-channel");
+    assert_clean(browser, &page, &door);
 
     let door = serve(runtime, &Arc::new(Fake::member()));
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     browser.visit(&page, "history");
     browser.shows(&page, "#activity", "Show older");
     browser.click(&page, "[value=cycles]");
     browser.shows(&page, "#activity", "Settled");
-    fits(browser, &page, "phone-member");
+    assert_fits_phone(browser, &page, "phone-member");
     cycle_picture(browser, &page, "phone-cycle");
     browser.visit(&page, "group");
     browser.shows(&page, "#statement", "Bought");
-    fits(browser, &page, "phone-member-group");
+    assert_fits_phone(browser, &page, "phone-member-group");
     browser.visit(&page, "channels");
     browser.click(&page, "#rebalance-open");
-    fits(browser, &page, "phone-rebalance");
-    is_clean(browser, &page, &door);
+    assert_fits_phone(browser, &page, "phone-rebalance");
+    assert_clean(browser, &page, &door);
 }
 
 fn shop(browser: &mut Browser, runtime: &Runtime) {
@@ -457,7 +458,7 @@ fn shop(browser: &mut Browser, runtime: &Runtime) {
         fake.set_in_channel(index, "limit", limit);
     }
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     browser.shows(&page, "#capacity", "Can receive\n9,000 sat");
     browser.shows(&page, "#todo li", "Swap out");
     browser.click(&page, "#capacity summary");
@@ -465,15 +466,15 @@ fn shop(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#capacity", "Lowered max_htlc on 1 channel");
     browser.click(&page, "#capacity .lowered summary");
     browser.shows(&page, "#capacity .lowered li", "80,000 sat");
-    fits(browser, &page, "phone-shop");
+    assert_fits_phone(browser, &page, "phone-shop");
     browser.visit(&page, "channels");
     browser.click(&page, ".name");
     browser.shows(&page, "#channel .charts", "Own payments received");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
-/// Nothing is wider than a phone.
-pub fn fits(browser: &mut Browser, page: &Page, name: &str) {
+/// Asserts that nothing is wider than a phone's screen.
+pub fn assert_fits_phone(browser: &mut Browser, page: &Page, name: &str) {
     let wide = "[...document.querySelectorAll('body *')].filter(one => \
         one.getBoundingClientRect().right > innerWidth + 1 && !one.closest('svg')).map(one => \
         one.id + one.className)";
@@ -515,31 +516,32 @@ fn whole_network(browser: &mut Browser, runtime: &Runtime) {
     for words in ["87.5\u{a0}%", "ada leads epoch 3", "5 % outbound · 1 of 1 drained", HOSTILE] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
-    only_what_is_told(&shown);
+    assert_no_missing_features(&shown);
     assert_eq!(browser.eval(&page, "document.documentElement.scrollWidth"), PHONE);
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
     let second = browser.eval(&page, "document.querySelector('.nodes li + li a').href");
-    browser.go(&page, second.as_str().unwrap());
+    browser.navigate(&page, second.as_str().unwrap());
     browser.until(&page, "document.querySelectorAll('.row').length === 4");
 }
 
-/// Another server on this machine shares our cookies with the browser, and must not use them.
-fn elsewhere(browser: &mut Browser, runtime: &Runtime) {
+/// The browser shares cookies between ports, but a page on another port must not be able to use
+/// them.
+fn other_origin(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, WIDE, false);
-    let other = runtime.block_on(any_site());
+    let page = log_in(browser, &door, WIDE, false);
+    let other = runtime.block_on(start_other_site());
     for from in [format!("http://{other}/"), "data:text/html,<p>elsewhere</p>".to_owned()] {
-        browser.go(&page, &from);
+        browser.navigate(&page, &from);
         browser.until(&page, "document.body?.textContent === 'elsewhere'");
-        let script = ELSEWHERE.replace("HOST", &door.address().to_string());
+        let script = CROSS_ORIGIN_REQUESTS.replace("HOST", &door.address().to_string());
         assert_eq!(browser.eval(&page, &script), "", "{from}");
     }
-    assert_eq!(fake.ordered(), []);
+    assert_eq!(fake.write_requests(), []);
 }
 
-/// A site that forbids its pages nothing.
-async fn any_site() -> SocketAddr {
+/// Starts a web server whose page has no content security policy.
+async fn start_other_site() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -559,8 +561,8 @@ async fn any_site() -> SocketAddr {
 fn many_channels(browser: &mut Browser, runtime: &Runtime) {
     for channels in [100, 2_000] {
         let door = serve(runtime, &Arc::new(Fake::with_channels(channels)));
-        let page = enter(browser, &door, WIDE, false);
-        browser.go(&page, &format!("http://{}/index.html#/channels", door.address()));
+        let page = log_in(browser, &door, WIDE, false);
+        browser.navigate(&page, &format!("http://{}/index.html#/channels", door.address()));
         browser.shows(&page, "#totals", "Outbound");
         let measured = "performance.getEntriesByName('channels shown')[0].duration";
         let shown_ms = browser.eval(&page, measured).as_f64().unwrap();

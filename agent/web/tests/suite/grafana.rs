@@ -1,4 +1,4 @@
-//! The board and the alert rules name only metrics that exist.
+//! Checks that the Grafana dashboard and the alert rules name only metrics that exist.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -26,9 +26,9 @@ fn the_board_and_the_rules_name_only_metrics_that_an_agent_has() {
             Some(bare) => (&fees, bare),
             None => (&agent, name.strip_prefix("debal_").unwrap()),
         };
-        // The encoder adds units and endings to what the agent registers.
-        let endings = ["", "_total", "_bucket", "_seconds", "_seconds_bucket"];
-        let known = endings.iter().filter_map(|ending| bare.strip_suffix(ending)).any(|bare| {
+        // The encoder adds units and suffixes to the names that the agent registers.
+        let suffixes = ["", "_total", "_bucket", "_seconds", "_seconds_bucket"];
+        let known = suffixes.iter().filter_map(|suffix| bare.strip_suffix(suffix)).any(|bare| {
             source.contains(&format!("\"{bare}\"")) || source.contains(&format!("\"{bare}_total\""))
         });
         assert!(known, "{name} is no metric");
@@ -36,7 +36,7 @@ fn the_board_and_the_rules_name_only_metrics_that_an_agent_has() {
 }
 
 #[test]
-fn the_board_asks_for_nothing_but_a_data_source() {
+fn the_dashboard_needs_only_a_data_source() {
     let board: serde_json::Value =
         serde_json::from_str(&text("contrib/grafana/debal.json")).unwrap();
     assert!(board["__inputs"].is_null() && board["id"].is_null());

@@ -1,6 +1,6 @@
 //! A group of listed nodes in a real browser: its network, its members, and the list.
 
-use crate::browser::{PHONE, WIDE, enter, fits, in_browser, is_clean, serve};
+use crate::browser::{PHONE, WIDE, assert_clean, assert_fits_phone, in_browser, log_in, serve};
 use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE, node};
 use debal_test_support::needs;
@@ -52,18 +52,18 @@ fn verdict(browser: &mut Browser, runtime: &Runtime) {
     fake.set("group", json!({ "state": "waiting", "ring": "north", "verdict": verdict }));
 
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     for text in ["north is blocked", "<b>bob</b>", "debal resume", "504 sat", "forwarded\n31"] {
         browser.shows(&page, "#ring-verdict", text);
     }
-    fits(browser, &page, "phone-verdict");
-    is_clean(browser, &page, &door);
+    assert_fits_phone(browser, &page, "phone-verdict");
+    assert_clean(browser, &page, &door);
 }
 
 fn figures(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::ring(3));
     let door = serve(runtime, &fake);
-    let page = enter(browser, &door, WIDE, false);
+    let page = log_in(browser, &door, WIDE, false);
     for (place, text) in [
         (".figures", "Imbalance\n18\u{a0}%"),
         (".figures", "Next plan\nin 4 min\nor sooner on a request"),
@@ -91,24 +91,24 @@ fn figures(browser: &mut Browser, runtime: &Runtime) {
 
     fake.set("cycles", json!({ "network": null }));
     browser.until(&page, "document.querySelector('#group-network').hidden");
-    is_clean(browser, &page, &door);
+    assert_clean(browser, &page, &door);
 }
 
 fn any_size(browser: &mut Browser, runtime: &Runtime) {
     for (size, circles, rows) in [(3, 3, 3), (12, 12, 4), (50, 0, 8)] {
         let door = serve(runtime, &Arc::new(Fake::ring(size)));
         for width in [WIDE, PHONE] {
-            let page = enter(browser, &door, width, size == 12);
+            let page = log_in(browser, &door, width, size == 12);
             browser.shows(&page, "#group-network", &format!("Network of {size} members"));
             assert_eq!(count(browser, &page, "#group-network circle"), circles);
             assert_eq!(count(browser, &page, ".balances li"), rows);
-            assert_eq!(browser.nameless(&page), Vec::<String>::new());
+            assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
 
             let top = |id| format!("document.getElementById('{id}').getBoundingClientRect().top");
             browser.until(&page, &format!("{} < {}", top("group-network"), top("tasks")));
             assert_eq!(browser.eval(&page, PARTS_OVERLAP), false);
             if width == PHONE {
-                fits(browser, &page, &format!("phone-network-{size}"));
+                assert_fits_phone(browser, &page, &format!("phone-network-{size}"));
             } else {
                 browser.shoot(&page, &format!("network-{size}"));
             }
@@ -117,7 +117,7 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
                 browser.click(&page, "#group-network button");
                 assert_eq!(count(browser, &page, ".balances li"), size);
             }
-            is_clean(browser, &page, &door);
+            assert_clean(browser, &page, &door);
             browser.close(page);
         }
     }
@@ -127,12 +127,12 @@ fn several_rings(browser: &mut Browser, runtime: &Runtime) {
     for (rings, width) in [(1, WIDE), (3, WIDE), (3, PHONE), (8, WIDE), (8, PHONE)] {
         let fake = Arc::new(Fake::rings(rings));
         let door = serve(runtime, &fake);
-        let page = enter(browser, &door, width, false);
+        let page = log_in(browser, &door, width, false);
         browser.shows(&page, "#group-network", "of 3 members");
         assert_eq!(count(browser, &page, "#rings button"), if rings == 1 { 0 } else { rings });
-        assert_eq!(browser.nameless(&page), Vec::<String>::new());
+        assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
         if width == PHONE {
-            fits(browser, &page, &format!("phone-rings-{rings}"));
+            assert_fits_phone(browser, &page, &format!("phone-rings-{rings}"));
         } else {
             browser.shoot(&page, &format!("rings-{rings}"));
         }
@@ -149,16 +149,16 @@ fn several_rings(browser: &mut Browser, runtime: &Runtime) {
             let group = Some("ring-2".to_owned());
             let invite =
                 ControlRequest::GroupInvite { group, expires_in_s: None, addresses: Vec::new() };
-            assert_eq!(fake.ordered(), [invite]);
+            assert_eq!(fake.write_requests(), [invite]);
         }
-        is_clean(browser, &page, &door);
+        assert_clean(browser, &page, &door);
         browser.close(page);
     }
 }
 
 fn lending(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::ring(5)));
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     browser.visit(&page, "group");
     for (place, text) in [
         (".roster", "Boltz\nvoter · listed · trusted · has the goal balance · trusts you"),
@@ -169,8 +169,8 @@ fn lending(browser: &mut Browser, runtime: &Runtime) {
     ] {
         browser.shows(&page, place, text);
     }
-    fits(browser, &page, "phone-lending");
-    is_clean(browser, &page, &door);
+    assert_fits_phone(browser, &page, "phone-lending");
+    assert_clean(browser, &page, &door);
 }
 
 /// An agent whose list can be saved, with the password.
@@ -293,15 +293,15 @@ fn confirm(browser: &mut Browser, page: &Page, confirmation: &str) {
 fn editing(browser: &mut Browser, runtime: &Runtime) {
     let agent = Listed::of_two();
     let door = serve_admin(runtime, &agent);
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     let [own, second, third] = [node(0), format!("{}@[::1]:9735", node(1)), node(2)];
     let field = "document.querySelector('#listed textarea')";
 
     browser.visit(&page, "settings");
     browser.shows(&page, "#listed", "Listed nodes are trusted");
     assert_eq!(browser.eval(&page, &format!("{field}.value")), format!("{own}\n{second}"));
-    assert_eq!(browser.nameless(&page), Vec::<String>::new());
-    fits(browser, &page, "phone-list");
+    assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
+    assert_fits_phone(browser, &page, "phone-list");
 
     browser.fill(&page, "#listed textarea", &format!(" {own}\n\n{second}\n"));
     browser.click(&page, "#limits .main");
@@ -329,7 +329,7 @@ fn waiting(browser: &mut Browser, runtime: &Runtime) {
     agent.fake.set("cycles", json!({ "network": null }));
 
     let door = serve_admin(runtime, &agent);
-    let page = enter(browser, &door, PHONE, false);
+    let page = log_in(browser, &door, PHONE, false);
     browser.shows(&page, "#alerts", "No report from bob");
     assert_eq!(count(browser, &page, "#group-network"), 0);
 
@@ -339,8 +339,8 @@ fn waiting(browser: &mut Browser, runtime: &Runtime) {
     // There is no group to leave yet.
     browser.until(&page, "document.querySelector('#group-leave').hidden");
     assert_eq!(count(browser, &page, "#alone, #plan, #election, #invite"), 0);
-    fits(browser, &page, "phone-waiting");
-    is_clean(browser, &page, &door);
+    assert_fits_phone(browser, &page, "phone-waiting");
+    assert_clean(browser, &page, &door);
 }
 
 fn reverting_a_held_fee(browser: &mut Browser, runtime: &Runtime) {
@@ -351,7 +351,7 @@ fn reverting_a_held_fee(browser: &mut Browser, runtime: &Runtime) {
     let channel = format!("{}x{}x{}", id >> 40, id >> 16 & 0xff_ffff, id & 0xffff);
     agent.held_fees.lock().unwrap().push(json!(channel));
 
-    let page = enter(browser, &serve_admin(runtime, &agent), WIDE, false);
+    let page = log_in(browser, &serve_admin(runtime, &agent), WIDE, false);
     browser.visit(&page, "fees");
     browser.shows(&page, "#held", "Release");
     browser.click(&page, "#fees button");
@@ -373,12 +373,12 @@ fn rejoining(browser: &mut Browser, runtime: &Runtime) {
     agent.fake.set("group", group);
     agent.fake.set("cycles", json!({ "network": null }));
 
-    let page = enter(browser, &serve_admin(runtime, &agent), PHONE, false);
+    let page = log_in(browser, &serve_admin(runtime, &agent), PHONE, false);
     browser.visit(&page, "group");
     browser.shows(&page, "#ring-verdict", "Rejoin");
     browser.shows(&page, "#alerts", "Rejoin");
     assert_eq!(browser.eval(&page, "document.body.innerText.includes('debal group')"), false);
-    fits(browser, &page, "phone-rejoin");
+    assert_fits_phone(browser, &page, "phone-rejoin");
 
     browser.click(&page, "#ring-verdict .remedy button");
     confirm(browser, &page, "Rejoin the ring north");
@@ -391,7 +391,7 @@ fn removed(browser: &mut Browser, runtime: &Runtime) {
     fake.set("group", Value::Null);
     fake.report("group_problem", "The voters of group friends have removed this node");
 
-    let page = enter(browser, &serve(runtime, &fake), WIDE, false);
+    let page = log_in(browser, &serve(runtime, &fake), WIDE, false);
     browser.visit(&page, "group");
     browser.shows(&page, "#alone", "have removed this node");
 

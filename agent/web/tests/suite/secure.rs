@@ -1,9 +1,9 @@
-//! Messages over encrypted connections, to a server of our own with a certificate of our own.
+//! Tests notifications over TLS, against local servers with a self-signed certificate.
 //!
-//! Which certificates are trusted comes from the environment, so the sender is a second process:
-//! this same program, told where to send.
+//! The trusted certificates come from the environment, so the sender is a second process of this
+//! same test program.
 
-use debal_web::notify::{Notifier, Telling};
+use debal_web::notify::{Notifier, NotifyConfig};
 use serde_json::json;
 use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
@@ -16,18 +16,18 @@ const PORTS: &str = "DEBAL_WEB_TEST_PORTS";
 /// STARTTLS, with a further reply in plain text before the handshake.
 const INJECTED: &str = "injected";
 
-/// The second process: it sends when it is told where to, and prints what became of it.
+/// The sender's process. If `PORTS` is set, it sends a test message and prints the results.
 #[tokio::test]
 async fn sender() {
     let Ok(ports) = std::env::var(PORTS) else { return };
     let [https, smtp, security] = ports.split(',').collect::<Vec<_>>()[..] else { panic!() };
-    let telling: Telling = serde_json::from_value(json!({
+    let config: NotifyConfig = serde_json::from_value(json!({
         "webhook": { "url": format!("https://localhost:{https}/hook") },
         "mail": { "server": format!("localhost:{smtp}"), "user": "me", "password": "pw", "security": security,
             "from": "node@example.org", "to": "me@example.org" },
     }))
     .unwrap();
-    println!("told: {:?}", Notifier::new(telling).unwrap().test().await);
+    println!("told: {:?}", Notifier::new(config).unwrap().test().await);
 }
 
 fn send(ports: &str, trusted: &std::path::Path) -> String {
@@ -41,13 +41,14 @@ fn send(ports: &str, trusted: &std::path::Path) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Answers lines until one of them ends the talk, and returns all.
-async fn talk(
+/// Answers each line by its prefix until the line `last`, and returns all received lines.
+async fn answer_lines(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     answers: &[(&str, &str)],
     last: &str,
 ) -> String {
-    let (mut all, mut stream) = (String::new(), BufReader::new(stream));
+    let mut all = String::new();
+    let mut stream = BufReader::new(stream);
     loop {
         let start = all.len();
         if stream.read_line(&mut all).await.unwrap_or(0) == 0 {
@@ -63,13 +64,13 @@ async fn talk(
     }
 }
 
-async fn mail(mut stream: TcpStream, acceptor: TlsAcceptor, security: &str) -> String {
+async fn serve_mail(mut stream: TcpStream, acceptor: TlsAcceptor, security: &str) -> String {
     if security != "tls" {
         stream.write_all(b"220 test\r\n").await.unwrap();
         let go =
             if security == INJECTED { "220 go on\r\n250-x\r\n250 AUTH PLAIN" } else { "220 go on" };
         let plain = [("EHLO", "250-test\r\n250 STARTTLS"), ("STARTTLS", go)];
-        let open = talk(&mut stream, &plain, "STARTTLS").await;
+        let open = answer_lines(&mut stream, &plain, "STARTTLS").await;
         assert!(!open.contains("AUTH"), "{open}");
     }
     let Ok(mut stream) = acceptor.accept(stream).await else { return String::new() };
@@ -85,10 +86,10 @@ async fn mail(mut stream: TcpStream, acceptor: TlsAcceptor, security: &str) -> S
         (".", "250 taken"),
         ("QUIT", "221 bye"),
     ];
-    talk(&mut stream, &answers, "QUIT").await
+    answer_lines(&mut stream, &answers, "QUIT").await
 }
 
-async fn hook(stream: TcpStream, acceptor: TlsAcceptor) -> String {
+async fn serve_webhook(stream: TcpStream, acceptor: TlsAcceptor) -> String {
     let Ok(mut stream) = acceptor.accept(stream).await else { return String::new() };
     let mut request = vec![0; 4_096];
     let read = stream.read(&mut request).await.unwrap();
@@ -98,12 +99,15 @@ async fn hook(stream: TcpStream, acceptor: TlsAcceptor) -> String {
 
 #[tokio::test]
 async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
-    let made = |name: &str| rcgen::generate_simple_self_signed(vec![name.to_owned()]).unwrap();
-    let (ours, other) = (made("localhost"), made("elsewhere"));
+    let self_signed =
+        |name: &str| rcgen::generate_simple_self_signed(vec![name.to_owned()]).unwrap();
+    let ours = self_signed("localhost");
+    let other = self_signed("elsewhere");
     let directory = tempfile::tempdir().unwrap();
-    let (trusted, strange) = (directory.path().join("ours"), directory.path().join("other"));
+    let trusted = directory.path().join("ours");
+    let untrusted = directory.path().join("other");
     std::fs::write(&trusted, ours.cert.pem()).unwrap();
-    std::fs::write(&strange, other.cert.pem()).unwrap();
+    std::fs::write(&untrusted, other.cert.pem()).unwrap();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(ours.key_pair.serialize_der()));
     #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(crypto::ring::default_provider());
@@ -113,27 +117,27 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
     let config = config.with_single_cert(vec![ours.cert.der().clone()], key).unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));
 
-    let (https, smtp) = (TcpListener::bind("127.0.0.1:0"), TcpListener::bind("127.0.0.1:0"));
-    let (https, smtp) = (https.await.unwrap(), smtp.await.unwrap());
+    let https = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let smtp = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let ports = [&https, &smtp].map(|one| one.local_addr().unwrap().port().to_string()).join(",");
-    let files = [(trusted, true), (strange, false)];
+    let files = [(trusted, true), (untrusted, false)];
     let cases = ["starttls", "tls"].map(|security| files.clone().map(|file| (file, security)));
     for ((file, is_trusted), security) in cases.into_iter().flatten() {
         let ports = format!("{ports},{security}");
         let sent = tokio::task::spawn_blocking(move || send(&ports, &file));
-        let heard = hook(https.accept().await.unwrap().0, acceptor.clone()).await;
-        let mailed = mail(smtp.accept().await.unwrap().0, acceptor.clone(), security).await;
-        let said = sent.await.unwrap();
-        assert_eq!(heard.starts_with("POST /hook HTTP/1.1"), is_trusted, "{said}");
-        assert_eq!(mailed.contains("AUTH PLAIN AG1lAHB3"), is_trusted, "{said}");
-        assert_eq!(said.matches("Ok(())").count(), if is_trusted { 2 } else { 0 }, "{said}");
-        assert!(is_trusted || said.matches("invalid peer certificate").count() == 2, "{said}");
+        let posted = serve_webhook(https.accept().await.unwrap().0, acceptor.clone()).await;
+        let mailed = serve_mail(smtp.accept().await.unwrap().0, acceptor.clone(), security).await;
+        let output = sent.await.unwrap();
+        assert_eq!(posted.starts_with("POST /hook HTTP/1.1"), is_trusted, "{output}");
+        assert_eq!(mailed.contains("AUTH PLAIN AG1lAHB3"), is_trusted, "{output}");
+        assert_eq!(output.matches("Ok(())").count(), if is_trusted { 2 } else { 0 }, "{output}");
+        assert!(is_trusted || output.matches("invalid peer certificate").count() == 2, "{output}");
     }
 
     let (ports, trusted) = (format!("{ports},starttls"), files[0].0.clone());
     let sent = tokio::task::spawn_blocking(move || send(&ports, &trusted));
-    hook(https.accept().await.unwrap().0, acceptor.clone()).await;
-    let mailed = mail(smtp.accept().await.unwrap().0, acceptor, INJECTED).await;
-    let said = sent.await.unwrap();
-    assert_eq!((mailed.as_str(), said.matches("Ok(())").count()), ("", 1), "{said}");
+    serve_webhook(https.accept().await.unwrap().0, acceptor.clone()).await;
+    let mailed = serve_mail(smtp.accept().await.unwrap().0, acceptor, INJECTED).await;
+    let output = sent.await.unwrap();
+    assert_eq!((mailed.as_str(), output.matches("Ok(())").count()), ("", 1), "{output}");
 }

@@ -1,4 +1,4 @@
-//! The server as strangers, other sites and slow clients meet it, over real connections.
+//! Tests the HTTP server over real connections: logins, origins, permissions and limits.
 
 use crate::fake::Fake;
 use debal_web::{ControlRequest, Door, Secret, Setup, Web};
@@ -56,26 +56,27 @@ impl Site {
         .await
     }
 
-    /// The header by which the page itself asks.
-    fn ours(&self) -> String {
+    /// The `Origin` header that the page itself sends.
+    fn origin_header(&self) -> String {
         format!("Origin: http://{}\r\n", self.door.address())
     }
 
-    /// Uses a link and returns the headers of an open window.
-    async fn enter(&self) -> String {
+    /// Logs in with a link, and returns the headers of the session.
+    async fn log_in(&self) -> String {
         let link = self.door.link(None).unwrap();
         let key = link.split_once("#key=").unwrap().1;
-        let answer = self.post("/api/enter", &self.ours(), &format!(r#"{{"link":"{key}"}}"#)).await;
+        let answer =
+            self.post("/api/enter", &self.origin_header(), &format!(r#"{{"link":"{key}"}}"#)).await;
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
         let cookie = answer.split_once("set-cookie: ").unwrap().1.split(';').next().unwrap();
-        format!("{}Cookie: {cookie}\r\n", self.ours())
+        format!("{}Cookie: {cookie}\r\n", self.origin_header())
     }
 }
 
 const APPROVE: &str = r#"{"op":"approve","id":"r-17"}"#;
 
 #[tokio::test]
-async fn the_page_tells_strangers_nothing_and_takes_nothing_from_elsewhere() {
+async fn without_a_login_only_the_static_files_are_served() {
     let site = site().await;
     for path in ["/", "/debal/", "/under/a/path/index.html"] {
         let page = site.get(path, "").await;
@@ -88,7 +89,7 @@ async fn the_page_tells_strangers_nothing_and_takes_nothing_from_elsewhere() {
     for path in ["/api/live", "/api/ask", "/api/admin", "/api/nothing"] {
         assert!(site.get(path, "").await.starts_with("HTTP/1.1 401"), "{path}");
     }
-    let status = site.post("/api/ask", &site.ours(), r#"{"op":"status"}"#).await;
+    let status = site.post("/api/ask", &site.origin_header(), r#"{"op":"status"}"#).await;
     assert!(status.starts_with("HTTP/1.1 401") && !status.contains("ACINQ"), "{status}");
     let door = site.get("/api/door", "").await;
     assert!(door.ends_with(r#"{"ok":{"open":false,"password":true}}"#), "{door}");
@@ -102,7 +103,7 @@ async fn a_file_is_sent_again_only_if_the_browser_lacks_its_version() {
 
     let second = site.get("/app.js", &format!("If-None-Match: {etag}\r\n")).await;
     assert!(second.starts_with("HTTP/1.1 304") && second.ends_with("\r\n\r\n"), "{second}");
-    assert!(site.post("/app.js", &site.ours(), "").await.starts_with("HTTP/1.1 405"));
+    assert!(site.post("/app.js", &site.origin_header(), "").await.starts_with("HTTP/1.1 405"));
 }
 
 #[tokio::test]
@@ -133,28 +134,30 @@ fn no_script_matches_a_message_or_lets_the_browser_parse_a_number() {
 }
 
 #[tokio::test]
-async fn a_link_opens_one_window_and_leaving_closes_it() {
+async fn a_link_starts_one_session_and_a_logout_ends_it() {
     let site = site().await;
     let link = site.door.link(Some("https://node.example.org/debal/")).unwrap();
     let key = link.strip_prefix("https://node.example.org/debal/#key=").unwrap();
     let body = format!(r#"{{"link":"{key}"}}"#);
-    // Behind a proxy the browser's name for the page is not that of the connection.
+    // Behind a proxy, the origin differs from the `Host` header.
     let proxied = "Origin: https://node.example.org\r\nX-Forwarded-Proto: https\r\n";
     let first = site.post("/debal/api/enter", proxied, &body).await;
     assert!(first.contains("HttpOnly; SameSite=Strict; Secure"), "{first}");
-    assert!(site.post("/api/enter", &site.ours(), &body).await.starts_with("HTTP/1.1 403"));
+    assert!(
+        site.post("/api/enter", &site.origin_header(), &body).await.starts_with("HTTP/1.1 403")
+    );
 
-    let window = site.enter().await;
-    let status = site.post("/x/api/ask", &window, r#"[{"op":"status"},{"op":"nonsense"}]"#).await;
+    let session = site.log_in().await;
+    let status = site.post("/x/api/ask", &session, r#"[{"op":"status"},{"op":"nonsense"}]"#).await;
     assert!(status.contains("ACINQ") && status.contains(r#""kind":"invalid""#), "{status}");
-    assert!(site.post("/api/leave", &window, "{}").await.starts_with("HTTP/1.1 200"));
-    assert!(site.post("/api/ask", &window, "[]").await.starts_with("HTTP/1.1 401"));
+    assert!(site.post("/api/leave", &session, "{}").await.starts_with("HTTP/1.1 200"));
+    assert!(site.post("/api/ask", &session, "[]").await.starts_with("HTTP/1.1 401"));
 }
 
 #[tokio::test]
 async fn a_logout_ends_the_logins_and_the_live_updates_of_other_browsers() {
     let site = site().await;
-    let (first, second) = (site.enter().await, site.enter().await);
+    let (first, second) = (site.log_in().await, site.log_in().await);
     let mut live = TcpStream::connect(site.door.address()).await.unwrap();
     let request =
         format!("GET /api/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{second}\r\n");
@@ -171,37 +174,38 @@ async fn a_logout_ends_the_logins_and_the_live_updates_of_other_browsers() {
 }
 
 #[tokio::test]
-async fn a_password_opens_too_and_is_not_repeated() {
+async fn the_password_logs_in_and_is_never_echoed() {
     let site = site().await;
     let enter = |word: &str| format!(r#"{{"password":"{word}"}}"#);
-    let wrong = site.post("/api/enter", &site.ours(), &enter("wrong horse")).await;
+    let wrong = site.post("/api/enter", &site.origin_header(), &enter("wrong horse")).await;
     assert!(wrong.starts_with("HTTP/1.1 403") && !wrong.contains("horse"), "{wrong}");
-    let slip = site.post("/api/enter", &site.ours(), r#"{"pasword":"correct horse"}"#).await;
-    assert!(slip.starts_with("HTTP/1.1 400") && !slip.contains("horse"), "{slip}");
-    let right = site.post("/api/enter", &site.ours(), &enter("correct horse")).await;
+    let misspelt =
+        site.post("/api/enter", &site.origin_header(), r#"{"pasword":"correct horse"}"#).await;
+    assert!(misspelt.starts_with("HTTP/1.1 400") && !misspelt.contains("horse"), "{misspelt}");
+    let right = site.post("/api/enter", &site.origin_header(), &enter("correct horse")).await;
     assert!(right.starts_with("HTTP/1.1 200") && right.contains("set-cookie"), "{right}");
 }
 
 #[tokio::test]
 async fn decisions_need_the_cookie_and_our_own_page() {
     let site = site().await;
-    let window = site.enter().await;
-    let cookie = window.replace(&site.ours(), "");
+    let session = site.log_in().await;
+    let cookie = session.replace(&site.origin_header(), "");
     let elsewhere = [
-        site.ours(),
+        site.origin_header(),
         cookie.clone(),
         format!("{cookie}Origin: http://127.0.0.1:1\r\n"),
-        format!("{window}Sec-Fetch-Site: same-site\r\n"),
-        format!("{window}Sec-Fetch-Site: cross-site\r\n"),
+        format!("{session}Sec-Fetch-Site: same-site\r\n"),
+        format!("{session}Sec-Fetch-Site: cross-site\r\n"),
     ];
     for headers in elsewhere {
         let answer = site.post("/api/ask", &headers, APPROVE).await;
         assert!(answer.starts_with("HTTP/1.1 40"), "{headers}\n{answer}");
     }
-    assert_eq!(site.fake.ordered(), []);
-    let answer = site.post("/api/ask", &window, APPROVE).await;
+    assert_eq!(site.fake.write_requests(), []);
+    let answer = site.post("/api/ask", &session, APPROVE).await;
     assert!(answer.ends_with(r#"{"ok":{}}"#), "{answer}");
-    assert_eq!(site.fake.ordered(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
+    assert_eq!(site.fake.write_requests(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
 }
 
 const LEAVE_GROUP: &str = r#"{"action":{"op":"leave_group"}}"#;
@@ -213,42 +217,42 @@ fn with_password(password: &str) -> String {
 #[tokio::test]
 async fn without_web_admin_a_login_cannot_administer_even_with_the_password() {
     let site = site().await;
-    let window = site.enter().await;
-    let answer = site.post("/api/admin", &window, &with_password("correct horse")).await;
+    let session = site.log_in().await;
+    let answer = site.post("/api/admin", &session, &with_password("correct horse")).await;
     assert!(answer.starts_with("HTTP/1.1 403") && answer.contains("web.admin"), "{answer}");
-    assert!(!site.get("/api/door", &window).await.contains("admin"));
+    assert!(!site.get("/api/door", &session).await.contains("admin"));
 }
 
 #[tokio::test]
 async fn administering_needs_the_cookie_and_our_own_page_under_any_host_name() {
     let site = site_with("*", true).await;
     assert!(!site.get("/api/door", "").await.contains("admin"));
-    let window = site.enter().await;
-    let cookie = window.replace(&site.ours(), "");
+    let session = site.log_in().await;
+    let cookie = session.replace(&site.origin_header(), "");
     let right = with_password("correct horse");
     for (headers, status) in [
-        (site.ours(), "401"),
+        (site.origin_header(), "401"),
         (cookie.clone(), "403"),
         (format!("{cookie}Origin: http://other.example\r\n"), "403"),
         (format!("{cookie}Origin: http://*\r\n"), "403"),
         (format!("{cookie}Origin: null\r\n"), "403"),
-        (format!("{window}Sec-Fetch-Site: same-site\r\n"), "403"),
-        (window.clone(), "200"),
+        (format!("{session}Sec-Fetch-Site: same-site\r\n"), "403"),
+        (session.clone(), "200"),
     ] {
         let answer = site.post("/api/admin", &headers, &right).await;
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{headers}\n{answer}");
     }
     let named = "GET / HTTP/1.1\r\nHost: umbrel.local:8088\r\nConnection: close\r\n\r\n";
     assert!(site.send(named.to_owned()).await.starts_with("HTTP/1.1 200"));
-    site.post("/api/leave", &window, "{}").await;
-    assert!(site.post("/api/admin", &window, &right).await.starts_with("HTTP/1.1 401"));
+    site.post("/api/leave", &session, "{}").await;
+    assert!(site.post("/api/admin", &session, &right).await.starts_with("HTTP/1.1 401"));
 }
 
 #[tokio::test]
 async fn with_web_admin_no_spelling_of_an_order_gets_around_the_password() {
     for admin in [false, true] {
         let site = site_with("node.example.org", admin).await;
-        let window = site.enter().await;
+        let session = site.log_in().await;
         let orders = [
             r#"{"op":"group_invite"}"#,
             r#"[{"op":"group_promote","member":"02"}]"#,
@@ -257,10 +261,10 @@ async fn with_web_admin_no_spelling_of_an_order_gets_around_the_password() {
             r#"{"op":"run_rebalance","to":"1x1x1","amount_sat":1,"max_ppm":1,"dry_run":false}"#,
         ];
         for order in orders {
-            let answer = site.post("/api/ask", &window, order).await;
+            let answer = site.post("/api/ask", &session, order).await;
             assert_eq!(answer.contains(r#""has_password":false"#), admin, "{answer}");
         }
-        assert_eq!(site.fake.ordered().len(), if admin { 0 } else { orders.len() });
+        assert_eq!(site.fake.write_requests().len(), if admin { 0 } else { orders.len() });
     }
 }
 
@@ -268,7 +272,7 @@ async fn with_web_admin_no_spelling_of_an_order_gets_around_the_password() {
 async fn no_request_of_the_sockets_owner_reaches_the_agent() {
     for admin in [false, true] {
         let site = site_with("node.example.org", admin).await;
-        let window = site.enter().await;
+        let session = site.log_in().await;
         for request in [
             r#"{"op":"stop"}"#,
             r#"[["stop"]]"#,
@@ -278,18 +282,18 @@ async fn no_request_of_the_sockets_owner_reaches_the_agent() {
             r#"{"op":"begin_rebalance","max_fee_msat":0,"dry_run":true}"#,
             r#"{"op":"administer","action":{"op":"leave_group"},"has_password":true}"#,
         ] {
-            let answer = site.post("/api/ask", &window, request).await;
+            let answer = site.post("/api/ask", &session, request).await;
             assert!(answer.contains("the dashboard cannot send this request"), "{answer}");
         }
-        assert_eq!(site.fake.ordered(), []);
+        assert_eq!(site.fake.write_requests(), []);
     }
 }
 
 #[tokio::test]
 async fn only_the_right_password_reaches_the_agent_as_one() {
     let site = site_with("node.example.org", true).await;
-    let window = site.enter().await;
-    let send = async |path, body: &str| site.post(path, &window, body).await;
+    let session = site.log_in().await;
+    let send = async |path, body: &str| site.post(path, &session, body).await;
     assert!(send("/api/admin", LEAVE_GROUP).await.ends_with(r#"{"has_password":false}}"#));
     let right = send("/api/admin", &with_password("correct horse")).await;
     assert!(right.ends_with(r#"{"has_password":true}}"#), "{right}");
@@ -315,37 +319,37 @@ async fn the_health_path_answers_anybody_and_reveals_nothing() {
 }
 
 #[tokio::test]
-async fn other_names_and_too_much_are_refused_by_name() {
+async fn unknown_hosts_and_oversized_requests_are_refused() {
     let site = site().await;
     let foreign = "GET / HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
     let answer = site.send(foreign.to_owned()).await;
     assert!(answer.starts_with("HTTP/1.1 421") && answer.contains("`web.hosts`"), "{answer}");
-    let window = site.enter().await;
+    let session = site.log_in().await;
     let long = format!(r#"{{"op":"why","channel":"{}"}}"#, "1".repeat(20_000));
-    assert!(site.post("/api/ask", &window, &long).await.starts_with("HTTP/1.1 413"));
+    assert!(site.post("/api/ask", &session, &long).await.starts_with("HTTP/1.1 413"));
     let many = format!("[{}]", vec![r#"{"op":"status"}"#; 65].join(","));
-    assert!(site.post("/api/ask", &window, &many).await.contains("at most 64 requests"));
+    assert!(site.post("/api/ask", &session, &many).await.contains("at most 64 requests"));
     let head = format!("X-Long: {}\r\n", "x".repeat(40_000));
     assert!(!site.get("/", &head).await.starts_with("HTTP/1.1 200"));
 }
 
 #[tokio::test]
-async fn news_come_by_themselves() {
+async fn the_status_and_events_are_streamed() {
     let site = site().await;
-    let window = site.enter().await;
+    let session = site.log_in().await;
     let mut stream = TcpStream::connect(site.door.address()).await.unwrap();
     let host = site.door.address();
-    let request = format!("GET /api/live HTTP/1.1\r\nHost: {host}\r\n{window}\r\n");
+    let request = format!("GET /api/live HTTP/1.1\r\nHost: {host}\r\n{session}\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut heard = String::new();
+    let mut received = String::new();
     let mut until = async |wanted: &str| {
-        while !heard.contains(wanted) {
+        while !received.contains(wanted) {
             let mut piece = vec![0; 64 * 1024];
             let read = stream.read(&mut piece).await.unwrap();
-            assert_ne!(read, 0, "{heard}");
-            heard.push_str(&String::from_utf8_lossy(&piece[..read]));
+            assert_ne!(read, 0, "{received}");
+            received.push_str(&String::from_utf8_lossy(&piece[..read]));
         }
-        heard.clone()
+        received.clone()
     };
     let first = until("event: events").await;
     assert!(first.contains("event: status\ndata: {"), "{first}");

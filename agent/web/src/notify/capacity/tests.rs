@@ -1,6 +1,6 @@
 //! The messages that a webhook receives as the status changes.
 
-use super::super::watch::Watch;
+use super::super::watch::StatusWatcher;
 use super::*;
 
 /// A status with a shortage of 7 sat, changed by `fields`.
@@ -17,7 +17,7 @@ fn deliver(status: &Value, sent: &mut BTreeSet<String>) -> Vec<Value> {
     let mut messages = Vec::new();
     while let Some(announcement) = due(&status, Direction::Receive, sent) {
         let mut message = Value::from(announcement.data.clone());
-        message["text"] = announcement.said.text.clone().into();
+        message["text"] = announcement.notification.text.clone().into();
         messages.push(message);
         announcement.record(sent);
     }
@@ -30,7 +30,7 @@ fn every_id_is_closed_before_the_next_and_only_a_rise_is_an_all_clear() {
     let exhausted = json!({ "exhausted": true });
     let withdrawn = |id: &str| json!({ "can_receive_msat": 1_000, "withdrawn_warnings": [id] });
 
-    let mut watch = Watch::default();
+    let mut watch = StatusWatcher::default();
     for (status, expected) in [
         (low("1-receive", &usual), json!([["1-receive", 7, null]])),
         (low("1-receive", &usual), json!([])),
@@ -49,8 +49,8 @@ fn every_id_is_closed_before_the_next_and_only_a_rise_is_an_all_clear() {
         (withdrawn("6-receive"), json!([["7-receive", 0, "risen"]])),
         (withdrawn("6-receive"), json!([])),
     ] {
-        assert_eq!(watch.look(&Ok(status.clone())), []);
-        let messages = deliver(&status, &mut watch.told);
+        assert_eq!(watch.new_conditions(&Ok(status.clone())), []);
+        let messages = deliver(&status, &mut watch.announced);
 
         let fields =
             |message: &Value| json!(["id", "amount_sat", "reason"].map(|key| &message[key]));
@@ -92,13 +92,13 @@ fn an_id_opens_only_once_the_payments_in_flight_have_failed() {
 #[test]
 fn a_shortage_without_an_amount_is_one_ordinary_notification_and_needs_no_closing() {
     let status = low("a", &json!({ "amount_sat": 0, "exhausted": true, "remedy": "Wait" }));
-    let mut watch = Watch::default();
-    let alarm = Said { weight: Weight::Alarm, text: "Low. Wait".to_owned() };
-    assert_eq!(watch.look(&Ok(status.clone()))[0].1, alarm);
-    assert_eq!(watch.look(&Ok(status.clone())), []);
+    let mut watch = StatusWatcher::default();
+    let alarm = Notification { weight: Weight::Alarm, text: "Low. Wait".to_owned() };
+    assert_eq!(watch.new_conditions(&Ok(status.clone()))[0].1, alarm);
+    assert_eq!(watch.new_conditions(&Ok(status.clone())), []);
 
-    assert!(deliver(&status, &mut watch.told).is_empty());
-    assert!(deliver(&json!({ "can_receive_msat": 9_000 }), &mut watch.told).is_empty());
+    assert!(deliver(&status, &mut watch.announced).is_empty());
+    assert!(deliver(&json!({ "can_receive_msat": 9_000 }), &mut watch.announced).is_empty());
 }
 
 #[test]
@@ -122,9 +122,11 @@ fn a_question_is_one_ordinary_notification_and_opens_no_id() {
         json!({ "can_receive_msat": 1_000, "capacity_questions": [{ "direction": "receive",
             "available_sat": available_sat, "doubt": "receipts_may_be_rebalances" }] })
     };
-    let mut watch = Watch::default();
-    let [(_, first)] = &watch.look(&Ok(asking(7)))[..] else { panic!("no single notification") };
+    let mut watch = StatusWatcher::default();
+    let [(_, first)] = &watch.new_conditions(&Ok(asking(7)))[..] else {
+        panic!("no single notification")
+    };
     assert!(first.text.starts_with("Does the node need to receive more than 7 sat? Its receipts"));
-    assert_eq!(watch.look(&Ok(asking(6))), []);
-    assert!(deliver(&asking(6), &mut watch.told).is_empty());
+    assert_eq!(watch.new_conditions(&Ok(asking(6))), []);
+    assert!(deliver(&asking(6), &mut watch.announced).is_empty());
 }

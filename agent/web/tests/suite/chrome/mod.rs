@@ -1,4 +1,4 @@
-//! A real browser, driven over a pipe: nothing listens, and nothing is installed.
+//! Drives Chromium with the DevTools protocol over a pipe, which needs no port and no driver.
 
 use debal_test_support::try_wait_for;
 use serde_json::{Value, json};
@@ -7,17 +7,17 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// The machines that run tests can be busy.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout is generous, because the machines that run tests can be busy.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The browser.
+/// A running browser, which is killed when it is dropped.
 pub struct Browser {
     child: Child,
-    to: ChildStdin,
+    stdin: ChildStdin,
     from: Receiver<Value>,
-    next: u64,
-    /// What its pages told by themselves, with the page's session.
-    told: Vec<Value>,
+    last_id: u64,
+    /// The DevTools events of all pages, each with its session id.
+    events: Vec<Value>,
     _profile: tempfile::TempDir,
 }
 
@@ -26,17 +26,17 @@ pub struct Browser {
 pub struct Page(String);
 
 impl Browser {
-    /// Starts the browser; nothing where there is none.
+    /// Starts the browser, or returns `None` if none is installed.
     pub fn start() -> Option<Self> {
         let names = ["chromium", "chromium-browser", "google-chrome", "chrome"];
-        let there = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
-        let name = names.iter().find(there)?;
+        let is_installed = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
+        let name = names.iter().find(is_installed)?;
         let profile = tempfile::tempdir().unwrap();
         let mut child = Command::new("sh")
-            // It listens on file 3 and answers on file 4.
+            // Chromium reads from file descriptor 3, and writes to 4.
             .args(["-c", "exec \"$0\" \"$@\" 3<&0 4>&1 0</dev/null 1>/dev/null 2>/dev/null", name])
             .args(["--headless=new", "--remote-debugging-pipe", "--no-first-run", "--disable-gpu"])
-            // A container's root has no sandbox to give; the only pages opened are our own.
+            // The sandbox does not work as root in a container. Only our own pages are opened.
             .args([
                 "--no-sandbox",
                 "--disable-dev-shm-usage",
@@ -49,7 +49,8 @@ impl Browser {
             .stdout(Stdio::piped())
             .spawn()
             .ok()?;
-        let (to, from) = (child.stdin.take()?, BufReader::new(child.stdout.take()?));
+        let stdin = child.stdin.take()?;
+        let from = BufReader::new(child.stdout.take()?);
         let (messages, received) = channel();
         std::thread::spawn(move || {
             for message in from.split(0).map_while(Result::ok) {
@@ -58,26 +59,33 @@ impl Browser {
                 }
             }
         });
-        Some(Self { child, to, from: received, next: 0, told: Vec::new(), _profile: profile })
+        Some(Self {
+            child,
+            stdin,
+            from: received,
+            last_id: 0,
+            events: Vec::new(),
+            _profile: profile,
+        })
     }
 
     fn call(&mut self, page: Option<&Page>, method: &str, params: Value) -> Value {
-        self.next += 1;
-        let mut message = json!({ "id": self.next, "method": method, "params": params });
+        self.last_id += 1;
+        let mut message = json!({ "id": self.last_id, "method": method, "params": params });
         if let Some(Page(session)) = page {
             message["sessionId"] = json!(session);
         }
-        self.to.write_all(format!("{message}\0").as_bytes()).unwrap();
-        self.to.flush().unwrap();
+        self.stdin.write_all(format!("{message}\0").as_bytes()).unwrap();
+        self.stdin.flush().unwrap();
         let since = Instant::now();
         loop {
-            let left = PATIENCE.saturating_sub(since.elapsed());
+            let left = TIMEOUT.saturating_sub(since.elapsed());
             let mut answer = self.from.recv_timeout(left).expect("the browser answers");
-            if answer["id"] == self.next {
+            if answer["id"] == self.last_id {
                 assert!(answer["error"].is_null(), "{method}: {answer}");
                 return answer["result"].take();
             }
-            self.told.push(answer);
+            self.events.push(answer);
         }
     }
 
@@ -97,7 +105,7 @@ impl Browser {
         let scheme =
             json!({ "name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" } });
         self.call(Some(&page), "Emulation.setEmulatedMedia", json!({ "features": [scheme] }));
-        self.go(&page, url);
+        self.navigate(&page, url);
         page
     }
 
@@ -112,12 +120,12 @@ impl Browser {
         self.call(Some(&page), "Page.close", json!({}));
     }
 
-    /// Takes an open page elsewhere.
-    pub fn go(&mut self, page: &Page, url: &str) {
+    /// Navigates an open page to a URL.
+    pub fn navigate(&mut self, page: &Page, url: &str) {
         self.call(Some(page), "Page.navigate", json!({ "url": url }));
     }
 
-    /// What a script comes to in a page.
+    /// Evaluates a script in a page, and returns its value.
     pub fn eval(&mut self, page: &Page, script: &str) -> Value {
         let params = json!({ "expression": script, "awaitPromise": true, "returnByValue": true,
             "userGesture": true });
@@ -127,12 +135,12 @@ impl Browser {
         answer["result"]["value"].take()
     }
 
-    /// Waits until a script comes to true.
+    /// Waits until a script evaluates to true.
     pub fn until(&mut self, page: &Page, script: &str) {
-        // What is not there yet is not true yet.
-        let held =
+        // An exception counts as false, because an element may not exist yet.
+        let condition =
             format!("(() => {{ try {{ return Boolean({script}) }} catch {{ return false }} }})()");
-        if try_wait_for(PATIENCE, || self.eval(page, &held) == true).is_err() {
+        if try_wait_for(TIMEOUT, || self.eval(page, &condition) == true).is_err() {
             let shown = self.eval(page, "document.body.innerText");
             panic!("never true: {script}\n{shown}\n{:?}", self.faults(page));
         }
@@ -145,7 +153,7 @@ impl Browser {
         self.until(page, &format!("{element}.checkVisibility() && {has_text}"));
     }
 
-    /// Runs `script` on `element` as soon as a person could use that.
+    /// Runs `script` on `element` as soon as that is visible and enabled.
     fn operate(&mut self, page: &Page, selector: &str, script: &str) {
         let usable =
             "element.checkVisibility() && !element.matches(':disabled, [aria-busy=true] *')";
@@ -188,8 +196,8 @@ impl Browser {
         self.until(page, &format!("document.querySelector({link:?}).ariaCurrent === 'page'"));
     }
 
-    /// What a screen reader finds that can be used, without a name to call it by.
-    pub fn nameless(&mut self, page: &Page) -> Vec<String> {
+    /// The roles of the controls and images that have no accessible name.
+    pub fn unlabelled_controls(&mut self, page: &Page) -> Vec<String> {
         let tree = self.call(Some(page), "Accessibility.getFullAXTree", json!({}));
         let used =
             ["button", "link", "textbox", "searchbox", "combobox", "checkbox", "meter", "img"];
@@ -200,7 +208,7 @@ impl Browser {
         nameless.map(|node| node["role"].to_string()).collect()
     }
 
-    /// Presses a key as a person does.
+    /// Sends the events of a key press.
     pub fn key(&mut self, page: &Page, key: &str) {
         let text = if key == "Enter" { "\r" } else { "" };
         for kind in ["keyDown", "keyUp"] {
@@ -210,7 +218,7 @@ impl Browser {
         }
     }
 
-    /// Keeps a picture of the whole page, if `DEBAL_SHOTS` names a directory for it.
+    /// Saves a screenshot of the whole page, if `DEBAL_SHOTS` names a directory.
     pub fn shoot(&mut self, page: &Page, name: &str) {
         let Some(directory) = std::env::var_os("DEBAL_SHOTS") else { return };
         // Rows off the screen are not drawn, so the screen becomes as high as the page.
@@ -230,31 +238,35 @@ impl Browser {
     }
 
     /// Collects the page's events so far: they arrive before the response to a later call.
-    fn listen(&mut self, page: &Page) {
+    fn flush_events(&mut self, page: &Page) {
         self.eval(page, "0");
     }
 
-    fn of<'a>(&'a self, page: &'a Page, method: &'a str) -> impl Iterator<Item = &'a Value> {
-        let ours =
-            move |told: &&Value| told["sessionId"] == page.0.as_str() && told["method"] == method;
-        self.told.iter().filter(ours).map(|told| &told["params"])
+    fn events_of<'a>(&'a self, page: &'a Page, method: &'a str) -> impl Iterator<Item = &'a Value> {
+        let ours = move |event: &&Value| {
+            event["sessionId"] == page.0.as_str() && event["method"] == method
+        };
+        self.events.iter().filter(ours).map(|event| &event["params"])
     }
 
     /// Errors that a page's console shows.
     pub fn faults(&mut self, page: &Page) -> Vec<String> {
-        self.listen(page);
-        let logged =
-            self.of(page, "Log.entryAdded").filter(|told| told["entry"]["level"] == "error");
-        let said = self.of(page, "Runtime.consoleAPICalled").filter(|told| told["type"] == "error");
-        let thrown = self.of(page, "Runtime.exceptionThrown");
-        logged.chain(said).chain(thrown).map(Value::to_string).collect()
+        self.flush_events(page);
+        let logged = self
+            .events_of(page, "Log.entryAdded")
+            .filter(|event| event["entry"]["level"] == "error");
+        let printed = self
+            .events_of(page, "Runtime.consoleAPICalled")
+            .filter(|event| event["type"] == "error");
+        let thrown = self.events_of(page, "Runtime.exceptionThrown");
+        logged.chain(printed).chain(thrown).map(Value::to_string).collect()
     }
 
-    /// Addresses that a page asked.
-    pub fn asked(&mut self, page: &Page) -> Vec<String> {
-        self.listen(page);
-        let sent = self.of(page, "Network.requestWillBeSent");
-        sent.map(|told| told["request"]["url"].as_str().unwrap().to_owned()).collect()
+    /// The URLs that a page has requested.
+    pub fn requested_urls(&mut self, page: &Page) -> Vec<String> {
+        self.flush_events(page);
+        let sent = self.events_of(page, "Network.requestWillBeSent");
+        sent.map(|event| event["request"]["url"].as_str().unwrap().to_owned()).collect()
     }
 }
 

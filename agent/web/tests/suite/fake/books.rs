@@ -1,6 +1,6 @@
 //! Example data: a member of a group, its books, its settings and manual rebalances.
 
-use super::{Fake, State, drawn, node, now_ms};
+use super::{Fake, State, node, now_ms, pseudo_random};
 use debal_web::{Activity, Answer, ControlRequest, Refusal};
 use serde_json::{Value, json};
 
@@ -96,7 +96,7 @@ fn activity(state: &State, kind: Activity, channel: Option<&str>, limit: usize) 
     let channels = state.status["channels"].as_array().unwrap();
     let row = |at: usize| {
         let [into, out] = [at, at + 1].map(|at| &channels[at % channels.len()]["channel"]);
-        let amount_msat = 20_000_000 + drawn(at, 400_000) as i64 * 1_000;
+        let amount_msat = 20_000_000 + pseudo_random(at, 400_000) as i64 * 1_000;
         let out = if kind == Activity::Swaps { &json!("chain") } else { out };
         json!({ "at_unix_ms": now_ms() - 420_000 * (at as u64 + 1), "channel_in": into,
             "channel_out": out, "amount_msat": amount_msat,

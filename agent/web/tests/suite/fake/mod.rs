@@ -1,5 +1,4 @@
-//! A scripted agent: it answers like the control socket, from memory, and remembers what an
-//! operator decided.
+//! A fake agent, which answers like the control socket and records the write requests.
 
 mod books;
 mod ring;
@@ -11,7 +10,7 @@ use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Markup as a node's name: it has to stay text.
+/// An alias with markup, which the page must show as text.
 pub const HOSTILE: &str = "<img src=x onerror=document.title='hit'><b>bold</b>";
 
 const NAMES: [&str; 12] = [
@@ -29,7 +28,7 @@ const NAMES: [&str; 12] = [
     "Aperitif",
 ];
 
-/// What the fake agent knows.
+/// A fake agent with its state in memory.
 pub struct Fake {
     state: Mutex<State>,
 }
@@ -39,8 +38,8 @@ struct State {
     events: Vec<Value>,
     approvals: Vec<Value>,
     changes: Vec<Value>,
-    ordered: Vec<ControlRequest>,
-    /// Whether it has money, approvals and changes at all.
+    write_requests: Vec<ControlRequest>,
+    /// Whether it supports earnings, approvals and fee changes.
     full: bool,
 }
 
@@ -49,18 +48,18 @@ pub fn now_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Numbers that look drawn and are the same each time.
-fn drawn(seed: usize, below: usize) -> usize {
+/// A deterministic, arbitrary number below `below`.
+fn pseudo_random(seed: usize, below: usize) -> usize {
     seed.wrapping_mul(2_654_435_761).rotate_right(7) % below.max(1)
 }
 
 pub fn node(index: usize) -> String {
-    format!("{:08x}{}", drawn(index + 1, 1 << 31), format!("{index:04x}").repeat(14))
+    format!("{:08x}{}", pseudo_random(index + 1, 1 << 31), format!("{index:04x}").repeat(14))
 }
 
 fn channel(index: usize) -> Value {
-    let capacity = [1, 2, 5, 10, 16][drawn(index, 5)] * 1_000_000_000usize;
-    let local = capacity / 1_000 * [40, 120, 310, 480, 520, 700, 930][drawn(index + 3, 7)];
+    let capacity = [1, 2, 5, 10, 16][pseudo_random(index, 5)] * 1_000_000_000usize;
+    let local = capacity / 1_000 * [40, 120, 310, 480, 520, 700, 930][pseudo_random(index + 3, 7)];
     let name = NAMES[index % NAMES.len()];
     let alias = if index < NAMES.len() { name.to_owned() } else { format!("{name} {index}") };
     json!({
@@ -68,15 +67,15 @@ fn channel(index: usize) -> Value {
         "peer": node(index + 1), "alias": if index == 2 { HOSTILE.to_owned() } else { alias },
         "capacity_msat": capacity, "local_msat": local, "remote_msat": capacity - local,
         "locked_msat": if index == 1 { 50_000_000 } else { 0 },
-        "fee_ppm": 40 + drawn(index + 11, 900), "base_fee_msat": 0,
-        "peer_fee_ppm": 1 + drawn(index + 17, 600), "peer_base_fee_msat": 1_000,
+        "fee_ppm": 40 + pseudo_random(index + 11, 900), "base_fee_msat": 0,
+        "peer_fee_ppm": 1 + pseudo_random(index + 17, 600), "peer_base_fee_msat": 1_000,
         "peer_up": index != 5,
         "depletion_ms": if index.is_multiple_of(4) { json!(7_200_000 + index * 6_000_000) } else { Value::Null },
     })
 }
 
 impl Fake {
-    /// An agent that was just started: no channels, and nothing happened.
+    /// An agent that has just started, without channels or events.
     pub fn first_start() -> Self {
         let fake = Self::bare(0);
         let mut state = fake.state.lock().unwrap();
@@ -85,7 +84,7 @@ impl Fake {
         fake
     }
 
-    /// An agent that offers no more than the control socket's first words.
+    /// An agent that supports only the basic requests, and omits the optional fields.
     pub fn bare(channels: usize) -> Self {
         let fake = Self::with_channels(channels);
         let mut state = fake.state.lock().unwrap();
@@ -109,7 +108,7 @@ impl Fake {
         fake
     }
 
-    /// A node with so many channels, of which everything is told.
+    /// An agent with `count` channels that supports all requests.
     pub fn with_channels(count: usize) -> Self {
         let now_ms = now_ms();
         let status = json!({
@@ -146,8 +145,8 @@ impl Fake {
             "cost_msat": 96_000, "about_ppm": 130, "gain_msat": 410_000, "expires_unix_ms": now_ms + 3_600_000,
         })];
         let changes = vec![change(3, 0, 500, 620), change(2, 2, 120, 90), change(1, 0, 450, 500)];
-        let ordered = Vec::new();
-        let state = State { status, events, approvals, changes, ordered, full: true };
+        let write_requests = Vec::new();
+        let state = State { status, events, approvals, changes, write_requests, full: true };
         Self { state: Mutex::new(state) }
     }
 
@@ -184,9 +183,9 @@ impl Fake {
         events.push(json!({ "seq": seq, "at_unix_ms": now_ms(), "kind": kind, "text": text }));
     }
 
-    /// The operator's orders so far.
-    pub fn ordered(&self) -> Vec<ControlRequest> {
-        self.state.lock().unwrap().ordered.clone()
+    /// The write requests that it has received.
+    pub fn write_requests(&self) -> Vec<ControlRequest> {
+        self.state.lock().unwrap().write_requests.clone()
     }
 }
 
@@ -245,15 +244,16 @@ fn why(state: &State, id: &str) -> Answer {
 fn money(state: &State) -> Value {
     let days: Vec<Value> = (0..30usize)
         .map(|day| {
-            json!({ "day": books::day_name(29 - day), "income_msat": 90_000 + drawn(day, 400_000),
-            "costs_msat": drawn(day + 7, 150_000) })
+            json!({ "day": books::day_name(29 - day),
+                "income_msat": 90_000 + pseudo_random(day, 400_000),
+            "costs_msat": pseudo_random(day + 7, 150_000) })
         })
         .collect();
     let sum = |field: &str| days.iter().filter_map(|day| day[field].as_u64()).sum::<u64>();
     let channels = state.status["channels"].as_array().unwrap().iter().enumerate();
     let channels = channels.map(|(index, channel)| {
-        json!({ "channel": channel["channel"], "income_msat": drawn(index, 900_000),
-            "costs_msat": drawn(index + 5, 200_000) })
+        json!({ "channel": channel["channel"], "income_msat": pseudo_random(index, 900_000),
+            "costs_msat": pseudo_random(index + 5, 200_000) })
     });
     json!({ "span_days": 30, "income_msat": sum("income_msat"), "costs_msat": sum("costs_msat"),
         "channels": channels.collect::<Vec<_>>(), "days": days })
@@ -268,7 +268,7 @@ impl Source for Fake {
 
         let mut state = self.state.lock().unwrap();
         if ask.is_order() {
-            state.ordered.push(ask.clone());
+            state.write_requests.push(ask.clone());
         }
         let full = state.full;
         Ok(match ask {

@@ -1,6 +1,6 @@
 //! Example data: a group of listed nodes under the goal `balance`.
 
-use super::{Fake, HOSTILE, NAMES, drawn, node, now_ms};
+use super::{Fake, HOSTILE, NAMES, node, now_ms, pseudo_random};
 use serde_json::{Value, json};
 
 const CAPACITY_SAT: usize = 2_000_000;
@@ -70,7 +70,7 @@ fn forward_sat(index: usize) -> usize {
     let percent = match index {
         0 => 94,
         1 | 2 => 60,
-        _ => 48 + drawn(index, 9),
+        _ => 48 + pseudo_random(index, 9),
     };
     CAPACITY_SAT / 100 * percent
 }

@@ -31,12 +31,18 @@ struct Args {
     json: bool,
 }
 
-struct Failure(u8, String);
+const EXIT_FAILED: u8 = 1;
+const EXIT_INVALID_INPUT: u8 = 3;
+
+struct Failure {
+    exit_code: u8,
+    message: String,
+}
 
 fn write(path: &Path, text: &str, force: bool) -> Result<(), Failure> {
     let mut options = std::fs::File::options();
     options.write(true);
-    // Whoever writes over a file has said so.
+    // An existing file is replaced only with `--force`.
     if force {
         options.create(true).truncate(true)
     } else {
@@ -50,14 +56,15 @@ fn write(path: &Path, text: &str, force: bool) -> Result<(), Failure> {
         } else {
             format!("{path}: {error}")
         };
-        Failure(1, text)
+        Failure { exit_code: EXIT_FAILED, message: text }
     })
 }
 
-fn work(
+fn import(
     args: &Args,
-    (out, err): (&mut dyn Write, &mut dyn Write),
-    known: &dyn Fn(&str) -> bool,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+    is_known_key: &dyn Fn(&str) -> bool,
 ) -> Result<(), Failure> {
     let read = |path: &PathBuf| {
         let name = match path.to_str() {
@@ -65,53 +72,58 @@ fn work(
             _ => path.display().to_string(),
         };
         let found = source::file(path);
-        let found = found.map_err(|error| Failure(3, format!("{name}: {error}")))?;
+        let found = found.map_err(|error| Failure {
+            exit_code: EXIT_INVALID_INPUT,
+            message: format!("{name}: {error}"),
+        })?;
         Ok(File { name, found })
     };
     let mut files: Vec<File> = args.files.iter().map(read).collect::<Result<_, Failure>>()?;
-    let founds = files.iter_mut().flat_map(|file| &mut file.found);
-    lndg::resolve(&mut founds.filter(|found| found.tool == lndg::NAME).collect::<Vec<_>>());
-    let text = config(&files, known);
+    let all_found = files.iter_mut().flat_map(|file| &mut file.found);
+    lndg::resolve(&mut all_found.filter(|found| found.tool == lndg::NAME).collect::<Vec<_>>());
+
+    let text = config(&files, is_known_key);
     if let Some(path) = &args.out {
         write(path, &text, args.force)?;
     }
-    // A reader that went away (`| head`) is no failure.
+
+    // Write errors are ignored, because the output may be piped into `head`.
     if args.json {
         let _ = writeln!(out, "{}", data(&files, &text));
     } else if let Some(path) = &args.out {
         let next = format!("\n{} was written; review the commands at its end.\n", path.display());
-        let _ = out.write_all((report(&files, known) + &next).as_bytes());
+        let _ = out.write_all((report(&files, is_known_key) + &next).as_bytes());
     } else {
-        let _ = err.write_all(report(&files, known).as_bytes());
+        let _ = err.write_all(report(&files, is_known_key).as_bytes());
         let _ = out.write_all(text.as_bytes());
     }
     Ok(())
 }
 
-/// Runs one command line, without the words `debal import`; returns the exit code. `known` tells
-/// whether the agent has a configuration key: only those are written.
+/// Runs `debal import` with the arguments `words`, and returns the exit code. `is_known_key` says
+/// whether the agent has a configuration key; only those keys are written.
 pub fn run(
     words: &[String],
     out: &mut dyn Write,
     err: &mut dyn Write,
-    known: &dyn Fn(&str) -> bool,
+    is_known_key: &dyn Fn(&str) -> bool,
 ) -> u8 {
     let args = match debal_text::command::<Args>("debal import", words, out, err) {
         Ok(args) => args,
         Err(code) => return code,
     };
-    match work(&args, (&mut *out, &mut *err), known) {
+    match import(&args, out, err, is_known_key) {
         Ok(()) => 0,
-        Err(Failure(code, message)) => {
+        Err(Failure { exit_code, message }) => {
             if args.json {
-                let kind = if code == 3 { "invalid" } else { "failed" };
+                let kind = if exit_code == EXIT_INVALID_INPUT { "invalid" } else { "failed" };
                 let error = serde_json::json!({"error": {"kind": kind, "message": message}});
                 let _ = writeln!(out, "{error}");
             }
             for line in wrap(&format!("debal import: {message}"), 80) {
                 let _ = writeln!(err, "{line}");
             }
-            code
+            exit_code
         }
     }
 }

@@ -1,62 +1,65 @@
-//! The commands of all files together, each with its node and its tool's shared settings.
+//! Builds the final commands from all files, each with its node and its tool's shared settings.
 
-use crate::import::found::{Found, Place, Shared};
-use crate::import::order::Order;
+use crate::import::found::{Connection, Found, SharedSettings};
+use crate::import::order::Rebalance;
 use crate::import::write::File;
 use crate::import::{lndg, sling};
 use debal_text::shell_word;
 use std::path::PathBuf;
 
-/// A finished command.
+/// A `debal rebalance` command, and the tool from which it was imported.
 pub(crate) struct Command {
     pub(crate) tool: &'static str,
-    pub(crate) order: Order,
+    pub(crate) rebalance: Rebalance,
 }
 
-pub(crate) fn founds(files: &[File]) -> impl Iterator<Item = &Found> + Clone {
+pub(crate) fn all_found(files: &[File]) -> impl Iterator<Item = &Found> + Clone {
     files.iter().flat_map(|file| &file.found)
 }
 
-/// All commands. Each runs on the node that its own call named.
+/// The commands of all files. Each connects to the node that its own call named.
 pub(crate) fn all(files: &[File]) -> Vec<Command> {
     let mut all = Vec::new();
-    for found in founds(files).filter(|found| !found.orders.is_empty()) {
-        let (mut shared, mut place) = (Shared::default(), Place::default());
-        for same in founds(files).filter(|other| other.tool == found.tool) {
-            shared.merge(same.shared.clone());
-            // These two name their node apart from their jobs.
+    for found in all_found(files).filter(|found| !found.rebalances.is_empty()) {
+        let mut shared = SharedSettings::default();
+        let mut connection = Connection::default();
+        for other_file in all_found(files).filter(|other| other.tool == found.tool) {
+            shared.merge(other_file.shared.clone());
+            // LNDg and sling configure their node separately from their jobs.
             if [lndg::NAME, sling::NAME].contains(&found.tool) {
-                place.or(same.place.clone());
+                connection.fill_from(other_file.connection.clone());
             }
         }
-        for mut order in found.orders.iter().cloned() {
-            sling::inherit(&mut order, &shared);
-            order.lacks.extend(shared.lacks.iter().cloned());
-            order.avoid.extend(shared.avoid.iter().cloned());
-            for list in [&mut order.avoid, &mut order.lacks] {
+
+        for mut rebalance in found.rebalances.iter().cloned() {
+            sling::inherit(&mut rebalance, &shared);
+            rebalance.lost_settings.extend(shared.lost_settings.iter().cloned());
+            rebalance.avoid.extend(shared.avoid.iter().cloned());
+            for list in [&mut rebalance.avoid, &mut rebalance.lost_settings] {
                 list.sort();
                 list.dedup();
             }
-            if !order.place.is_named() {
-                order.place = place.clone();
+            if !rebalance.connection.is_set() {
+                rebalance.connection = connection.clone();
             }
-            all.push(Command { tool: found.tool, order });
+            all.push(Command { tool: found.tool, rebalance });
         }
     }
     all
 }
 
-/// A node's settings by their names in `debal.toml`; none if the tool used its defaults.
-pub(crate) fn node(place: &Place) -> Vec<(&'static str, String)> {
-    let Place { lnddir, network, grpc, cert_path, macaroon_path, cln_rpc } = place;
+/// A node's connection settings, by their keys in `debal.toml`. The list is empty if the tool used
+/// its defaults.
+pub(crate) fn node(connection: &Connection) -> Vec<(&'static str, String)> {
+    let Connection { lnddir, network, grpc, cert_path, macaroon_path, cln_rpc } = connection;
     let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
     if let Some(socket) = path(cln_rpc) {
         return vec![("cln_rpc", socket)];
     }
-    // The default connection of all these tools.
-    let local = place.is_named() && lnddir.is_none();
+    // All these tools connect to a local lnd by default.
+    let is_local = connection.is_set() && lnddir.is_none();
     let lnd = [
-        ("grpc", grpc.clone().or_else(|| local.then(|| "127.0.0.1:10009".to_owned()))),
+        ("grpc", grpc.clone().or_else(|| is_local.then(|| "127.0.0.1:10009".to_owned()))),
         ("lnddir", path(lnddir)),
         ("network", network.clone()),
         ("cert_path", path(cert_path)),
@@ -66,11 +69,12 @@ pub(crate) fn node(place: &Place) -> Vec<(&'static str, String)> {
 }
 
 impl Command {
-    /// Its words, in groups that stay on one line.
+    /// The command's arguments. An option and its value are one item, so they stay on one line.
     pub(crate) fn words(&self) -> Vec<String> {
         let mut words = vec!["debal rebalance".to_owned()];
-        words.extend(self.order.options());
-        let named = node(&self.order.place);
+        words.extend(self.rebalance.options());
+
+        let named = node(&self.rebalance.connection);
         let option = |(name, value): &(&str, String)| {
             format!("--{} {}", name.replace('_', "-"), shell_word(&debal_text::visible(value)))
         };

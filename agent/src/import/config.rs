@@ -1,27 +1,29 @@
-//! The agent's settings in `debal.toml`.
+//! Generates the agent's settings in `debal.toml` from the imported commands.
 //!
-//! Of several limits the strictest is written. If the agent cannot keep to all that the commands
-//! keep to, it stays in `observe` mode, where it pays nothing.
+//! The strictest of several limits is written. If the agent cannot enforce a limit of the commands,
+//! it stays in `observe` mode, where it pays nothing.
 
-use crate::import::commands::{Command, founds, node};
-use crate::import::found::Place;
-use crate::import::order::{Aim, CHANNEL, Order, decimal, share};
+use crate::import::commands::{Command, all_found, node};
+use crate::import::found::Connection;
+use crate::import::lndg;
+use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, decimal, share};
 use crate::import::write::{File, comment};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An agent that knows this key also knows the tables of channels and peers.
 const CHANNEL_TABLES: &str = "rebalancing.fee_ratio";
 
-/// The keys of each channel or peer. A switch is on; of two numbers the stricter stays.
+/// The settings of each channel or peer. A switch's value is implied by its key. If a number is set
+/// twice, the stricter one stays.
 #[derive(Default)]
-struct Tables(BTreeMap<String, BTreeMap<&'static str, u64>>);
+struct ChannelTables(BTreeMap<String, BTreeMap<&'static str, u64>>);
 
-impl Tables {
+impl ChannelTables {
     fn set(&mut self, ids: &[String], key: &'static str, value: Option<u64>) {
         let Some(value) = value else { return };
-        for id in ids.iter().filter(|id| *id != CHANNEL) {
-            let known = self.0.entry(id.clone()).or_default().entry(key).or_insert(value);
-            *known = if key == "floor" { value.max(*known) } else { value.min(*known) };
+        for id in ids.iter().filter(|id| *id != UNKNOWN_CHANNEL) {
+            let current = self.0.entry(id.clone()).or_default().entry(key).or_insert(value);
+            *current = if key == "floor" { value.max(*current) } else { value.min(*current) };
         }
     }
 
@@ -45,78 +47,89 @@ impl Tables {
     }
 }
 
-fn tables(files: &[File], commands: &[Command]) -> Tables {
-    let mut tables = Tables::default();
-    for found in founds(files) {
-        let [sources, targets] = &found.shared.never;
-        tables.set(sources, "never_source", Some(1));
-        tables.set(targets, "never_target", Some(1));
+fn channel_tables(files: &[File], commands: &[Command]) -> ChannelTables {
+    let mut tables = ChannelTables::default();
+    for found in all_found(files) {
+        tables.set(&found.shared.never_source, "never_source", Some(1));
+        tables.set(&found.shared.never_target, "never_target", Some(1));
         tables.set(&found.shared.avoid, "managed", Some(0));
     }
-    for Command { order, .. } in commands {
-        tables.set(&order.not_from, "never_source", Some(1));
-        tables.set(&order.not_to, "never_target", Some(1));
-        tables.set(&order.avoid, "managed", Some(0));
-        tables.set(&order.from, "floor", order.floor);
-        tables.set(&order.to, "fee_max_ppm", order.max_ppm.map(|ppm| ppm.min(1_000_000)));
-        tables.set(&order.to, "fee_ratio", order.fee_ratio);
-        // A channel's own target is enforced, so only a tool that refilled to it sets one.
-        if let (Some(Aim::Share(percent)), None) = (order.aim, order.ceiling_sat) {
-            tables.set(&order.to, "target", Some(percent.min(order.ceiling.unwrap_or(percent))));
+    for Command { rebalance, .. } in commands {
+        tables.set(&rebalance.not_from, "never_source", Some(1));
+        tables.set(&rebalance.not_to, "never_target", Some(1));
+        tables.set(&rebalance.avoid, "managed", Some(0));
+        tables.set(&rebalance.from, "floor", rebalance.floor);
+        tables.set(&rebalance.to, "fee_max_ppm", rebalance.max_ppm.map(|ppm| ppm.min(1_000_000)));
+        tables.set(&rebalance.to, "fee_ratio", rebalance.fee_ratio);
+        // The agent enforces a channel's own target, so it is set only if the tool refilled to it.
+        if let (Some(Goal::Share(percent)), None) = (rebalance.goal, rebalance.ceiling_sat) {
+            let target = percent.min(rebalance.ceiling.unwrap_or(percent));
+            tables.set(&rebalance.to, "target", Some(target));
         }
     }
     tables
 }
 
-/// Limits of the commands for which the agent has no setting.
-fn gaps(commands: &[Command], has_tables: bool) -> BTreeSet<&'static str> {
-    let of = |Command { tool, order }: &Command| {
-        let names = !order.from.is_empty() || !order.to.is_empty();
-        let rates = order.max_source_rate.or(order.min_target_rate).is_some();
-        let in_sat = order.floor_sat.or(order.ceiling_sat).or(order.min_inbound_sat).is_some();
-        let gaps = [
+/// The limits of the commands for which the agent has no setting.
+fn unsupported_limits(commands: &[Command], has_tables: bool) -> BTreeSet<&'static str> {
+    let of_command = |Command { tool, rebalance }: &Command| {
+        let names_channels = !rebalance.from.is_empty() || !rebalance.to.is_empty();
+        let selects_by_rate = rebalance.max_source_rate.or(rebalance.min_target_rate).is_some();
+        let has_balances_in_sat =
+            rebalance.floor_sat.or(rebalance.ceiling_sat).or(rebalance.min_inbound_sat).is_some();
+        let limits = [
             (!has_tables, "per-channel settings"),
-            (!order.lacks.is_empty(), "the settings that were not carried over"),
-            (order.max_ppm.is_none(), "a fee limit"),
-            (!order.avoid.is_empty(), "avoided hops"),
+            (!rebalance.lost_settings.is_empty(), "the settings that were not carried over"),
+            (rebalance.max_ppm.is_none(), "a fee limit"),
+            (!rebalance.avoid.is_empty(), "avoided hops"),
             // LNDg's export lists every channel with its role.
-            (names && *tool != crate::import::lndg::NAME, "the restriction to named channels"),
-            (order.lost_profit, "--lost-profit"),
-            (rates, "channel selection by fee rate"),
-            (in_sat, "balances in sat"),
-            (order.max_hops.is_some(), "--max-hops"),
+            (names_channels && *tool != lndg::NAME, "the restriction to named channels"),
+            (rebalance.lost_profit, "--lost-profit"),
+            (selects_by_rate, "channel selection by fee rate"),
+            (has_balances_in_sat, "balances in sat"),
+            (rebalance.max_hops.is_some(), "--max-hops"),
         ];
-        gaps.into_iter().filter(|(lacks, _)| *lacks).map(|(_, what)| what)
+        limits.into_iter().filter(|(applies, _)| *applies).map(|(_, what)| what)
     };
-    commands.iter().flat_map(of).collect()
+    commands.iter().flat_map(of_command).collect()
 }
 
-/// The reason that the agent stays in `observe` mode although the tool ran unattended.
-pub(crate) fn held(commands: &[Command], known: &dyn Fn(&str) -> bool) -> Option<String> {
-    let gaps: Vec<&str> = gaps(commands, known(CHANNEL_TABLES)).into_iter().collect();
-    (!gaps.is_empty()).then(|| {
-        let gaps = gaps.join("; ");
-        format!(
-            "The agent stays in observe mode and pays nothing. Unlike the commands, it lacks: {gaps}."
-        )
-    })
+/// The reason why the agent must stay in `observe` mode, if there is one.
+pub(crate) fn observe_mode_reason(
+    commands: &[Command],
+    is_known_key: &dyn Fn(&str) -> bool,
+) -> Option<String> {
+    let limits = Vec::from_iter(unsupported_limits(commands, is_known_key(CHANNEL_TABLES)));
+    if limits.is_empty() {
+        return None;
+    }
+
+    let limits = limits.join("; ");
+    Some(format!(
+        "The agent stays in observe mode and pays nothing. Unlike the commands, it lacks: {limits}."
+    ))
 }
 
 /// The node of the first command that names one, or else of any file.
-pub(crate) fn place<'a>(files: &'a [File], commands: &'a [Command]) -> Option<&'a Place> {
-    let of_commands = commands.iter().map(|command| &command.order.place);
-    of_commands.chain(founds(files).map(|found| &found.place)).find(|place| place.is_named())
+pub(crate) fn connection<'a>(files: &'a [File], commands: &'a [Command]) -> Option<&'a Connection> {
+    let of_commands = commands.iter().map(|command| &command.rebalance.connection);
+    of_commands
+        .chain(all_found(files).map(|found| &found.connection))
+        .find(|connection| connection.is_set())
 }
 
-/// The keys of `[rebalancing]` and `[policy]`.
-fn rebalancing(commands: &[Command], has_node: bool, known: &dyn Fn(&str) -> bool) -> String {
-    let all = |of: fn(&Order) -> Option<u64>| commands.iter().filter_map(move |it| of(&it.order));
-    let unnamed_floor = all(|order| order.floor.filter(|_| order.from.is_empty())).max();
-    let target = all(|order| order.ceiling).min().filter(|percent| *percent < 50);
-    let unattended = |it: &Command| it.order.when.is_some() || it.tool == crate::import::lndg::NAME;
-    let mut text = match held(commands, known) {
-        Some(why) => comment(&why),
-        None if has_node && commands.iter().any(unattended) && known("rebalancing.mode") => {
+/// Generates the tables `[rebalancing]` and `[policy]`.
+fn rebalancing_tables(
+    commands: &[Command],
+    has_node: bool,
+    is_known_key: &dyn Fn(&str) -> bool,
+) -> String {
+    let is_unattended = commands
+        .iter()
+        .any(|command| command.rebalance.schedule.is_some() || command.tool == lndg::NAME);
+    let mut text = match observe_mode_reason(commands, is_known_key) {
+        Some(reason) => comment(&reason),
+        None if has_node && is_unattended && is_known_key("rebalancing.mode") => {
             "# The imported tool ran unattended.\n\
              # suggest: each rebalance needs approval; act: none does.\n\
              mode = \"suggest\"\n"
@@ -124,15 +137,28 @@ fn rebalancing(commands: &[Command], has_node: bool, known: &dyn Fn(&str) -> boo
         }
         None => String::new(),
     };
+
+    let all = |field: fn(&Rebalance) -> Option<u64>| {
+        commands.iter().filter_map(move |command| field(&command.rebalance))
+    };
+    let unnamed_floor =
+        all(|rebalance| rebalance.floor.filter(|_| rebalance.from.is_empty())).max();
+    let target = all(|rebalance| rebalance.ceiling).min().filter(|percent| *percent < 50);
+    let min_payment_sat = all(|rebalance| rebalance.min_payment_sat).max();
+    let min_age_blocks = all(|rebalance| rebalance.min_age_blocks).max();
+
     let keys = [
         ("floor", unnamed_floor.or(target).map(|percent| share(percent.max(50)))),
-        ("fee_ratio", all(|order| order.fee_ratio).min().map(decimal)),
-        ("min_payment_sat", all(|order| order.min_payment_sat).max().map(|it| it.to_string())),
-        ("min_age_blocks", all(|order| order.min_age_blocks).max().map(|it| it.to_string())),
+        ("fee_ratio", all(|rebalance| rebalance.fee_ratio).min().map(decimal)),
+        ("min_payment_sat", min_payment_sat.map(|sat| sat.to_string())),
+        ("min_age_blocks", min_age_blocks.map(|blocks| blocks.to_string())),
     ];
-    for (key, value) in keys.into_iter().filter(|(key, _)| known(&format!("rebalancing.{key}"))) {
+    for (key, value) in
+        keys.into_iter().filter(|(key, _)| is_known_key(&format!("rebalancing.{key}")))
+    {
         text.extend(value.map(|value| format!("{key} = {value}\n")));
     }
+
     if !text.is_empty() {
         text.insert_str(0, "\n[rebalancing]\n");
     }
@@ -140,13 +166,13 @@ fn rebalancing(commands: &[Command], has_node: bool, known: &dyn Fn(&str) -> boo
     text
 }
 
-/// All tables, with no key that the agent does not know.
+/// Generates all tables, with only the keys that the agent knows.
 pub(crate) fn settings(
     files: &[File],
     commands: &[Command],
-    known: &dyn Fn(&str) -> bool,
+    is_known_key: &dyn Fn(&str) -> bool,
 ) -> String {
-    let named = place(files, commands).map(node).unwrap_or_default();
+    let named = connection(files, commands).map(node).unwrap_or_default();
     let mut text = String::from(match named.is_empty() {
         true => "\n# No node was found. Set lightning.lnddir or lightning.cln_rpc.\n",
         false => "\n[lightning]\n",
@@ -157,13 +183,14 @@ pub(crate) fn settings(
         }
         text += &format!("{name} = {}\n", toml::Value::String(value.clone()));
     }
-    if let Some(ppm) = commands.iter().filter_map(|command| command.order.max_ppm).min() {
+
+    if let Some(ppm) = commands.iter().filter_map(|command| command.rebalance.max_ppm).min() {
         text += "\n[caps]\n# The lowest limit that was found. It also applies to group cycles.\n";
         text += &format!("fee_max_ppm = {}\n", ppm.min(1_000_000));
     }
-    text += &rebalancing(commands, !named.is_empty(), known);
-    if known(CHANNEL_TABLES) {
-        text += &tables(files, commands).text();
+    text += &rebalancing_tables(commands, !named.is_empty(), is_known_key);
+    if is_known_key(CHANNEL_TABLES) {
+        text += &channel_tables(files, commands).text();
     }
     text
 }

@@ -1,41 +1,38 @@
-//! What was found in other tools' settings, and what becomes of each.
+//! The settings that were found in another tool's files, and how each one is imported.
 //!
-//! It must never hold a setting without its fate.
+//! A setting can only be recorded together with its [`Outcome`], so none is dropped silently.
 
 use crate::import::lndg::Export;
-use crate::import::order::Order;
+use crate::import::order::Rebalance;
 use debal_types::ChannelId;
 use std::path::{Path, PathBuf};
 
-/// What becomes of a setting.
+/// How a setting is imported.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Fate {
-    /// It is the same here, under this name.
+pub(crate) enum Outcome {
+    /// The setting has an equivalent, which the text names.
     Kept(String),
-    /// Nothing here is the same; this is done instead.
-    Instead(String),
-    /// It may limit what is spent and cannot be carried over, so the command does not run.
+    /// The setting has no equivalent, and the text describes what happens instead.
+    Replaced(String),
+    /// The setting may limit spending and cannot be carried over, so its command is disabled.
     Lost(String),
-    /// The tool itself knows no such name.
+    /// The other tool does not have this setting either.
     Unknown,
 }
 
-/// One setting of another tool.
+/// A setting of another tool, as the report lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
-    /// The line it stands on, from 1, where there are lines.
+    /// The line number, from 1, if the format has lines.
     pub(crate) line: Option<usize>,
-    /// Its name there.
     pub(crate) name: String,
-    /// Its value there.
     pub(crate) value: String,
-    /// What becomes of it.
-    pub(crate) fate: Fate,
+    pub(crate) outcome: Outcome,
 }
 
-/// Where the tool's node is.
+/// The settings with which a tool connects to its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Connection {
     pub(crate) lnddir: Option<PathBuf>,
     pub(crate) network: Option<String>,
     pub(crate) grpc: Option<String>,
@@ -44,14 +41,14 @@ pub(crate) struct Place {
     pub(crate) cln_rpc: Option<PathBuf>,
 }
 
-impl Place {
-    /// Whether it says anything.
-    pub(crate) fn is_named(&self) -> bool {
+impl Connection {
+    /// Whether any setting is present.
+    pub(crate) fn is_set(&self) -> bool {
         *self != Self::default()
     }
 
-    /// Takes over what another one knows; the first word about something counts.
-    pub(crate) fn or(&mut self, other: Self) {
+    /// Copies the settings that are missing here from `other`.
+    pub(crate) fn fill_from(&mut self, other: Self) {
         let Self { lnddir, network, grpc, cert_path, macaroon_path, cln_rpc } = other;
         self.lnddir = self.lnddir.take().or(lnddir);
         self.network = self.network.take().or(network);
@@ -62,47 +59,46 @@ impl Place {
     }
 }
 
-/// Everything that one file said about one tool.
+/// Everything that was imported for one tool from one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// The tool.
     pub(crate) tool: &'static str,
-    /// Where its node is.
-    pub(crate) place: Place,
-    /// Its settings in their order.
+    pub(crate) connection: Connection,
+    /// The tool's settings, in the order in which they were read.
     pub(crate) settings: Vec<Setting>,
-    /// What it did, as ours.
-    pub(crate) orders: Vec<Order>,
+    /// The tool's rebalances, translated into DEBAL's options.
+    pub(crate) rebalances: Vec<Rebalance>,
     /// The settings that apply to all commands of this tool, from whichever file.
-    pub(crate) shared: Shared,
+    pub(crate) shared: SharedSettings,
     /// LNDg's records, which become commands once all files are read.
     pub(crate) export: Export,
 }
 
-/// Settings of a tool as a whole.
+/// The settings that apply to all commands of a tool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Shared {
-    /// What none of its payments used.
+pub(crate) struct SharedSettings {
+    /// The channels and nodes that no payment may use.
     pub(crate) avoid: Vec<String>,
-    /// Channels that were never a source, and never a target.
-    pub(crate) never: [Vec<String>; 2],
-    /// The share that sling leaves on its candidates, percent.
+    pub(crate) never_source: Vec<String>,
+    pub(crate) never_target: Vec<String>,
+    /// The share that sling leaves on its candidates, in percent.
     pub(crate) deplete: Option<u64>,
     pub(crate) max_hops: Option<u64>,
     pub(crate) min_age_blocks: Option<u64>,
-    /// Settings that could not be carried over.
-    pub(crate) lacks: Vec<String>,
+    /// The names of the settings that could not be carried over.
+    pub(crate) lost_settings: Vec<String>,
 }
 
-impl Shared {
-    /// Adds another file's settings; of two limits the stricter stays.
+impl SharedSettings {
+    /// Adds another file's settings. The stricter of two limits stays.
     pub(crate) fn merge(&mut self, other: Self) {
         self.avoid.extend(other.avoid);
-        self.never.iter_mut().zip(other.never).for_each(|(own, more)| own.extend(more));
+        self.never_source.extend(other.never_source);
+        self.never_target.extend(other.never_target);
         self.deplete = self.deplete.max(other.deplete);
         self.max_hops = self.max_hops.into_iter().chain(other.max_hops).min();
         self.min_age_blocks = self.min_age_blocks.max(other.min_age_blocks);
-        self.lacks.extend(other.lacks);
+        self.lost_settings.extend(other.lost_settings);
     }
 }
 
@@ -111,151 +107,169 @@ impl Found {
         Self { tool, ..Self::default() }
     }
 
-    fn say(&mut self, raw: &Raw, fate: Fate) {
-        let (line, name) = (raw.line, raw.name.clone());
-        self.settings.push(Setting { line, name, value: raw.shown(), fate });
+    fn record(&mut self, raw: &RawSetting, outcome: Outcome) {
+        self.settings.push(Setting {
+            line: raw.line,
+            name: raw.name.clone(),
+            value: raw.shown(),
+            outcome,
+        });
     }
 
-    /// The setting is the same here, under another name.
-    pub(crate) fn kept(&mut self, raw: &Raw, becomes: impl Into<String>) {
-        self.say(raw, Fate::Kept(becomes.into()));
+    /// Records a setting whose equivalent is `becomes`.
+    pub(crate) fn mark_kept(&mut self, raw: &RawSetting, equivalent: impl Into<String>) {
+        self.record(raw, Outcome::Kept(equivalent.into()));
     }
 
-    /// Nothing here is the same.
-    pub(crate) fn instead(&mut self, raw: &Raw, what: impl Into<String>) {
-        self.say(raw, Fate::Instead(what.into()));
+    /// Records a setting without an equivalent, and what happens instead.
+    pub(crate) fn mark_replaced(&mut self, raw: &RawSetting, what: impl Into<String>) {
+        self.record(raw, Outcome::Replaced(what.into()));
     }
 
-    /// A limit or exclusion that cannot be carried over.
-    pub(crate) fn lost(&mut self, raw: &Raw, why: impl Into<String>) {
-        self.say(raw, Fate::Lost(why.into()));
+    /// Records a limit or exclusion that cannot be carried over.
+    pub(crate) fn mark_lost(&mut self, raw: &RawSetting, reason: impl Into<String>) {
+        self.record(raw, Outcome::Lost(reason.into()));
     }
 
-    /// A name that is not known. It may be a limit of a newer version of the tool.
-    pub(crate) fn unknown(&mut self, raw: &Raw) {
+    /// Records an unknown name. If it may be a limit of a newer version of the tool, it is lost.
+    pub(crate) fn mark_unknown(&mut self, raw: &RawSetting) {
         let name = raw.name.to_lowercase();
         let limits = ["exclu", "except", "limit", "max", "min", "fee", "ppm", "cost", "budget"];
         if limits.iter().any(|part| name.contains(part)) {
-            return self.lost(raw, "not recognized; check whether it is a limit");
+            return self.mark_lost(raw, "not recognized; check whether it is a limit");
         }
-        self.say(raw, Fate::Unknown);
+        self.record(raw, Outcome::Unknown);
     }
 
-    /// A word of a command line that no known option takes.
-    pub(crate) fn stray(&mut self, raw: &Raw) {
-        match raw.is_open() {
-            true => self.lost(raw, "only known when the script runs; check whether it is a limit"),
-            false => self.lost(raw, "not recognized; check whether it is a limit"),
-        }
+    /// Records an argument that belongs to no known option.
+    pub(crate) fn mark_stray(&mut self, raw: &RawSetting) {
+        let reason = if raw.is_unresolved() {
+            "only known when the script runs; check whether it is a limit"
+        } else {
+            "not recognized; check whether it is a limit"
+        };
+        self.mark_lost(raw, reason);
     }
 
-    /// A limit whose value cannot be read.
-    pub(crate) fn wrong(&mut self, raw: &Raw, expected: &str) {
-        let text = if raw.is_open() {
+    /// Records a limit whose value cannot be parsed.
+    pub(crate) fn mark_invalid(&mut self, raw: &RawSetting, expected: &str) {
+        let text = if raw.is_unresolved() {
             format!("its value is only known when the script runs; fill in {expected}")
         } else {
             format!("expected {expected}")
         };
-        self.lost(raw, text);
+        self.mark_lost(raw, text);
     }
 
-    /// The value of a limit, or `None` after [`Found::wrong`].
-    pub(crate) fn number(&mut self, raw: &Raw, unit: &str) -> Option<u64> {
+    /// Parses a limit as a whole number. An invalid one is recorded as lost.
+    pub(crate) fn number(&mut self, raw: &RawSetting, unit: &str) -> Option<u64> {
         let value = raw.whole();
         if value.is_none() {
-            self.wrong(raw, &format!("a whole number of {unit}"));
+            self.mark_invalid(raw, &format!("a whole number of {unit}"));
         }
         value
     }
 
-    /// The names of the settings from this position on that could not be carried over.
-    pub(crate) fn lacks(&self, first: usize) -> Vec<String> {
-        let lost = self.settings.iter().skip(first).filter(|one| matches!(one.fate, Fate::Lost(_)));
-        lost.map(|one| if one.name.is_empty() { &one.value } else { &one.name }).cloned().collect()
-    }
-
-    /// Adds the command that the settings from position `first` on have made. It is held if one of
-    /// them was lost, and a setting counts as kept only if its options are in it.
-    pub(crate) fn finish(&mut self, mut order: Order, first: usize) {
-        order.lacks.extend(self.lacks(first));
-        let options = format!("{} ", order.options().join(" "));
-        for setting in self.settings.iter_mut().skip(first) {
-            let Fate::Kept(becomes) = &setting.fate else { continue };
-            let Some(wanted) = becomes.strip_prefix("--") else { continue };
-            if !wanted.split(" --").all(|option| options.contains(&format!("--{option} "))) {
-                setting.fate = Fate::Instead("a stricter setting applies".to_owned());
+    /// The names of the lost settings from the index `first` on.
+    pub(crate) fn lost_settings(&self, first: usize) -> Vec<String> {
+        let mut names = Vec::new();
+        for Setting { name, value, outcome, .. } in self.settings.iter().skip(first) {
+            if matches!(outcome, Outcome::Lost(_)) {
+                names.push(if name.is_empty() { value } else { name }.clone());
             }
         }
-        self.orders.push(order);
+        names
     }
 
-    /// Removes the settings that a later one of the same name overrides, and lists them.
-    pub(crate) fn last_of(&mut self, all: Vec<Raw>, repeats: fn(&str) -> bool) -> Vec<Raw> {
+    /// Adds the rebalance that was built from the settings from the index `first` on. It is
+    /// disabled if one of them was lost. A setting counts as kept only if the rebalance has its
+    /// options.
+    pub(crate) fn finish(&mut self, mut rebalance: Rebalance, first: usize) {
+        rebalance.lost_settings.extend(self.lost_settings(first));
+        let options = format!("{} ", rebalance.options().join(" "));
+        for setting in self.settings.iter_mut().skip(first) {
+            let Outcome::Kept(equivalent) = &setting.outcome else { continue };
+            let Some(wanted) = equivalent.strip_prefix("--") else { continue };
+            if !wanted.split(" --").all(|option| options.contains(&format!("--{option} "))) {
+                setting.outcome = Outcome::Replaced("a stricter setting applies".to_owned());
+            }
+        }
+        self.rebalances.push(rebalance);
+    }
+
+    /// Removes the settings that a later one of the same name overrides, and records them.
+    pub(crate) fn drop_overridden(
+        &mut self,
+        all: Vec<RawSetting>,
+        is_repeatable: fn(&str) -> bool,
+    ) -> Vec<RawSetting> {
         let mut seen = std::collections::BTreeSet::new();
-        let last =
-            |raw: &Raw| raw.name.is_empty() || repeats(&raw.name) || seen.insert(raw.name.clone());
-        let (mut kept, earlier): (Vec<Raw>, Vec<Raw>) = all.into_iter().rev().partition(last);
-        earlier.iter().for_each(|raw| self.instead(raw, "a later value overrides it"));
+        let is_last = |raw: &RawSetting| {
+            raw.name.is_empty() || is_repeatable(&raw.name) || seen.insert(raw.name.clone())
+        };
+        let (mut kept, earlier): (Vec<RawSetting>, Vec<RawSetting>) =
+            all.into_iter().rev().partition(is_last);
+        earlier.iter().for_each(|raw| self.mark_replaced(raw, "a later value overrides it"));
         kept.reverse();
         kept
     }
 
-    /// Notes that a script starts a call only under a condition.
-    pub(crate) fn condition(&mut self, line: usize) {
-        let raw = Raw::new(Some(line), "(a condition)", "");
-        self.lost(
+    /// Records that a script makes a call only under a condition.
+    pub(crate) fn mark_conditional(&mut self, line: usize) {
+        let raw = RawSetting::new(Some(line), "(a condition)", "");
+        self.mark_lost(
             &raw,
             "the script makes this call conditionally; keep the condition around the new command",
         );
     }
 }
 
-/// One setting as it stands in a file.
+/// A setting as it is written in a file or on a command line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Raw {
+pub(crate) struct RawSetting {
     pub(crate) line: Option<usize>,
     pub(crate) name: String,
-    /// Several where it is a list.
+    /// A list has several values.
     pub(crate) values: Vec<String>,
 }
 
-impl Raw {
+impl RawSetting {
     pub(crate) fn new(line: Option<usize>, name: &str, value: &str) -> Self {
         Self { line, name: name.to_owned(), values: vec![value.to_owned()] }
     }
 
-    /// Its only value, or the last one.
+    /// The only value, or the last one of a list.
     pub(crate) fn text(&self) -> &str {
         self.values.last().map_or("", String::as_str)
     }
 
-    /// Its value on one line.
+    /// All values on one line, for the report.
     pub(crate) fn shown(&self) -> String {
         debal_text::visible(&self.values.join(", ")).into_owned()
     }
 
-    /// Whether its value comes from a variable or a program that only a run would tell.
-    pub(crate) fn is_open(&self) -> bool {
+    /// Whether a value has a shell variable or a command substitution that could not be expanded.
+    pub(crate) fn is_unresolved(&self) -> bool {
         self.values.iter().any(|value| value.contains(['$', '`']))
     }
 
-    /// The same for a path, in which `$HOME` is known.
-    pub(crate) fn is_open_path(&self) -> bool {
+    /// Whether a path is unresolved. `$HOME` does not count, because it is expanded later.
+    pub(crate) fn is_unresolved_path(&self) -> bool {
         self.text().trim_start_matches("$HOME").trim_start_matches("${HOME}").contains(['$', '`'])
     }
 
-    /// A whole number, as operators write amounts.
+    /// Parses the value as an amount, such as `20k` or `20,000`.
     pub(crate) fn whole(&self) -> Option<u64> {
         debal_text::amount::sat(self.text()).ok()
     }
 
     /// Whether a switch is on.
-    pub(crate) fn on(&self) -> bool {
+    pub(crate) fn is_on(&self) -> bool {
         matches!(self.text().to_lowercase().as_str(), "" | "true" | "1" | "yes" | "on")
     }
 }
 
-/// A decimal as millionths; more than six decimals are refused, not rounded.
+/// Parses a decimal as millionths. More than six decimal places are refused, not rounded.
 pub(crate) fn millionths(text: &str) -> Option<u64> {
     let (whole, part) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     let part = part.trim_end_matches('0');
@@ -268,35 +282,34 @@ pub(crate) fn millionths(text: &str) -> Option<u64> {
     whole.checked_mul(1_000_000)?.checked_add(part)
 }
 
-/// A share from 0 to 1 in percent, rounded down and up.
+/// Parses a share from 0 to 1 as a percentage, and returns it rounded down and rounded up.
 pub(crate) fn percent(text: &str) -> Option<(u64, u64)> {
     let ppm = millionths(text).filter(|ppm| *ppm <= 1_000_000)?;
     Some((ppm / 10_000, ppm.div_ceil(10_000)))
 }
 
-/// A channel or a node's key as this project writes it; `None` for anything else.
-pub(crate) fn end(text: &str) -> Option<String> {
+/// Normalises a channel id or a node key. Returns `None` for any other text.
+pub(crate) fn channel_or_node(text: &str) -> Option<String> {
     let text = text.trim();
     let is_key = text.len() == 66 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_key {
         return Some(text.to_lowercase());
     }
-    // A small number is no channel: some tools count their lists.
+    // A number with the block height 0 is not a channel id, but an index into some tool's list.
     let id: ChannelId = text.to_lowercase().parse().ok()?;
     (id.0 >> 40 > 0).then(|| id.to_string())
 }
 
-/// Where relative paths and `~` begin.
+/// The directories against which relative paths and `~` are resolved.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Base {
-    /// The file's directory.
+pub(crate) struct BaseDirs {
+    /// The directory of the imported file.
     pub(crate) directory: PathBuf,
-    /// The home directory.
     pub(crate) home: Option<PathBuf>,
 }
 
-impl Base {
-    /// The path as it is from anywhere.
+impl BaseDirs {
+    /// Resolves a path from the imported file.
     pub(crate) fn path(&self, text: &str) -> PathBuf {
         let home = ["~/", "$HOME/", "${HOME}/"].iter().find_map(|start| text.strip_prefix(start));
         match (home, &self.home) {
@@ -321,15 +334,15 @@ mod tests {
             assert_eq!(percent(text), None, "{text}");
         }
         assert_eq!(millionths("1.5"), Some(1_500_000));
-        assert_eq!(end("757806X673x1").as_deref(), Some("757806x673x1"));
-        assert_eq!(end("821913529170526209").as_deref(), Some("747526x1612x1"));
-        assert_eq!(end("3"), None);
-        assert_eq!(end(&"AB".repeat(33)), Some("ab".repeat(33)));
+        assert_eq!(channel_or_node("757806X673x1").as_deref(), Some("757806x673x1"));
+        assert_eq!(channel_or_node("821913529170526209").as_deref(), Some("747526x1612x1"));
+        assert_eq!(channel_or_node("3"), None);
+        assert_eq!(channel_or_node(&"AB".repeat(33)), Some("ab".repeat(33)));
     }
 
     #[test]
     fn relative_paths_begin_at_the_file() {
-        let base = Base { directory: "/data/rego".into(), home: Some("/data/me".into()) };
+        let base = BaseDirs { directory: "/data/rego".into(), home: Some("/data/me".into()) };
         assert_eq!(base.path("./tls.cert"), PathBuf::from("/data/rego/tls.cert"));
         assert_eq!(base.path("~/.lnd"), PathBuf::from("/data/me/.lnd"));
         assert_eq!(base.path("/etc/x"), PathBuf::from("/etc/x"));

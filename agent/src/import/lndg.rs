@@ -1,23 +1,24 @@
-//! LNDg: its settings by name, and those of each channel, as its database or its API exports them.
+//! Imports LNDg's global and per-channel settings, from an export of its database or its API.
 //!
-//! It refills the channels that are marked for it, from the other public ones, while the fee stays
-//! under a share of the target's own rate. Settings and channels may come in separate files.
+//! LNDg refills the channels that have auto-rebalancing enabled from the other public channels, and
+//! limits the fee to a share of the target's own rate. Settings and channels can come in separate
+//! files, so [`resolve`] builds the commands after all files have been read.
 
-use crate::import::found::{Base, Found, Raw, end};
-use crate::import::order::{Aim, Order, decimal, share};
+use crate::import::found::{BaseDirs, Found, RawSetting, channel_or_node};
+use crate::import::order::{Goal, Rebalance, decimal, share};
 use crate::import::sling::raw;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 pub(crate) const NAME: &str = "LNDg";
 
-/// What LNDg does without being told, ppm.
-const USUAL_PPM: u64 = 500;
+/// LNDg's default for `AR-MaxFeeRate`.
+const DEFAULT_MAX_PPM: u64 = 500;
 
 /// The content of LNDg's exports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Export {
-    settings: Vec<Raw>,
+    settings: Vec<RawSetting>,
     channels: Vec<Channel>,
 }
 
@@ -27,7 +28,7 @@ struct Channel {
     id: String,
     alias: String,
     private: bool,
-    /// It is a target; otherwise a source.
+    /// Whether the channel is a target. Otherwise it is a source.
     auto_rebalance: bool,
     in_target: Option<u64>,
     out_target: Option<u64>,
@@ -35,7 +36,7 @@ struct Channel {
     fee_rate: Option<u64>,
 }
 
-/// One record of an export: what it is, its key, its fields.
+/// One record of an export. `kind` is the name of its Django model.
 struct Record<'a> {
     kind: &'a str,
     key: String,
@@ -50,8 +51,8 @@ fn text(value: Option<&Value>) -> Option<String> {
     }
 }
 
-/// A record of `dumpdata`, or one of the API's lists.
-fn record(item: &Value) -> Option<Record<'_>> {
+/// Parses a record of `manage.py dumpdata`, or an item of one of the API's lists.
+fn parse_record(item: &Value) -> Option<Record<'_>> {
     let object = item.as_object()?;
     if let Some(model) = object.get("model").and_then(Value::as_str) {
         let kind = model.strip_prefix("gui.")?;
@@ -66,41 +67,42 @@ fn record(item: &Value) -> Option<Record<'_>> {
     if object.contains_key("ar_in_target") { of("channels", "chan_id") } else { None }
 }
 
-/// The items of an export, if it is one of LNDg's.
+/// Reads an export. Returns `None` if the JSON is not one of LNDg's.
 pub(crate) fn exported(value: &Value) -> Option<Found> {
     let items = value.get("results").unwrap_or(value).as_array()?;
-    let records: Vec<Record<'_>> = items.iter().filter_map(record).collect();
+    let records: Vec<Record<'_>> = items.iter().filter_map(parse_record).collect();
     if records.is_empty() {
         return None;
     }
-    let settings: Vec<Raw> = records
+    let settings: Vec<RawSetting> = records
         .iter()
         .filter(|record| record.kind == "localsettings")
         .map(|record| raw(&record.key, record.fields.get("value").unwrap_or(&Value::Null)))
         .collect();
     let mut found = settings_of(&settings);
+
     let of = |kind: &'static str| records.iter().filter(move |record| record.kind == kind);
     let values: Vec<String> = of("avoidnodes").map(|record| record.key.clone()).collect();
     if !values.is_empty() {
         let what = "not related to rebalancing: it only hides suggested peers";
-        found.instead(&Raw { line: None, name: "avoid list".into(), values }, what);
+        found.mark_replaced(&RawSetting { line: None, name: "avoid list".into(), values }, what);
     }
-    found.export.channels = of("channels").filter_map(channel).collect();
+    found.export.channels = of("channels").filter_map(parse_channel).collect();
     if value.get("next").is_some_and(Value::is_string) {
-        let raw = Raw::new(None, "(further pages)", "");
-        found.instead(&raw, "this is one page of a longer list; import the others with it");
+        let raw = RawSetting::new(None, "(further pages)", "");
+        found.mark_replaced(&raw, "this is one page of a longer list; import the others with it");
     }
     Some(found)
 }
 
-fn channel(record: &Record<'_>) -> Option<Channel> {
+fn parse_channel(record: &Record<'_>) -> Option<Channel> {
     let flag = |name: &str| match record.fields.get(name)? {
         Value::Bool(on) => Some(*on),
         other => text(Some(other)).map(|text| text == "1" || text.eq_ignore_ascii_case("true")),
     };
     let number = |name: &str| text(record.fields.get(name))?.parse().ok();
     flag("is_open").unwrap_or(true).then_some(Channel {
-        id: end(&record.key)?,
+        id: channel_or_node(&record.key)?,
         alias: debal_text::visible(&text(record.fields.get("alias")).unwrap_or_default()).into(),
         private: flag("private").unwrap_or(false),
         auto_rebalance: flag("auto_rebalance").unwrap_or(false),
@@ -111,127 +113,173 @@ fn channel(record: &Record<'_>) -> Option<Channel> {
     })
 }
 
-/// Settings by name. They are listed by [`resolve`].
-pub(crate) fn settings_of(settings: &[Raw]) -> Found {
+/// Stores global settings, which [`resolve`] translates later.
+pub(crate) fn settings_of(settings: &[RawSetting]) -> Found {
     let export = Export { settings: settings.to_vec(), channels: Vec::new() };
     Found { export, ..Found::of(NAME) }
 }
 
-/// Makes commands of all of LNDg's files together.
+/// Builds the commands from all of LNDg's files together.
 pub(crate) fn resolve(all: &mut [&mut Found]) {
-    let settings: Vec<Raw> = all.iter().flat_map(|found| found.export.settings.clone()).collect();
+    let settings: Vec<RawSetting> =
+        all.iter().flat_map(|found| found.export.settings.clone()).collect();
     let channels = all.iter().flat_map(|found| &found.export.channels);
-    let channels: BTreeMap<&String, &Channel> = channels.map(|one| (&one.id, one)).collect();
+    let channels: BTreeMap<&String, &Channel> =
+        channels.map(|channel| (&channel.id, channel)).collect();
     let channels: Vec<Channel> = channels.into_values().cloned().collect();
-    let number =
-        |name: &str| settings.iter().filter(|raw| raw.name == name).filter_map(Raw::whole).min();
-    let rebalances = settings.iter().any(|raw| raw.name.starts_with("AR-"));
+    let number = |name: &str| {
+        settings.iter().filter(|raw| raw.name == name).filter_map(RawSetting::whole).min()
+    };
+    let has_rebalancing_settings = settings.iter().any(|raw| raw.name.starts_with("AR-"));
+
+    // The commands are listed under the last file with channels, or else with settings.
     let last = all.iter().rposition(|found| !found.export.channels.is_empty());
     let last = last.or_else(|| all.iter().rposition(|found| !found.export.settings.is_empty()));
     let max_ppm = number("AR-MaxFeeRate");
-    let mut listed = Found::of(NAME);
+
+    let mut combined = Found::of(NAME);
     if !channels.is_empty() {
-        let defaults = ["AR-Inbound%", "AR-Outbound%", "AR-MaxCost%"].map(number);
+        let defaults = Defaults {
+            in_target: number("AR-Inbound%"),
+            out_target: number("AR-Outbound%"),
+            max_cost: number("AR-MaxCost%"),
+        };
         if max_ppm.is_none() {
             let what = "LNDg's default is assumed; import its settings too";
-            listed.instead(&Raw::new(None, "AR-MaxFeeRate", &USUAL_PPM.to_string()), what);
+            combined.mark_replaced(
+                &RawSetting::new(None, "AR-MaxFeeRate", &DEFAULT_MAX_PPM.to_string()),
+                what,
+            );
         }
-        orders(&mut listed, &channels, max_ppm.unwrap_or(USUAL_PPM), defaults);
-    } else if rebalances {
-        let why =
+        import_channels(&mut combined, &channels, max_ppm.unwrap_or(DEFAULT_MAX_PPM), defaults);
+    } else if has_rebalancing_settings {
+        let reason =
             "LNDg only rebalances channels with auto-rebalancing enabled; import its channels too";
-        listed.lost(&Raw::new(None, "(its channels)", ""), why);
+        combined.mark_lost(&RawSetting::new(None, "(its channels)", ""), reason);
         let fee_ratio = Some(number("AR-MaxCost%").unwrap_or(65).min(1_000) * 10_000);
-        let max_ppm = Some(max_ppm.unwrap_or(USUAL_PPM));
-        listed.finish(Order { max_ppm, fee_ratio, ..Order::default() }, 0);
+        let max_ppm = Some(max_ppm.unwrap_or(DEFAULT_MAX_PPM));
+        combined.finish(Rebalance { max_ppm, fee_ratio, ..Rebalance::default() }, 0);
     }
     for found in all.iter_mut() {
         for raw in std::mem::take(&mut found.export.settings) {
-            setting(found, &raw, &listed.orders);
+            import_setting(found, &raw, &combined.rebalances);
         }
-        found.shared.lacks = found.lacks(0);
+        found.shared.lost_settings = found.lost_settings(0);
     }
-    if let Some(found) = last.and_then(|at| all.get_mut(at)) {
-        found.settings.extend(listed.settings);
-        found.orders = listed.orders;
-        found.shared.merge(listed.shared);
+    if let Some(found) = last.and_then(|index| all.get_mut(index)) {
+        found.settings.extend(combined.settings);
+        found.rebalances = combined.rebalances;
+        found.shared.merge(combined.shared);
     }
 }
 
-/// One command for each group of targets with the same limits, and of sources with the same floor.
-fn orders(found: &mut Found, channels: &[Channel], most_ppm: u64, defaults: [Option<u64>; 3]) {
-    let [in_target, out_target, max_cost] = defaults;
-    let mut targets: BTreeMap<(u64, u64, u64), Vec<String>> = BTreeMap::new();
+/// The global values of the settings that a channel can override, in percent.
+struct Defaults {
+    in_target: Option<u64>,
+    out_target: Option<u64>,
+    max_cost: Option<u64>,
+}
+
+/// The limits of a target. Targets with the same limits share a command.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TargetLimits {
+    /// The local balance at which refilling ends, in percent.
+    until: u64,
+    ppm: u64,
+    /// The fee limit in millionths of the target's own rate.
+    ratio: u64,
+}
+
+/// Groups the targets by their limits and the sources by their floor, and adds their commands.
+fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaults: Defaults) {
+    let Defaults { in_target, out_target, max_cost } = defaults;
+    let mut targets: BTreeMap<TargetLimits, Vec<String>> = BTreeMap::new();
     let mut sources: BTreeMap<u64, Vec<String>> = BTreeMap::new();
-    let (mut protected, mut rows) = (Vec::new(), Vec::new());
-    for one in channels {
-        let floor = one.out_target.or(out_target).unwrap_or(75).max(1);
-        let until = 100_u64.saturating_sub(one.in_target.or(in_target).unwrap_or(90)).min(99);
-        let ratio = one.max_cost.or(max_cost).unwrap_or(65).min(1_000) * 10_000;
-        let own = one.fee_rate.map(|rate| rate.saturating_mul(ratio) / 1_000_000);
-        let ppm = own.unwrap_or(most_ppm).min(most_ppm);
-        let is_target = one.auto_rebalance && !one.private && until > 0 && ppm > 0;
-        let is_source = !one.auto_rebalance && !one.private && floor < 100;
-        let (value, becomes) = if is_target {
-            targets.entry((until, ppm, ratio)).or_default().push(one.id.clone());
+    let mut protected = Vec::new();
+    let mut rows = Vec::new();
+    for channel in channels {
+        let floor = channel.out_target.or(out_target).unwrap_or(75).max(1);
+        let until = 100_u64.saturating_sub(channel.in_target.or(in_target).unwrap_or(90)).min(99);
+        let ratio = channel.max_cost.or(max_cost).unwrap_or(65).min(1_000) * 10_000;
+        let own_limit_ppm = channel.fee_rate.map(|rate| rate.saturating_mul(ratio) / 1_000_000);
+        let ppm = own_limit_ppm.unwrap_or(max_ppm).min(max_ppm);
+        let is_target = channel.auto_rebalance && !channel.private && until > 0 && ppm > 0;
+        let is_source = !channel.auto_rebalance && !channel.private && floor < 100;
+
+        let (value, equivalent) = if is_target {
+            targets.entry(TargetLimits { until, ppm, ratio }).or_default().push(channel.id.clone());
             let limits = format!("--max-ppm {ppm} --fee-ratio {}", decimal(ratio));
             ("target".to_owned(), Some(format!("--to {limits} --ceiling {}", share(until))))
         } else if is_source {
-            sources.entry(floor).or_default().push(one.id.clone());
+            sources.entry(floor).or_default().push(channel.id.clone());
             (format!("out {floor} %"), Some(format!("--from --floor {}", share(floor))))
-        } else if !one.auto_rebalance && floor >= 100 {
-            protected.push(one.id.clone());
+        } else if !channel.auto_rebalance && floor >= 100 {
+            protected.push(channel.id.clone());
             (format!("out {floor} %"), Some("--not-from".to_owned()))
         } else {
-            (if one.private { "private" } else { "no budget" }.to_owned(), None)
+            (if channel.private { "private" } else { "no budget" }.to_owned(), None)
         };
-        let never = found.shared.never.iter_mut().zip([is_source, is_target]);
-        never.filter(|(_, is)| !is).for_each(|(list, _)| list.push(one.id.clone()));
-        rows.push((Raw::new(None, format!("{} {}", one.id, one.alias).trim(), &value), becomes));
+
+        found.shared.never_source.extend((!is_source).then(|| channel.id.clone()));
+        found.shared.never_target.extend((!is_target).then(|| channel.id.clone()));
+        rows.push((
+            RawSetting::new(None, format!("{} {}", channel.id, channel.alias).trim(), &value),
+            equivalent,
+        ));
     }
-    for (raw, becomes) in rows {
-        match becomes.filter(|_| !targets.is_empty()) {
-            Some(becomes) => found.kept(&raw, becomes),
-            None => found.instead(&raw, "no command uses this channel"),
+    for (raw, equivalent) in rows {
+        match equivalent.filter(|_| !targets.is_empty()) {
+            Some(equivalent) => found.mark_kept(&raw, equivalent),
+            None => found.mark_replaced(&raw, "no command uses this channel"),
         }
     }
+    add_rebalances(found, targets, sources, &protected);
+}
+
+/// Adds one command for each pair of a group of targets and a group of sources.
+fn add_rebalances(
+    found: &mut Found,
+    targets: BTreeMap<TargetLimits, Vec<String>>,
+    sources: BTreeMap<u64, Vec<String>>,
+    protected: &[String],
+) {
     let mut sources: Vec<_> = sources.into_iter().map(|(floor, ids)| (Some(floor), ids)).collect();
     if sources.is_empty() && !targets.is_empty() {
-        found.lost(
-            &Raw::new(None, "(its sources)", ""),
+        found.mark_lost(
+            &RawSetting::new(None, "(its sources)", ""),
             "no exported channel qualifies as a source; add --from",
         );
         sources.push((None, Vec::new()));
     }
-    for ((until, ppm, ratio), to) in targets {
+    for (TargetLimits { until, ppm, ratio }, to) in targets {
         for (floor, from) in &sources {
-            found.orders.push(Order {
+            found.rebalances.push(Rebalance {
                 from: from.clone(),
-                not_from: protected.clone(),
+                not_from: protected.to_vec(),
                 to: to.clone(),
-                aim: Some(Aim::Share(until)),
+                goal: Some(Goal::Share(until)),
                 max_ppm: Some(ppm),
                 fee_ratio: Some(ratio),
                 floor: *floor,
                 ceiling: Some(until),
-                lacks: found.lacks(0),
-                ..Order::default()
+                lost_settings: found.lost_settings(0),
+                ..Rebalance::default()
             });
         }
     }
 }
 
-fn setting(found: &mut Found, raw: &Raw, orders: &[Order]) {
+fn import_setting(found: &mut Found, raw: &RawSetting, rebalances: &[Rebalance]) {
     let text = match raw.name.as_str() {
         "AR-MaxFeeRate" => match found.number(raw, "ppm") {
-            Some(ppm) if orders.iter().any(|order| order.max_ppm == Some(ppm)) => {
-                return found.kept(raw, format!("--max-ppm {ppm}"));
+            Some(ppm) if rebalances.iter().any(|rebalance| rebalance.max_ppm == Some(ppm)) => {
+                return found.mark_kept(raw, format!("--max-ppm {ppm}"));
             }
             Some(_) => "each channel's own limit is lower",
             None => return,
         },
-        "AR-Enabled" if raw.on() => "a command runs once; schedule it with cron",
-        "AR-Enabled" => return found.lost(raw, "rebalancing was disabled"),
+        "AR-Enabled" if raw.is_on() => "a command runs once; schedule it with cron",
+        "AR-Enabled" => return found.mark_lost(raw, "rebalancing was disabled"),
         "AR-Target%" | "AR-Variance" => "the amount of each payment is chosen automatically",
         "AR-Time" => "a run ends when no usable route is left",
         "AR-Outbound%" | "AR-Inbound%" | "AR-MaxCost%" => "each channel's own value applies",
@@ -245,38 +293,38 @@ fn setting(found: &mut Found, raw: &Raw, orders: &[Order]) {
         name if ["GUI-", "LND-"].iter().any(|start| name.starts_with(start)) => {
             "not related to rebalancing"
         }
-        _ => return found.unknown(raw),
+        _ => return found.mark_unknown(raw),
     };
-    found.instead(raw, text);
+    found.mark_replaced(raw, text);
 }
 
-/// LNDg's own `settings.py`: only where the node is.
-pub(crate) fn python(text: &str, base: &Base) -> Option<Found> {
+/// Reads the node's connection from LNDg's `settings.py`.
+pub(crate) fn python(text: &str, base: &BaseDirs) -> Option<Found> {
     let mut found = Found::of(NAME);
     for (line, row) in (1..).zip(text.lines()) {
         let Some((name, value)) = row.split_once('=').filter(|_| row.starts_with("LND_")) else {
             continue;
         };
         let value = value.trim().trim_matches(['\'', '"']);
-        let raw = Raw::new(Some(line), name.trim(), value);
+        let raw = RawSetting::new(Some(line), name.trim(), value);
         match raw.name.as_str() {
             "LND_TLS_PATH" => {
-                found.place.cert_path = Some(base.path(value));
-                found.kept(&raw, "lightning.cert_path");
+                found.connection.cert_path = Some(base.path(value));
+                found.mark_kept(&raw, "lightning.cert_path");
             }
             "LND_MACAROON_PATH" => {
-                found.place.macaroon_path = Some(base.path(value));
-                found.kept(&raw, "lightning.macaroon_path");
+                found.connection.macaroon_path = Some(base.path(value));
+                found.mark_kept(&raw, "lightning.macaroon_path");
             }
             "LND_RPC_SERVER" => {
-                found.place.grpc = Some(value.to_owned());
-                found.kept(&raw, "lightning.grpc");
+                found.connection.grpc = Some(value.to_owned());
+                found.mark_kept(&raw, "lightning.grpc");
             }
             "LND_NETWORK" => {
-                found.place.network = Some(value.to_owned());
-                found.kept(&raw, "lightning.network");
+                found.connection.network = Some(value.to_owned());
+                found.mark_kept(&raw, "lightning.network");
             }
-            _ => found.instead(&raw, "not needed"),
+            _ => found.mark_replaced(&raw, "not needed"),
         }
     }
     (!found.settings.is_empty()).then_some(found)
@@ -287,7 +335,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn channels_are_refilled_at_the_price_that_held() {
+    fn each_target_gets_the_lower_of_its_own_and_the_global_fee_limit() {
         let channel = |id: &str, rate: u64, on: bool| {
             serde_json::json!({"model": "gui.channels", "pk": id, "fields": {
                 "alias": "ada", "auto_rebalance": on, "is_open": true, "ar_in_target": 60,
@@ -302,10 +350,16 @@ mod tests {
         ]);
         let mut found = exported(&export).unwrap();
         resolve(&mut [&mut found]);
-        let limits: Vec<_> = found.orders.iter().map(|order| (order.aim, order.max_ppm)).collect();
-        let share = Some(Aim::Share(40));
+        let limits: Vec<_> =
+            found.rebalances.iter().map(|rebalance| (rebalance.goal, rebalance.max_ppm)).collect();
+        let share = Some(Goal::Share(40));
         assert_eq!(limits, [(share, Some(150)), (share, Some(400))]);
-        assert!(found.orders.iter().all(|order| order.from.len() == 1 && order.lacks.is_empty()));
+        assert!(
+            found
+                .rebalances
+                .iter()
+                .all(|rebalance| rebalance.from.len() == 1 && rebalance.lost_settings.is_empty())
+        );
         assert_eq!(found.shared.avoid.len(), 0);
     }
 
@@ -314,9 +368,12 @@ mod tests {
         let api =
             serde_json::json!({"count": 1, "results": [{"key": "AR-MaxFeeRate", "value": "250"}]});
         let mut found = exported(&api).unwrap();
-        assert_eq!(settings_of(&[Raw::new(None, "AR-MaxFeeRate", "250")]), found);
+        assert_eq!(settings_of(&[RawSetting::new(None, "AR-MaxFeeRate", "250")]), found);
         resolve(&mut [&mut found]);
-        assert_eq!((found.orders[0].max_ppm, found.orders[0].lacks.len()), (Some(250), 1));
+        assert_eq!(
+            (found.rebalances[0].max_ppm, found.rebalances[0].lost_settings.len()),
+            (Some(250), 1)
+        );
         assert_eq!(exported(&serde_json::json!([{"a": 1}])), None);
     }
 }

@@ -1,20 +1,21 @@
-//! `debal import`: what other rebalancers were set to, as `debal.toml` and `debal rebalance`.
+//! `debal import`, which translates the settings of other rebalancers into `debal.toml` and `debal
+//! rebalance` commands.
 //!
-//! Each reader knows one tool's own names. A setting is never dropped in silence: it is kept, or it
-//! is listed with what is done instead. The result is never more permissive than its source: a
-//! limit that cannot be carried over keeps the command from running. Nothing here talks to a node,
-//! and no file that exists is written over unless that was asked for.
+//! No setting is dropped silently: the report lists its equivalent, or what happens instead. The
+//! result is never more permissive than its source, because a limit that cannot be carried over
+//! disables its command. The import does not connect to a node, and replaces a file only with
+//! `--force`.
 //!
-//! | module | reads |
+//! | module | purpose |
 //! | --- | --- |
-//! | `regolancer` | its TOML, its JSON, its command line |
-//! | `rebalance_lnd` | its command line, from a cron line or a script |
-//! | `sling` | `sling-job` lines, its JSON files, its options in lightningd's configuration |
-//! | `lndg` | an export of its database or of its API, its `settings.py` |
-//! | `shell`, `options` | scripts and crontabs, and the words behind a program |
-//! | `source` | which of these a file is |
-//! | `found`, `order`, `commands` | what was found, and the commands made of it |
-//! | `config`, `write` | the agent's settings, and how everything is shown |
+//! | `regolancer` | reads its TOML, its JSON and its command line |
+//! | `rebalance_lnd` | reads its command line, from a cron line or a script |
+//! | `sling` | reads `sling-job` calls, its JSON files, and its options for lightningd |
+//! | `lndg` | reads an export of its database or API, and its `settings.py` |
+//! | `shell`, `options` | parse scripts, crontabs and a program's arguments |
+//! | `source` | detects a file's format |
+//! | `found`, `order`, `commands` | hold the imported settings, and build the commands |
+//! | `config`, `write` | generate `debal.toml` and the report |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

@@ -1,42 +1,41 @@
-//! The words behind a program's name, by the table of its options.
+//! Parses another program's command-line arguments, given a table of its options.
 //!
-//! It must never lose a word: what no option takes is handed on as unknown.
+//! No argument is dropped: one that belongs to no option is returned with an empty name.
 
-use crate::import::found::Raw;
+use crate::import::found::RawSetting;
 
 /// An option of another program.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Known {
-    /// Without its dashes.
+pub(crate) struct OptionSpec {
+    /// The long name, without its dashes.
     pub(crate) long: &'static str,
-    /// One letter.
     pub(crate) short: Option<char>,
-    /// Whether a value follows.
-    pub(crate) takes: bool,
+    pub(crate) takes_value: bool,
 }
 
 /// An option with a value.
-pub(crate) const fn valued(long: &'static str, short: Option<char>) -> Known {
-    Known { long, short, takes: true }
+pub(crate) const fn with_value(long: &'static str, short: Option<char>) -> OptionSpec {
+    OptionSpec { long, short, takes_value: true }
 }
 
-/// A switch.
-pub(crate) const fn switch(long: &'static str, short: Option<char>) -> Known {
-    Known { long, short, takes: false }
+/// An option without a value.
+pub(crate) const fn switch(long: &'static str, short: Option<char>) -> OptionSpec {
+    OptionSpec { long, short, takes_value: false }
 }
 
-/// The option of this long name, or the only one that begins so.
-fn named(table: &[Known], name: &str) -> Option<Known> {
-    if let Some(exact) = table.iter().find(|known| known.long == name) {
+/// Finds an option by its long name, or by an unambiguous prefix of it.
+fn find_long(table: &[OptionSpec], name: &str) -> Option<OptionSpec> {
+    if let Some(exact) = table.iter().find(|option| option.long == name) {
         return Some(*exact);
     }
-    let mut begins = table.iter().filter(|known| !name.is_empty() && known.long.starts_with(name));
-    let first = begins.next()?;
-    begins.next().is_none().then_some(*first)
+    let mut matches =
+        table.iter().filter(|option| !name.is_empty() && option.long.starts_with(name));
+    let first = matches.next()?;
+    matches.next().is_none().then_some(*first)
 }
 
-/// Reads words into settings; repeated options stay apart. What is no option has an empty name.
-pub(crate) fn read(table: &[Known], line: usize, words: &[String]) -> Vec<Raw> {
+/// Parses arguments into settings. A repeated option gives one setting for each occurrence.
+pub(crate) fn read(table: &[OptionSpec], line: usize, words: &[String]) -> Vec<RawSetting> {
     let line = Some(line);
     let mut found = Vec::new();
     let mut words = words.iter().map(String::as_str).peekable();
@@ -46,33 +45,35 @@ pub(crate) fn read(table: &[Known], line: usize, words: &[String]) -> Vec<Raw> {
                 Some((name, value)) => (name, Some(value)),
                 None => (long, None),
             };
-            let known = named(table, name);
-            let takes = known.is_some_and(|known| known.takes);
-            let value = value.or_else(|| if takes { words.next() } else { None });
-            let name = known.map_or(name, |known| known.long);
-            found.push(Raw::new(line, name, value.unwrap_or_default()));
+            let option = find_long(table, name);
+            let takes_value = option.is_some_and(|option| option.takes_value);
+            let value = value.or_else(|| if takes_value { words.next() } else { None });
+            let name = option.map_or(name, |option| option.long);
+            found.push(RawSetting::new(line, name, value.unwrap_or_default()));
             continue;
         }
+
         let letters = word.strip_prefix('-').filter(|rest| !rest.is_empty());
         let Some(mut letters) = letters.filter(|rest| !rest.starts_with(char::is_numeric)) else {
-            found.push(Raw::new(line, "", word));
+            found.push(RawSetting::new(line, "", word));
             continue;
         };
-        // Several switches may share a dash; the first one with a value takes the rest.
+
+        // Several short options can share a dash. The first that takes a value takes the rest.
         while let Some(letter) = letters.chars().next() {
             letters = letters.get(letter.len_utf8()..).unwrap_or_default();
-            let known = table.iter().find(|known| known.short == Some(letter));
-            let Some(known) = known else {
-                found.push(Raw::new(line, &letter.to_string(), letters));
+            let option = table.iter().find(|option| option.short == Some(letter));
+            let Some(option) = option else {
+                found.push(RawSetting::new(line, &letter.to_string(), letters));
                 break;
             };
-            if !known.takes {
-                found.push(Raw::new(line, known.long, ""));
+            if !option.takes_value {
+                found.push(RawSetting::new(line, option.long, ""));
                 continue;
             }
             let rest = letters.strip_prefix('=').unwrap_or(letters);
             let value = if rest.is_empty() { words.next().unwrap_or_default() } else { rest };
-            found.push(Raw::new(line, known.long, value));
+            found.push(RawSetting::new(line, option.long, value));
             break;
         }
     }
@@ -83,14 +84,14 @@ pub(crate) fn read(table: &[Known], line: usize, words: &[String]) -> Vec<Raw> {
 mod tests {
     use super::*;
 
-    const TABLE: [Known; 4] = [
-        valued("amount", Some('a')),
-        valued("to", Some('t')),
+    const TABLE: [OptionSpec; 4] = [
+        with_value("amount", Some('a')),
+        with_value("to", Some('t')),
         switch("adjust", Some('A')),
         switch("reckless", None),
     ];
 
-    fn given(line: &str) -> Vec<(String, String)> {
+    fn parse(line: &str) -> Vec<(String, String)> {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let found = read(&TABLE, 1, &words);
         found.into_iter().map(|raw| (raw.name.clone(), raw.shown())).collect()
@@ -103,10 +104,10 @@ mod tests {
     #[test]
     fn every_spelling_of_an_option_is_the_same() {
         for line in ["--amount 5", "--amount=5", "-a 5", "-a5", "-a=5", "--am 5"] {
-            assert_eq!(given(line), [pair("amount", "5")], "{line}");
+            assert_eq!(parse(line), [pair("amount", "5")], "{line}");
         }
         assert_eq!(
-            given("-Aa 5 -t -1"),
+            parse("-Aa 5 -t -1"),
             [pair("adjust", ""), pair("amount", "5"), pair("to", "-1")]
         );
     }
@@ -114,8 +115,8 @@ mod tests {
     #[test]
     fn nothing_is_lost() {
         let odd = [pair("what", "7"), pair("", "loose"), pair("x", ""), pair("adjust", "")];
-        assert_eq!(given("--what=7 loose -x -A"), odd);
-        // Two options begin so: neither is guessed.
-        assert_eq!(given("--a 5"), [pair("a", ""), pair("", "5")]);
+        assert_eq!(parse("--what=7 loose -x -A"), odd);
+        // The prefix is ambiguous, so it matches neither option.
+        assert_eq!(parse("--a 5"), [pair("a", ""), pair("", "5")]);
     }
 }

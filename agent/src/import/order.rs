@@ -1,33 +1,33 @@
-//! One `debal rebalance` command, as it is put together from another tool's settings.
+//! The options of one `debal rebalance` command, as they are built from another tool's settings.
 
-use crate::import::found::Place;
+use crate::import::found::Connection;
 use debal_text::shell_word;
 
 /// Marks a command that lacks a limit of its source. `debal rebalance` rejects this argument.
-pub(crate) const HOLD: &str = "REVIEW_FIRST";
-/// Stands for a channel that is not known.
-pub(crate) const CHANNEL: &str = "CHANNEL";
+pub(crate) const REVIEW_MARKER: &str = "REVIEW_FIRST";
+/// The placeholder for a channel that could not be determined.
+pub(crate) const UNKNOWN_CHANNEL: &str = "CHANNEL";
 
 /// The goal at which a rebalance stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Aim {
-    /// So much, sat.
+pub(crate) enum Goal {
+    /// An amount to move, in sat.
     Amount(u64),
-    /// Until the channels hold this share, percent.
+    /// The local balance to reach, in percent of the capacity.
     Share(u64),
 }
 
 /// The options of one `debal rebalance`. Shares are in percent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Order {
+pub(crate) struct Rebalance {
     pub(crate) from: Vec<String>,
     pub(crate) not_from: Vec<String>,
     pub(crate) to: Vec<String>,
     pub(crate) not_to: Vec<String>,
     pub(crate) avoid: Vec<String>,
-    /// To half if absent.
-    pub(crate) aim: Option<Aim>,
-    /// If absent, the operator has to choose one.
+    /// `None` means `--to-half`.
+    pub(crate) goal: Option<Goal>,
+    /// If this is `None`, the command has a placeholder that the operator must fill in.
     pub(crate) max_ppm: Option<u64>,
     pub(crate) max_fee_sat: Option<u64>,
     /// In ppm of the target's fee rate.
@@ -43,12 +43,12 @@ pub(crate) struct Order {
     pub(crate) max_hops: Option<u64>,
     pub(crate) max_source_rate: Option<u64>,
     pub(crate) min_target_rate: Option<u64>,
-    /// Settings of the source that could not be carried over. With any, the command does not run.
-    pub(crate) lacks: Vec<String>,
-    /// Its cron schedule.
-    pub(crate) when: Option<String>,
+    /// The settings that could not be carried over. Any entry disables the command.
+    pub(crate) lost_settings: Vec<String>,
+    /// The call's cron schedule.
+    pub(crate) schedule: Option<String>,
     /// The node that the call itself named.
-    pub(crate) place: Place,
+    pub(crate) connection: Connection,
     /// The values that a sling job inherits from the plugin's options.
     pub(crate) inherits: InheritedOptions,
 }
@@ -56,40 +56,41 @@ pub(crate) struct Order {
 /// The global sling options that apply to a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InheritedOptions {
-    /// `depleteuptopercent`, if the job has none: whether it pulls.
+    /// Set if the job has no `depleteuptopercent` of its own. The value says whether it pulls.
     pub(crate) deplete: Option<bool>,
-    /// `maxhops`.
+    /// Whether the job has no `maxhops` of its own.
     pub(crate) hops: bool,
 }
 
 /// Keeps the lower of two upper limits.
-pub(crate) fn lower(limit: &mut Option<u64>, value: u64) {
-    *limit = Some(limit.map_or(value, |known| known.min(value)));
+pub(crate) fn lower_limit(limit: &mut Option<u64>, value: u64) {
+    *limit = Some(limit.map_or(value, |current| current.min(value)));
 }
 
-/// A percentage as a share: `0.40`.
+/// Formats a percentage as a share, such as `0.40`.
 pub(crate) fn share(percent: u64) -> String {
     format!("0.{percent:02}")
 }
 
-/// Millionths as a decimal: `0.65`, `1`.
+/// Formats millionths as a decimal, such as `0.65` or `1`.
 pub(crate) fn decimal(ppm: u64) -> String {
     let text = format!("{}.{:06}", ppm / 1_000_000, ppm % 1_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-impl Order {
-    /// Its options without those of the node, each with its value.
+impl Rebalance {
+    /// The command's options, each with its value, except those of the node's connection.
     pub(crate) fn options(&self) -> Vec<String> {
-        let aim = match self.aim {
-            Some(Aim::Amount(sat)) => format!("--amount {sat}"),
-            Some(Aim::Share(percent)) if percent != 50 => format!("--until {}", share(percent)),
+        let goal = match self.goal {
+            Some(Goal::Amount(sat)) => format!("--amount {sat}"),
+            Some(Goal::Share(percent)) if percent != 50 => format!("--until {}", share(percent)),
             _ => "--to-half".to_owned(),
         };
         let ppm = self.max_ppm.map_or_else(|| "PPM".to_owned(), |ppm| ppm.to_string());
-        let mut words = vec![aim, format!("--max-ppm {ppm}")];
+        let mut words = vec![goal, format!("--max-ppm {ppm}")];
+
         let number = |value: Option<u64>| value.map(|value| value.to_string());
-        let valued = [
+        let with_values = [
             ("--max-fee", number(self.max_fee_sat)),
             ("--fee-ratio", self.fee_ratio.map(decimal)),
             ("--floor", self.floor.map(share)),
@@ -103,8 +104,11 @@ impl Order {
             ("--max-source-rate", number(self.max_source_rate)),
             ("--min-target-rate", number(self.min_target_rate)),
         ];
-        words.extend(valued.into_iter().filter_map(|(flag, it)| Some(format!("{flag} {}", it?))));
+        words.extend(
+            with_values.into_iter().filter_map(|(flag, it)| Some(format!("{flag} {}", it?))),
+        );
         words.extend(self.lost_profit.then(|| "--lost-profit".to_owned()));
+
         let lists = [
             ("--from", &self.from),
             ("--not-from", &self.not_from),
@@ -115,7 +119,7 @@ impl Order {
         for (flag, names) in lists {
             words.extend(names.iter().map(|name| format!("{flag} {}", shell_word(name))));
         }
-        words.extend((!self.lacks.is_empty()).then(|| HOLD.to_owned()));
+        words.extend((!self.lost_settings.is_empty()).then(|| REVIEW_MARKER.to_owned()));
         words
     }
 }

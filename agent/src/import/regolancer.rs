@@ -1,67 +1,69 @@
-//! regolancer: its TOML, its JSON and its command line have the same settings.
+//! Imports regolancer's settings, which are the same in its TOML, its JSON and its command line.
 //!
-//! It starts a payment when a channel is beyond `pfrom` or `pto`, and may then overshoot. Here
-//! these become a floor and a ceiling, which is stricter.
+//! regolancer starts a payment when a channel is beyond `pfrom` or `pto`, and may then overshoot.
+//! These thresholds become a floor and a ceiling, which is stricter.
 
-use crate::import::found::{Base, Fate, Found, Raw, Setting, end, millionths, percent};
-use crate::import::options::{Known, read, switch, valued};
-use crate::import::order::{Aim, CHANNEL, Order, decimal, lower, share};
+use crate::import::found::{
+    BaseDirs, Found, Outcome, RawSetting, channel_or_node, millionths, percent,
+};
+use crate::import::options::{OptionSpec, read, switch, with_value};
+use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, decimal, lower_limit, share};
 use crate::import::shell::Call;
 
 pub(crate) const NAME: &str = "regolancer";
 
-/// Its options; in files they have `_` for `-`, and some are plural.
-const OPTIONS: [Known; 45] = [
-    valued("config", Some('f')),
-    valued("connect", Some('c')),
-    valued("tlscert", Some('t')),
-    valued("macaroon-dir", None),
-    valued("macaroon-filename", None),
-    valued("network", Some('n')),
-    valued("pfrom", None),
-    valued("pto", None),
-    valued("perc", Some('p')),
-    valued("amount", Some('a')),
-    valued("rel-amount-to", None),
-    valued("rel-amount-from", None),
-    valued("probe-steps", Some('b')),
+/// regolancer's options. In files, their names have `_` instead of `-`, and some are plural.
+const OPTIONS: [OptionSpec; 45] = [
+    with_value("config", Some('f')),
+    with_value("connect", Some('c')),
+    with_value("tlscert", Some('t')),
+    with_value("macaroon-dir", None),
+    with_value("macaroon-filename", None),
+    with_value("network", Some('n')),
+    with_value("pfrom", None),
+    with_value("pto", None),
+    with_value("perc", Some('p')),
+    with_value("amount", Some('a')),
+    with_value("rel-amount-to", None),
+    with_value("rel-amount-from", None),
+    with_value("probe-steps", Some('b')),
     switch("allow-rapid-rebalance", None),
-    valued("min-amount", None),
-    valued("exclude-channel-in", Some('i')),
-    valued("exclude-channel-out", Some('o')),
-    valued("exclude-from", None),
-    valued("exclude-to", None),
-    valued("exclude-channel", Some('e')),
-    valued("exclude-node", Some('d')),
-    valued("exclude", None),
-    valued("exclude-channel-age", None),
-    valued("to", None),
-    valued("from", None),
-    valued("fail-tolerance", None),
+    with_value("min-amount", None),
+    with_value("exclude-channel-in", Some('i')),
+    with_value("exclude-channel-out", Some('o')),
+    with_value("exclude-from", None),
+    with_value("exclude-to", None),
+    with_value("exclude-channel", Some('e')),
+    with_value("exclude-node", Some('d')),
+    with_value("exclude", None),
+    with_value("exclude-channel-age", None),
+    with_value("to", None),
+    with_value("from", None),
+    with_value("fail-tolerance", None),
     switch("allow-unbalance-from", None),
     switch("allow-unbalance-to", None),
-    valued("econ-ratio", Some('r')),
-    valued("econ-ratio-max-ppm", None),
-    valued("fee-limit-ppm", Some('F')),
+    with_value("econ-ratio", Some('r')),
+    with_value("econ-ratio-max-ppm", None),
+    with_value("fee-limit-ppm", Some('F')),
     switch("lost-profit", Some('l')),
-    valued("node-cache-filename", None),
-    valued("node-cache-lifetime", None),
+    with_value("node-cache-filename", None),
+    with_value("node-cache-lifetime", None),
     switch("node-cache-info", None),
-    valued("timeout-rebalance", None),
-    valued("timeout-attempt", None),
-    valued("timeout-info", None),
-    valued("timeout-route", None),
-    valued("stat", Some('s')),
+    with_value("timeout-rebalance", None),
+    with_value("timeout-attempt", None),
+    with_value("timeout-info", None),
+    with_value("timeout-route", None),
+    with_value("stat", Some('s')),
     switch("version", Some('v')),
     switch("info", None),
     switch("help", Some('h')),
     // JSON files have these two names for the relative amounts.
-    valued("rem-amount-to", None),
-    valued("rem-amount-from", None),
+    with_value("rem-amount-to", None),
+    with_value("rem-amount-from", None),
 ];
 
-/// A setting's name as on the command line.
-fn plain(name: &str) -> String {
+/// Converts a setting's name to its spelling on the command line.
+fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase().replace('_', "-");
     match name.as_str() {
         "exclude-channels-in" => "exclude-channel-in".to_owned(),
@@ -74,20 +76,20 @@ fn plain(name: &str) -> String {
     }
 }
 
-/// Whether these are names of regolancer's settings; one may be a slip.
-pub(crate) fn knows(names: &[&str]) -> bool {
-    let known = |name: &&&str| OPTIONS.iter().any(|option| option.long == plain(name));
+/// Whether these are regolancer's settings. Half of them suffice, because some may be misspelt.
+pub(crate) fn recognises(names: &[&str]) -> bool {
+    let known = |name: &&&str| OPTIONS.iter().any(|option| option.long == canonical_name(name));
     let count = names.iter().filter(known).count();
     count > 0 && count * 2 >= names.len()
 }
 
-/// Where its words begin in a call.
-pub(crate) fn begins(call: &Call) -> Option<usize> {
-    let is = |word: &String| {
+/// The index of the first argument after the program's name.
+pub(crate) fn first_argument(call: &Call) -> Option<usize> {
+    let is_program = |word: &String| {
         let file = word.rsplit('/').next().unwrap_or(word);
         file.split(':').next().unwrap_or(file) == "regolancer"
     };
-    call.arguments_of(is)
+    call.arguments_of(is_program)
 }
 
 fn is_list(name: &str) -> bool {
@@ -95,216 +97,266 @@ fn is_list(name: &str) -> bool {
     excludes || matches!(name, "to" | "from")
 }
 
-fn is_option(raw: &Raw) -> bool {
-    OPTIONS.iter().any(|option| option.long == plain(&raw.name))
+fn is_option(raw: &RawSetting) -> bool {
+    OPTIONS.iter().any(|option| option.long == canonical_name(&raw.name))
 }
 
-/// What one call did.
-pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
-    let at = begins(call)?;
-    let (before, words) = call.words.split_at_checked(at)?;
+/// Imports a call, with the file in its `--config`. Returns `None` if it does not run regolancer.
+pub(crate) fn import_call(call: &Call, base: &BaseDirs) -> Option<Found> {
+    let index = first_argument(call)?;
+    let (before, words) = call.words.split_at_checked(index)?;
     let mut found = Found::of(NAME);
-    let (given, strays): (Vec<Raw>, Vec<Raw>) =
+
+    let (given, strays): (Vec<RawSetting>, Vec<RawSetting>) =
         read(&OPTIONS, call.line, words).into_iter().partition(is_option);
-    let mut settings = found.last_of(given, is_list);
-    if let Some(at) = settings.iter().position(|raw| raw.name == "config") {
-        let config = settings.remove(at);
-        match crate::import::source::regolancer_file(&base.path(config.text())) {
-            Some(held) => {
-                found.instead(&config, "imported together with this command line");
-                // The line overrides the file; the exclusions of both apply.
-                let given: Vec<String> = settings.iter().map(|raw| plain(&raw.name)).collect();
-                let stays = |name: &str| {
-                    (is_list(name) && name.starts_with("exclude"))
-                        || !given.iter().any(|it| it == name)
-                };
-                settings.extend(held.into_iter().filter(|raw| stays(&plain(&raw.name))));
-            }
-            None => found.lost(
-                &config,
-                "the file cannot be read; use its absolute path in the command line",
-            ),
-        }
+    let mut settings = found.drop_overridden(given, is_list);
+    if let Some(index) = settings.iter().position(|raw| raw.name == "config") {
+        let config = settings.remove(index);
+        add_config_file(&mut found, &mut settings, &config, base);
     }
     if settings.is_empty() && strays.is_empty() && found.settings.is_empty() {
         return Some(found);
     }
-    strays.iter().for_each(|raw| found.stray(raw));
+
+    strays.iter().for_each(|raw| found.mark_stray(raw));
     if call.conditional {
-        found.condition(call.line);
+        found.mark_conditional(call.line);
     }
-    found.place.lnddir = crate::import::rebalance_lnd::mounted(before, base);
-    let order = Order { when: call.when.clone(), ..Order::default() };
-    Some(translate(found, order, &settings, base))
+    found.connection.lnddir = crate::import::rebalance_lnd::mounted_lnd_dir(before, base);
+    let rebalance = Rebalance { schedule: call.schedule.clone(), ..Rebalance::default() };
+    Some(translate(found, rebalance, &settings, base))
 }
 
-/// The effect of a file's settings.
-pub(crate) fn found(settings: &[Raw], base: &Base) -> Found {
-    translate(Found::of(NAME), Order::default(), settings, base)
+/// Adds the settings of the file that `--config` names to those of the command line.
+fn add_config_file(
+    found: &mut Found,
+    settings: &mut Vec<RawSetting>,
+    config: &RawSetting,
+    base: &BaseDirs,
+) {
+    let Some(from_file) = crate::import::source::regolancer_file(&base.path(config.text())) else {
+        let reason = "the file cannot be read; use its absolute path in the command line";
+        return found.mark_lost(config, reason);
+    };
+    found.mark_replaced(config, "imported together with this command line");
+
+    // The command line overrides the file, but the exclusions of both apply.
+    let given: Vec<String> = settings.iter().map(|raw| canonical_name(&raw.name)).collect();
+    settings.extend(from_file.into_iter().filter(|raw| {
+        let name = canonical_name(&raw.name);
+        (is_list(&name) && name.starts_with("exclude")) || !given.contains(&name)
+    }));
 }
 
-fn translate(mut found: Found, mut order: Order, settings: &[Raw], base: &Base) -> Found {
-    // To regolancer, zero means that a setting is absent.
-    let is_set = |raw: &&Raw| is_list(&plain(&raw.name)) || millionths(raw.text()) != Some(0);
-    let value = |name: &str| settings.iter().filter(is_set).find(|raw| plain(&raw.name) == name);
-    let directory = value("macaroon-dir").filter(|raw| !raw.is_open_path());
+/// Imports the settings of a file.
+pub(crate) fn import_file(settings: &[RawSetting], base: &BaseDirs) -> Found {
+    translate(Found::of(NAME), Rebalance::default(), settings, base)
+}
+
+/// To regolancer, zero means that a setting is absent.
+fn is_set(raw: &RawSetting) -> bool {
+    is_list(&canonical_name(&raw.name)) || millionths(raw.text()) != Some(0)
+}
+
+fn find<'a>(settings: &'a [RawSetting], name: &str) -> Option<&'a RawSetting> {
+    settings.iter().find(|raw| is_set(raw) && canonical_name(&raw.name) == name)
+}
+
+fn translate(
+    mut found: Found,
+    mut rebalance: Rebalance,
+    settings: &[RawSetting],
+    base: &BaseDirs,
+) -> Found {
+    let value = |name: &str| find(settings, name);
+
+    let directory = value("macaroon-dir").filter(|raw| !raw.is_unresolved_path());
     let directory = directory.map(|raw| base.path(raw.text()));
-    let file = value("macaroon-filename").map_or("admin.macaroon", Raw::text);
-    found.place.macaroon_path = directory.map(|directory| directory.join(file));
-    let (fixed, repeats) = (value("fee-limit-ppm"), value("allow-rapid-rebalance"));
+    let file = value("macaroon-filename").map_or("admin.macaroon", RawSetting::text);
+    found.connection.macaroon_path = directory.map(|directory| directory.join(file));
+
+    let fixed_fee_limit = value("fee-limit-ppm");
+    let rapid_rebalance = value("allow-rapid-rebalance");
     for raw in settings {
-        let name = plain(&raw.name);
+        let name = canonical_name(&raw.name);
         match name.as_str() {
-            _ if !is_set(&raw) => found.instead(raw, "zero means unset"),
+            _ if !is_set(raw) => found.mark_replaced(raw, "zero means unset"),
             "connect" | "tlscert" | "macaroon-dir" | "macaroon-filename" | "network" => {
-                place(&mut found, raw, &name, base);
+                import_connection(&mut found, raw, &name, base);
             }
-            list if is_list(list) => ends(&mut found, &mut order, raw, list),
-            "econ-ratio" | "lost-profit" if fixed.is_some() => {
-                found.instead(raw, "regolancer ignores it when fee-limit-ppm is set");
+            list if is_list(list) => import_channels(&mut found, &mut rebalance, raw, list),
+            "econ-ratio" | "lost-profit" if fixed_fee_limit.is_some() => {
+                found.mark_replaced(raw, "regolancer ignores it when fee-limit-ppm is set");
             }
-            "pfrom" | "pto" if value("perc").is_some() => found.instead(raw, "perc overrides it"),
-            "amount" if repeats.is_some_and(Raw::on) => {
-                found.instead(raw, "amounts are chosen automatically; the run ends at --ceiling");
+            "pfrom" | "pto" if value("perc").is_some() => {
+                found.mark_replaced(raw, "perc overrides it");
+            }
+            "amount" if rapid_rebalance.is_some_and(RawSetting::is_on) => {
+                found.mark_replaced(
+                    raw,
+                    "amounts are chosen automatically; the run ends at --ceiling",
+                );
             }
             "pfrom" | "pto" | "perc" | "rel-amount-to" | "rel-amount-from" => {
-                level(&mut found, &mut order, raw, &name);
+                import_balance_bound(&mut found, &mut rebalance, raw, &name);
             }
-            other => limit(&mut found, &mut order, raw, other),
+            other => import_limit(&mut found, &mut rebalance, raw, other),
         }
     }
-    if ["version", "info", "help"].into_iter().any(|name| value(name).is_some_and(Raw::on)) {
-        let pays =
-            |one: &Setting| matches!(&one.fate, Fate::Kept(becomes) if becomes.starts_with("--"));
-        for setting in found.settings.iter_mut().filter(|one| pays(one)) {
-            setting.fate = Fate::Instead("this call makes no payment".to_owned());
+
+    let is_on = |name| value(name).is_some_and(RawSetting::is_on);
+    if is_on("version") || is_on("info") || is_on("help") {
+        for setting in &mut found.settings {
+            if matches!(&setting.outcome, Outcome::Kept(option) if option.starts_with("--")) {
+                setting.outcome = Outcome::Replaced("this call makes no payment".to_owned());
+            }
         }
         return found;
     }
-    if fixed.is_none() && value("econ-ratio").is_none() {
-        limit(&mut found, &mut order, &Raw::new(None, "econ_ratio (default)", "1"), "econ-ratio");
-    }
-    // `pfrom` and `pto` are 50 unless they are set.
-    if value("pfrom").or(value("perc")).is_none() {
-        order.floor = order.floor.max(Some(50));
-    }
-    if value("pto").or(value("perc")).is_none() {
-        lower(&mut order.ceiling, 50);
-    }
-    let drains = !order.from.is_empty() && order.to.is_empty();
-    order.aim = order.aim.or(if drains { order.floor } else { order.ceiling }.map(Aim::Share));
-    found.finish(order, 0);
+
+    apply_defaults(&mut found, &mut rebalance, settings);
+    found.finish(rebalance, 0);
     found
 }
 
-fn place(found: &mut Found, raw: &Raw, name: &str, base: &Base) {
-    if raw.is_open_path() {
-        return found.wrong(raw, "it in [lightning]");
+/// Applies regolancer's defaults for the fee limit, the thresholds and the amount.
+fn apply_defaults(found: &mut Found, rebalance: &mut Rebalance, settings: &[RawSetting]) {
+    let has = |name| find(settings, name).is_some();
+    if !has("fee-limit-ppm") && !has("econ-ratio") {
+        let default = RawSetting::new(None, "econ_ratio (default)", "1");
+        import_limit(found, rebalance, &default, "econ-ratio");
+    }
+    if !has("pfrom") && !has("perc") {
+        rebalance.floor = rebalance.floor.max(Some(50));
+    }
+    if !has("pto") && !has("perc") {
+        lower_limit(&mut rebalance.ceiling, 50);
+    }
+
+    let drains_sources = !rebalance.from.is_empty() && rebalance.to.is_empty();
+    let bound = if drains_sources { rebalance.floor } else { rebalance.ceiling };
+    rebalance.goal = rebalance.goal.or(bound.map(Goal::Share));
+}
+
+fn import_connection(found: &mut Found, raw: &RawSetting, name: &str, base: &BaseDirs) {
+    if raw.is_unresolved_path() {
+        return found.mark_invalid(raw, "it in [lightning]");
     }
     match name {
         "connect" => {
-            found.place.grpc = Some(raw.text().to_owned());
-            found.kept(raw, "lightning.grpc");
+            found.connection.grpc = Some(raw.text().to_owned());
+            found.mark_kept(raw, "lightning.grpc");
         }
         "tlscert" => {
-            found.place.cert_path = Some(base.path(raw.text()));
-            found.kept(raw, "lightning.cert_path");
+            found.connection.cert_path = Some(base.path(raw.text()));
+            found.mark_kept(raw, "lightning.cert_path");
         }
         "network" => {
-            found.place.network = Some(raw.text().to_owned());
-            found.kept(raw, "lightning.network");
+            found.connection.network = Some(raw.text().to_owned());
+            found.mark_kept(raw, "lightning.network");
         }
-        _ if found.place.macaroon_path.is_none() => {
-            // Without a directory the file lies where it usually does, by the network's name.
-            found.instead(raw, "macaroon_dir is not set; add --macaroon-path");
+        _ if found.connection.macaroon_path.is_none() => {
+            // Without a directory, regolancer derives the file's path from the network.
+            found.mark_replaced(raw, "macaroon_dir is not set; add --macaroon-path");
         }
-        _ => found.kept(raw, "lightning.macaroon_path"),
+        _ => found.mark_kept(raw, "lightning.macaroon_path"),
     }
 }
 
-fn ends(found: &mut Found, order: &mut Order, raw: &Raw, name: &str) {
+fn import_channels(found: &mut Found, rebalance: &mut Rebalance, raw: &RawSetting, name: &str) {
     let (list, flag) = match name {
-        "to" => (&mut order.to, "--to"),
-        "from" => (&mut order.from, "--from"),
-        "exclude-from" | "exclude-channel-out" => (&mut order.not_from, "--not-from"),
-        "exclude-to" | "exclude-channel-in" => (&mut order.not_to, "--not-to"),
-        "exclude" | "exclude-channel" | "exclude-node" => (&mut order.avoid, "--avoid"),
-        _ => return found.unknown(raw),
+        "to" => (&mut rebalance.to, "--to"),
+        "from" => (&mut rebalance.from, "--from"),
+        "exclude-from" | "exclude-channel-out" => (&mut rebalance.not_from, "--not-from"),
+        "exclude-to" | "exclude-channel-in" => (&mut rebalance.not_to, "--not-to"),
+        "exclude" | "exclude-channel" | "exclude-node" => (&mut rebalance.avoid, "--avoid"),
+        _ => return found.mark_unknown(raw),
     };
-    let (good, bad): (Vec<&String>, Vec<&String>) =
-        raw.values.iter().partition(|text| end(text).is_some());
-    list.extend(good.iter().filter_map(|text| end(text)));
-    let of =
-        |values: Vec<&String>| Raw { values: values.into_iter().cloned().collect(), ..raw.clone() };
+
+    let (valid, invalid): (Vec<&String>, Vec<&String>) =
+        raw.values.iter().partition(|text| channel_or_node(text).is_some());
+    list.extend(valid.iter().filter_map(|text| channel_or_node(text)));
+    let with_values = |values: Vec<&String>| RawSetting {
+        values: values.into_iter().cloned().collect(),
+        ..raw.clone()
+    };
+
     if raw.values.is_empty() {
-        found.instead(raw, "the list is empty");
+        found.mark_replaced(raw, "the list is empty");
     }
-    if !good.is_empty() {
-        found.kept(&of(good), flag);
+    if !valid.is_empty() {
+        found.mark_kept(&with_values(valid), flag);
     }
-    if !bad.is_empty() {
-        list.push(CHANNEL.to_owned());
-        found.wrong(&of(bad), "channel ids or node keys");
+    if !invalid.is_empty() {
+        list.push(UNKNOWN_CHANNEL.to_owned());
+        found.mark_invalid(&with_values(invalid), "channel ids or node keys");
     }
 }
 
-/// A bound on the local balance of sources, of targets, or of both.
-fn level(found: &mut Found, order: &mut Order, raw: &Raw, name: &str) {
+/// Imports a bound on the local balance of the sources, of the targets, or of both.
+fn import_balance_bound(
+    found: &mut Found,
+    rebalance: &mut Rebalance,
+    raw: &RawSetting,
+    name: &str,
+) {
     let relative = name.starts_with("rel");
     let value = if relative { percent(raw.text()).map(|(down, _)| down) } else { raw.whole() };
     let Some(value) = value.filter(|value| (1..=100).contains(value)).map(|it| it.min(99)) else {
-        return found.wrong(raw, if relative { "a share such as 0.5" } else { "a percentage" });
+        return found
+            .mark_invalid(raw, if relative { "a share such as 0.5" } else { "a percentage" });
     };
-    let mut becomes = Vec::new();
+
+    let mut equivalent = Vec::new();
     if !name.ends_with("to") {
-        order.floor = order.floor.max(Some(100 - value));
-        becomes.push(format!("--floor {}", share(100 - value)));
+        rebalance.floor = rebalance.floor.max(Some(100 - value));
+        equivalent.push(format!("--floor {}", share(100 - value)));
     }
     if !name.ends_with("from") {
-        lower(&mut order.ceiling, value);
-        becomes.push(format!("--ceiling {}", share(value)));
+        lower_limit(&mut rebalance.ceiling, value);
+        equivalent.push(format!("--ceiling {}", share(value)));
     }
-    found.kept(raw, becomes.join(" "));
+    found.mark_kept(raw, equivalent.join(" "));
 }
 
-fn limit(found: &mut Found, order: &mut Order, raw: &Raw, name: &str) {
+fn import_limit(found: &mut Found, rebalance: &mut Rebalance, raw: &RawSetting, name: &str) {
     match name {
         "fee-limit-ppm" | "econ-ratio-max-ppm" => {
             let Some(ppm) = found.number(raw, "ppm") else { return };
-            lower(&mut order.max_ppm, ppm);
-            found.kept(raw, format!("--max-ppm {ppm}"));
+            lower_limit(&mut rebalance.max_ppm, ppm);
+            found.mark_kept(raw, format!("--max-ppm {ppm}"));
         }
         "econ-ratio" => match millionths(raw.text()).filter(|ppm| *ppm <= 10_000_000) {
             Some(ratio) => {
-                order.fee_ratio = Some(ratio);
-                found.kept(raw, format!("--fee-ratio {}", decimal(ratio)));
+                rebalance.fee_ratio = Some(ratio);
+                found.mark_kept(raw, format!("--fee-ratio {}", decimal(ratio)));
             }
-            None => found.wrong(raw, "a number such as 0.5"),
+            None => found.mark_invalid(raw, "a number such as 0.5"),
         },
-        "lost-profit" if raw.on() || raw.is_open() => {
-            order.lost_profit = true;
-            found.kept(raw, "--lost-profit");
+        "lost-profit" if raw.is_on() || raw.is_unresolved() => {
+            rebalance.lost_profit = true;
+            found.mark_kept(raw, "--lost-profit");
         }
         "amount" => {
             let Some(sat) = found.number(raw, "sat") else { return };
-            order.aim = Some(Aim::Amount(sat));
-            found.kept(raw, format!("--amount {sat}"));
+            rebalance.goal = Some(Goal::Amount(sat));
+            found.mark_kept(raw, format!("--amount {sat}"));
         }
         "min-amount" => {
             let Some(sat) = found.number(raw, "sat") else { return };
-            order.min_payment_sat = Some(sat);
-            found.kept(raw, format!("--min-payment {sat}"));
+            rebalance.min_payment_sat = Some(sat);
+            found.mark_kept(raw, format!("--min-payment {sat}"));
         }
         "exclude-channel-age" => {
             let Some(blocks) = found.number(raw, "blocks") else { return };
-            order.min_age_blocks = Some(blocks);
-            found.kept(raw, format!("--min-age {blocks}"));
+            rebalance.min_age_blocks = Some(blocks);
+            found.mark_kept(raw, format!("--min-age {blocks}"));
         }
-        other => rest(found, raw, other),
+        other => import_unsupported(found, raw, other),
     }
 }
 
-fn rest(found: &mut Found, raw: &Raw, name: &str) {
+fn import_unsupported(found: &mut Found, raw: &RawSetting, name: &str) {
     let what = match name {
         "probe-steps" => "each failed payment narrows the search for the amount",
         "allow-rapid-rebalance" => "a run makes as many payments as it needs",
@@ -317,18 +369,18 @@ fn rest(found: &mut Found, raw: &Raw, name: &str) {
         "timeout-info" | "timeout-route" => "each call has its own timeout",
         "stat" => "`debal profit --csv` lists the payments",
         "version" | "info" | "help" => "nothing to import",
-        _ => return found.unknown(raw),
+        _ => return found.mark_unknown(raw),
     };
-    found.instead(raw, what);
+    found.mark_replaced(raw, what);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn raw(name: &str, values: &[&str]) -> Raw {
+    fn raw(name: &str, values: &[&str]) -> RawSetting {
         let values = values.iter().map(|text| (*text).to_owned()).collect();
-        Raw { line: None, name: name.to_owned(), values }
+        RawSetting { line: None, name: name.to_owned(), values }
     }
 
     #[test]
@@ -345,31 +397,42 @@ mod tests {
             raw("Lost_Profit", &["true"]),
             raw("amuont", &["5"]),
         ];
-        let found = found(&settings, &Base { directory: "/data".into(), home: None });
-        assert_eq!(found.place.macaroon_path, Some("/data/re.macaroon".into()));
-        let order = &found.orders[0];
-        assert_eq!((order.aim, order.max_ppm), (Some(Aim::Share(40)), Some(350)));
-        assert_eq!((order.not_from.len(), order.avoid.len(), order.to.len()), (2, 1, 0));
-        let fate = |name: &str| -> Vec<&Fate> {
-            found.settings.iter().filter(|one| one.name == name).map(|one| &one.fate).collect()
+        let found = import_file(&settings, &BaseDirs { directory: "/data".into(), home: None });
+        assert_eq!(found.connection.macaroon_path, Some("/data/re.macaroon".into()));
+        let rebalance = &found.rebalances[0];
+        assert_eq!((rebalance.goal, rebalance.max_ppm), (Some(Goal::Share(40)), Some(350)));
+        assert_eq!(
+            (rebalance.not_from.len(), rebalance.avoid.len(), rebalance.to.len()),
+            (2, 1, 0)
+        );
+        let outcome = |name: &str| -> Vec<&Outcome> {
+            found
+                .settings
+                .iter()
+                .filter(|setting| setting.name == name)
+                .map(|setting| &setting.outcome)
+                .collect()
         };
-        assert!(matches!(fate("exclude_channels_out")[..], [Fate::Kept(_), Fate::Lost(_)]));
-        assert_eq!((order.fee_ratio, order.lost_profit), (Some(400_000), true));
-        assert_eq!(order.lacks, ["exclude_channels_out"]);
-        assert_eq!(fate("amuont"), [&Fate::Unknown]);
+        assert!(matches!(
+            outcome("exclude_channels_out")[..],
+            [Outcome::Kept(_), Outcome::Lost(_)]
+        ));
+        assert_eq!((rebalance.fee_ratio, rebalance.lost_profit), (Some(400_000), true));
+        assert_eq!(rebalance.lost_settings, ["exclude_channels_out"]);
+        assert_eq!(outcome("amuont"), [&Outcome::Unknown]);
     }
 
     #[test]
     fn a_limit_that_nobody_chose_is_not_made_up() {
-        let found = found(&[raw("amount", &["100000"])], &Base::default());
-        assert_eq!(found.orders[0].max_ppm, None);
-        assert_eq!(found.orders[0].fee_ratio, Some(1_000_000));
+        let found = import_file(&[raw("amount", &["100000"])], &BaseDirs::default());
+        assert_eq!(found.rebalances[0].max_ppm, None);
+        assert_eq!(found.rebalances[0].fee_ratio, Some(1_000_000));
     }
 
     #[test]
-    fn its_names_tell_its_files() {
-        assert!(knows(&["pfrom", "pto", "slip"]));
-        assert!(!knows(&["data_dir", "genesis", "network"]));
-        assert!(!knows(&[]));
+    fn its_files_are_recognised_by_the_names_of_their_settings() {
+        assert!(recognises(&["pfrom", "pto", "slip"]));
+        assert!(!recognises(&["data_dir", "genesis", "network"]));
+        assert!(!recognises(&[]));
     }
 }

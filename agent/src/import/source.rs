@@ -1,63 +1,68 @@
-//! Which tool a file belongs to: its content tells, never its name.
+//! Reads a file, and detects from its content which tool it belongs to.
 //!
-//! It must never take a file for something on a guess: what no reader knows is refused, with what
-//! is looked for.
+//! The file's name is ignored. A file that no importer recognises is refused, with a list of the
+//! supported formats.
 
-use crate::import::found::{Base, Found, Raw};
+use crate::import::found::{BaseDirs, Found, RawSetting};
 use crate::import::{lndg, rebalance_lnd, regolancer, shell, sling};
 use debal_text::TextError;
 use serde_json::Value;
 use std::collections::HashSet;
+use std::io::Read as _;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
 
-/// Settings are small; an export of LNDg has all channels in it.
+/// The limit leaves room for an export of LNDg, which has all channels.
 const MAX_BYTES: u64 = 32 << 20;
 /// The TOML parser needs many times the size of its text.
 const TOML_MAX_BYTES: usize = 1 << 20;
 
-/// Reads a file.
+/// Reads a file, or standard input for `-`, and imports the settings of each tool in it.
 ///
 /// # Errors
-/// It cannot be read, or no tool's settings are in it.
+/// The file cannot be read, or has no settings of a supported tool.
 pub(crate) fn file(path: &Path) -> Result<Vec<Found>, TextError> {
-    let text = if path == Path::new("-") {
-        let mut bytes = Vec::new();
-        let read = std::io::Read::take(std::io::stdin(), MAX_BYTES + 1);
-        let read = std::io::Read::read_to_end(&mut { read }, &mut bytes);
-        read.map_err(|error| TextError::whole(error.to_string(), "pass a file"))?;
-        if bytes.len() as u64 > MAX_BYTES {
-            return Err(TextError::whole("it is larger than 32 MiB", "use a smaller file"));
-        }
-        debal_text::decode(&bytes)?
-    } else {
-        debal_text::read(path, MAX_BYTES)?
-    };
-    let mut all = text_of(&text, &base(path))?;
+    let text =
+        if path == Path::new("-") { read_stdin()? } else { debal_text::read(path, MAX_BYTES)? };
+
+    let mut all = import_text(&text, &base(path))?;
     for found in &mut all {
-        found.orders.iter_mut().for_each(|order| order.place = found.place.clone());
+        found
+            .rebalances
+            .iter_mut()
+            .for_each(|rebalance| rebalance.connection = found.connection.clone());
     }
-    Ok(together(all))
+    Ok(merge_by_tool(all))
 }
 
-fn base(path: &Path) -> Base {
-    let beside = path.parent().filter(|_| path != Path::new("-")).unwrap_or(Path::new(""));
-    let here = if beside.as_os_str().is_empty() { Path::new(".") } else { beside };
-    let directory = std::fs::canonicalize(here).unwrap_or_else(|_| beside.to_owned());
-    Base { directory, home: std::env::var_os("HOME").map(Into::into) }
+fn read_stdin() -> Result<String, TextError> {
+    let mut bytes = Vec::new();
+    let read = std::io::stdin().take(MAX_BYTES + 1).read_to_end(&mut bytes);
+    read.map_err(|error| TextError::whole(error.to_string(), "pass a file"))?;
+    if bytes.len() as u64 > MAX_BYTES {
+        return Err(TextError::whole("it is larger than 32 MiB", "use a smaller file"));
+    }
+    debal_text::decode(&bytes)
+}
+
+fn base(path: &Path) -> BaseDirs {
+    let parent = path.parent().filter(|_| path != Path::new("-")).unwrap_or(Path::new(""));
+    let here = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+    let directory = std::fs::canonicalize(here).unwrap_or_else(|_| parent.to_owned());
+    BaseDirs { directory, home: std::env::var_os("HOME").map(Into::into) }
 }
 
 /// regolancer's settings in a file that its command line names.
-pub(crate) fn regolancer_file(path: &Path) -> Option<Vec<Raw>> {
+pub(crate) fn regolancer_file(path: &Path) -> Option<Vec<RawSetting>> {
     let text = debal_text::read(path, 1 << 20).ok()?;
     match json(&text).ok()? {
-        Some(Value::Object(object)) => Some(of_object(&text, &object)),
+        Some(Value::Object(object)) => Some(json_settings(&text, &object)),
         Some(_) => None,
         None => toml_settings(&text).ok(),
     }
 }
 
-/// The JSON in a text; nothing if it is none. A text that begins with a brace was meant to be one.
+/// Parses a text as JSON, or returns `None` if it is not. Invalid JSON after a `{` is an error.
 fn json(text: &str) -> Result<Option<Value>, TextError> {
     if !text.trim_start().starts_with(['{', '[']) {
         return Ok(None);
@@ -65,32 +70,32 @@ fn json(text: &str) -> Result<Option<Value>, TextError> {
     debal_text::check_json_size(text)?;
     serde_json::from_str(text).map(Some).or_else(|error| {
         if text.trim_start().starts_with('[') {
-            // A table of TOML begins so, too.
+            // A TOML file can begin with `[` too.
             return Ok(None);
         }
         Err(TextError::at(error.line(), error.to_string(), "correct the line"))
     })
 }
 
-/// The first line that gives this name a value.
+/// The number of the first line that assigns a value to `name`.
 fn line_of(text: &str, name: &str) -> Option<usize> {
-    let gives = |line: &str| {
+    let assigns = |line: &str| {
         let rest = line.trim_start().trim_start_matches(['"', '\'']).strip_prefix(name);
         let rest = rest.map(|rest| rest.trim_start_matches(['"', '\'']).trim_start());
         rest.is_some_and(|rest| rest.starts_with(['=', ':']))
     };
-    text.lines().position(gives).map(|at| at + 1)
+    text.lines().position(assigns).map(|at| at + 1)
 }
 
-fn of_object(text: &str, object: &serde_json::Map<String, Value>) -> Vec<Raw> {
-    let one = |(name, value): (&String, &Value)| Raw {
+fn json_settings(text: &str, object: &serde_json::Map<String, Value>) -> Vec<RawSetting> {
+    let to_setting = |(name, value): (&String, &Value)| RawSetting {
         line: line_of(text, name),
         ..sling::raw(name, value)
     };
-    object.iter().filter(|(_, value)| !value.is_null()).map(one).collect()
+    object.iter().filter(|(_, value)| !value.is_null()).map(to_setting).collect()
 }
 
-fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
+fn toml_settings(text: &str) -> Result<Vec<RawSetting>, TextError> {
     if text.len() > TOML_MAX_BYTES {
         return Err(TextError::whole(
             "it is too large for a file of settings",
@@ -102,11 +107,12 @@ fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
     let parsed = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = lines.line(start);
-        let odd = text.lines().nth(line - 1).and_then(debal_text::find_lookalike);
-        let problem = odd.unwrap_or_else(|| error.message().to_owned());
+        let lookalike = text.lines().nth(line - 1).and_then(debal_text::find_lookalike);
+        let problem = lookalike.unwrap_or_else(|| error.message().to_owned());
         TextError::at(line, problem, "correct the line")
     })?;
-    let plain = |value: &DeValue<'_>| match value {
+
+    let to_text = |value: &DeValue<'_>| match value {
         DeValue::String(text) => text.to_string(),
         DeValue::Integer(number) => number.to_string(),
         DeValue::Float(number) => number.to_string(),
@@ -114,85 +120,92 @@ fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
         DeValue::Datetime(time) => time.to_string(),
         DeValue::Array(_) | DeValue::Table(_) => "a table".to_owned(),
     };
-    let one = |(name, value): (
+    let to_setting = |(name, value): (
         &toml::Spanned<std::borrow::Cow<'_, str>>,
         &toml::Spanned<DeValue<'_>>,
     )| {
         let line = lines.line(name.span().start);
         let values = match value.get_ref() {
-            DeValue::Array(items) => items.iter().map(|item| plain(item.get_ref())).collect(),
-            other => vec![plain(other)],
+            DeValue::Array(items) => items.iter().map(|item| to_text(item.get_ref())).collect(),
+            other => vec![to_text(other)],
         };
-        Raw { line: Some(line), name: name.get_ref().to_string(), values }
+        RawSetting { line: Some(line), name: name.get_ref().to_string(), values }
     };
-    let mut settings: Vec<Raw> = parsed.get_ref().iter().map(one).collect();
+    let mut settings: Vec<RawSetting> = parsed.get_ref().iter().map(to_setting).collect();
     settings.sort_by_key(|raw| raw.line);
     Ok(settings)
 }
 
-/// `NAME=VALUE` lines whose names begin so.
-fn lines(text: &str, start: &str) -> Vec<Raw> {
-    let one = |(line, row): (usize, &str)| {
+/// The `NAME=VALUE` lines whose name starts with `prefix`.
+fn prefixed_lines(text: &str, prefix: &str) -> Vec<RawSetting> {
+    let to_setting = |(line, row): (usize, &str)| {
         let (name, value) = row.split_once('=').unwrap_or((row, ""));
         let name = name.trim();
-        name.starts_with(start).then(|| Raw::new(Some(line), name, value.trim()))
+        name.starts_with(prefix).then(|| RawSetting::new(Some(line), name, value.trim()))
     };
-    (1..).zip(text.lines()).filter_map(one).collect()
+    (1..).zip(text.lines()).filter_map(to_setting).collect()
 }
 
-/// A table of LNDg's settings: a name and a value in each row.
-fn table(text: &str) -> Vec<Raw> {
+/// Reads a table of LNDg's settings, which has a name and a value in each row.
+fn lndg_table(text: &str) -> Vec<RawSetting> {
     let rows = debal_text::rows(text).unwrap_or_default();
-    let one = |row: debal_text::Row<'_>| {
+    let to_setting = |row: debal_text::Row<'_>| {
         let known =
             ["AR-", "AF-", "GUI-", "LND-"].iter().any(|start| row.cell(0).starts_with(start));
-        known.then(|| Raw::new(Some(row.line), row.cell(0), row.cell(1)))
+        known.then(|| RawSetting::new(Some(row.line), row.cell(0), row.cell(1)))
     };
-    rows.into_iter().filter_map(one).collect()
+    rows.into_iter().filter_map(to_setting).collect()
 }
 
-const LOOKED_FOR: &str = "supported are regolancer's TOML and JSON, LNDg's exports, sling's JSON, \
-                          and scripts or crontabs that call one of these or rebalance-lnd";
+const SUPPORTED_FORMATS: &str = "supported are regolancer's TOML and JSON, LNDg's exports, \
+    sling's JSON, and scripts or crontabs that call one of these or rebalance-lnd";
 
-fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
+fn import_json(text: &str, value: &Value, base: &BaseDirs) -> Option<Found> {
+    match value {
+        Value::Object(object) if sling::is_jobs(object) => Some(sling::jobs(object)),
+        Value::Object(object) if !object.contains_key("results") => {
+            let names: Vec<&str> = object.keys().map(String::as_str).collect();
+            let settings = || regolancer::import_file(&json_settings(text, object), base);
+            regolancer::recognises(&names).then(settings)
+        }
+        Value::Array(items) => lndg::exported(value).or_else(|| sling::exceptions(items)),
+        _ => lndg::exported(value),
+    }
+}
+
+/// Tries the formats in turn: JSON, TOML, a script, sling's options, and LNDg's other files.
+fn import_text(text: &str, base: &BaseDirs) -> Result<Vec<Found>, TextError> {
     if text.trim().is_empty() {
         return Err(TextError::whole("the file is empty", "pass another file"));
     }
     if let Some(value) = json(text)? {
-        let found = match &value {
-            Value::Object(object) if sling::is_jobs(object) => Some(sling::jobs(object)),
-            Value::Object(object) if !object.contains_key("results") => {
-                let names: Vec<&str> = object.keys().map(String::as_str).collect();
-                let settings = || regolancer::found(&of_object(text, object), base);
-                regolancer::knows(&names).then(settings)
-            }
-            Value::Array(items) => lndg::exported(&value).or_else(|| sling::exceptions(items)),
-            _ => lndg::exported(&value),
-        };
-        let none = || TextError::whole("this JSON is not from a supported rebalancer", LOOKED_FOR);
+        let found = import_json(text, &value, base);
+        let none =
+            || TextError::whole("this JSON is not from a supported rebalancer", SUPPORTED_FORMATS);
         return found.map(|found| vec![found]).ok_or_else(none);
     }
     let settings = toml_settings(text);
     if let Ok(settings) = &settings
-        && regolancer::knows(&settings.iter().map(|raw| raw.name.as_str()).collect::<Vec<_>>())
+        && regolancer::recognises(&settings.iter().map(|raw| raw.name.as_str()).collect::<Vec<_>>())
     {
-        return Ok(vec![regolancer::found(settings, base)]);
+        return Ok(vec![regolancer::import_file(settings, base)]);
     }
     let calls = shell::calls(text)?;
-    let called = calls.iter().filter_map(|call| {
-        rebalance_lnd::found(call, base)
-            .or_else(|| regolancer::called(call, base))
-            .or_else(|| sling::called(call, base))
+    let imported = calls.iter().filter_map(|call| {
+        rebalance_lnd::import_call(call, base)
+            .or_else(|| regolancer::import_call(call, base))
+            .or_else(|| sling::import_call(call, base))
     });
-    let mut found: Vec<Found> = called.collect();
-    let options = lines(text, "sling-");
+    let mut found: Vec<Found> = imported.collect();
+
+    let options = prefixed_lines(text, "sling-");
     if found.is_empty() && !options.is_empty() {
         found.push(sling::options(&options));
     }
     if found.is_empty() {
         found.extend(lndg::python(text, base));
     }
-    let rows = if found.is_empty() { table(text) } else { Vec::new() };
+    let rows = if found.is_empty() { lndg_table(text) } else { Vec::new() };
     if !rows.is_empty() {
         found.push(lndg::settings_of(&rows));
     }
@@ -204,26 +217,30 @@ fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
         return Err(TextError::whole("these are charge-lnd's rules", fix));
     }
     match settings {
-        // A line that is nearly TOML: its own error says more than a list of tools.
-        Err(error) if regolancer::knows(&first_names(text)) => Err(error),
-        _ => Err(TextError::whole("it contains no settings of a supported rebalancer", LOOKED_FOR)),
+        // For a regolancer file with a syntax error, that error is the more helpful one.
+        Err(error) if regolancer::recognises(&assigned_names(text)) => Err(error),
+        _ => Err(TextError::whole(
+            "it contains no settings of a supported rebalancer",
+            SUPPORTED_FORMATS,
+        )),
     }
 }
 
-/// Calls of one tool as one: what several of them say is said once.
-fn together(all: Vec<Found>) -> Vec<Found> {
-    let (mut tools, mut listed): (Vec<Found>, _) = (Vec::new(), HashSet::new());
+/// Merges the calls of each tool, and lists a setting that several of them share only once.
+fn merge_by_tool(all: Vec<Found>) -> Vec<Found> {
+    let mut tools: Vec<Found> = Vec::new();
+    let mut listed = HashSet::new();
     for mut found in all {
         let tool = found.tool;
-        found.settings.retain(|one| {
-            listed.insert((tool, one.name.clone(), one.value.clone(), one.fate.clone()))
+        found.settings.retain(|entry| {
+            listed.insert((tool, entry.name.clone(), entry.value.clone(), entry.outcome.clone()))
         });
-        let Some(same) = tools.iter_mut().find(|one| one.tool == tool) else {
+        let Some(same) = tools.iter_mut().find(|entry| entry.tool == tool) else {
             tools.push(found);
             continue;
         };
-        same.place.or(found.place);
-        same.orders.extend(found.orders);
+        same.connection.fill_from(found.connection);
+        same.rebalances.extend(found.rebalances);
         same.shared.merge(found.shared);
         same.settings.extend(found.settings);
     }
@@ -231,7 +248,7 @@ fn together(all: Vec<Found>) -> Vec<Found> {
 }
 
 /// The names before `=` on each line.
-fn first_names(text: &str) -> Vec<&str> {
+fn assigned_names(text: &str) -> Vec<&str> {
     text.lines()
         .filter_map(|line| line.split_once('='))
         .map(|(name, _)| name.trim().trim_matches(['"', '\'']))

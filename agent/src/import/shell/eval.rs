@@ -1,7 +1,7 @@
 //! `eval`, which joins its expanded arguments and reads them again as a script.
 
 use super::tokens::Word;
-use super::{Call, Context, LONG, Script, Value, expanded, looped};
+use super::{Call, Context, MAX_WORD_BYTES, Script, Value, expand_word, first_loop_variable};
 use debal_text::TextError;
 
 /// A call of `eval`.
@@ -22,7 +22,7 @@ impl<'a> Eval<'a> {
                 || matches!(word.text.as_str(), "builtin" | "command" | "time" | "until" | "elif")
         };
         // A system's crontab names the user first.
-        let follows_user = context.when.is_some() && position == 1;
+        let follows_user = context.schedule.is_some() && position == 1;
         (follows_user || prefix.iter().all(is_modifier)).then_some(Self { prefix, arguments })
     }
 }
@@ -30,23 +30,24 @@ impl<'a> Eval<'a> {
 impl Script {
     pub(super) fn evaluate(&mut self, eval: &Eval<'_>, inner: &Context) -> Result<(), TextError> {
         // Both readings must see the same value of a loop's variable.
-        if let Some(name) = looped(eval.arguments, &self.variables)
-            && let Some(Value::Each(values)) = self.variables.get(&name).cloned()
+        if let Some(name) = first_loop_variable(eval.arguments, &self.variables)
+            && let Some(Value::Loop(values)) = self.variables.get(&name).cloned()
         {
             for value in &values {
-                self.variables.insert(name.clone(), Value::All(vec![value.clone()]));
+                self.variables.insert(name.clone(), Value::Words(vec![value.clone()]));
                 self.evaluate(eval, inner)?;
             }
-            self.variables.insert(name, Value::Each(values));
+            self.variables.insert(name, Value::Loop(values));
             return Ok(());
         }
 
         let mut script = String::new();
-        for word in eval.arguments.iter().flat_map(|word| expanded(word, &self.variables)) {
+        for word in eval.arguments.iter().flat_map(|word| expand_word(word, &self.variables)) {
             script += &word;
             script.push(' ');
-            if script.len() > LONG {
-                let problem = format!("the arguments of eval have more than {LONG} bytes");
+            if script.len() > MAX_WORD_BYTES {
+                let problem =
+                    format!("the arguments of eval have more than {MAX_WORD_BYTES} bytes");
                 return Err(TextError::at(inner.line, problem, "import that script by itself"));
             }
         }
@@ -56,9 +57,10 @@ impl Script {
             self.variables.remove(name);
         }
 
-        // It counts towards the limit of calls. With its arguments, it would be imported twice.
-        let Context { line, when, conditional, .. } = inner.clone();
-        self.add(Call { line, when, words: vec!["eval".to_owned()], conditional }, inner)?;
+        // The call counts towards the limit of calls. Its arguments are left out, or they would be
+        // imported twice.
+        let Context { line, schedule, conditional, .. } = inner.clone();
+        self.add(Call { line, schedule, words: vec!["eval".to_owned()], conditional }, inner)?;
         self.read(&script, inner)
     }
 }

@@ -1,36 +1,36 @@
-//! Shell scripts and crontabs, as far as a rebalancer is called in them.
+//! Finds the calls of programs in shell scripts and crontabs, without running anything.
 //!
-//! Assignments and `for` loops over given words are followed. What only a run would tell (`$1`, the
-//! output of a program) stays as it is written, so that whoever reads it sees that it is open.
+//! Assignments and `for` loops over literal words are expanded. A value that is known only at run
+//! time, such as `$1` or a program's output, stays as it is written, so that the importers can
+//! recognise it as unresolved.
 
 mod eval;
 mod tokens;
 
 use debal_text::TextError;
 use std::collections::BTreeMap;
-use tokens::{PLAIN, Reader, Token, Word, split_fields, substitutions};
+use tokens::{LITERAL_DOLLAR, Token, Tokenizer, Word, split_fields, substitutions};
 
-/// A line may unroll into this many calls, and a call into this many words.
-const MOST_CALLS: usize = 2_000;
-/// Calls of a whole script.
-const MOST_IN_ALL: usize = 20_000;
+/// The maximum number of calls that one command expands to, and of words in one call.
+const MAX_EXPANSIONS: usize = 2_000;
+const MAX_CALLS: usize = 20_000;
 /// The maximum number of variables expanded in one word, and the maximum depth of nested scripts.
-const DEEP: usize = 8;
+const MAX_DEPTH: usize = 8;
 /// Variables are expanded only in words shorter than this, in bytes.
-const LONG: usize = 16 << 10;
-/// The same for a list, because each of its values gets a copy of the word.
-const LONG_FOR_LISTS: usize = 512;
+const MAX_WORD_BYTES: usize = 16 << 10;
+/// The limit for a word with an array, which is lower because each element gets a copy of the word.
+const MAX_ARRAY_WORD_BYTES: usize = 512;
 
-/// A program with its words.
+/// One call of a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Call {
-    /// The line it begins on, from 1.
+    /// The line on which it begins, from 1.
     pub(crate) line: usize,
-    /// When cron starts it.
-    pub(crate) when: Option<String>,
-    /// The program and its words, quotes removed and variables filled in.
+    /// The cron schedule, if the call is in a crontab.
+    pub(crate) schedule: Option<String>,
+    /// The program and its arguments, with quotes removed and variables expanded.
     pub(crate) words: Vec<String>,
-    /// It runs only if a test in the script succeeds.
+    /// Whether it runs only if a test in the script succeeds.
     pub(crate) conditional: bool,
 }
 
@@ -41,15 +41,16 @@ const CONTAINER_OPTIONS: [&str; 9] =
 impl Call {
     /// The position of the first argument of a program, or of a container's image.
     pub(crate) fn arguments_of(&self, is_program: impl Fn(&String) -> bool) -> Option<usize> {
-        let in_container = |at: usize| {
+        let in_container = |index: usize| {
             let mut programs =
-                self.words.iter().take(at).filter_map(|word| word.rsplit('/').next());
+                self.words.iter().take(index).filter_map(|word| word.rsplit('/').next());
             programs.any(|name| matches!(name, "docker" | "podman" | "docker-compose"))
         };
-        let is_value = |at: usize| {
-            let before = at.checked_sub(1).and_then(|before| self.words.get(before));
-            in_container(at) && before.is_some_and(|word| CONTAINER_OPTIONS.contains(&&**word))
+        let is_value = |index: usize| {
+            let before = index.checked_sub(1).and_then(|before| self.words.get(before));
+            in_container(index) && before.is_some_and(|word| CONTAINER_OPTIONS.contains(&&**word))
         };
+
         let names_program = |word: &String| {
             // As in `$(which regolancer)`.
             let looked_up = substitutions(word).filter_map(|script| {
@@ -59,7 +60,9 @@ impl Call {
             is_program(word) || looked_up.map(str::to_owned).any(|name| is_program(&name))
         };
         let mut words = self.words.iter().enumerate();
-        words.find(|(at, word)| names_program(word) && !is_value(*at)).map(|(at, _)| at + 1)
+        words
+            .find(|(index, word)| names_program(word) && !is_value(*index))
+            .map(|(index, _)| index + 1)
     }
 
     fn runs(&self, programs: &[&str]) -> bool {
@@ -80,19 +83,19 @@ impl Call {
     }
 }
 
-/// What a variable stands for.
+/// The value of a shell variable.
 #[derive(Clone, Debug)]
 enum Value {
-    /// All of it at once.
-    All(Vec<String>),
-    /// One after the other: a loop.
-    Each(Vec<String>),
+    /// A string or an array, whose elements are all expanded into one call.
+    Words(Vec<String>),
+    /// A loop variable, which gives one call for each element.
+    Loop(Vec<String>),
 }
 
 type Variables = BTreeMap<String, Value>;
 
-/// Splits off the name behind a `$`, braces and `[@]` included.
-fn variable(text: &str) -> Option<(&str, &str)> {
+/// Splits the text after a `$` into the variable's name and the rest. Braces and `[@]` are removed.
+fn split_variable(text: &str) -> Option<(&str, &str)> {
     if let Some(inside) = text.strip_prefix('{') {
         let (name, rest) = inside.split_once('}')?;
         let name = name.strip_suffix("[@]").or_else(|| name.strip_suffix("[*]")).unwrap_or(name);
@@ -102,74 +105,87 @@ fn variable(text: &str) -> Option<(&str, &str)> {
     (end > 0).then(|| text.split_at(end))
 }
 
-/// The first variable of a word that is known, with what stands before and behind it.
-fn first_known<'a>(text: &'a str, known: &Variables) -> Option<(&'a str, String, &'a str)> {
+/// Finds the first known variable in a word. Returns the text before it, its name, and the rest.
+fn first_known_variable<'a>(
+    text: &'a str,
+    variables: &Variables,
+) -> Option<(&'a str, String, &'a str)> {
     let mut from = 0;
-    while let Some(at) = text.get(from..)?.find('$').map(|at| at + from) {
-        if let Some((name, rest)) = variable(text.get(at + 1..)?)
-            && known.contains_key(name)
+    while let Some(index) = text.get(from..)?.find('$').map(|index| index + from) {
+        if let Some((name, rest)) = split_variable(text.get(index + 1..)?)
+            && variables.contains_key(name)
         {
-            return Some((text.get(..at)?, name.to_owned(), rest));
+            return Some((text.get(..index)?, name.to_owned(), rest));
         }
-        from = at + 1;
+        from = index + 1;
     }
     None
 }
 
-/// A word with its variables filled in: one word, or several for a list.
-fn filled(text: &str, known: &Variables, depth: usize) -> Vec<String> {
-    let found = first_known(text, known).filter(|_| depth < DEEP && text.len() < LONG);
-    let Some((before, name, after)) = found else { return vec![text.replace(PLAIN, "$")] };
-    let values = match known.get(&name) {
-        Some(Value::All(values) | Value::Each(values)) => values.as_slice(),
+/// Expands the known variables in a word. An array gives one word for each element.
+fn expand_variables(text: &str, variables: &Variables, depth: usize) -> Vec<String> {
+    let found = first_known_variable(text, variables)
+        .filter(|_| depth < MAX_DEPTH && text.len() < MAX_WORD_BYTES);
+    let Some((before, name, after)) = found else { return vec![text.replace(LITERAL_DOLLAR, "$")] };
+    let values = match variables.get(&name) {
+        Some(Value::Words(values) | Value::Loop(values)) => values.as_slice(),
         None => &[],
     };
 
-    if values.len() > 1 && text.len() > LONG_FOR_LISTS {
-        return vec![text.replace(PLAIN, "$")];
+    if values.len() > 1 && text.len() > MAX_ARRAY_WORD_BYTES {
+        return vec![text.replace(LITERAL_DOLLAR, "$")];
     }
 
     // A shell does not expand the variables inside a value.
-    let filled_in = values
-        .iter()
-        .map(|value| value.replace('$', &PLAIN.to_string()))
-        .flat_map(|value| filled(&format!("{before}{value}{after}"), known, depth + 1));
-    filled_in.take(MOST_CALLS + 1).collect()
+    let words =
+        values.iter().map(|value| value.replace('$', &LITERAL_DOLLAR.to_string())).flat_map(
+            |value| expand_variables(&format!("{before}{value}{after}"), variables, depth + 1),
+        );
+    words.take(MAX_EXPANSIONS + 1).collect()
 }
 
-/// The words that the shell makes of one.
-fn expanded(word: &Word, known: &Variables) -> Vec<String> {
-    let texts = filled(&word.text, known, 0);
+/// Expands a word's variables, and splits it into fields unless it is quoted.
+fn expand_word(word: &Word, variables: &Variables) -> Vec<String> {
+    let texts = expand_variables(&word.text, variables, 0);
     if word.quoted { texts } else { texts.iter().flat_map(|text| split_fields(text)).collect() }
 }
 
 /// The first loop variable that a call uses.
-fn looped(words: &[Word], known: &Variables) -> Option<String> {
-    let loops: Variables = known
+fn first_loop_variable(words: &[Word], variables: &Variables) -> Option<String> {
+    let loops: Variables = variables
         .iter()
-        .filter(|(_, value)| matches!(value, Value::Each(_)))
-        .map(|(n, v)| (n.clone(), v.clone()))
+        .filter(|(_, value)| matches!(value, Value::Loop(_)))
+        .map(|(name, value)| (name.clone(), value.clone()))
         .collect();
-    words.iter().find_map(|word| first_known(&word.text, &loops).map(|(_, name, _)| name))
+    words.iter().find_map(|word| first_known_variable(&word.text, &loops).map(|(_, name, _)| name))
 }
 
-fn calls_of(line: usize, when: Option<&String>, words: &[Word], known: &Variables) -> Vec<Call> {
-    if let Some(name) = looped(words, known)
-        && let Some(Value::Each(values)) = known.get(&name)
+fn expand_calls(
+    line: usize,
+    schedule: Option<&String>,
+    words: &[Word],
+    variables: &Variables,
+) -> Vec<Call> {
+    if let Some(name) = first_loop_variable(words, variables)
+        && let Some(Value::Loop(values)) = variables.get(&name)
     {
         let each = values.iter().flat_map(|value| {
-            let mut one = known.clone();
-            one.insert(name.clone(), Value::All(vec![value.clone()]));
-            calls_of(line, when, words, &one)
+            let mut iteration = variables.clone();
+            iteration.insert(name.clone(), Value::Words(vec![value.clone()]));
+            expand_calls(line, schedule, words, &iteration)
         });
-        return each.take(MOST_CALLS + 1).collect();
+        return each.take(MAX_EXPANSIONS + 1).collect();
     }
-    let words = words.iter().flat_map(|word| expanded(word, known)).take(MOST_CALLS + 1).collect();
-    vec![Call { line, when: when.cloned(), words, conditional: false }]
+    let words = words
+        .iter()
+        .flat_map(|word| expand_word(word, variables))
+        .take(MAX_EXPANSIONS + 1)
+        .collect();
+    vec![Call { line, schedule: schedule.cloned(), words, conditional: false }]
 }
 
-/// Cron's times at the beginning of a line, and how many words they take.
-fn cron(words: &[Word]) -> Option<(String, usize)> {
+/// The cron schedule at the beginning of a line, and its number of words.
+fn cron_schedule(words: &[Word]) -> Option<(String, usize)> {
     let first = words.first()?.text.as_str();
     if ["@hourly", "@daily", "@midnight", "@weekly", "@monthly", "@yearly", "@annually", "@reboot"]
         .contains(&first)
@@ -188,8 +204,8 @@ fn cron(words: &[Word]) -> Option<(String, usize)> {
     Some((text.join(" "), 5))
 }
 
-/// What a call leaves behind instead of starting a program.
-fn assigned(words: &[Word], known: &mut Variables, conditional: bool) -> bool {
+/// Applies a command that consists only of assignments. Returns `false` for any other command.
+fn apply_assignments(words: &[Word], variables: &mut Variables, conditional: bool) -> bool {
     let words = match words.first().map(|word| word.text.as_str()) {
         Some("export" | "declare" | "local" | "readonly" | "typeset") => {
             words.get(1..).unwrap_or_default()
@@ -197,6 +213,7 @@ fn assigned(words: &[Word], known: &mut Variables, conditional: bool) -> bool {
         _ => words,
     };
     let words: Vec<&Word> = words.iter().filter(|word| !word.text.starts_with('-')).collect();
+
     let is_name = |name: &str| {
         !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
     };
@@ -208,17 +225,19 @@ fn assigned(words: &[Word], known: &mut Variables, conditional: bool) -> bool {
     };
     for ((name, value), list) in parts {
         if conditional {
-            // Only a run would tell which branch sets it.
-            known.remove(name);
+            // The value depends on the branch, so it is unknown from here on.
+            variables.remove(name);
             continue;
         }
         let values = match list {
-            Some(list) => {
-                list.iter().flat_map(|word| expanded(word, known)).take(MOST_CALLS + 1).collect()
-            }
-            None => filled(value, known, 0),
+            Some(list) => list
+                .iter()
+                .flat_map(|word| expand_word(word, variables))
+                .take(MAX_EXPANSIONS + 1)
+                .collect(),
+            None => expand_variables(value, variables, 0),
         };
-        known.insert(name.to_owned(), Value::All(values));
+        variables.insert(name.to_owned(), Value::Words(values));
     }
     true
 }
@@ -228,16 +247,16 @@ fn assigned(words: &[Word], known: &mut Variables, conditional: bool) -> bool {
 struct Conditions {
     /// For each open block, whether it has a condition.
     blocks: Vec<bool>,
-    /// A test stands earlier on this line, as in `[ ... ] && call`.
-    on_line: bool,
-    /// The script may have ended already, as in `[ ... ] || exit`.
-    may_have_left: bool,
+    /// Whether this line has had a test, as in `[ ... ] && call`.
+    has_test_on_line: bool,
+    /// Whether the script may have ended already, as in `[ ... ] || exit`.
+    may_have_exited: bool,
 }
 
 impl Conditions {
-    /// Takes the keywords off the front of a call, and tells whether the rest is conditional.
+    /// Removes the keywords at the start of a command, and returns whether the rest is conditional.
     fn enter(&mut self, call: &mut Vec<Word>) -> bool {
-        let mut tested = false;
+        let mut is_test = false;
         while let Some(first) = call.first().map(|word| word.text.as_str()) {
             let forever =
                 call.get(1).is_some_and(|word| matches!(word.text.as_str(), "true" | ":"));
@@ -246,8 +265,10 @@ impl Conditions {
                 "while" => self.blocks.push(!forever),
                 "for" => self.blocks.push(false),
                 "fi" | "esac" | "done" => drop(self.blocks.pop()),
-                "[" | "[[" | "test" => tested = true,
-                "exit" | "return" | "continue" | "break" => self.may_have_left |= self.holds(),
+                "[" | "[[" | "test" => is_test = true,
+                "exit" | "return" | "continue" | "break" => {
+                    self.may_have_exited |= self.is_conditional()
+                }
                 _ => {}
             }
             if !matches!(first, "do" | "then" | "else" | "{" | "if" | "while" | "!") {
@@ -255,18 +276,18 @@ impl Conditions {
             }
             call.remove(0);
         }
-        let holds = self.holds();
-        self.on_line |= tested;
-        holds
+        let is_conditional = self.is_conditional();
+        self.has_test_on_line |= is_test;
+        is_conditional
     }
 
-    fn holds(&self) -> bool {
-        self.on_line || self.blocks.contains(&true)
+    fn is_conditional(&self) -> bool {
+        self.has_test_on_line || self.blocks.contains(&true)
     }
 }
 
 fn too_many(line: usize) -> TextError {
-    let problem = format!("more than {MOST_CALLS} calls in one loop, or {MOST_IN_ALL} in all");
+    let problem = format!("more than {MAX_EXPANSIONS} calls in one loop, or {MAX_CALLS} in all");
     TextError::at(line, problem, "import the script in parts")
 }
 
@@ -280,11 +301,11 @@ pub(crate) fn calls(text: &str) -> Result<Vec<Call>, TextError> {
     Ok(script.calls)
 }
 
-/// The place of a call, which the scripts inside it inherit.
+/// The position and the conditions of a call, which the scripts inside it inherit.
 #[derive(Clone, Default)]
 struct Context {
     line: usize,
-    when: Option<String>,
+    schedule: Option<String>,
     conditional: bool,
     /// The number of scripts around this one.
     depth: usize,
@@ -299,11 +320,12 @@ struct Script {
 
 impl Script {
     fn read(&mut self, text: &str, outer: &Context) -> Result<(), TextError> {
-        if outer.depth > DEEP {
-            let problem = format!("scripts are nested more than {DEEP} deep");
+        if outer.depth > MAX_DEPTH {
+            let problem = format!("scripts are nested more than {MAX_DEPTH} deep");
             return Err(TextError::at(outer.line, problem, "import the inner script by itself"));
         }
-        let mut reader = Reader::new(text);
+
+        let mut reader = Tokenizer::new(text);
         let mut conditions = Conditions::default();
         let mut context = outer.clone();
         let mut words = Vec::new();
@@ -317,21 +339,23 @@ impl Script {
                 words.push(word);
                 continue;
             }
+
             let mut call = std::mem::take(&mut words);
-            if at_line_start && let Some((times, taken)) = cron(&call) {
-                context.when = Some(times);
-                call.drain(..taken);
+            if at_line_start && let Some((schedule, word_count)) = cron_schedule(&call) {
+                context.schedule = Some(schedule);
+                call.drain(..word_count);
             }
+
             let in_branch = conditions.enter(&mut call);
-            context.conditional = outer.conditional || in_branch || conditions.may_have_left;
+            context.conditional = outer.conditional || in_branch || conditions.may_have_exited;
             self.run(&call, &context, in_branch)?;
             let Some((_, Token::End { line: ends_line })) = token else { return Ok(()) };
             at_line_start = ends_line || (at_line_start && call.is_empty());
             if ends_line {
-                context.when.clone_from(&outer.when);
+                context.schedule.clone_from(&outer.schedule);
             }
-            // A line that ends in `&&` goes on below.
-            conditions.on_line &= !ends_line || call.is_empty();
+            // A line that ends in `&&` continues on the next one.
+            conditions.has_test_on_line &= !ends_line || call.is_empty();
         }
     }
 
@@ -340,12 +364,13 @@ impl Script {
         for script in words.iter().flat_map(|word| substitutions(&word.text)) {
             self.read(script, &inner)?;
         }
-        let text = |at: usize| words.get(at).map_or("", |word| word.text.as_str());
+
+        let text = |index: usize| words.get(index).map_or("", |word| word.text.as_str());
         // An inner script's variables do not outlive it, so their values are not kept either.
         let is_uncertain = in_branch || context.depth > 0;
         if text(0) == "for" && text(2) == "in" {
-            let values = words.iter().skip(3).flat_map(|word| expanded(word, &self.variables));
-            let values = Value::Each(values.take(MOST_CALLS + 1).collect());
+            let values = words.iter().skip(3).flat_map(|word| expand_word(word, &self.variables));
+            let values = Value::Loop(values.take(MAX_EXPANSIONS + 1).collect());
             self.variables.insert(text(1).to_owned(), values);
         } else if text(0) == "alias" {
             for (name, script) in words.iter().filter_map(|word| word.text.split_once('=')) {
@@ -358,9 +383,11 @@ impl Script {
             }
         } else if let Some(eval) = eval::Eval::of(words, context) {
             self.evaluate(&eval, &inner)?;
-        } else if !words.is_empty() && !assigned(words, &mut self.variables, is_uncertain) {
-            let calls = calls_of(context.line, context.when.as_ref(), words, &self.variables);
-            if calls.len() > MOST_CALLS {
+        } else if !words.is_empty() && !apply_assignments(words, &mut self.variables, is_uncertain)
+        {
+            let calls =
+                expand_calls(context.line, context.schedule.as_ref(), words, &self.variables);
+            if calls.len() > MAX_EXPANSIONS {
                 return Err(too_many(context.line));
             }
             for call in calls {
@@ -378,7 +405,7 @@ impl Script {
         if call.runs(&["xargs", "parallel"]) {
             call.words.push("$(arguments from standard input)".to_owned());
         }
-        if call.words.len() > MOST_CALLS || self.calls.len() > MOST_IN_ALL {
+        if call.words.len() > MAX_EXPANSIONS || self.calls.len() > MAX_CALLS {
             return Err(too_many(call.line));
         }
         let scripts = call.quoted_scripts();
@@ -402,9 +429,9 @@ mod tests {
         let found = calls(text).unwrap();
         let [enter, call, daily] = found.as_slice() else { panic!("{found:?}") };
         assert_eq!((enter.words.join(" ").as_str(), call.line), ("cd /opt/r", 3));
-        assert_eq!(call.when.as_deref(), Some("*/30 6-22 * * *"));
+        assert_eq!(call.schedule.as_deref(), Some("*/30 6-22 * * *"));
         assert_eq!(call.words, ["./rebalance.py", "-t", "1", "-a", "5"]);
-        assert_eq!((daily.when.as_deref(), daily.line), (Some("@daily"), 5));
+        assert_eq!((daily.schedule.as_deref(), daily.line), (Some("@daily"), 5));
     }
 
     #[test]
@@ -424,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_run_would_tell_stays_as_it_is_written() {
+    fn a_value_that_is_known_only_at_run_time_is_not_expanded() {
         assert_eq!(lines("r -t $1 -a $(cat a b)"), ["cat a b", "r -t $1 -a $(cat a b)"]);
         assert_eq!(lines("r 'a b' \"c d\" e\\ f"), ["r a b c d e f"]);
     }

@@ -1,46 +1,46 @@
-//! Splits a shell script into words and the ends of calls.
+//! Splits a shell script into words and command separators.
 
-/// A word with what may still be in it.
+/// A word with its quotes removed, before variables are expanded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Word {
-    /// `$` that counts is kept; one in single quotes becomes [`PLAIN`].
+    /// A `$` that starts an expansion is kept. A quoted or escaped one becomes [`LITERAL_DOLLAR`].
     pub(super) text: String,
     /// The words of `NAME=(...)`.
     pub(super) list: Option<Vec<Word>>,
-    /// It had quotes or escapes, so it stays one word, even if it is empty.
+    /// Whether it had quotes or escapes. It then stays one word, even if it is empty.
     pub(super) quoted: bool,
 }
 
-/// Stands for a `$` that is only a letter.
-pub(super) const PLAIN: char = '\u{e000}';
+/// A private-use character that stands for a literal `$`.
+pub(super) const LITERAL_DOLLAR: char = '\u{e000}';
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token {
     Word(Word),
-    /// The end of a call: `;`, `&&`, `|`, a line's end ...
+    /// A command separator, such as `;`, `&&` or `|`. `line` is set for a newline.
     End {
         line: bool,
     },
 }
 
-pub(super) struct Reader<'a> {
+pub(super) struct Tokenizer<'a> {
     rest: std::iter::Peekable<std::str::Chars<'a>>,
     line: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Tokenizer<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Self { rest: text.chars().peekable(), line: 1 }
     }
 
     fn next(&mut self) -> Option<char> {
-        let letter = self.rest.next();
-        self.line += usize::from(letter == Some('\n'));
-        letter
+        let character = self.rest.next();
+        self.line += usize::from(character == Some('\n'));
+        character
     }
 
     fn skip_comment(&mut self) {
-        while self.rest.peek().is_some_and(|letter| *letter != '\n') {
+        while self.rest.peek().is_some_and(|character| *character != '\n') {
             self.next();
         }
     }
@@ -48,8 +48,8 @@ impl<'a> Reader<'a> {
     /// The next token and the line it began on.
     pub(super) fn token(&mut self) -> Option<(usize, Token)> {
         loop {
-            let (line, letter) = (self.line, *self.rest.peek()?);
-            match letter {
+            let (line, character) = (self.line, *self.rest.peek()?);
+            match character {
                 '\n' => {
                     self.next();
                     return Some((line, Token::End { line: true }));
@@ -60,20 +60,20 @@ impl<'a> Reader<'a> {
                     return Some((line, Token::End { line: false }));
                 }
                 '<' | '>' => {
-                    // Where output goes says nothing about the call.
+                    // A redirection and its target are skipped.
                     while self.rest.next_if(|c| matches!(c, '<' | '>' | '&' | ' ')).is_some() {}
                     self.word(false);
                 }
                 space if space.is_whitespace() => {
                     self.next();
                 }
-                // `2>&1`: the number belongs to the arrow.
-                digit if digit.is_ascii_digit() && self.redirects() => {
+                // The digit in `2>&1` is part of the redirection.
+                digit if digit.is_ascii_digit() && self.is_before_redirection() => {
                     self.next();
                 }
                 _ => {
                     let word = self.word(false);
-                    // A line that goes on below leaves nothing behind.
+                    // A line continuation gives an empty word, which is dropped.
                     if word.quoted || word.list.is_some() || !word.text.is_empty() {
                         return Some((line, Token::Word(word)));
                     }
@@ -82,16 +82,16 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Lists do not nest, which also bounds the recursion.
+    /// Reads one word. Arrays do not nest, which also bounds the recursion.
     fn word(&mut self, in_list: bool) -> Word {
         let mut word = Word::default();
-        while let Some(letter) = self.rest.peek().copied() {
-            match letter {
+        while let Some(character) = self.rest.peek().copied() {
+            match character {
                 '\'' => {
                     self.next();
                     word.quoted = true;
                     while let Some(inside) = self.next().filter(|c| *c != '\'') {
-                        word.text.push(if inside == '$' { PLAIN } else { inside });
+                        word.text.push(if inside == '$' { LITERAL_DOLLAR } else { inside });
                     }
                 }
                 '"' => {
@@ -100,7 +100,7 @@ impl<'a> Reader<'a> {
                     while let Some(inside) = self.next().filter(|c| *c != '"') {
                         match inside {
                             '\\' => word.text.extend(self.escaped()),
-                            '$' => self.dollar(&mut word.text),
+                            '$' => self.read_dollar(&mut word.text),
                             other => word.text.push(other),
                         }
                     }
@@ -122,7 +122,7 @@ impl<'a> Reader<'a> {
                 }
                 '$' => {
                     self.next();
-                    self.dollar(&mut word.text);
+                    self.read_dollar(&mut word.text);
                 }
                 '(' if word.text.ends_with('=') && !in_list => {
                     self.next();
@@ -144,27 +144,27 @@ impl<'a> Reader<'a> {
     fn escaped(&mut self) -> Option<char> {
         match self.next()? {
             '\n' => None,
-            '$' => Some(PLAIN),
+            '$' => Some(LITERAL_DOLLAR),
             other => Some(other),
         }
     }
 
-    fn redirects(&self) -> bool {
+    fn is_before_redirection(&self) -> bool {
         let mut ahead = self.rest.clone();
         ahead.next();
         matches!(ahead.next(), Some('<' | '>'))
     }
 
-    /// `$(...)` is one piece, whatever stands in it.
-    fn dollar(&mut self, text: &mut String) {
+    /// Appends a `$`, and the whole command substitution if one follows.
+    fn read_dollar(&mut self, text: &mut String) {
         text.push('$');
         if self.rest.peek() != Some(&'(') {
             return;
         }
         let mut depth = 0_u32;
-        while let Some(letter) = self.next() {
-            text.push(letter);
-            match letter {
+        while let Some(character) = self.next() {
+            text.push(character);
+            match character {
                 '(' => depth += 1,
                 ')' if depth <= 1 => return,
                 ')' => depth -= 1,
@@ -173,11 +173,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The words up to the closing parenthesis.
+    /// Reads the elements of an array, up to the closing parenthesis.
     fn list(&mut self) -> Vec<Word> {
         let mut words = Vec::new();
-        while let Some(letter) = self.rest.peek().copied() {
-            match letter {
+        while let Some(character) = self.rest.peek().copied() {
+            match character {
                 ')' => {
                     self.next();
                     break;
@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
                 space if space.is_whitespace() => {
                     self.next();
                 }
-                // What ends a call ends no list; it is no word either.
+                // Separators are ignored inside an array.
                 ';' | '&' | '|' | '(' | '<' | '>' => {
                     self.next();
                 }
@@ -203,8 +203,8 @@ fn substitution_length(text: &str) -> Option<usize> {
         return Some(rest.find('`').map_or(text.len(), |end| end + 2));
     }
     let mut depth = 0_usize;
-    let closes = |letter: char| {
-        match letter {
+    let closes = |character: char| {
+        match character {
             '(' => depth += 1,
             ')' => depth -= 1,
             _ => {}
@@ -215,7 +215,7 @@ fn substitution_length(text: &str) -> Option<usize> {
     Some(rest.find(closes).map_or(text.len(), |end| end + 2))
 }
 
-/// A text in pieces: each command substitution whole, and each other character by itself.
+/// Splits a text into single characters, except that a command substitution stays whole.
 fn pieces(mut text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let first = text.chars().next()?;

@@ -16,7 +16,7 @@ impl DaemonApi {
     pub(super) async fn answer(self: Arc<Self>, request: ControlRequest) -> Result {
         use ControlRequest::{Events, SetRebalancing, Stop};
 
-        // These are answered even while the liquidity manager hangs.
+        // These requests are answered even while the liquidity manager hangs.
         if !matches!(request, Events { .. } | SetRebalancing { .. } | Stop) {
             wait_for_queue(self.manager.approvals()).await?;
         }

@@ -114,7 +114,7 @@ impl DaemonApi {
         status
     }
 
-    /// The whole status, given those of the groups, the oldest first.
+    /// The whole status, built from the groups' statuses, which are the oldest first.
     pub(crate) fn status_in(&self, groups: Vec<GroupStatus>) -> Status {
         let mut status = Status { group: groups.first().cloned(), groups, ..self.node_status() };
         for verdict in status.groups.iter().filter_map(|group| group.verdict.as_ref()) {
@@ -132,7 +132,8 @@ impl DaemonApi {
 
     /// Approves or declines a proposal. Declining advice dismisses it.
     pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
-        // A roster cannot be read without waiting, so its one dismissible item is always known.
+        // Reading a roster would need a wait, so the only dismissible item that depends on one is
+        // always assumed to exist.
         let groups = self.groups().without_rosters();
         let mut of_rosters = vec![third_voter_item()];
         of_rosters.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));

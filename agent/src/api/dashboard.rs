@@ -17,8 +17,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Rows in one answer.
-const ROWS_MAX: usize = 1_000;
+const MAX_ROWS: usize = 1_000;
 const DAY_S: u64 = 86_400;
 
 /// The newest rows of a list, for one channel or for all.
@@ -32,7 +31,7 @@ pub(super) async fn newest_rows(
         time_ms: 0..u64::MAX,
         channels: channel.map(channel_id).transpose()?.into_iter().collect(),
         min_msat: 0,
-        limit: limit.min(ROWS_MAX),
+        limit: limit.min(MAX_ROWS),
     };
     let directory = directory.to_owned();
     history::blocking(move || activity(&directory, kind, &selection)).await
@@ -53,17 +52,18 @@ pub(super) async fn timeline(
     history::timeline(directory, id, local_msat, days).await
 }
 
-/// The `why` of each channel that the last pass wanted to rebalance, and could not.
+/// The explanation of each channel that the last pass wanted to rebalance, but could not.
 pub(super) fn held_back(manager: &LiquidityService) -> Value {
     let ids: Option<Vec<u64>> = manager.approvals().picture(|picture| {
         let wanted = picture.channels.iter().filter(|(_, verdict)| {
             verdict.wish.is_some()
                 || ["payback", "budget"].iter().any(|limit| verdict.code.starts_with(limit))
         });
-        wanted.map(|(channel, _)| channel.id).take(ROWS_MAX).collect()
+        wanted.map(|(channel, _)| channel.id).take(MAX_ROWS).collect()
     });
-    let whys = ids.unwrap_or_default().into_iter().filter_map(|id| manager.explain(ChannelId(id)));
-    json!({ "channels": whys.filter(|why| why.blocked_by != "none").collect::<Vec<_>>() })
+    let explanations =
+        ids.unwrap_or_default().into_iter().filter_map(|id| manager.explain(ChannelId(id)));
+    json!({ "channels": explanations.filter(|why| why.blocked_by != "none").collect::<Vec<_>>() })
 }
 
 fn activity_of(row: &MoveRow) -> Activity {

@@ -67,7 +67,7 @@ impl Groups<'_> {
         Some(oldest)
     }
 
-    /// Without `member`, all present ones are meant.
+    /// Grants or revokes trust. Without `member`, it applies to all present members.
     pub(super) fn set_trust(
         &self,
         name: Option<&str>,

@@ -15,19 +15,19 @@ use serde_json::{Value, json};
 use std::ops::Range;
 use std::path::Path;
 
-/// Changes of fees in one answer.
-const CHANGES_SHOWN: u32 = 200;
-/// Purchases in the dashboard's statement.
-const PURCHASES_SHOWN: usize = 50;
+const MAX_FEE_CHANGES: u32 = 200;
+/// The number of purchases in the dashboard's statement.
+const MAX_PURCHASES: usize = 50;
 /// The longest period that is listed day by day.
-const MONEY_DAYS_MAX: u32 = 366;
+const MAX_PERIOD_DAYS: u32 = 366;
 
 /// The lowest daily budget that the setup suggests.
 const BUDGET_MIN_SAT: u64 = 100;
 
 pub(super) type Result<T = Value> = std::result::Result<T, ApiError>;
 
-/// Passes go on adding earnings while the updates of the costs fail.
+/// Older costs are reported as missing, because passes keep adding earnings while their updates
+/// fail.
 const COSTS_MAX_AGE_MS: u64 = 3_600_000;
 
 /// The books of the last days.
@@ -60,17 +60,17 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
     .await
 }
 
-/// The earnings and costs of the last days, as `debal profit --days` has them: in all, by channel
+/// The earnings and costs of the last days, as `debal profit --days` has them: in total, by channel
 /// and by UTC day.
 pub(super) async fn money(directory: &Path, days: u32) -> Result {
-    let days = u64::from(days.clamp(1, MONEY_DAYS_MAX));
+    let days = u64::from(days.clamp(1, MAX_PERIOD_DAYS));
     let Period { since_ms, statement, not_counted } = last_days(directory, days).await?;
     let today = clock::unix_ms() / DAY_MS;
     let day = |day: u64| {
         let totals = statement.days.get(&day).copied().unwrap_or_default();
-        amounts(&totals, json!({ "day": clock::date(day * DAY_MS) }))
+        with_totals(&totals, json!({ "day": clock::date(day * DAY_MS) }))
     };
-    let channel = |(id, totals)| amounts(totals, json!({ "channel": id }));
+    let channel = |(id, totals)| with_totals(totals, json!({ "channel": id }));
     let answer = json!({
         "span_days": days,
         "since_unix_ms": since_ms,
@@ -80,10 +80,10 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
         "budget_advice": budget_advice(statement.node.earned, since_ms),
         "onchain_msat": statement.node.onchain(),
     });
-    Ok(amounts(&statement.node, answer))
+    Ok(with_totals(&statement.node, answer))
 }
 
-/// A daily budget to start with: half of an average day's fees, to two digits.
+/// Suggests a daily budget: half of an average day's fees, rounded down to two significant digits.
 fn budget_advice(earned_msat: i64, since_ms: u64) -> Value {
     let days = (clock::unix_ms().saturating_sub(since_ms) / DAY_MS).max(1);
     let daily_sat = u64::try_from(earned_msat).unwrap_or(0) / 1_000 / days;
@@ -97,13 +97,13 @@ fn budget_advice(earned_msat: i64, since_ms: u64) -> Value {
     json!({ "sat": half_sat - half_sat % 10_u64.pow(half_sat.ilog10() - 1), "text": text })
 }
 
-/// The yield and the payback of the same period.
+/// The yield and the payback of the last days.
 pub(super) async fn returns(directory: &Path, days: u32) -> Result {
     let directory = directory.to_owned();
     blocking(move || {
         let now_ms = clock::unix_ms();
         let books = Books::open(&directory)?;
-        let period = books.last_days(days.clamp(1, MONEY_DAYS_MAX).into(), now_ms)?;
+        let period = books.last_days(days.clamp(1, MAX_PERIOD_DAYS).into(), now_ms)?;
         let returns = books.returns(&period, now_ms)?;
         let net_yield_ppm = returns.capital.yield_ppm(books.statement(&period)?.node.net());
         let channel = |(id, channel): (&u64, &ChannelReturn)| {
@@ -128,13 +128,13 @@ pub(crate) fn group_statement(directory: &Path, period: &Range<u64>) -> Result<G
     Ok(Books::open(directory)?.group_statement(period)?)
 }
 
-/// The same for the last days, with only the newest purchases.
+/// The statement of the last days' cycles, with only the newest purchases.
 pub(super) async fn recent_group_statement(directory: &Path, days: u32) -> Result {
     let directory = directory.to_owned();
     let start_ms = clock::unix_ms().saturating_sub(u64::from(days) * DAY_MS);
     let mut statement =
         blocking(move || group_statement(&directory, &(start_ms..u64::MAX))).await?;
-    statement.purchases.truncate(PURCHASES_SHOWN);
+    statement.purchases.truncate(MAX_PURCHASES);
     Ok(json!(statement))
 }
 
@@ -154,7 +154,7 @@ pub(super) async fn timeline(
     days: u32,
 ) -> Result {
     let directory = directory.to_owned();
-    let days = days.clamp(1, MONEY_DAYS_MAX).into();
+    let days = days.clamp(1, MAX_PERIOD_DAYS).into();
     blocking(move || {
         let books = Books::open(&directory)?;
         Ok(json!({ "steps": books.timeline(channel, local_msat, days, clock::unix_ms())? }))
@@ -162,8 +162,9 @@ pub(super) async fn timeline(
     .await
 }
 
-/// `earned_msat` and `spent_msat` have only forwards and DEBAL's own rebalances.
-fn amounts(totals: &Totals, mut object: Value) -> Value {
+/// Adds the totals to a JSON object. `earned_msat` and `spent_msat` count only forwards and DEBAL's
+/// own rebalances.
+fn with_totals(totals: &Totals, mut object: Value) -> Value {
     object["earned_msat"] = json!(totals.earned);
     object["spent_msat"] = json!(totals.spent);
     object["income_msat"] = json!(totals.income());
@@ -172,7 +173,7 @@ fn amounts(totals: &Totals, mut object: Value) -> Value {
     object
 }
 
-/// Changes of fees, the newest first; refused as unsupported where no fee rules run.
+/// The fee changes, the newest first. The request is unsupported if no fee rules have ever run.
 pub(super) async fn fee_changes(directory: &Path) -> Result {
     let path = DataDir::new(directory).fee_history();
     if !path.exists() {
@@ -180,7 +181,7 @@ pub(super) async fn fee_changes(directory: &Path) -> Result {
     }
     blocking(move || {
         let mut changes = FeeHistory::open_read_only(&path)
-            .and_then(|history| history.confirmed_since(0, CHANGES_SHOWN))
+            .and_then(|history| history.confirmed_since(0, MAX_FEE_CHANGES))
             .map_err(ReadError::from)?;
         changes.sort_by_key(|change| std::cmp::Reverse(change.decided_s));
         let mut shown: Vec<Value> = changes.iter().map(|change| json!(change)).collect();
@@ -192,7 +193,7 @@ pub(super) async fn fee_changes(directory: &Path) -> Result {
     .await
 }
 
-/// Files and databases are read on a thread that may wait.
+/// Runs file or database work on a thread that may block.
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

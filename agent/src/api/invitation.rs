@@ -3,7 +3,7 @@
 use crate::error::ApiError;
 use debal_protocol::group::Invitation;
 
-/// More pieces than any mail client breaks an invitation into.
+/// The maximum number of pieces that a mail client may have broken an invitation into.
 const PASTED_WORDS_MAX: usize = 500;
 
 /// Finds an invitation in a pasted message. It may be broken over lines, so every run of words from

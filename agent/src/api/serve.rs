@@ -1,7 +1,8 @@
-//! The control socket: JSON lines, many requests in flight, answers in any order.
+//! Serves the control socket. Requests are JSON lines, and are answered concurrently, in any order.
 //!
-//! Only the owner can open it. Lines, requests in flight and connections are bounded; a client that
-//! sends too much is answered and cut, never buffered.
+//! Only the owner can open the socket. The length of a line and the numbers of requests and
+//! connections are bounded. A client that sends an overlong line gets an error, and is
+//! disconnected.
 
 use super::line::{self, answer_line};
 use super::{ApiError, SOCKET_NAME};
@@ -19,18 +20,17 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 
-/// Longest request.
-pub(crate) const LINE_MAX_BYTES: usize = 64 * 1024;
-/// Requests in flight per connection; more wait in the client's socket.
-pub(crate) const IN_FLIGHT_MAX: usize = 512;
-/// Connections at once; more wait until one closes.
-pub(crate) const CONNECTIONS_MAX: usize = 64;
+const MAX_LINE_BYTES: usize = 64 * 1024;
+/// The limit for each connection. Further requests wait in the socket's buffer.
+const MAX_REQUESTS_IN_FLIGHT: usize = 512;
+/// Further clients wait until a connection closes.
+const MAX_CONNECTIONS: usize = 64;
 
 /// Opens the socket in `directory`, closed to other users. A socket that was left behind is
 /// replaced: the caller holds the directory's lock.
 ///
 /// # Errors
-/// The operating system's, for example for a path over 107 bytes.
+/// The socket cannot be created, for example because its path has more than 107 bytes.
 pub fn bind(directory: &Path) -> io::Result<(UnixListener, PathBuf)> {
     if !directory.exists() {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
@@ -55,28 +55,31 @@ pub(super) async fn serve<F>(
 ) where
     F: Future<Output = Result<Value, ApiError>> + Send + 'static,
 {
-    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    while let Ok(slot) = Arc::clone(&slots).acquire_owned().await {
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
             continue;
         };
         let answer = answer.clone();
         task::spawn(async move {
-            if let Err(error) = connection(stream, answer).await {
+            if let Err(error) = serve_connection(stream, answer).await {
                 tracing::debug!(%error, "control connection ended");
             }
-            drop(slot);
+            drop(permit);
         });
     }
 }
 
-async fn connection<F>(stream: UnixStream, answer: impl Fn(ControlRequest) -> F) -> io::Result<()>
+async fn serve_connection<F>(
+    stream: UnixStream,
+    answer: impl Fn(ControlRequest) -> F,
+) -> io::Result<()>
 where
     F: Future<Output = Result<Value, ApiError>> + Send + 'static,
 {
     let (read, mut write) = stream.into_split();
-    let (answers, mut answers_out) = mpsc::channel::<String>(IN_FLIGHT_MAX);
+    let (answers, mut answers_out) = mpsc::channel::<String>(MAX_REQUESTS_IN_FLIGHT);
     let writer = task::spawn(async move {
         while let Some(line) = answers_out.recv().await {
             if write.write_all(line.as_bytes()).await.is_err() {
@@ -84,15 +87,16 @@ where
             }
         }
     });
+
     let mut reader = BufReader::new(read);
-    let slots = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+    let permits = Arc::new(Semaphore::new(MAX_REQUESTS_IN_FLIGHT));
     loop {
-        let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { break };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { break };
         let line = match read_line(&mut reader).await? {
             Line::Text(line) => line,
             Line::End => break,
             Line::TooLong => {
-                let text = format!("the request exceeds {LINE_MAX_BYTES} bytes");
+                let text = format!("the request exceeds {MAX_LINE_BYTES} bytes");
                 let error = ApiError::new("too_long", text);
                 // The connection ends here either way.
                 let _ = answers.send(answer_line(0, Err(error))).await;
@@ -111,18 +115,18 @@ where
             let answer = AssertUnwindSafe(async { work?.await }).catch_unwind().await;
             let answer =
                 answer.unwrap_or_else(|panic| Err(ApiError::failed(panic_message(&*panic))));
-            // A client that went away does not want the answer.
+            // Sending fails only if the client has disconnected.
             let _ = answers.send(answer_line(id, answer)).await;
-            drop(slot);
+            drop(permit);
         });
     }
     drop(answers);
-    // Requests that are under way still get their answers written.
+    // The writer ends after the requests in flight have been answered.
     let _ = writer.await;
     Ok(())
 }
 
-/// One read.
+/// The result of reading a line.
 #[derive(Debug, PartialEq, Eq)]
 enum Line {
     Text(Vec<u8>),
@@ -130,7 +134,7 @@ enum Line {
     TooLong,
 }
 
-/// Reads a line without ever holding more than the cap.
+/// Reads a line, and never buffers more than `MAX_LINE_BYTES`.
 async fn read_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Line> {
     let mut line = Vec::new();
     loop {
@@ -140,7 +144,7 @@ async fn read_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Line>
         }
         let end = chunk.iter().position(|byte| *byte == b'\n');
         let taken = end.unwrap_or(chunk.len());
-        if line.len().saturating_add(taken) > LINE_MAX_BYTES {
+        if line.len().saturating_add(taken) > MAX_LINE_BYTES {
             return Ok(Line::TooLong);
         }
         line.extend_from_slice(chunk.get(..taken).unwrap_or_default());
@@ -161,14 +165,14 @@ mod tests {
         assert_eq!(read_line(&mut input).await.unwrap(), Line::Text(b"one".to_vec()));
         assert_eq!(read_line(&mut input).await.unwrap(), Line::Text(b"two".to_vec()));
         assert_eq!(read_line(&mut input).await.unwrap(), Line::End);
-        let long = vec![b'x'; LINE_MAX_BYTES + 1];
+        let long = vec![b'x'; MAX_LINE_BYTES + 1];
         assert_eq!(read_line(&mut long.as_slice()).await.unwrap(), Line::TooLong);
     }
 
     #[tokio::test]
     async fn a_connection_outlives_a_bad_line_and_ends_at_an_overlong_one() {
         let (mut client, server) = UnixStream::pair().unwrap();
-        let serving = tokio::spawn(connection(server, |_| async { Ok(Value::Null) }));
+        let serving = tokio::spawn(serve_connection(server, |_| async { Ok(Value::Null) }));
 
         client.write_all(b"nonsense\n\n{\"id\":2,\"op\":\"status\"}\n").await.unwrap();
         let (read, mut write) = client.split();
@@ -179,7 +183,7 @@ mod tests {
         assert!(answers[0].contains("bad_request"), "{answers:?}");
         assert_eq!(answers[1], r#"{"id":2,"ok":null}"#);
 
-        write.write_all(&vec![b'x'; LINE_MAX_BYTES + 1]).await.unwrap();
+        write.write_all(&vec![b'x'; MAX_LINE_BYTES + 1]).await.unwrap();
         assert!(next().await.unwrap().contains("too_long"));
         serving.await.unwrap().unwrap();
     }

@@ -1,7 +1,6 @@
 //! [`AgentConfig`]: the settings that locate an agent and its node, and its basic limits.
 //!
-//! Nothing required may be optional here, and no default may be written here: they are in the
-//! table.
+//! The defaults are not written here, but in `knobs`.
 
 use crate::config::keeping::{KeepingConfig, keeping};
 use crate::config::lightning::{NodeAccess, node_access};
@@ -14,80 +13,81 @@ use std::path::PathBuf;
 
 use crate::config::{FeesConfig, Sources, WebConfig};
 
-/// When this node asks for help, and what it lends.
+/// The thresholds at which this node requests a rebalance, and the limits of what it lends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Liquidity {
-    /// Ask when outbound / capacity over all channels is below this (kappa).
+    /// The threshold (kappa) for the local balance of all channels, as a share of their capacity.
     pub kappa_ppm: u32,
-    /// Ask when min(out, in) / capacity of a channel is below this (theta).
+    /// The threshold (theta) for the smaller side of a channel, as a share of its capacity.
     pub theta_ppm: u32,
-    /// Ask when the predicted time to depletion is below this (tau), milliseconds.
+    /// The threshold (tau) for the forecast time until a channel is depleted.
     pub tau_ms: u64,
-    /// Outbound share each channel should have.
+    /// The target local balance of each channel, as a share of its capacity.
     pub target_ppm: u32,
-    /// Distance from the target within which a channel wants nothing.
+    /// The distance from the target within which a channel is not rebalanced.
     pub dead_band_ppm: u32,
-    /// Distance from the target a channel may be lent to.
+    /// How far other members' cycles may move a channel from its target.
     pub lend_band_ppm: u32,
-    /// What lending costs others, millionths of the amount.
+    /// The minimum price at which members buy liquidity below a channel's target.
     pub price_ppm: u32,
 }
 
-/// What may be at stake at once.
+/// The limits on amounts at risk, and on fees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caps {
-    /// Smallest lock accepted in a cycle.
+    /// The minimum amount of a cycle.
     pub cycle_min_msat: Msat,
-    /// Largest lock accepted in a cycle.
+    /// The maximum amount of a cycle.
     pub cycle_max_msat: Msat,
-    /// Open cycle amounts towards one counterparty, both directions.
+    /// The maximum amount in open cycles with one peer, in each direction.
     pub exposure_msat: Msat,
-    /// Cycles accepted from one plan.
+    /// The maximum number of cycles accepted from one plan.
     pub cycles_per_plan: u32,
-    /// Cycle fees per hour.
+    /// The hourly fee budget.
     pub fees_hour_msat: Msat,
-    /// Cycle fees per day.
+    /// The daily fee budget.
     pub fees_day_msat: Msat,
-    /// Highest fee for one cycle, millionths of the amount.
+    /// The maximum fee rate of a cycle or a circular payment.
     pub fee_max_ppm: u32,
 }
 
 /// The agent's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AgentConfig {
-    /// Everything the agent owns.
+    /// The directory of the agent's identity, journals and history.
     pub data_dir: PathBuf,
-    /// Addresses to listen on.
+    /// The addresses on which the agent listens for other members.
     pub listen: Vec<String>,
-    /// All agents are on this machine.
+    /// Whether other agents may run on this machine or on a local network.
     pub loopback: bool,
-    /// Log filter.
+    /// The log filter.
     pub log: String,
-    /// Prometheus endpoint.
+    /// The address of the Prometheus endpoint, if it is enabled.
     pub metrics_listen: Option<SocketAddr>,
-    /// When to ask for help and what to lend.
+    /// The thresholds for requests, and the limits for lending.
     pub liquidity: Liquidity,
-    /// What may be at stake.
+    /// The limits on amounts and fees.
     pub caps: Caps,
-    /// Take part in rebalancing.
+    /// Whether rebalancing is enabled at the start.
     pub rebalancing: bool,
-    /// Rules for the fees of our channels, if any.
+    /// The fee rules, if any are configured.
     pub fees: Option<FeesConfig>,
-    /// The Lightning node beside the agent, if there is one.
+    /// The connection to the Lightning node, if one is configured.
     pub node: Option<NodeAccess>,
-    /// What is done for that node's channels, if anything.
+    /// The liquidity manager's terms, or `None` if it manages no node.
     pub keeping: Option<KeepingConfig>,
-    /// The page, if it is served.
+    /// The dashboard's settings, if it is enabled.
     pub web: Option<WebConfig>,
-    /// The file that may say where messages go; see [`telling`].
+    /// The configuration file, from which [`telling`] reads the notification settings.
     pub tell: Option<PathBuf>,
 }
 
 impl AgentConfig {
-    /// Reads, merges and validates: flag over environment over file over default.
+    /// Reads, merges and validates all sources. A flag overrides the environment, which overrides
+    /// the file.
     ///
     /// # Errors
-    /// [`ConfigError`] says where and what to change.
+    /// A value is invalid. The error names its place.
     pub fn load(sources: Sources) -> Result<Self, ConfigError> {
         let read = Reader::of(&sources)?;
         channels::read(&sources)?;
@@ -118,13 +118,13 @@ fn resolve(read: &Reader) -> Result<AgentConfig, ConfigError> {
         Some(Value::List(addresses)) => addresses.clone(),
         _ => Vec::new(),
     };
-    let local =
+    let is_local =
         |address: &String| ["/ip4/127.", "/ip6/::1/"].iter().any(|ip| address.starts_with(ip));
     Ok(AgentConfig {
         data_dir,
         loopback: match read.value("loopback") {
             Some(Value::Switch(on)) => *on,
-            _ => listen.iter().all(local),
+            _ => listen.iter().all(is_local),
         },
         listen,
         log: read.text("log"),
@@ -153,15 +153,17 @@ fn liquidity(read: &Reader) -> Liquidity {
 }
 
 fn caps(read: &Reader) -> Caps {
-    let (hour, fees_day_msat) = ("caps.fees_hour_sat", read.sat("caps.fees_day_sat"));
+    let hour_key = "caps.fees_hour_sat";
+    let fees_day_msat = read.sat("caps.fees_day_sat");
+
     // A small daily budget must not be refused because of the default for an hour.
-    let hour_max = if read.is_set(hour) { Msat::MAX } else { fees_day_msat };
+    let hour_max = if read.is_set(hour_key) { Msat::MAX } else { fees_day_msat };
     Caps {
         cycle_min_msat: read.sat("caps.cycle_min_sat"),
         cycle_max_msat: read.sat("caps.cycle_max_sat"),
         exposure_msat: read.sat("caps.exposure_sat"),
         cycles_per_plan: read.whole32("caps.cycles_per_plan"),
-        fees_hour_msat: read.sat(hour).min(hour_max),
+        fees_hour_msat: read.sat(hour_key).min(hour_max),
         fees_day_msat,
         fee_max_ppm: read.whole32("caps.fee_max_ppm"),
     }

@@ -17,7 +17,8 @@ pub(crate) struct Baking {
 }
 
 impl Baking {
-    /// `None` also if the operator's macaroon is a restricted one, which is then used as it is.
+    /// Returns `None` if baking is off, or if the operator's macaroon is restricted and so is used
+    /// as it is.
     pub(super) fn read(read: &Reader, place: &LndConfig) -> Option<Self> {
         let file = super::volume::data_dir_in(read.path("data_dir")).join(BAKED_NAME);
         let baking = read.switch("lightning.bake").then(|| Self { place: place.clone(), file })?;
@@ -36,7 +37,8 @@ impl Baking {
         grants.is_some_and(|grants| !debal_lightning::lnd::bakery::can_bake(&grants))
     }
 
-    /// The usual search in lnd's directory would find an earlier baked macaroon first.
+    /// The connection with the macaroon to bake from. The usual search in lnd's directory would
+    /// find an earlier baked macaroon first.
     pub(crate) fn admin_place(&self) -> LndConfig {
         let macaroon = self.place.macaroon.clone().or_else(|| find_macaroon(&self.place, "admin"));
         LndConfig { macaroon, ..self.place.clone() }

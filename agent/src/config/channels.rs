@@ -109,27 +109,27 @@ pub(super) fn find(
     KEYS.iter().find(|knob| knob.key == name).ok_or_else(|| {
         let scored = KEYS.iter().map(|knob| (strsim::jaro_winkler(name, knob.key), knob.key));
         let nearest = scored.max_by(|a, b| a.0.total_cmp(&b.0)).filter(|best| best.0 > 0.6);
-        let (place, key) = (place.clone(), format!("{subject}.{name}"));
-        ConfigError::Unknown { place, key, nearest: nearest.map(|best| best.1) }
+        let key = format!("{subject}.{name}");
+        ConfigError::Unknown { place: place.clone(), key, nearest: nearest.map(|best| best.1) }
     })
 }
 
 pub(super) fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Values>, ConfigError> {
-    let reader = raw::Reader::new(path, text);
+    let reader = raw::FileParser::new(path, text);
     let document: DeTable<'_> = reader.parse()?;
     let mut all = BTreeMap::new();
     for (table, entries) in document.iter().filter(|it| TABLES.contains(&it.0.get_ref().as_ref())) {
         let table = table.get_ref().as_ref();
-        let shape = |offset| {
+        let wrong_shape = |offset| {
             let place = reader.place(offset);
             ConfigError::Invalid(format!("{place}: write these settings as [{table}.\"NAME\"]"))
         };
         let DeValue::Table(named) = entries.get_ref() else {
-            return Err(shape(entries.span().start));
+            return Err(wrong_shape(entries.span().start));
         };
         for (name, entry) in named {
             let DeValue::Table(keys) = entry.get_ref() else {
-                return Err(shape(name.span().start));
+                return Err(wrong_shape(name.span().start));
             };
             let place = reader.place(name.span().start);
             let subject = Subject::parse(table, name.get_ref(), &place)?;
@@ -192,18 +192,18 @@ fn settings(values: &Values) -> ChannelSettings {
         Value::Share(ppm) => Some(ppm.into()),
         _ => None,
     };
-    let small = |key| number(key).and_then(|number| u32::try_from(number).ok());
+    let number_u32 = |key| number(key).and_then(|number| u32::try_from(number).ok());
     ChannelSettings {
         managed: switch("managed"),
         never_source: switch("never_source"),
         never_target: switch("never_target"),
         share: switch("share"),
-        target_ppm: small("target"),
+        target_ppm: number_u32("target"),
         target_sat: number("target_sat"),
-        floor_ppm: small("floor"),
-        fee_max_ppm: small("fee_max_ppm"),
-        fee_ratio_ppm: small("fee_ratio"),
-        min_age_blocks: small("min_age_blocks"),
+        floor_ppm: number_u32("floor"),
+        fee_max_ppm: number_u32("fee_max_ppm"),
+        fee_ratio_ppm: number_u32("fee_ratio"),
+        min_age_blocks: number_u32("min_age_blocks"),
     }
 }
 

@@ -27,7 +27,7 @@ const INHERITED: [(&str, &str); 3] = [
     ("min_age_blocks", "rebalancing.min_age_blocks"),
 ];
 
-/// These take a certificate or a macaroon as text too.
+/// The keys that also take a certificate or a macaroon as text.
 const MULTI_LINE_KEYS: [&str; 2] = ["lightning.cert_path", "lightning.macaroon_path"];
 
 /// New values by key, written as for `--set`; `None` removes the key.
@@ -69,7 +69,7 @@ pub(crate) struct Setting {
     pub(crate) value: Option<String>,
     /// The flag or variable that overrides the file.
     pub(crate) fixed_by: Option<String>,
-    /// Why it has no effect, as the rest of a sentence.
+    /// The reason why the setting has no effect, as the rest of a sentence.
     note: Option<String>,
 }
 
@@ -119,7 +119,7 @@ impl SettingsFile {
         Ok(keys.into_iter().map(setting).collect())
     }
 
-    /// The lists in force that are not empty.
+    /// The rings' member lists that are in force and not empty.
     pub(crate) fn rings(&self) -> Result<Vec<SavedRing>, EditError> {
         let lists = rings::written(&self.sources)?.into_iter();
         let saved = lists.filter_map(|(name, (value, place))| match value {
@@ -199,13 +199,15 @@ impl SettingsFile {
     }
 
     pub(crate) fn read(&self, id: ChannelId, peer: NodeKey) -> Result<ChannelValues, EditError> {
-        let (mut written, node) = (channels::written(&self.sources)?, Reader::of(&self.sources)?);
-        let mut of = |subject| texts(&written.remove(&subject).unwrap_or_default());
+        let mut written = channels::written(&self.sources)?;
+        let node = Reader::of(&self.sources)?;
+
+        let mut take_values = |subject| texts(&written.remove(&subject).unwrap_or_default());
         let node_wide = INHERITED.iter().filter_map(|(key, name)| Some((*key, node.value(name)?)));
         let mut inherited: BTreeMap<_, _> = node_wide.map(|(key, it)| (key, literal(it))).collect();
-        inherited.extend(of(Subject::Peer(peer)));
+        inherited.extend(take_values(Subject::Peer(peer)));
         let file = self.sources.file.as_ref().map(|path| path.display().to_string());
-        Ok(ChannelValues { file, own: of(Subject::Channel(id)), inherited })
+        Ok(ChannelValues { file, own: take_values(Subject::Channel(id)), inherited })
     }
 
     /// [`Self::set`] for keys of one channel, and for no others.
@@ -229,7 +231,7 @@ impl SettingsFile {
     /// The file's text with the changes.
     fn edited(&self, path: &Path, changes: &Changes) -> Result<String, EditError> {
         let mut text = raw::read(path)?;
-        raw::Reader::new(path, &text).parse()?;
+        raw::FileParser::new(path, &text).parse()?;
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
@@ -287,7 +289,7 @@ impl SettingsFile {
                 let knob = channels::find(subject, key, &Place::Flag).map_err(unknown)?;
                 let mut key_path = KeyPath::of(&format!("{subject}.{key}"));
                 // The file may spell the channel in another way.
-                let document = raw::Reader::new(path, text).parse()?;
+                let document = raw::FileParser::new(path, text).parse()?;
                 let named = document.get(table).and_then(|all| all.get_ref().as_table());
                 let mut names = named.into_iter().flatten().map(|(name, _)| name.get_ref());
                 if let Some(name) = names
@@ -491,10 +493,7 @@ mod tests {
                 "[channels]\n# ada\n800000x4x0.floor = 0.1\n800000x4x0.target = 0.4\n",
                 "[channels]\n# ada\n800000x4x0.target = 0.5\n800000x4x0.managed = false\n",
             ),
-            (
-                "channels = {}\n",
-                "channels = { \"800000x4x0\" = { managed = false, target = 0.5 } }\n",
-            ),
+            ("channels = {}\n", "channels = { 800000x4x0 = { managed = false, target = 0.5 } }\n"),
         ] {
             assert_eq!(edit(before, None, &changes), after);
         }

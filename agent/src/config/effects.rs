@@ -15,7 +15,7 @@ pub(super) const DAY_CAP: &str = "caps.fees_day_sat";
 const HOUR_CAP: &str = "caps.fees_hour_sat";
 const RULES: &str = "fees.rules";
 
-/// A setting that does less than it says.
+/// A setting that has no effect, or less than its value suggests.
 #[derive(Debug)]
 pub(crate) struct Ineffective {
     pub(crate) key: String,
@@ -64,7 +64,8 @@ impl Sources {
         Ok(found)
     }
 
-    /// A list in a flag or variable is never saved, which is when the others show their notes.
+    /// The skipped lines of the member lists in flags and variables. A list in the file shows these
+    /// notes when it is saved.
     fn skipped_member_lines(&self) -> Result<Vec<Ineffective>, ConfigError> {
         let mut found = Vec::new();
         for (name, list) in rings::overrides(self)? {

@@ -15,12 +15,12 @@ pub(crate) const MEMBERS: &str = "group.members";
 pub(crate) const OWN_NODES: &str = "group.own_nodes";
 pub(crate) const EPOCH: &str = "group.epoch_s";
 
-/// The least limits between one owner's nodes, which are 25 times the defaults.
+/// The minimum limits between one owner's nodes, which are 25 times the defaults.
 const OWNER_CREDIT: CreditLimits =
     CreditLimits { per_member_msat: 50_000_000, total_msat: 250_000_000 };
 const OWNER_EXPOSURE_SAT: u64 = 500_000_000;
 
-/// Whether it is `host:port`.
+/// Whether a text has the form `host:port`.
 pub(crate) fn is_node_address(text: &str) -> bool {
     let is_host = |(host, port): (&str, &str)| {
         !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
@@ -70,9 +70,11 @@ impl ListedNode {
         let mut nodes = list.members.iter().map(node).collect::<Result<Vec<_>, _>>()?;
         nodes.sort_by_key(|node| node.key);
 
-        let most = debal_protocol::group::limits::MEMBERS;
-        if nodes.len() == 1 || nodes.len() > most {
-            return Err(invalid(format!("must have 2 to {most} keys, with this node's own")));
+        let max_members = debal_protocol::group::limits::MEMBERS;
+        if nodes.len() == 1 || nodes.len() > max_members {
+            return Err(invalid(format!(
+                "must have 2 to {max_members} keys, with this node's own"
+            )));
         }
         Ok(nodes.into())
     }
@@ -158,7 +160,7 @@ impl GroupConfig {
             per_member_msat: read.sat("group.credit_member_sat").0,
             total_msat: read.sat("group.credit_total_sat").0,
         };
-        let (liquidity, caps) = (&config.liquidity, &config.caps);
+        let AgentConfig { liquidity, caps, .. } = config;
         let total = "rebalancing.budget_day_sat";
         let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };
         Self {

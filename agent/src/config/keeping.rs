@@ -1,6 +1,6 @@
-//! What is done for the channels of the Lightning node beside the agent.
+//! The mode, the limits and the polling interval of the liquidity manager.
 //!
-//! Nothing may be paid because a node is named: the usual mode only looks.
+//! Without a configured mode, it only observes, so naming a node never causes a payment.
 
 use super::raw::ConfigError;
 use super::reader::Reader;
@@ -10,12 +10,12 @@ use std::time::Duration;
 
 const HOUR_S: u64 = 3_600;
 
-/// How a node's channels are kept.
+/// The terms on which the liquidity manager rebalances the node's channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeepingConfig {
-    /// What is allowed.
+    /// The mode, the targets and the budgets.
     pub terms: Terms,
-    /// Pause between two looks.
+    /// The interval between two passes.
     pub every: Duration,
 }
 

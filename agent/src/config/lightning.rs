@@ -1,4 +1,4 @@
-//! How the Lightning node is reached.
+//! Reads the settings of the connection to the Lightning node.
 
 use super::Baking;
 use super::raw::ConfigError;
@@ -8,27 +8,27 @@ use debal_lightning::access::selection::Selection;
 use debal_lightning::lnd::{Certificate, LndConfig, Macaroon};
 use std::path::PathBuf;
 
-/// How a Lightning node is reached.
+/// The kind of a Lightning node, and the settings of its connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeAccess {
-    /// lnd, with the same words as `debal fees`.
+    /// lnd, with the same options as `debal fees`.
     Lnd(LndConfig),
-    /// Core Lightning's socket.
+    /// Core Lightning.
     Cln {
-        /// `lightning-rpc`.
+        /// The path of its socket, `lightning-rpc`.
         socket: PathBuf,
     },
-    /// A node of a cluster on this machine.
+    /// An LDK node of a test cluster.
     Ldk {
-        /// Where it listens, host:port.
+        /// The node's address, as `host:port`.
         address: String,
-        /// The file with its token.
+        /// The file with its authentication token.
         token: PathBuf,
     },
 }
 
 impl NodeAccess {
-    /// Its label in metrics.
+    /// The node's kind, as the metrics label it.
     pub(crate) const fn kind(&self) -> &'static str {
         match self {
             Self::Lnd(_) => "lnd",
@@ -62,12 +62,14 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     if read.is_set("lightning.network") {
         access.network = read.text("lightning.network");
     }
-    (access.grpc, access.rest) = (text("lightning.grpc"), text("lightning.rest"));
+    access.grpc = text("lightning.grpc");
+    access.rest = text("lightning.rest");
     access.cert_path = credential("lightning.cert_path");
     access.public_certificate = read.switch("lightning.public_certificate");
     access.macaroon_path = credential("lightning.macaroon_path");
     access.cln_rpc = path("lightning.cln_rpc");
     access.lightning_dir = path("lightning.lightning_dir");
+
     for key in ["lightning.cln_rpc", "lightning.lightning_dir"] {
         let written = read.text(key);
         if debal_lightning::lnd::redacted(&written) != written {
@@ -85,6 +87,7 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
         (None, None) => None,
         _ => return Err(read.wrong("lightning.ldk", "set together with lightning.ldk_token")),
     };
+
     let mut nodes = [lnd, cln, ldk].into_iter().flatten();
     let node = nodes.next();
     if nodes.next().is_some() {
@@ -96,8 +99,8 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     Ok(node)
 }
 
-/// The agent cannot try networks, because it starts while lnd is down. It takes the first
-/// candidate's, and leaves the choice of an address to each connection.
+/// The agent cannot try several networks, because it must start while lnd is down. It takes the
+/// first candidate's network, and leaves the choice of an address to each connection.
 fn lnd_place(access: &Access) -> LndConfig {
     let first = Selection::of(access).candidates.into_iter().next();
     LndConfig { grpc: access.grpc.clone(), ..first.map(|first| first.lnd).unwrap_or_default() }

@@ -6,7 +6,7 @@
 use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
-use super::{AgentConfig, FeeOptions, GOAL, OWN_NODES, Ring, Sources, rings};
+use super::{AgentConfig, BUDGET, FeeOptions, GOAL, OWN_NODES, Ring, Sources, rings};
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The value of `rebalancing.policy` under which requests make needs.
+/// The value of `rebalancing.policy` under which every crossed threshold causes a rebalance.
 const THRESHOLDS: &str = "thresholds";
 
 /// The liquidity manager's settings.
@@ -66,6 +66,7 @@ impl LiquidityConfig {
         settings.defaults.fee_ratio_ppm = set("rebalancing.fee_ratio").map(|key| read.share(key));
         settings.defaults.min_age_blocks =
             set("rebalancing.min_age_blocks").map(|key| read.whole32(key));
+
         let learned = match read.text("rebalancing.policy").to_ascii_lowercase().as_str() {
             "rule" | THRESHOLDS => false,
             "learned" => true,
@@ -130,7 +131,7 @@ impl LiquidityConfig {
         super::ModelFiles::read(&self.read)
     }
 
-    /// For how many days the history is kept; for ever unless the operator sets it.
+    /// The number of days for which the history is kept, or `None` if it is never deleted.
     pub(crate) fn history_days(&self) -> Option<u64> {
         self.read.is_set("history.keep_days").then(|| self.read.whole("history.keep_days"))
     }
@@ -173,13 +174,15 @@ impl LiquidityConfig {
         policy.rebate_fees_msat = self.read.sat("group.rebate_fees_sat").0;
         policy.role = self.role;
         policy.swap_providers.clone_from(&self.swap_providers);
+
         let least_sat = |key| self.read.is_set(key).then(|| self.read.sat(key).0 / 1_000);
         policy.least_capacity_sat.send = least_sat("policy.min_send_sat");
         policy.least_capacity_sat.receive = least_sat("policy.min_receive_sat");
         let limits = &mut policy.limits;
-        limits.total_day_msat = match "rebalancing.budget_day_sat" {
-            key if self.read.is_set(key) => self.read.sat(key).0,
-            _ => limits.routing_day_msat,
+        limits.total_day_msat = if self.read.is_set(BUDGET) {
+            self.read.sat(BUDGET).0
+        } else {
+            limits.routing_day_msat
         };
         policy
     }

@@ -1,6 +1,10 @@
 //! The configuration keys, their sources, and the values in force.
 //!
-//! A key nobody knows must never be ignored: it is a slip, and a slip in a cap costs money.
+//! `knobs` lists every key. `raw` and `value` parse the file, the variables and the flags, and
+//! `reader` merges them with the defaults. [`AgentConfig`] and `LiquidityConfig` give the values
+//! their meaning, and `edit` changes the file.
+//!
+//! An unknown key is an error, because a misspelt limit that is ignored can cost money.
 
 mod agent;
 mod baking;

@@ -85,7 +85,8 @@ impl ModelFiles {
         errors
     }
 
-    /// The leader's models. The built-in one stands in for a file that is passed to `refused`.
+    /// The leader's models. A file that cannot be used is reported to `refused`, and the built-in
+    /// model replaces it.
     pub(crate) fn scoring(&self, mut refused: impl FnMut(ModelError)) -> Scoring {
         let balances = load(BALANCE_MODEL, self.balances.as_deref(), |bytes| {
             Ok(BalanceModel::new(&ModelFile::read(bytes)?)?)

@@ -1,7 +1,6 @@
-//! What the operator wrote: values by knob, each with the place it came from.
+//! Parses the values that the operator has written, and records the place of each.
 //!
-//! Nothing here may interpret a value beyond its kind and range; [`super::AgentConfig`] gives it
-//! meaning.
+//! Only a value's type and range are checked here. [`super::AgentConfig`] gives it a meaning.
 
 use super::table::{self, KNOBS, Kind, Knob};
 use super::value;
@@ -12,26 +11,25 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// A configuration file is small; a larger one is refused unread.
 pub(crate) const FILE_MAX_BYTES: u64 = 1024 * 1024;
 
-/// Where a value came from.
+/// The origin of a value, for error messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A line of the file.
+    /// A position in the file.
     File {
         /// The file.
         path: PathBuf,
-        /// Counted from 1.
+        /// The line, from 1.
         line: usize,
-        /// Counted from 1, in characters.
+        /// The column in characters, from 1.
         column: usize,
     },
     /// An environment variable.
     Environment(String),
-    /// A flag.
+    /// A `--set` flag.
     Flag,
-    /// The table's default.
+    /// The key's default.
     Default,
 }
 
@@ -49,19 +47,19 @@ impl fmt::Display for Place {
 /// A value of the right kind and within its range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// Text or path.
+    /// A text or a path.
     Text(String),
-    /// List of texts.
+    /// A list of texts.
     List(Vec<String>),
-    /// Switch.
+    /// A boolean.
     Switch(bool),
-    /// Whole number.
+    /// A whole number.
     Whole(u64),
-    /// Share in millionths.
+    /// A share, in millionths.
     Share(u32),
 }
 
-/// Why a configuration is refused. Every message says where.
+/// An invalid configuration. Every message names the place of the error.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
@@ -69,21 +67,21 @@ pub enum ConfigError {
     Io {
         /// The file.
         path: PathBuf,
-        /// The operating system's answer.
+        /// The operating system's error.
         source: std::io::Error,
     },
-    /// The file is no TOML.
+    /// The file is not valid TOML.
     #[error("{place}: {message}")]
     Syntax {
-        /// Where.
+        /// The position of the error.
         place: Place,
-        /// What the parser says.
+        /// The parser's message.
         message: String,
     },
-    /// No knob has that name.
+    /// The key is unknown.
     #[error("{place}: unknown key {key}{}", suggestion(*.nearest))]
     Unknown {
-        /// Where.
+        /// The key's place.
         place: Place,
         /// The key.
         key: String,
@@ -93,16 +91,16 @@ pub enum ConfigError {
     /// The value is of another kind or out of range.
     #[error("{place}: {key} must be {expected}, found {found}")]
     Value {
-        /// Where.
+        /// The value's place.
         place: Place,
         /// The key.
         key: String,
-        /// What it must be.
+        /// The expected type and range.
         expected: String,
-        /// What it is.
+        /// The value as it was written.
         found: String,
     },
-    /// Values that do not go together, or a file they name that is wrong.
+    /// Some values contradict each other, or a file that they name is invalid.
     #[error("{0}")]
     Invalid(String),
 }
@@ -114,10 +112,10 @@ fn suggestion(nearest: Option<&str>) -> String {
     )
 }
 
-/// Values by knob name.
+/// Values with their places, by key.
 pub(crate) type Values = BTreeMap<&'static str, (Value, Place)>;
 
-/// Reads a file.
+/// Reads the node-wide values of a file.
 ///
 /// # Errors
 /// [`ConfigError`] with file, line and column.
@@ -126,30 +124,31 @@ pub(crate) fn from_file(path: &Path) -> Result<Values, ConfigError> {
 }
 
 pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
-    // Whether there is a file is the system's answer; what is in it is ours.
+    // A missing file has its own error, which suggests `debal init`.
     std::fs::metadata(path).map_err(|source| ConfigError::Io { path: path.to_owned(), source })?;
     let text = debal_text::read(path, FILE_MAX_BYTES);
     text.map_err(|error| ConfigError::Invalid(format!("{}: {error}", path.display())))
 }
 
-/// Reads the content of a file; `path` is for messages.
+/// Parses the node-wide values of a file's text. `path` is only used in errors.
 ///
 /// # Errors
 /// As [`from_file`].
 pub(crate) fn from_text(path: &Path, text: &str) -> Result<Values, ConfigError> {
-    let reader = Reader::new(path, text);
+    let reader = FileParser::new(path, text);
     let mut values = Values::new();
     reader.table(&reader.parse()?, "", &mut values)?;
     Ok(values)
 }
 
-pub(super) struct Reader<'a> {
+/// Parses a file's text, and turns offsets in it into places.
+pub(super) struct FileParser<'a> {
     pub(super) path: &'a Path,
     pub(super) text: &'a str,
     lines: debal_text::LineIndex,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> FileParser<'a> {
     pub(super) fn new(path: &'a Path, text: &'a str) -> Self {
         Self { path, text, lines: debal_text::LineIndex::new(text) }
     }
@@ -160,8 +159,8 @@ impl<'a> Reader<'a> {
             let start = error.span().map_or(0, |span| span.start);
             let before = text.get(..start).unwrap_or(text).rfind('\n').map_or(0, |end| end + 1);
             let line = text.get(before..).and_then(|rest| rest.lines().next()).unwrap_or_default();
-            let odd = debal_text::find_lookalike(line);
-            let message = odd.unwrap_or_else(|| error.message().to_owned());
+            let lookalike = debal_text::find_lookalike(line);
+            let message = lookalike.unwrap_or_else(|| error.message().to_owned());
             ConfigError::Syntax { place: self.place(start), message }
         })
     }
@@ -186,7 +185,7 @@ impl<'a> Reader<'a> {
                     let place = self.place(value.span().start);
                     values.insert(knob.key, (self.value(knob, value)?, place));
                 }
-                // Read where messages are sent: see `telling`.
+                // `telling`, `rings` and `channels` read these tables.
                 (None, DeValue::Table(_)) if key == "tell" => {}
                 (None, _) if prefix == "group." && key == super::rings::TABLE => {}
                 (None, _) if super::channels::TABLES.contains(&key.as_str()) => {}
@@ -260,7 +259,7 @@ pub(super) fn wrong(knob: &Knob, place: Place, found: String) -> ConfigError {
     ConfigError::Value { place, key: knob.key.to_owned(), expected, found }
 }
 
-/// A number of the knob's kind within its range.
+/// Parses a number of the knob's kind. Returns `None` if it is invalid or out of range.
 pub(super) fn checked(knob: &Knob, text: &str) -> Option<Value> {
     match knob.kind {
         Kind::Whole { min, max } => {
@@ -275,7 +274,7 @@ pub(super) fn checked(knob: &Knob, text: &str) -> Option<Value> {
     }
 }
 
-/// Scripts write a computed share with all the digits of a float.
+/// Parses a share and rounds it to millionths, because scripts write all the digits of a float.
 fn rounded_share_ppm(text: &str) -> Option<u32> {
     let end = text.find('.').map_or(text.len(), |point| text.len().min(point + 7));
     let (kept, excess) = text.split_at_checked(end)?;
@@ -286,7 +285,7 @@ fn rounded_share_ppm(text: &str) -> Option<u32> {
     share_ppm(kept)?.checked_add(rounds_up.into())
 }
 
-/// A decimal with at most six places as millionths, without a float in between.
+/// Parses a decimal with at most six places as millionths, exactly.
 #[must_use]
 pub(crate) fn share_ppm(text: &str) -> Option<u32> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
@@ -303,7 +302,7 @@ pub(crate) fn share_ppm(text: &str) -> Option<u32> {
 ///
 /// # Errors
 /// [`ConfigError`] with the place.
-pub(crate) fn from_words(
+pub(crate) fn from_flag(
     key: &str,
     text: &str,
     place: Place,
@@ -315,7 +314,7 @@ pub(crate) fn from_words(
     Ok((knob.key, value::parse(knob, text, place)?))
 }
 
-/// Values of all `DEBAL_...` variables that name a knob, except empty ones that could lift a limit.
+/// Reads all `DEBAL_...` variables that name a key, except empty ones that could lift a limit.
 ///
 /// # Errors
 /// [`ConfigError`] of the first bad value.

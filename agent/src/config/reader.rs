@@ -11,10 +11,10 @@ pub(crate) fn defaults() -> Result<Values, ConfigError> {
     let mut text = String::new();
     let mut table = "";
     for knob in KNOBS.iter().filter(|knob| !knob.default.is_empty()) {
-        let (this, name) = knob.key.split_once('.').unwrap_or(("", knob.key));
-        if this != table {
-            text.push_str(&format!("[{this}]\n"));
-            table = this;
+        let (key_table, name) = knob.key.split_once('.').unwrap_or(("", knob.key));
+        if key_table != table {
+            text.push_str(&format!("[{key_table}]\n"));
+            table = key_table;
         }
         text.push_str(&format!("{name} = {}\n", knob.default));
     }
@@ -22,9 +22,11 @@ pub(crate) fn defaults() -> Result<Values, ConfigError> {
     Ok(values.into_iter().map(|(key, (value, _))| (key, (value, Place::Default))).collect())
 }
 
+/// The merged values. A getter returns zero, `false` or an empty text for a key without a value.
 #[derive(Clone)]
 pub(crate) struct Reader {
     pub(crate) values: Values,
+    /// The directory of the configuration file.
     base: PathBuf,
 }
 
@@ -47,7 +49,8 @@ impl Reader {
         }
     }
 
-    /// A path; relative ones in the file start at the file, others at the working directory.
+    /// A relative path in the file is resolved against the file's directory, and any other against
+    /// the working directory.
     pub(crate) fn path(&self, key: &str) -> PathBuf {
         let written = PathBuf::from(self.text(key));
         let literal = match self.values.get(key).map(|(_, place)| place) {
@@ -101,6 +104,7 @@ impl Reader {
         Msat(self.whole(key).saturating_mul(1_000)).min(Msat::MAX)
     }
 
+    /// The error for a key whose value is not `expected`.
     pub(crate) fn wrong(&self, key: &str, expected: &str) -> ConfigError {
         let place = self.values.get(key).map_or(Place::Default, |(_, place)| place.clone());
         ConfigError::Value {

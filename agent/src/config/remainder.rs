@@ -3,7 +3,7 @@
 use super::{AgentConfig, BUDGET, EditError, GOAL, LiquidityConfig, RingName, SettingsFile};
 use debal_liquidity::{Goal, GoalScope, Mode};
 
-/// What the settings still allow, and the one command that undoes it.
+/// A description of what the settings still allow, and the command that undoes it.
 #[derive(serde::Serialize)]
 pub(crate) struct Remainder {
     pub(crate) text: String,
@@ -11,7 +11,7 @@ pub(crate) struct Remainder {
 }
 
 impl SettingsFile {
-    /// `None` if the node has another list than `ended`, or nothing remains.
+    /// Returns `None` if the node has another ring than `ended`, or if no such setting remains.
     pub(crate) fn remainder_after(&self, ended: &RingName) -> Result<Option<Remainder>, EditError> {
         if self.rings()?.iter().any(|ring| ring.name != *ended) {
             return Ok(None);

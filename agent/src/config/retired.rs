@@ -70,7 +70,7 @@ pub(super) fn written(sources: &Sources) -> BTreeSet<String> {
 fn keys_in_file(sources: &Sources) -> Vec<String> {
     let Some(path) = &sources.file else { return Vec::new() };
     let text = raw::read(path).unwrap_or_default();
-    let Ok(document) = raw::Reader::new(path, &text).parse() else { return Vec::new() };
+    let Ok(document) = raw::FileParser::new(path, &text).parse() else { return Vec::new() };
 
     let mut keys = Vec::new();
     for (name, value) in &document {

@@ -20,7 +20,7 @@ const DEFAULT_NAME: &str = "default";
 const MAX_NAME_BYTES: usize = 32;
 const MAX_RINGS: usize = 16;
 
-/// It stands for every key of the table, and so is not among the fixed keys of `KNOBS`.
+/// The pattern of the keys in `[group.rings]`, which are not among the fixed keys of `KNOBS`.
 pub(super) const KNOB: Knob = Knob {
     key: "group.rings.NAME",
     kind: Kind::List,
@@ -32,7 +32,7 @@ pub(super) const KNOB: Knob = Knob {
 
 /// The operator's name for a ring. The default is that of `group.members`.
 ///
-/// It is safe as a file name, a bare TOML key and a shell word, and has exactly one variable.
+/// A name is safe as a file name, a bare TOML key and a shell word, and has exactly one variable.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct RingName(String);
@@ -126,7 +126,7 @@ impl fmt::Display for RingName {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ring {
     pub(crate) name: RingName,
-    /// In the order of their keys, and never empty.
+    /// The members, sorted by key. The list is never empty.
     pub(crate) members: Arc<[ListedNode]>,
 }
 
@@ -178,7 +178,7 @@ pub(super) fn from_text(path: &Path, text: &str) -> Result<Lists, ConfigError> {
     let members = raw::from_text(path, text)?.remove(MEMBERS);
     let mut lists: Lists = members.map(|list| (RingName::default(), list)).into_iter().collect();
 
-    let reader = raw::Reader::new(path, text);
+    let reader = raw::FileParser::new(path, text);
     let document = reader.parse()?;
     let rings = document.get("group").and_then(|group| group.get_ref().as_table()?.get("rings"));
     let Some(rings) = rings else { return Ok(lists) };
@@ -228,7 +228,7 @@ pub(super) fn overrides(
     Ok(strongest)
 }
 
-/// Each list from its strongest place.
+/// The lists in force: a flag overrides a variable, which overrides the file.
 pub(super) fn written(sources: &Sources) -> Result<Lists, ConfigError> {
     let of_file = |path: &Path| from_text(path, &raw::read(path)?);
     let mut lists = sources.file.as_deref().map(of_file).transpose()?.unwrap_or_default();

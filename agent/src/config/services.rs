@@ -7,34 +7,34 @@ use debal_web::Secret;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
-/// The page.
+/// The dashboard's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebConfig {
-    /// Where it is served.
+    /// The address to listen on.
     pub listen: SocketAddr,
-    /// Names under which a browser may ask for it.
+    /// The host names under which a proxy or Tor serves the page.
     pub hosts: Vec<String>,
-    /// Opens it as well as a link does.
+    /// A password that logs in, as an alternative to a link.
     pub password: Option<Secret>,
 }
 
-/// Rules for fees, and how liquidity is valued by them.
+/// The fee rules, and the parameters with which rebalances are valued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeesConfig {
     /// The rule file.
     pub rules: PathBuf,
-    /// How moves are valued.
+    /// The parameters of the valuation.
     pub model: Model,
 }
 
-/// How moves are valued.
+/// The parameters with which a rebalance is valued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Model {
-    /// How far ahead is looked, hours.
+    /// The hours over which its expected fee income is counted.
     pub horizon_h: u32,
-    /// Over how many days demand is observed.
+    /// The days over which demand is observed.
     pub demand_days: u32,
-    /// What a move must be worth beyond its cost, ppm of its worth: hysteresis.
+    /// The minimum profit, as a share of its value.
     pub margin_ppm: u32,
 }
 

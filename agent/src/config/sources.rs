@@ -1,4 +1,4 @@
-//! Where the configuration's values come from: file, environment and flags.
+//! The sources of the configuration's values: the file, the environment and the flags.
 
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::defaults;
@@ -7,7 +7,7 @@ use super::variables::{self, IgnoredSetting};
 use super::{MEMBERS, RingName, retired, rings};
 use std::path::PathBuf;
 
-/// Where the values come from, strongest last in [`super::AgentConfig::load`].
+/// The sources of the configuration. Each field overrides the one before it.
 ///
 /// Its `Debug` form shows no values, because variables and flags can hold any secret.
 #[derive(Clone, Default)]
@@ -27,7 +27,7 @@ impl std::fmt::Debug for Sources {
 }
 
 impl Sources {
-    /// What the operator wrote, each value from its strongest place.
+    /// The values that the operator has set, each from the source with the highest precedence.
     pub(crate) fn written(&self) -> Result<Values, ConfigError> {
         let mut file = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();
         let mut values = file.clone();
@@ -42,7 +42,7 @@ impl Sources {
             if is_named_ring || retired::is_retired(key) || super::channels::split(key).is_some() {
                 continue;
             }
-            let (key, value) = raw::from_words(key, text, Place::Flag)?;
+            let (key, value) = raw::from_flag(key, text, Place::Flag)?;
             values.insert(key, (value, Place::Flag));
         }
 
@@ -93,10 +93,14 @@ impl Sources {
         })
     }
 
-    /// What differs from the defaults, a line each with its place. No secret is shown.
+    /// Lists the values that differ from their defaults, one on each line with its place. Secrets
+    /// are redacted.
     pub(crate) fn changes(&self) -> Result<String, ConfigError> {
-        let (defaults, mut written) = (defaults()?, self.written()?);
-        written.retain(|key, (value, _)| defaults.get(key).is_none_or(|usual| usual.0 != *value));
+        let defaults = defaults()?;
+        let mut written = self.written()?;
+        written
+            .retain(|key, (value, _)| defaults.get(key).is_none_or(|default| default.0 != *value));
+
         let line = |(key, (value, place)): (String, (Value, Place))| {
             let value = match value {
                 _ if key.ends_with("password") => "(not shown)".to_owned(),
@@ -108,6 +112,7 @@ impl Sources {
             };
             debal_text::wrapped(&format!("{key} = {value} ({place})"), 2)
         };
+
         let per_channel =
             super::channels::written(self)?.into_iter().flat_map(|(subject, values)| {
                 values.into_iter().map(move |(key, value)| (format!("{subject}.{key}"), value))

@@ -1,15 +1,15 @@
-//! What a knob is, and what is made of the table of them: the file that `debal init` writes,
-//! `docs/configuration.md`, and the name nearest to a slip.
+//! The type that describes a configuration key, and the texts that are generated from all keys: the
+//! file of `debal init`, `docs/configuration.md`, and suggestions for misspelt keys.
 
 pub use super::knobs::KNOBS;
 
 use super::{MEMBERS, rings};
 use std::fmt::Write as _;
 
-/// A longer name is no typing error, and comparing it would take seconds.
+/// A longer key gets no suggestion, because comparing it would take seconds.
 pub(super) const KEY_MAX_CHARS: usize = 100;
 
-/// What a knob holds, with its range.
+/// The type and the range of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Any text.
@@ -22,32 +22,32 @@ pub enum Kind {
     Switch,
     /// A whole number.
     Whole {
-        /// Smallest.
+        /// The minimum.
         min: u64,
-        /// Largest.
+        /// The maximum.
         max: u64,
     },
     /// A share of a whole with at most six decimals, kept in millionths.
     Share {
-        /// Smallest, millionths.
+        /// The minimum, in millionths.
         min_ppm: u32,
-        /// Largest, millionths.
+        /// The maximum, in millionths.
         max_ppm: u32,
     },
 }
 
-/// One knob.
+/// The description of one configuration key.
 #[derive(Clone, Copy, Debug)]
 pub struct Knob {
-    /// Its name in the file, with the table in front.
+    /// The dotted key, such as `caps.fee_max_ppm`.
     pub key: &'static str,
-    /// What it holds.
+    /// The type and the range of its value.
     pub kind: Kind,
-    /// Its unit; empty where it has none.
+    /// The unit, or an empty text.
     pub unit: &'static str,
-    /// Its default as it is written in the file; empty: not set.
+    /// The default in TOML's syntax, or an empty text if there is none.
     pub default: &'static str,
-    /// What it is for, and why the default is what it is.
+    /// The description for the manual and the generated file.
     pub reason: &'static str,
 }
 
@@ -68,14 +68,14 @@ impl Kind {
 }
 
 impl Knob {
-    /// Its name in the environment.
+    /// The name of the key's environment variable.
     #[must_use]
     pub fn variable(&self) -> String {
         format!("DEBAL_{}", self.key.replace('.', "_").to_uppercase())
     }
 }
 
-/// The knob of that name.
+/// Finds a knob by its dotted key.
 #[must_use]
 pub fn find(key: &str) -> Option<&'static Knob> {
     KNOBS.iter().find(|knob| knob.key == key)
@@ -88,20 +88,20 @@ fn with_rings() -> impl Iterator<Item = &'static Knob> {
         .flat_map(|knob| std::iter::once(knob).chain((knob.key == MEMBERS).then_some(&rings::KNOB)))
 }
 
-/// The name closest to `key`, if any is close enough to be a slip.
+/// The known key that is most similar to `key`, if any is similar enough to be what was meant.
 #[must_use]
 pub fn nearest(key: &str) -> Option<&'static str> {
     if key.len() > KEY_MAX_CHARS {
         return None;
     }
 
-    let scored = with_rings().map(|knob| (closeness(key, knob.key), knob.key));
+    let scored = with_rings().map(|knob| (similarity(key, knob.key), knob.key));
     let best = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
     (best.0 > 0.6).then_some(best.1)
 }
 
-/// A name without its table is the common slip: it counts as if the table were right.
-fn closeness(key: &str, name: &str) -> f64 {
+/// The last parts are also compared by themselves, because a key is often put in the wrong table.
+fn similarity(key: &str, name: &str) -> f64 {
     let last = name.rsplit('.').next().unwrap_or(name);
     let short = key.rsplit('.').next().unwrap_or(key);
     let whole = strsim::jaro_winkler(key, name);
@@ -109,7 +109,7 @@ fn closeness(key: &str, name: &str) -> f64 {
     whole.max(0.98 * part)
 }
 
-/// Millionths as a decimal.
+/// Formats millionths as a decimal.
 #[must_use]
 pub(crate) fn share_text(ppm: u32) -> String {
     let text = format!("{}.{:06}", ppm / 1_000_000, ppm % 1_000_000);
@@ -125,10 +125,10 @@ pub(crate) fn example_file() -> String {
     );
     let mut table = "";
     for knob in KNOBS {
-        let (this, name) = knob.key.split_once('.').unwrap_or(("", knob.key));
-        if this != table {
-            let _ = write!(text, "\n[{this}]\n");
-            table = this;
+        let (key_table, name) = knob.key.split_once('.').unwrap_or(("", knob.key));
+        if key_table != table {
+            let _ = write!(text, "\n[{key_table}]\n");
+            table = key_table;
         }
         let unit = if knob.unit.is_empty() { String::new() } else { format!(" {}", knob.unit) };
         let _ = write!(text, "\n# {}\n# Range: {}{unit}.\n", knob.reason, documented_range(knob));
@@ -144,7 +144,7 @@ pub(crate) fn example_file() -> String {
             # [channels.\"800000x4x0\"]\n#   never_source=true\n"
 }
 
-/// A value to start from, for a knob that is not set.
+/// An example value for a key without a default.
 fn example(key: &str) -> &'static str {
     match key {
         "lightning.grpc" => "127.0.0.1:10009",
@@ -169,7 +169,7 @@ fn example(key: &str) -> &'static str {
         "group.demand_model" => "demand.model",
         "web.listen" => "127.0.0.1:8088",
         "web.password" => "",
-        // Neither Lightning's port nor one that its usual programs take.
+        // This port is used neither by Lightning nor by its usual tools.
         _ => "127.0.0.1:9741",
     }
 }
@@ -281,7 +281,7 @@ fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
     text
 }
 
-/// `docs/configuration.md`.
+/// Generates `docs/configuration.md`.
 #[must_use]
 pub fn document() -> String {
     let mut text = String::from(

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use super::raw::{Place, Value, from_text, from_words, share_ppm};
+use super::raw::{Place, Value, from_flag, from_text, share_ppm};
 use super::*;
 use std::path::Path;
 
@@ -40,7 +40,7 @@ fn values_of_another_kind_or_range_are_refused_with_the_range() {
 #[test]
 fn a_share_with_the_digits_of_a_float_is_rounded() {
     for text in ["0.6499999999999999", "0.6500000000000001"] {
-        let (_, value) = from_words("policy.target", text, Place::Flag).unwrap();
+        let (_, value) = from_flag("policy.target", text, Place::Flag).unwrap();
         assert_eq!(value, Value::Share(650_000));
     }
 }

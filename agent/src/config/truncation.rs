@@ -35,7 +35,7 @@ impl ConfigText {
         before.into_keys().filter(|key| !now.contains_key(key)).collect()
     }
 
-    /// Fails if this looks like a damaged successor of `previous`.
+    /// Fails if the file looks like a truncated version of `previous`.
     pub(crate) fn check_complete(&self, previous: &str) -> Result<(), ConfigError> {
         let Some(damage) = self.damage(previous) else { return Ok(()) };
         let path = self.path.display();

@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn a_limit_without_digits_is_not_zero() {
         for text in ["", " ", ".", "%"] {
-            assert!(raw::from_words("rebalancing.floor", text, Place::Flag).is_err(), "{text:?}");
+            assert!(raw::from_flag("rebalancing.floor", text, Place::Flag).is_err(), "{text:?}");
         }
     }
 }

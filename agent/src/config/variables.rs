@@ -44,7 +44,7 @@ impl WhenEmpty {
     /// A key that is not listed here is protected.
     pub(super) fn of(knob: &Knob) -> Self {
         match knob.key {
-            // These have no valid empty value.
+            // These keys have no valid empty value.
             _ if matches!(knob.kind, Kind::Whole { .. } | Kind::Switch) => Self::Applies,
             "data_dir"
             | "rebalancing.goal"
@@ -53,7 +53,7 @@ impl WhenEmpty {
             | "rebalancing.payback" => Self::Applies,
             // A share of zero allows the least.
             "policy.kappa" | "policy.lend_band" | "group.trusted_band" => Self::Applies,
-            // It disables a feature.
+            // An empty value disables a feature.
             "listen"
             | "log"
             | "rebalancing.mode"
@@ -67,7 +67,7 @@ impl WhenEmpty {
             | "web.listen"
             | "web.hosts"
             | "web.password" => Self::Applies,
-            // It makes room for another connection; but see `loses_macaroon`.
+            // An empty value allows another kind of connection, but see `loses_macaroon`.
             MACAROON
             | LND_DIR
             | GRPC
@@ -181,7 +181,7 @@ impl fmt::Display for IgnoredSetting {
     }
 }
 
-/// Kubernetes adds these for each Service whose name starts with `debal`.
+/// Whether this is one of the variables that Kubernetes adds for a Service named `debal...`.
 fn is_service_link(name: &str, value: &str) -> bool {
     let words: Vec<&str> = name.split('_').collect();
     let is_url = ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));

@@ -13,7 +13,7 @@ fn owner(path: &Path) -> Option<u32> {
     std::fs::metadata(path).ok().map(|metadata| metadata.uid())
 }
 
-/// Whether it exists, and we cannot make it private.
+/// Whether the directory exists and belongs to another user, so that we cannot make it private.
 pub(crate) fn is_foreign(directory: &Path) -> bool {
     let user = rustix::process::geteuid();
     !user.is_root() && owner(directory).is_some_and(|owner| owner != user.as_raw())

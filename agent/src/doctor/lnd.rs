@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 /// The releases that the tests on real nodes run on.
 const TESTED: std::ops::Range<Version> = Version::new(0, 20, 0)..Version::new(0, 22, 0);
-/// Fixed by lnd's pull request 8854.
+/// The releases that skip invoices in long lists, which lnd's pull request 8854 has fixed.
 const SKIPS_INVOICES: std::ops::Range<Version> = Version::new(0, 18, 0)..Version::new(0, 18, 3);
 /// lnd force-closes this many blocks after its default deadline for cancelling a held invoice.
 const FORCE_CLOSE_AFTER: u32 = 2;
@@ -45,6 +45,7 @@ pub(super) async fn examine(doctor: &Doctor, place: &LndConfig, probes: Probes) 
             return vec![Finding::unreachable(&error, &fix), permissions];
         }
     };
+
     let alias = debal_text::visible(&info.alias);
     let mut findings = vec![
         Finding::ok(Check::Connection, format!("Connected to {alias} on {}", info.network)),
@@ -127,18 +128,18 @@ fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
         Some(file) => format!("The macaroon {}", file.display()),
         None => "The macaroon".to_owned(),
     };
-    let found = |severity, text| Finding::new(Check::Permissions, severity, text, &fix);
+    let report = |severity, text| Finding::new(Check::Permissions, severity, text, &fix);
     let grants = match macaroon.grants() {
         Ok(grants) => grants,
-        Err(error) => return found(Severity::Skipped, format!("{name}: {error}")),
+        Err(error) => return report(Severity::Skipped, format!("{name}: {error}")),
     };
     let missing = needs.missing(&grants);
     if !missing.is_empty() {
-        return found(Severity::Error, format!("{name} does not allow {}", missing.join(", ")));
+        return report(Severity::Error, format!("{name} does not allow {}", missing.join(", ")));
     }
     if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
         let risk = "has more permissions than the agent needs; if it leaks, funds can be stolen";
-        return found(Severity::Warning, format!("{name} {risk}"));
+        return report(Severity::Warning, format!("{name} {risk}"));
     }
     Finding::ok(Check::Permissions, format!("{name} covers: {}", needs.arguments()))
 }
@@ -192,7 +193,7 @@ fn conf_file(doctor: &Doctor, place: &LndConfig, version: Version) -> Vec<Findin
 
 fn settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError> {
     let mut findings = Vec::new();
-    let mut found = |severity, text: String, fix: &str| {
+    let mut report = |severity, text: String, fix: &str| {
         findings.push(Finding::new(Check::Settings, severity, text, fix));
     };
     let default = hold_expiry_delta(version);
@@ -204,7 +205,7 @@ fn settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError>
                  than the agent expects, so its amount can be lost",
                 delta - default
             );
-            found(
+            report(
                 if delta > HOLD_DELTA_MAX { Severity::Error } else { Severity::Warning },
                 text,
                 remove,
@@ -215,18 +216,22 @@ fn settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError>
                 "invoices.holdexpirydelta={delta}: lnd force-closes the channel of a stuck HTLC \
                  instead of failing it back"
             );
-            found(Severity::Warning, text, remove);
+            report(Severity::Warning, text, remove);
         }
         _ => {}
     }
     if conf.switch("rejecthtlc")? {
         let text = "rejecthtlc: the node forwards nothing, so it takes part in a group's cycles \
                     only by opening them, under the goal balance";
-        found(Severity::Warning, text.to_owned(), "Remove it from lnd.conf to forward for a group");
+        report(
+            Severity::Warning,
+            text.to_owned(),
+            "Remove it from lnd.conf to forward for a group",
+        );
     }
     if conf.switch("no-macaroons")? {
         let text = "no-macaroons: anyone who can reach lnd's RPC port can spend its funds";
-        found(
+        report(
             Severity::Error,
             text.to_owned(),
             "Remove no-macaroons from lnd.conf and restart lnd",

@@ -1,7 +1,7 @@
 //! `debal doctor`: whether the Lightning node meets the requirements of the configuration.
 //!
-//! It only reads. The agent logs its findings and lists its errors, but never stops for them,
-//! because it may have HTLCs to claim.
+//! The checks only read. The agent logs their findings and lists their errors, but never stops for
+//! them, because it may have HTLCs to claim.
 
 mod cln;
 mod lnd;
@@ -26,7 +26,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Severity {
     Ok,
-    /// It could not be checked.
+    /// The check could not be run.
     Skipped,
     Warning,
     /// The agent cannot do its work, or funds are at risk.
@@ -113,7 +113,7 @@ impl Doctor {
         })
     }
 
-    /// For settings that have changed since the start.
+    /// Replaces the requirements, for settings that have changed since the start.
     pub(crate) fn with_needs(self, needs: Requirements) -> Self {
         Self { needs, ..self }
     }

@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probes {
     None,
-    /// Those whose absence is an error.
+    /// Only the services whose absence is an error.
     Required,
     All,
 }

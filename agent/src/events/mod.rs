@@ -10,8 +10,8 @@ pub(crate) use ring::{Page, Ring};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Events kept for slow readers. A writer never waits for one: a reader further behind is told
-/// how many it missed.
+/// The number of events that are kept for slow readers. A reader that is further behind learns how
+/// many it has missed.
 pub const EVENTS_KEPT: usize = 65_536;
 
 /// The kind of the agent's events that are alarms.
@@ -26,11 +26,11 @@ pub(crate) const PASS_OVERDUE: &str = "pass_overdue";
 pub(crate) const PASSES_RESUMED: &str = "passes_resumed";
 pub(crate) const RING_BLOCKED: &str = "ring_blocked";
 pub(crate) const RING_WORKING: &str = "ring_working";
-/// Events in one response.
+/// The maximum number of events in one response.
 const POLL_PAGE: usize = 4_096;
 const POLL_WAIT: Duration = Duration::from_secs(1);
 
-/// The feed.
+/// The agent's event log.
 pub(crate) type Feed = Ring<Entry>;
 
 /// Logs an event and adds it to the feed, from where it reaches history and notifications.
@@ -45,7 +45,7 @@ pub(crate) fn report_cycle(
     text: String,
     cycle: Option<CycleReport>,
 ) {
-    // A program's own log may panic, and the report of that panic must still arrive.
+    // The log subscriber of an embedding program may panic, and the event must still be recorded.
     let _ = std::panic::catch_unwind(|| {
         if matches!(weight(kind), Some("warning" | "alarm")) {
             tracing::warn!(kind, "{text}");
@@ -69,7 +69,7 @@ pub(crate) fn earlier(kind: &str, text: &str, at_unix_ms: u64) -> Value {
     value
 }
 
-/// An event of the agent, with its weight where that is not the usual one.
+/// An event as JSON, with its weight unless that is the default, `notice`.
 fn report_json(kind: &str, text: &str) -> Value {
     match weight(kind) {
         Some(weight) => json!({ "kind": kind, "text": text, "weight": weight }),

@@ -1,52 +1,50 @@
-//! A bounded log that many readers follow at their own pace, each with a cursor.
+//! A ring buffer that many readers follow at their own pace, each with a cursor.
 //!
-//! Writing never waits: a reader that is too slow loses the oldest entries and is told how many.
+//! A writer never waits. A reader that is too slow loses the oldest entries, and learns how many.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
-/// One read.
+/// The result of one read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
-    /// Where to go on.
+    /// The cursor for the next read.
     pub cursor: u64,
-    /// Entries with their numbers.
+    /// The entries, each with its sequence number.
     pub entries: Vec<(u64, T)>,
-    /// Entries that were overwritten before this reader came.
+    /// The number of entries that were overwritten before they were read.
     pub missed: u64,
-    /// The writer is gone and nothing more will come.
+    /// Whether the log is closed, and this page reaches its end.
     pub closed: bool,
 }
 
 struct Buffer<T> {
     entries: VecDeque<T>,
-    /// Number of the newest entry; entries are numbered from 1.
+    /// The sequence number of the newest entry. The first entry has the number 1.
     newest: u64,
-    cap: usize,
+    capacity: usize,
 }
 
-/// The log. Clones share it.
+/// A bounded log. Clones share the same entries.
 pub struct Ring<T> {
     buffer: Arc<Mutex<Buffer<T>>>,
-    newest: Arc<watch::Sender<(u64, bool)>>,
+    /// Whether the log is closed. It also notifies the readers of each new entry.
+    closed: Arc<watch::Sender<bool>>,
 }
 
 impl<T> Clone for Ring<T> {
     fn clone(&self) -> Self {
-        Self { buffer: Arc::clone(&self.buffer), newest: Arc::clone(&self.newest) }
+        Self { buffer: Arc::clone(&self.buffer), closed: Arc::clone(&self.closed) }
     }
 }
 
 impl<T: Clone> Ring<T> {
-    /// An empty log of at most `cap` entries.
+    /// Creates an empty log that keeps at most `capacity` entries.
     #[must_use]
-    pub fn new(cap: usize) -> Self {
-        let buffer = Buffer { entries: VecDeque::new(), newest: 0, cap: cap.max(1) };
-        Self {
-            buffer: Arc::new(Mutex::new(buffer)),
-            newest: Arc::new(watch::channel((0, false)).0),
-        }
+    pub fn new(capacity: usize) -> Self {
+        let buffer = Buffer { entries: VecDeque::new(), newest: 0, capacity: capacity.max(1) };
+        Self { buffer: Arc::new(Mutex::new(buffer)), closed: Arc::new(watch::Sender::new(false)) }
     }
 
     fn lock(&self) -> MutexGuard<'_, Buffer<T>> {
@@ -56,30 +54,31 @@ impl<T: Clone> Ring<T> {
     /// Appends one entry.
     pub fn push(&self, entry: T) {
         let mut buffer = self.lock();
-        if buffer.entries.len() >= buffer.cap {
+        if buffer.entries.len() >= buffer.capacity {
             buffer.entries.pop_front();
         }
         buffer.entries.push_back(entry);
         buffer.newest = buffer.newest.saturating_add(1);
-        let newest = buffer.newest;
         drop(buffer);
-        self.newest.send_modify(|state| state.0 = newest);
+
+        self.closed.send_modify(|_| {});
     }
 
-    /// Says that nothing more will come.
+    /// Closes the log, which ends the wait of all readers.
     pub fn close(&self) {
-        self.newest.send_modify(|state| state.1 = true);
+        self.closed.send_replace(true);
     }
 
-    /// Entries after `cursor`, at most `max` of them, without waiting.
+    /// Returns at most `max` entries after `cursor`, without waiting.
     #[must_use]
     pub fn read(&self, cursor: u64, max: usize) -> Page<T> {
-        let closed = self.newest.borrow().1;
+        let closed = *self.closed.borrow();
         let buffer = self.lock();
         let kept = u64::try_from(buffer.entries.len()).unwrap_or(u64::MAX);
         let before_oldest = buffer.newest.saturating_sub(kept);
         let start = cursor.max(before_oldest).min(buffer.newest);
         let skip = usize::try_from(start.saturating_sub(before_oldest)).unwrap_or(usize::MAX);
+
         let numbered = (start.saturating_add(1)..).zip(buffer.entries.iter().skip(skip));
         let entries: Vec<(u64, T)> =
             numbered.take(max).map(|(number, entry)| (number, entry.clone())).collect();
@@ -92,14 +91,14 @@ impl<T: Clone> Ring<T> {
         }
     }
 
-    /// As [`Ring::read`], but waits until there is something to tell.
+    /// Like [`Ring::read`], but waits until there is an entry or the log is closed.
     pub async fn follow(&self, cursor: u64, max: usize) -> Page<T> {
-        let mut newest = self.newest.subscribe();
+        let mut updates = self.closed.subscribe();
         loop {
-            // Marked seen before the read, so that an entry pushed in between wakes the wait.
-            newest.borrow_and_update();
+            // The state is marked as seen before the read, so that a push in between ends the wait.
+            updates.borrow_and_update();
             let page = self.read(cursor, max);
-            if !page.entries.is_empty() || page.closed || newest.changed().await.is_err() {
+            if !page.entries.is_empty() || page.closed || updates.changed().await.is_err() {
                 return page;
             }
         }

@@ -10,11 +10,11 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 
-/// The digits by which a label names a member. An alias can change, and need not be unique.
+/// The number of a key's digits in a label. An alias is not used: it can change, or be ambiguous.
 const KEY_DIGITS: usize = 16;
 const EVENTS_PER_READ: usize = 256;
 
-/// The members' network. These have samples only under the goal `balance`.
+/// The gauges of the members' network, which have samples only under the goal `balance`.
 #[derive(Default)]
 pub(super) struct NetworkGauges {
     imbalance_ppm: Family<Labels, Gauge>,
@@ -71,7 +71,7 @@ impl NetworkGauges {
 }
 
 impl Metrics {
-    /// The network of the oldest group.
+    /// Sets the gauges of the oldest group's network.
     pub(crate) fn observe_network(&self, network: Option<&NetworkStatus>) {
         self.network.clear();
         if let Some(network) = network {
@@ -103,9 +103,7 @@ impl Metrics {
             self.gauges.round_leader.set(signed(epoch));
         }
     }
-}
 
-impl Metrics {
     /// Counts the elections that `feed` reports, until it closes.
     pub(crate) async fn count_elections(self: Arc<Self>, feed: Feed) {
         let mut cursor = 0;
@@ -117,7 +115,7 @@ impl Metrics {
                     FeedEvent::EpochSkipped { .. } => "skipped",
                     FeedEvent::Report { .. } => continue,
                 };
-                self.rounds.add(vec![("outcome", outcome.to_owned())], 1);
+                self.rounds.get_or_create(&vec![("outcome", outcome.to_owned())]).inc();
             }
 
             if page.closed {

@@ -1,7 +1,7 @@
-//! The agent's metrics, for Prometheus and for the `counters` operation.
+//! The agent's Prometheus metrics.
 //!
-//! Counting never blocks for long and labels never carry a peer or a hash: label sets stay small.
-//! No metric may decide anything.
+//! Labels never contain a payment hash, so the number of series stays bounded. No decision of the
+//! agent depends on a metric.
 
 mod group;
 mod rings;
@@ -15,42 +15,27 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
-use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 pub use debal_web::metrics::serve;
 
 type Labels = Vec<(&'static str, String)>;
 
-/// A counter per label value, which can also be read back.
-#[derive(Default)]
-pub(crate) struct Labelled {
-    family: Family<Labels, Counter>,
-    seen: Mutex<BTreeSet<Labels>>,
-}
-
-impl Labelled {
-    pub(crate) fn add(&self, labels: Labels, amount: u64) {
-        self.family.get_or_create(&labels).inc_by(amount);
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(labels);
-    }
-}
-
 /// All metrics of one agent.
 pub struct Metrics {
     registry: Mutex<Registry>,
-    attempts: Labelled,
+    attempts: Family<Labels, Counter>,
     pub(crate) moved_msat: Counter,
     fees_msat: Counter,
     pub(crate) duration_seconds: Histogram,
     pub(crate) hops: Histogram,
-    pub(crate) rounds: Labelled,
+    pub(crate) rounds: Family<Labels, Counter>,
     pub(crate) gauges: Gauges,
     network: group::NetworkGauges,
     rings: rings::RingGauges,
 }
 
-/// Values that are set at each scrape.
+/// The gauges that are set at each scrape.
 #[derive(Default)]
 pub(crate) struct Gauges {
     pub(crate) budget_remaining_msat: Family<Labels, Gauge>,
@@ -58,7 +43,7 @@ pub(crate) struct Gauges {
     pub(crate) channel_local_msat: Family<Labels, Gauge>,
     pub(crate) round_leader: Gauge,
     pub(crate) gossip_peers: Gauge,
-    /// These have no sample before the first pass, because a zero would raise an alarm.
+    /// These gauges have no sample before the first pass, because a zero would raise an alert.
     can_send_msat: Family<Labels, Gauge>,
     can_receive_msat: Family<Labels, Gauge>,
     capacity_shortfall_msat: Family<Labels, Gauge>,
@@ -129,12 +114,12 @@ impl Default for Metrics {
     fn default() -> Self {
         let metrics = Self {
             registry: Mutex::new(debal_web::metrics::registry()),
-            attempts: Labelled::default(),
+            attempts: Family::default(),
             moved_msat: Counter::default(),
             fees_msat: Counter::default(),
             duration_seconds: Histogram::new(exponential_buckets(0.005, 2.0, 14)),
             hops: Histogram::new((2..=8).map(f64::from)),
-            rounds: Labelled::default(),
+            rounds: Family::default(),
             gauges: Gauges::default(),
             network: group::NetworkGauges::default(),
             rings: rings::RingGauges::default(),
@@ -146,8 +131,8 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Gives access to the registry, so that other layers add their own metrics.
-    pub fn with_registry<T>(&self, use_it: impl FnOnce(&mut Registry) -> T) -> T {
-        use_it(&mut self.registry.lock().unwrap_or_else(PoisonError::into_inner))
+    pub fn with_registry<T>(&self, action: impl FnOnce(&mut Registry) -> T) -> T {
+        action(&mut self.registry.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn register(&self, registry: &mut Registry) {
@@ -156,7 +141,7 @@ impl Metrics {
             ("rounds", "Completed epochs", &self.rounds),
         ];
         for (name, help, counter) in families {
-            registry.register(name, help, counter.family.clone());
+            registry.register(name, help, counter.clone());
         }
         registry.register(
             "rebalance_moved_msat",
@@ -182,7 +167,7 @@ impl Metrics {
 
     pub(crate) fn attempt(&self, result: &str, reason: &str) {
         let labels = vec![("result", result.to_owned()), ("reason", reason.to_lowercase())];
-        self.attempts.add(labels, 1);
+        self.attempts.get_or_create(&labels).inc();
     }
 
     /// Counts a circular payment of our own and its fee.
@@ -198,7 +183,7 @@ impl Metrics {
         self.gauges.backend_up.get_or_create(&vec![("kind", kind.to_owned())]).set(up.into());
     }
 
-    /// The same for any kind of node.
+    /// Sets the gauges from the status of a node of any kind.
     pub(crate) fn observe_beside(&self, kind: &str, status: &Status) {
         let gauges = &self.gauges;
         for (window, left_msat) in [
@@ -220,10 +205,10 @@ impl Metrics {
         self.backend_up(kind, status.trouble.is_none());
     }
 
-    /// The Prometheus text.
+    /// Encodes all metrics as text.
     ///
     /// # Errors
-    /// Never for the types registered here; the encoder's signature has one.
+    /// The encoder fails, which it does not for the types that are registered here.
     pub fn text(&self) -> Result<String, std::fmt::Error> {
         self.with_registry(|registry| debal_web::metrics::text(registry))
     }

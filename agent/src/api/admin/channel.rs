@@ -26,7 +26,7 @@ fn restricts(key: &str, new: &str, old: &ChannelSettings, policy: &Policy) -> bo
         "fee_ratio" => at_most(share, old.fee_ratio_ppm.unwrap_or(u32::MAX)),
         "min_age_blocks" => at_least(whole, old.min_age_blocks.unwrap_or(0)),
         "floor" => {
-            // Without a floor the target is one, and an amount may be the whole channel.
+            // Without a floor, the target acts as one. A target in sat may be the whole channel.
             let target_ppm = old.target_sat.map(|_| 1_000_000).or(old.target_ppm);
             at_least(share, old.floor_ppm.or(target_ppm).unwrap_or(policy.floor_ppm))
         }
@@ -39,7 +39,8 @@ impl Admin {
         let id = channel_id(channel)?;
         let peer =
             self.manager.manual().peer_of(id).ok_or_else(|| ApiError::unknown_channel(id))?;
-        // The file is seconds ahead of the policy, and only the policy knows a channel's old ids.
+        // Both are checked: the file can be seconds ahead of the policy in force, but only that
+        // knows a channel's old ids.
         let sources = self.file().sources();
         let config = crate::config::AgentConfig::load(sources.clone()).map_err(ApiError::failed)?;
         let file = LiquidityConfig::load(sources).map_err(ApiError::failed)?;
@@ -65,7 +66,7 @@ impl Admin {
     }
 
     pub(super) async fn run_rebalance(&self, order: Order) -> Result {
-        // The event comes first, so that a crash during the payment cannot hide the order.
+        // The event is logged first, so that a crash during the payment cannot hide the order.
         if !order.dry_run {
             self.log(&format!(
                 "a rebalance of {} sat into {} was ordered, for at most {} ppm",

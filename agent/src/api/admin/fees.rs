@@ -16,11 +16,11 @@ use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
-/// The ids of the sources that are no file beside the configuration.
+/// The ids of the choices that are not a file beside the configuration.
 const NO_RULES: &str = "none";
 const CURRENT: &str = "current";
 const FILES_MAX: usize = 32;
-/// The forwards that the fee learner reads.
+/// The period of forwards that the fee learner reads.
 const PREVIEW_S: i64 = 130 * 86_400;
 pub(super) const FEE_MAX_PPM: u32 = 1_000_000;
 const BASE_FEE_MAX_MSAT: u32 = 1_000_000_000;
@@ -31,7 +31,7 @@ pub(super) struct FeeSource {
     path: PathBuf,
     /// The value of `fees.rules`.
     pub(super) value: String,
-    /// The start that choosing it writes into the rules for learned fees.
+    /// The learning start that this choice writes into the rules for learned fees.
     pub(super) new_start: Option<LearningStart>,
 }
 
@@ -52,7 +52,7 @@ impl Admin {
     fn fee_sources(&self) -> Result<Vec<FeeSource>> {
         let Some(config) = &self.file().sources().file else { return Ok(Vec::new()) };
         let directory = config.with_file_name(".");
-        // A read-only directory merely lacks this choice.
+        // In a read-only directory, this choice is simply missing.
         let _ = init::write_learned_fees(&directory);
         let files = std::fs::read_dir(&directory).map_err(ApiError::failed)?.flatten();
         let mut names: Vec<String> = files
@@ -62,6 +62,7 @@ impl Admin {
             .collect();
         names.sort_by_key(|name| (name != LEARNED_FEES_NAME, name.clone()));
         names.truncate(FILES_MAX);
+
         let current = self.file().node_wide([RULES])?.remove(RULES).and_then(|rules| rules.value);
         let elsewhere = current.filter(|value| !value.is_empty() && !names.contains(value));
         let source = |id, value: String| FeeSource {
@@ -82,7 +83,7 @@ impl Admin {
         Ok(sources)
     }
 
-    /// `None` for the choice of no rules. A file with an error is refused.
+    /// Finds a rule file by its id, and checks it. Returns `None` for the choice of no rules.
     pub(super) fn fee_source(&self, id: &str) -> Result<Option<FeeSource>> {
         if id == NO_RULES {
             return Ok(None);
@@ -107,7 +108,7 @@ impl Admin {
         Ok(json!({ "sources": self.fee_sources()?.iter().map(shown).collect::<Value>() }))
     }
 
-    /// The agent's pass as a dry run, on a private copy of the history.
+    /// Runs the fee rules as a dry run, on a private copy of the history.
     pub(super) async fn preview_fees(&self, id: &str) -> Result {
         let source = self.fee_source(id)?.ok_or_else(|| ApiError::invalid("choose a rule file"))?;
         let file = match source.new_start {
@@ -116,6 +117,7 @@ impl Admin {
         };
         let mut file = file.map_err(ApiError::invalid)?;
         file.rules.hold(self.store.held_fees.channels().map_err(ApiError::failed)?);
+
         let now_s = now_s().cast_signed();
         let since_s = now_s.saturating_sub(file.rules.needs().forwards_s.max(PREVIEW_S));
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
@@ -124,6 +126,7 @@ impl Admin {
             FeeManager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::DAEMON);
         let applied = manager.apply(&file.rules, &file.digest, true, now_s).await;
         let applied = applied.map_err(ApiError::failed)?;
+
         let change = |run: &ChannelRun| {
             let channel = ChannelId(run.chan_id).to_string();
             let deferred = match &run.outcome {
@@ -131,7 +134,7 @@ impl Admin {
                 Outcome::HeldBack(why) => Some(why),
                 _ => return None,
             };
-            let (old, new, section) = (run.old, run.new, &run.section);
+            let ChannelRun { old, new, section, .. } = run;
             Some(
                 json!({ "channel": channel, "old": old, "new": new, "section": section, "deferred": deferred }),
             )
@@ -149,7 +152,8 @@ impl Admin {
         }))
     }
 
-    /// The change is a run of one static rule, so it is journaled and read back like any other.
+    /// Sets a fee by applying one static rule, so the change is journaled and verified like any
+    /// other.
     pub(super) async fn set_fee(&self, channel: ChannelId, ppm: u32, base_msat: u32) -> Result {
         let now_s = now_s().cast_signed();
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
@@ -159,6 +163,7 @@ impl Admin {
         let state = manager.snapshot(now_s, &Needs::default()).await.map_err(ApiError::failed)?;
         let found = state.channels.iter().find(|known| known.is_named(channel.0));
         let found = found.ok_or_else(|| ApiError::unknown_channel(channel))?;
+
         let text = format!(
             "[set by hand]\nchan.id = {}\nstrategy = static\nfee_ppm = {ppm}\n\
              base_fee_msat = {base_msat}\n",

@@ -21,7 +21,7 @@ pub(super) struct Bounds {
     pub(super) max_ppm: u32,
 }
 
-/// The places of a key's values.
+/// The byte ranges of a key's values.
 fn value_spans(text: &str, key: &str) -> Vec<Range<usize>> {
     let mut spans = Vec::new();
     let mut start = 0;
@@ -43,7 +43,7 @@ fn value_span(text: &str, key: &str) -> Option<Range<usize>> {
     spans.pop().filter(|_| spans.is_empty())
 }
 
-/// `None` if the file's sections may have different starts.
+/// Reads the learning start. Returns `None` if the file's sections may have different ones.
 fn read_start(text: &str) -> Option<LearningStart> {
     value_span(text, Property::LearningEnabled.name())?;
     match value_spans(text, LearningStart::KEY).as_slice() {
@@ -94,17 +94,17 @@ impl Admin {
         config.with_file_name(LEARNED_FEES_NAME).canonicalize().map_err(ApiError::failed)
     }
 
-    /// `None` if the operator has given the file another shape.
+    /// The limits of learned fees, or `None` if the operator has restructured the file.
     pub(super) fn learned_bounds(&self) -> Option<Bounds> {
         Bounds::read(&std::fs::read_to_string(self.learned_file().ok()?).ok()?)
     }
 
-    /// `None` if the operator has given the file another shape.
+    /// The learning start, or `None` if the operator has restructured the file.
     pub(super) fn learning_start(&self) -> Option<LearningStart> {
         read_start(&std::fs::read_to_string(self.learned_file().ok()?).ok()?)
     }
 
-    /// The text that the file would have with a start.
+    /// The file's text with another learning start.
     pub(super) fn learned_rules_with(&self, start: LearningStart) -> Result<String> {
         let text = std::fs::read_to_string(self.learned_file()?).map_err(ApiError::failed)?;
         write_start(text, start).ok_or_else(other_shape)

@@ -55,18 +55,20 @@ impl Admin {
             (Access::Session, _) => false,
             (Access::Password, _) => true,
             (_, AdminAction::SaveSettings { changes, fees: None }) => {
-                self.changes_ask(changes) || !self.only_restricts(changes)?
+                self.changes_asking_price(changes) || !self.only_restricts(changes)?
             }
             (_, AdminAction::SetChannelSettings { channel, changes }) => {
-                self.changes_ask(changes) || !self.only_restricts_channel(channel, changes)?
+                self.changes_asking_price(changes)
+                    || !self.only_restricts_channel(channel, changes)?
             }
             (_, AdminAction::RunRebalance { dry_run, .. }) => !dry_run,
             (Access::PasswordToLoosen, _) => true,
         })
     }
 
-    /// Below a target, the fee limit is also the price at which members buy the node's balance.
-    fn changes_ask(&self, changes: &Changes) -> bool {
+    /// Whether a change affects the node's ask in a group: below a channel's target, the fee limit
+    /// is also the price at which members buy its balance.
+    fn changes_asking_price(&self, changes: &Changes) -> bool {
         const FEE_LIMITS: [&str; 3] = ["caps.fee_max_ppm", "fee_max_ppm", "fee_ratio"];
         self.store.directory.has_group()
             && changes.keys().any(|key| FEE_LIMITS.contains(&key.as_str()))
@@ -167,24 +169,24 @@ impl Admin {
             }
             AdminAction::GroupInvite { group } => {
                 let request = group::Request::Invite { expires_in_s: None, addresses: Vec::new() };
-                self.order(group, request, "an invitation was issued").await
+                self.in_group(group, request, "an invitation was issued").await
             }
             AdminAction::GroupPromote { group, member } => {
                 let text = format!("a vote was cast to promote {}", debal_text::visible(&member));
-                self.order(group, group::Request::Promote { member }, &text).await
+                self.in_group(group, group::Request::Promote { member }, &text).await
             }
             AdminAction::GroupRemove { group, member } => {
                 let text = format!("a vote was cast to remove {}", debal_text::visible(&member));
-                self.order(group, group::Request::Remove { member }, &text).await
+                self.in_group(group, group::Request::Remove { member }, &text).await
             }
             AdminAction::GroupTrust { group, member, revoke } => {
                 self.trust(group.as_deref(), member, revoke)
             }
             AdminAction::LeaveGroup { group } => {
-                self.order(group, group::Request::Leave {}, "the group was left").await
+                self.in_group(group, group::Request::Leave {}, "the group was left").await
             }
             AdminAction::RejoinGroup { group } => {
-                self.order(group, group::Request::Rejoin {}, "a return to the ring was ordered")
+                self.in_group(group, group::Request::Rejoin {}, "a return to the ring was ordered")
                     .await
             }
         }
@@ -192,16 +194,16 @@ impl Admin {
 
     async fn create_group(&self, name: String) -> Result {
         let request = group::Request::Create { name, epoch_ms: None };
-        self.order(None, request, "a group was created").await
+        self.in_group(None, request, "a group was created").await
     }
 
     async fn join_group(&self, pasted: &str) -> Result {
         let invitation = find_invitation(pasted)?.encode();
-        self.order(None, group::Request::Join { invitation }, "a group was joined").await
+        self.in_group(None, group::Request::Join { invitation }, "a group was joined").await
     }
 
     /// Sends a request to one of the groups, and logs its success.
-    async fn order(&self, name: Option<String>, request: group::Request, done: &str) -> Result {
+    async fn in_group(&self, name: Option<String>, request: group::Request, done: &str) -> Result {
         let answer = self.group.answer_in(name.as_deref(), request).await?;
         let place = name.map(|name| format!(" ({})", debal_text::visible(&name)));
         self.log(&format!("{done}{}", place.unwrap_or_default()));
@@ -209,7 +211,7 @@ impl Admin {
     }
 }
 
-/// The fee history's connection belongs to one thread, which also waits for the node.
+/// Runs async work on a thread of its own, because the fee history's connection is not `Sync`.
 async fn on_thread(work: impl AsyncFnOnce() -> Result + Send + 'static) -> Result {
     blocking(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

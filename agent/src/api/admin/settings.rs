@@ -14,7 +14,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 
 pub(super) const RULES: &str = "fees.rules";
-/// A lower value of each lets the agent spend or offer less.
+/// The limits whose lower values let the agent spend or offer less.
 const LIMITS: [&str; 8] = [
     BUDGET,
     "caps.fees_day_sat",
@@ -25,9 +25,9 @@ const LIMITS: [&str; 8] = [
     "rebalancing.payback_node_sat",
     "policy.lend_band",
 ];
-/// Changing any but the mode always needs the password.
+/// The other writable keys. Except for the mode, changing one always needs the password.
 const OTHER_KEYS: [&str; 5] = [MODE, GOAL, MEMBERS, Role::KEY, "policy.price_ppm"];
-/// These explain the terms of a group.
+/// The keys that are only shown, to explain the terms of a group.
 const READ_ONLY_KEYS: [&str; 5] = [
     RULES,
     "policy.target",
@@ -94,7 +94,7 @@ impl Admin {
     }
 
     pub(super) fn save(&self, changes: &Changes) -> Result<()> {
-        // An edit would make a damaged file look intended.
+        // A truncated file is not edited, because it would then look intentional.
         self.store.directory.check_config(self.file().sources()).map_err(ApiError::failed)?;
         Ok(self.file().set(changes)?)
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 pub(crate) struct Overlap {
     earlier_partners: usize,
     pub(super) shared_partners: usize,
-    /// Whether it only adds keys, or only drops keys.
+    /// Whether the new list only adds keys, or only drops keys.
     pub(super) is_nested: bool,
 }
 

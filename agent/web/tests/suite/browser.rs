@@ -204,7 +204,7 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     let page = log_in(browser, &door, WIDE, false);
     browser.shows(&page, "#todo", "earns up to 410 sat within 90 days");
     browser.shoot(&page, "suggest");
-    assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
+    assert_eq!(browser.nameless(&page), Vec::<String>::new());
     browser.click(&page, "#todo .main");
     browser.until(&page, "!document.querySelector('#todo li')");
     assert_eq!(fake.write_requests(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
@@ -381,7 +381,7 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.eval(page, "document.querySelector('[name=ppm]').focus()");
     browser.key(page, "Enter");
     browser.shows(page, "#rebalance .result", "Nothing was sent.");
-    assert_eq!(browser.unlabelled_controls(page), Vec::<String>::new());
+    assert_eq!(browser.nameless(page), Vec::<String>::new());
     browser.shoot(page, "rebalance");
     browser.click(page, "#rebalance [value=pay]");
     browser.shows(page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
@@ -419,7 +419,7 @@ fn phone(browser: &mut Browser, runtime: &Runtime) {
     for view in ["", "fees", "group", "history", "settings", "channels"] {
         browser.visit(&page, view);
         assert_fits_phone(browser, &page, &format!("phone-{view}"));
-        assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
+        assert_eq!(browser.nameless(&page), Vec::<String>::new());
     }
     browser.click(&page, ".name");
     browser.shows(&page, "#channel .charts", "Forwarded out, sat per day");

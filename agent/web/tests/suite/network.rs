@@ -102,7 +102,7 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
             browser.shows(&page, "#group-network", &format!("Network of {size} members"));
             assert_eq!(count(browser, &page, "#group-network circle"), circles);
             assert_eq!(count(browser, &page, ".balances li"), rows);
-            assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
+            assert_eq!(browser.nameless(&page), Vec::<String>::new());
 
             let top = |id| format!("document.getElementById('{id}').getBoundingClientRect().top");
             browser.until(&page, &format!("{} < {}", top("group-network"), top("tasks")));
@@ -130,7 +130,7 @@ fn several_rings(browser: &mut Browser, runtime: &Runtime) {
         let page = log_in(browser, &door, width, false);
         browser.shows(&page, "#group-network", "of 3 members");
         assert_eq!(count(browser, &page, "#rings button"), if rings == 1 { 0 } else { rings });
-        assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
+        assert_eq!(browser.nameless(&page), Vec::<String>::new());
         if width == PHONE {
             assert_fits_phone(browser, &page, &format!("phone-rings-{rings}"));
         } else {
@@ -300,7 +300,7 @@ fn editing(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "settings");
     browser.shows(&page, "#listed", "Listed nodes are trusted");
     assert_eq!(browser.eval(&page, &format!("{field}.value")), format!("{own}\n{second}"));
-    assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
+    assert_eq!(browser.nameless(&page), Vec::<String>::new());
     assert_fits_phone(browser, &page, "phone-list");
 
     browser.fill(&page, "#listed textarea", &format!(" {own}\n\n{second}\n"));

@@ -197,7 +197,7 @@ impl Browser {
     }
 
     /// The roles of the controls and images that have no accessible name.
-    pub fn unlabelled_controls(&mut self, page: &Page) -> Vec<String> {
+    pub fn nameless(&mut self, page: &Page) -> Vec<String> {
         let tree = self.call(Some(page), "Accessibility.getFullAXTree", json!({}));
         let used =
             ["button", "link", "textbox", "searchbox", "combobox", "checkbox", "meter", "img"];

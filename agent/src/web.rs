@@ -1,13 +1,13 @@
 //! Starts the dashboard and notifications, which use the agent's control socket.
 
-use crate::config::{ConfigError, Sources, telling};
+use crate::config::{ConfigError, Sources, notifications};
 use crate::error::StartError;
 use crate::store::DataDir;
 use crate::supervisor::{Supervisor, Task};
 use debal_crypto::{Digest, Domain, Identity};
 use debal_fees_manager::history::FeeHistory;
 use debal_web::notify::Notifier;
-use debal_web::{Setup, Socket, Source, Web};
+use debal_web::{ControlClient, Setup, Source, Web};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub fn cookie_key(identity: &Identity) -> [u8; 32] {
 }
 
 pub(crate) async fn open_dashboard(setup: Setup, socket: &Path) -> Result<Web, StartError> {
-    let web = Web::open(setup, Arc::new(Socket::new(socket))).await;
+    let web = Web::open(setup, Arc::new(ControlClient::new(socket))).await;
     let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
     tracing::info!(address = %web.door().address(), "dashboard listening; `debal web-link` prints a login link");
     Ok(web)
@@ -34,7 +34,7 @@ pub(crate) fn notifier(
     file: Option<&Path>,
     directory: &DataDir,
 ) -> Result<Option<Notifier>, ConfigError> {
-    let settings = file.map(telling::read).transpose()?.flatten();
+    let settings = file.map(notifications::read).transpose()?.flatten();
     Ok(settings.and_then(Notifier::new).map(|notifier| {
         tracing::info!(services = notifier.services().join(", "), "notifications enabled");
         // The stored owner lets a notification name the node, even if that is down at the start.
@@ -53,8 +53,8 @@ pub(crate) fn start_notifications(
     socket: &Path,
     supervisor: &Supervisor,
 ) -> Result<(watch::Receiver<Option<Notifier>>, JoinHandle<()>), ConfigError> {
-    let source: Arc<dyn Source> = Arc::new(Socket::new(socket));
-    let mut digest = sources.file.as_deref().and_then(telling::digest);
+    let source: Arc<dyn Source> = Arc::new(ControlClient::new(socket));
+    let mut digest = sources.file.as_deref().and_then(notifications::digest);
     let (current, receiver) = watch::channel(notifier(sources.file.as_deref(), &directory)?);
 
     let task = supervisor.spawn(Task::Notifications, async move {
@@ -87,7 +87,7 @@ async fn next_notifier(
     let Some(path) = &sources.file else { return std::future::pending().await };
     loop {
         tokio::time::sleep(RELOAD_EVERY).await;
-        let fresh = telling::digest(path);
+        let fresh = notifications::digest(path);
         if fresh != *digest
             && directory.check_config(sources).is_ok()
             && let Ok(notifier) = notifier(Some(path), directory)

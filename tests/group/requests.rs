@@ -114,11 +114,15 @@ fn a_request_is_served_by_the_group() {
     assert_eq!(rebalances(&harness), json!([]));
 
     // The dashboard's own requests.
-    let request = |request: debal_web::Request| harness.agents[ROUTER].request(json!(request));
-    let invite =
-        debal_web::Request::GroupInvite { group: None, expires_in_s: None, addresses: Vec::new() };
+    let request =
+        |request: debal_web::ControlRequest| harness.agents[ROUTER].request(json!(request));
+    let invite = debal_web::ControlRequest::GroupInvite {
+        group: None,
+        expires_in_s: None,
+        addresses: Vec::new(),
+    };
     assert!(request(invite)["invitation"].is_string());
-    assert!(request(debal_web::Request::SettleRebates {})["accounts"].is_array());
+    assert!(request(debal_web::ControlRequest::SettleRebates {})["accounts"].is_array());
 }
 
 #[needs(lnd)]

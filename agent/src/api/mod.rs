@@ -12,7 +12,6 @@ mod groups;
 mod history;
 mod invitation;
 mod line;
-mod request;
 mod serve;
 
 pub use crate::error::ApiError;
@@ -22,5 +21,4 @@ pub(crate) use daemon::{DaemonApi, PAUSED};
 pub(crate) use history::{group_statement, last_days};
 pub(crate) use invitation::find_invitation;
 pub(crate) use line::channel_id;
-pub(crate) use request::Op;
 pub(crate) use serve::bind;

@@ -3,7 +3,6 @@
 
 use super::args::{Target, data_dir_from_environment, home_path};
 use super::{client, locate};
-use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
 use crate::daemon::configured_node;
 use crate::liquidity::manual::Grant;
@@ -11,6 +10,7 @@ use crate::store::CONFIG_NAME;
 use clap::{Arg, ArgMatches};
 use debal_lightning::access::Access;
 use debal_lightning::access::selection::Source;
+use debal_web::ControlRequest;
 use std::path::PathBuf;
 
 const DATA_DIR_ID: &str = "data_dir";
@@ -80,7 +80,7 @@ impl FoundAgent {
 
 /// The node of a running agent, which may have it from `--set`.
 pub(super) fn running_node(target: &Target) -> Option<Access> {
-    let request = Op::BeginRebalance { max_fee_msat: 0, dry_run: true };
+    let request = ControlRequest::BeginRebalance { max_fee_msat: 0, dry_run: true };
     let grant: Grant = serde_json::from_value(client::ask(target, &request).ok()?).ok()?;
     debal_lightning::access::options::of_agent(&grant.options)
 }

@@ -3,17 +3,17 @@
 use super::args::Target;
 use super::show::{indented, text};
 use super::{Failure, Shown, client, typed};
-use crate::api::Op;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, TodoItem, TodoKind};
 use debal_liquidity::status::{Proposals, Status};
+use debal_web::ControlRequest;
 use debal_web::words::line;
 use serde_json::Value;
 
 /// Runs `debal approvals`, which lists the proposals in the words and order of the to-do list.
 pub fn list(target: &Target) -> Result<Shown, Failure> {
-    let answer = client::ask(target, &Op::Approvals)?;
+    let answer = client::ask(target, &ControlRequest::Approvals)?;
     let proposals: Proposals = typed(&answer)?;
-    let status: Status = typed(&client::ask(target, &Op::Status)?)?;
+    let status: Status = typed(&client::ask(target, &ControlRequest::Status)?)?;
 
     let mut out = String::new();
     for item in status.todo.iter().filter(|item| item.needs_approval()).chain(&status.observed) {
@@ -42,7 +42,7 @@ pub fn list(target: &Target) -> Result<Shown, Failure> {
 
 /// `debal approve` and `debal decline`.
 pub fn decide(target: &Target, id: String, approve: bool) -> Result<Shown, Failure> {
-    let op = if approve { Op::Approve { which: id } } else { Op::Decline { which: id } };
+    let op = if approve { ControlRequest::Approve { id } } else { ControlRequest::Decline { id } };
     let answer = client::ask(target, &op)?;
     let title = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
 
@@ -65,7 +65,7 @@ pub fn decide(target: &Target, id: String, approve: bool) -> Result<Shown, Failu
 
 /// `debal test-message`.
 pub(crate) fn test_message(target: &Target) -> Result<Shown, Failure> {
-    let answer = client::ask(target, &Op::TestMessage)?;
+    let answer = client::ask(target, &ControlRequest::TestMessage)?;
     let services = answer["sent"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let text = format!("sent by {}\n", services.collect::<Vec<_>>().join(", "));
     Ok(Shown::new(answer, text))

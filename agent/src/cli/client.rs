@@ -6,7 +6,6 @@ use crate::config::volume::data_dir_in;
 use crate::config::{AgentConfig, Sources};
 use crate::store::SOCKET_NAME;
 use debal_web::{ControlClient, ControlError, ControlRequest};
-use serde::Serialize;
 use serde_json::Value;
 use std::io::{ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -36,18 +35,16 @@ const fn timeout(request: &ControlRequest) -> Duration {
 ///
 /// # Errors
 /// [`Failure`] with the next step.
-pub fn ask(target: &Target, request: &impl Serialize) -> Result<Value, Failure> {
+pub fn ask(target: &Target, request: &ControlRequest) -> Result<Value, Failure> {
     ask_within(target, request, Duration::MAX)
 }
 
 /// Sends a request like [`ask`], but waits no longer than `limit`.
 pub(super) fn ask_within(
     target: &Target,
-    request: &impl Serialize,
+    request: &ControlRequest,
     limit: Duration,
 ) -> Result<Value, Failure> {
-    let request = serde_json::to_value(request).and_then(serde_json::from_value);
-    let request = &request.map_err(|error| Failure::failed(error.to_string()))?;
     let client = ControlClient::new(socket_of(target)?);
     let call = with_progress(client.call(request, timeout(request).min(limit)));
 

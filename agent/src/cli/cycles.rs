@@ -3,8 +3,8 @@
 use super::args::Target;
 use super::show::{list, number, right, table, text, thousands};
 use super::{Failure, Shown, client};
-use crate::api::Op;
 use comfy_table::Cell;
+use debal_web::ControlRequest;
 use debal_web::words;
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ fn alias(value: &Value) -> Cell {
 pub(super) fn rebates(
     RebatesArgs { settle, clear, target }: RebatesArgs,
 ) -> Result<Shown, Failure> {
-    let answer = client::ask(&target, &Op::Rebates { settle, clear })?;
+    let answer = client::ask(&target, &ControlRequest::Rebates { settle, clear })?;
     let mut accounts_table =
         table(&["member", "owes you", "you owe", "disputed", "credit used", "state"]);
     for account in list(&answer, "accounts") {

@@ -2,10 +2,10 @@
 
 use super::args::Target;
 use super::{client, typed};
-use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig};
 use debal_liquidity::status::{ChannelStatus, Status};
 use debal_liquidity::{GoalScope, Policy, thousands};
+use debal_web::ControlRequest;
 use debal_web::words::plain;
 
 /// Peers that a note names.
@@ -24,7 +24,8 @@ pub(super) fn notes(config: &AgentConfig, liquidity: &LiquidityConfig) -> Vec<St
     if policy.goal_scope == GoalScope::All {
         let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
         // Without a running agent, the note has no figures.
-        let status = client::ask(&target, &Op::Status).and_then(|answer| typed(&answer));
+        let status =
+            client::ask(&target, &ControlRequest::Status).and_then(|answer| typed(&answer));
         notes.push(purchase_note(&status.unwrap_or_default(), &policy));
     }
     notes

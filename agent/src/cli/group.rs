@@ -7,10 +7,11 @@ mod trust;
 use super::args::Target;
 use super::show::{number, sat, text};
 use super::{Failure, Shown, client, group_statement, group_status};
-use crate::api::{Op, Term, find_invitation};
-use crate::group::{DEFAULT_INVITATION_S, Request, WHICH_GROUP};
+use crate::api::{Term, find_invitation};
+use crate::group::{DEFAULT_INVITATION_S, WHICH_GROUP};
 use debal_protocol::group::limits::EPOCH_MS;
 use debal_text::wrapped;
+use debal_web::{ControlRequest, InvitationText};
 use selection::Selection;
 use serde_json::Value;
 use std::io::{IsTerminal as _, Write as _};
@@ -109,8 +110,9 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
     let group = &mut selection;
     match action {
         Action::Create { name, epoch_ms, target } => {
-            let terms = group.ask(&target, &Request::Check { invitation: None })?;
-            let request = Request::Create { name, epoch_ms };
+            let terms = group
+                .ask(&target, &ControlRequest::GroupCheck { group: None, invitation: None })?;
+            let request = ControlRequest::GroupCreate { group: None, name, epoch_ms };
             let status = group.ask(&target, &request)?;
             let notice = notice(&terms);
             let text = match status["ring"].as_str() {
@@ -134,7 +136,8 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
         Action::Plan { target } => super::plan::epoch(&target, group),
         Action::Promote { member: None, target, .. } => promote_all(&target, group),
         Action::Promote { member: Some(member), target, .. } => {
-            let answer = group.ask(&target, &Request::Promote { member })?;
+            let answer =
+                group.ask(&target, &ControlRequest::GroupPromote { group: None, member })?;
             let text = match text(&answer, "role") {
                 "voter" => format!("{} is now a voter.\n", text(&answer, "alias")),
                 _ => pending(&answer, "promote", "promotion_votes"),
@@ -142,7 +145,8 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
             Ok(Shown::new(answer, text))
         }
         Action::Remove(Subject { member, target }) => {
-            let answer = group.ask(&target, &Request::Remove { member })?;
+            let answer =
+                group.ask(&target, &ControlRequest::GroupRemove { group: None, member })?;
             let text = match answer["role"] {
                 Value::Null => format!("{} has been removed.\n", text(&answer, "alias")),
                 _ => pending(&answer, "remove", "removal_votes"),
@@ -153,7 +157,10 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
         Action::Leave { yes, target } => leave(&target, group, yes),
         Action::Rejoin { target } => {
             let text = "The list applies again; `debal group status` shows the progress.\n";
-            Ok(Shown::new(group.ask(&target, &Request::Rejoin {})?, text.to_owned()))
+            Ok(Shown::new(
+                group.ask(&target, &ControlRequest::GroupRejoin { group: None })?,
+                text.to_owned(),
+            ))
         }
     }
 }
@@ -163,7 +170,7 @@ fn promote_all(target: &Target, group: &mut Selection) -> Result<Shown, Failure>
     group.require(target)?;
 
     let guests = || -> Result<(Value, Vec<String>), Failure> {
-        let status = group.send(target, &Request::Status {})?;
+        let status = group.send(target, &ControlRequest::GroupStatus { group: None })?;
         let members = status["members"].as_array().into_iter().flatten();
         let guests = members.filter(|member| member["role"] == "guest");
         let keys = guests.map(|guest| text(guest, "key").to_owned()).collect();
@@ -171,7 +178,8 @@ fn promote_all(target: &Target, group: &mut Selection) -> Result<Shown, Failure>
     };
     let (_, keys) = guests()?;
     for key in &keys {
-        if let Err(failure) = group.send(target, &Request::Promote { member: key.clone() })
+        if let Err(failure) =
+            group.send(target, &ControlRequest::GroupPromote { group: None, member: key.clone() })
             && guests()?.1.contains(key)
         {
             return Err(failure);
@@ -205,7 +213,11 @@ fn invite(
     hours: u64,
     addresses: Vec<String>,
 ) -> Result<Shown, Failure> {
-    let request = Request::Invite { expires_in_s: Some(hours.saturating_mul(HOUR_S)), addresses };
+    let request = ControlRequest::GroupInvite {
+        group: None,
+        expires_in_s: Some(hours.saturating_mul(HOUR_S)),
+        addresses,
+    };
     let answer = group.ask(target, &request)?;
     let mut advice = format!(
         "Send this privately to one operator, who runs `debal group join INVITATION`. It is \
@@ -251,7 +263,7 @@ fn unsettled(cycles: &Value) -> Option<String> {
 }
 
 fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Failure> {
-    let preview = match group.ask(target, &Op::PreviewDeparture {}) {
+    let preview = match group.ask(target, &ControlRequest::PreviewDeparture { group: None }) {
         Err(failure) if failure.kind == WHICH_GROUP => return Err(failure),
         // The departure reports any other failure.
         answer => answer.unwrap_or_default(),
@@ -263,8 +275,8 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Fai
     }
 
     if !yes {
-        client::ask(target, &Op::Rebates { settle: true, clear: None })?;
-        if let Some(debts) = unsettled(&client::ask(target, &Op::Status)?["cycles"]) {
+        client::ask(target, &ControlRequest::Rebates { settle: true, clear: None })?;
+        if let Some(debts) = unsettled(&client::ask(target, &ControlRequest::Status)?["cycles"]) {
             print_stderr(&debts);
             if !confirm("Leave anyway?")? {
                 return Err(Failure::failed("still a member; see `debal rebates --settle`"));
@@ -272,8 +284,11 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Fai
         }
     }
 
-    let has_others = selection::groups_of(&client::ask(target, &Request::Status {})?)?.len() > 1;
-    let answer = group.ask(target, &Request::Leave {})?;
+    let has_others =
+        selection::groups_of(&client::ask(target, &ControlRequest::GroupStatus { group: None })?)?
+            .len()
+            > 1;
+    let answer = group.ask(target, &ControlRequest::GroupLeave { group: None })?;
     let rest = if has_others { "" } else { " The agent continues in standalone mode." };
     let mut text = format!("Left the group.{rest}\n{}", departure_notes(&answer));
     if answer["listed"] == true {
@@ -297,7 +312,13 @@ pub(super) fn departure_notes(answer: &Value) -> String {
 fn join(pasted: &str, yes: bool, target: &Target, group: &mut Selection) -> Result<Shown, Failure> {
     let parsed = find_invitation(pasted).map_err(|error| Failure::invalid(error.message))?;
     let invitation = parsed.encode();
-    let terms = group.ask(target, &Request::Check { invitation: Some(invitation.clone()) })?;
+    let terms = group.ask(
+        target,
+        &ControlRequest::GroupCheck {
+            group: None,
+            invitation: Some(InvitationText(invitation.clone())),
+        },
+    )?;
     let name = debal_text::visible(&parsed.charter.name);
     print_stderr(&format!("Invitation to group {name}\n\n{}\n", notice(&terms)));
     if !yes && !confirm("Join?")? {

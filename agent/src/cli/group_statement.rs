@@ -8,11 +8,11 @@ use super::group::selection::{Selection, groups_of};
 use super::show::{right, sat, table, thousands};
 use super::{Failure, Shown, client, group_status};
 use crate::books::group::{GroupStatement, Purchase, Trade};
-use crate::group::Request;
 use crate::store::reader::signed;
 use crate::{api, clock};
 use comfy_table::Cell;
 use debal_text::wrapped;
+use debal_web::ControlRequest;
 use debal_web::words::plain;
 use serde_json::json;
 
@@ -39,7 +39,7 @@ pub(super) fn run(args: &Args, group: &Selection) -> Result<Shown, Failure> {
     if period.is_empty() || period.start > clock::unix_ms() {
         return Err(Failure::usage("--since is after --until, or in the future"));
     }
-    let mut status = group.send(&args.target, &Request::Status {})?;
+    let mut status = group.send(&args.target, &ControlRequest::GroupStatus { group: None })?;
     let groups = groups_of(&status)?;
     let has_several = groups.len() > 1;
     let mut shown = if has_several && !group.is_named() {

@@ -3,7 +3,7 @@
 use super::args::Target;
 use super::group::selection::Selection;
 use super::{Failure, client};
-use crate::group::Request;
+use debal_web::{ControlRequest, InvitationText};
 use serde_json::Value;
 use std::io::IsTerminal as _;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -22,7 +22,8 @@ pub(super) fn join(
         scope.spawn(move || {
             let mut shown = String::new();
             while ended.recv_timeout(POLL) == Err(RecvTimeoutError::Timeout) {
-                let status = client::ask(target, &Request::Status {}).unwrap_or_default();
+                let status = client::ask(target, &ControlRequest::GroupStatus { group: None })
+                    .unwrap_or_default();
                 let mut groups = status["groups"].as_array().into_iter().flatten().chain([&status]);
                 let stage = groups.find_map(|group| group["join_progress"].as_str());
                 if let Some(stage) = stage.filter(|stage| *stage != shown) {
@@ -33,7 +34,10 @@ pub(super) fn join(
                 }
             }
         });
-        let answer = group.send(target, &Request::Join { invitation });
+        let answer = group.send(
+            target,
+            &ControlRequest::GroupJoin { group: None, invitation: InvitationText(invitation) },
+        );
         drop(joining);
         answer
     })

@@ -2,8 +2,9 @@
 
 use super::args::Target;
 use super::{Failure, Shown, client};
-use crate::api::{Op, PAUSED};
+use crate::api::PAUSED;
 use crate::store::DataDir;
+use debal_web::ControlRequest;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -18,7 +19,7 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub fn stop(target: &Target) -> Result<Shown, Failure> {
     let directory = client::directory_of(target).ok().map(DataDir::new);
     let was_running = client::is_running(target).unwrap_or(false);
-    let answer = match client::ask(target, &Op::Stop) {
+    let answer = match client::ask(target, &ControlRequest::Stop) {
         // An idle agent can exit before its response is written. The wait below decides.
         Err(_) if was_running => json!({}),
         answer => answer?,
@@ -45,7 +46,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
 
 /// Runs `debal pause`, or `debal resume` if `off` is set.
 pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
-    match client::ask(target, &Op::SetRebalancing { enabled: off }) {
+    match client::ask(target, &ControlRequest::SetRebalancing { enabled: off }) {
         Err(failure) if failure.kind == client::TIMED_OUT && !off => {
             return Err(store_pause(target, failure));
         }
@@ -72,7 +73,7 @@ fn store_pause(target: &Target, mut failure: Failure) -> Failure {
 
 /// Runs `debal drain`, and waits until no payment is pending. With `off`, ends the drain.
 pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
-    let answer = client::ask(target, &Op::Drain { on: !off })?;
+    let answer = client::ask(target, &ControlRequest::Drain { on: !off })?;
     if off {
         let text = if answer["paused"] == true {
             "no longer draining, but still paused; `debal resume` ends that\n"
@@ -84,7 +85,7 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
 
     let shows_progress = std::io::stderr().is_terminal();
     loop {
-        let audit = client::ask(target, &Op::Audit)?;
+        let audit = client::ask(target, &ControlRequest::Audit)?;
         let open = audit["open_transfers"].as_array().map_or(0, Vec::len);
         if open == 0 {
             let text = "drained: nothing is pending. Run `debal stop` to stop the agent, or `debal \

@@ -50,10 +50,10 @@ mod status;
 mod verdict;
 pub(crate) mod why;
 
-use crate::api::Op;
 use crate::config::table;
 use args::{Command, Target};
 use clap::{FromArgMatches, Parser};
+use debal_web::ControlRequest;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -236,7 +236,7 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
             Ok(Shown { code: u8::from(check && shown.json["unhealthy"].is_string()), ..shown })
         }
         Command::Why { channel, verbose, target } => {
-            let answer = client::ask(&target, &Op::Why { channel })?;
+            let answer = client::ask(&target, &ControlRequest::Why { channel })?;
             let text = why::text(&typed(&answer)?, verbose);
             Ok(Shown::new(answer, text))
         }
@@ -247,19 +247,20 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
         Command::Group(args) => group::run(args),
         Command::Privacy { target } => show_privacy(&target),
         Command::Certificate { epoch, selection, target } => {
-            let answer = selection.send(&target, &Op::Certificate { epoch })?;
+            let answer =
+                selection.send(&target, &ControlRequest::Certificate { group: None, epoch })?;
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
             Ok(Shown::new(answer, text))
         }
         Command::Permissions(args) => permissions::run(args),
         Command::WebLink { at, target } => {
-            let answer = client::ask(&target, &Op::WebLink { at })?;
+            let answer = client::ask(&target, &ControlRequest::WebLink { at })?;
             let text = format!("{}\n", answer["link"].as_str().unwrap_or_default());
             Ok(Shown::new(answer, text))
         }
         Command::TestMessage { target } => approvals::test_message(&target),
         Command::Top { target } => {
-            let source = Arc::new(debal_web::Socket::new(client::socket_of(&target)?));
+            let source = Arc::new(debal_web::ControlClient::new(client::socket_of(&target)?));
             debal_web::top(source).map_err(|error| Failure::failed(error.to_string()))?;
             Ok(Shown::new(json!({}), String::new()))
         }
@@ -283,13 +284,13 @@ fn typed<T: serde::de::DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
 }
 
 fn show_status(target: &Target, verbose: bool) -> Result<Shown, Failure> {
-    let answer = client::ask(target, &Op::Status)?;
+    let answer = client::ask(target, &ControlRequest::Status)?;
     let text = status::text(&typed(&answer)?, verbose);
     Ok(Shown::new(answer, text))
 }
 
 fn show_privacy(target: &Target) -> Result<Shown, Failure> {
-    let privacy = client::ask(target, &Op::Privacy)?;
+    let privacy = client::ask(target, &ControlRequest::Privacy)?;
     let text = match privacy["groups"].as_array() {
         Some(groups) => groups.iter().map(cycles::privacy).collect::<Vec<_>>().join("\n"),
         None => cycles::privacy(&privacy),

@@ -7,7 +7,6 @@
 use super::args::Target;
 use super::filter::{Rows, Since};
 use super::{Failure, client};
-use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::store::reader::{HistoryReader, ReadError, Selection};
@@ -16,6 +15,7 @@ use debal_rebalance::search::names::{Named, Names};
 use debal_rebalance::search::run::usual_state;
 use debal_store::history::{Direction, HistoryRow, MoveKind, MoveRow, PaymentRow};
 use debal_types::{ChannelId, NodeKey};
+use debal_web::ControlRequest;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -93,7 +93,7 @@ pub fn channels(
         }
         // Only the node knows channel points.
         (Err(unknown), Err(_)) => {
-            let why = client::ask(target, &Op::Why { channel: word.to_owned() }).ok();
+            let why = client::ask(target, &ControlRequest::Why { channel: word.to_owned() }).ok();
             let id = why.and_then(|why| why["channel"]["channel"].as_str()?.parse().ok());
             id.map(|id| vec![id]).ok_or_else(|| {
                 Failure::usage(if known.is_empty() {

@@ -7,12 +7,12 @@ use super::group::selection::Selection;
 use super::routes::{EVENT_KIND, describe, outcome, percent, sender};
 use super::show::{list, number, right, sat, table, text, thousands};
 use super::{Failure, Shown, client, paid};
-use crate::api::Op;
 use crate::clock;
 use crate::store::reader::signed;
 use comfy_table::Cell;
 use debal_store::history::EventRow;
 use debal_text::wrapped;
+use debal_web::ControlRequest;
 use debal_web::words::{line, plain, span};
 use serde_json::Value;
 
@@ -39,7 +39,9 @@ pub(super) fn cycle(id: &str, options: &Rows) -> Result<Shown, Failure> {
     let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_named(&row.detail);
     let stored = paid::history_rows(&paid::records(&options.since)?, options, is_wanted)?;
     let mut found: Vec<Value> = stored.into_iter().map(|row| row.detail).collect();
-    if let Ok(recent) = client::ask(&options.since.target, &Op::GroupCycles { last: None }) {
+    if let Ok(recent) =
+        client::ask(&options.since.target, &ControlRequest::GroupCycles { last: None })
+    {
         found.extend(list(&recent, "cycles").iter().filter(|cycle| is_named(cycle)).cloned());
     }
 
@@ -163,7 +165,7 @@ fn party_table(hops: &[Value]) -> String {
 
 /// Runs `debal group plan`.
 pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure> {
-    let plan = group.send(target, &Op::GroupPlan {})?;
+    let plan = group.send(target, &ControlRequest::GroupPlan { group: None })?;
     let remaining = span(number(&plan, "remaining_s"));
     let mut out = plan["label"].as_str().map(|label| labelled("group", label)).unwrap_or_default();
     out += &labelled("epoch", &format!("{}, ends in {remaining}", number(&plan, "epoch")));

@@ -6,7 +6,6 @@ use super::args::Target;
 use super::named_node::{VariableNode, is_node_of_agent};
 use super::node_books::block_on;
 use super::{Failure, agent_node, client, locate};
-use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::liquidity::manual::Grant;
@@ -17,6 +16,7 @@ use debal_lightning::access::selection::{Inputs, Precedence, Selection, Source, 
 use debal_liquidity::{Settings, thousands};
 use debal_rebalance::cli::CommandLine;
 use debal_text::Parsed;
+use debal_web::ControlRequest;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -145,7 +145,7 @@ fn pay(line: &CommandLine, selection: &Selection, settings: &Settings) -> u8 {
 }
 
 fn request_grant(target: &Target, max_fee_msat: u64, dry_run: bool) -> Result<Grant, Failure> {
-    let grant = client::ask(target, &Op::BeginRebalance { max_fee_msat, dry_run })?;
+    let grant = client::ask(target, &ControlRequest::BeginRebalance { max_fee_msat, dry_run })?;
     serde_json::from_value(grant).map_err(|error| Failure::failed(error.to_string()))
 }
 
@@ -205,7 +205,7 @@ fn with_grant(
     }
     if let Some(reservation) = grant.reservation {
         // If this fails, the agent frees the reservation when it finds the journal unlocked.
-        let _ = client::ask(target, &Op::FinishRebalance { reservation });
+        let _ = client::ask(target, &ControlRequest::FinishRebalance { reservation });
     }
     Ok(code)
 }

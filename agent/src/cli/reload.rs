@@ -2,7 +2,7 @@
 
 use super::args::Target;
 use super::client::{self, TIMED_OUT};
-use crate::api::Op;
+use debal_web::ControlRequest;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -11,7 +11,7 @@ const NO_RESPONSE: &str =
 
 /// A note for the operator if an agent runs, but hangs.
 pub(super) fn warning(target: &Target) -> Option<&'static str> {
-    let failure = client::ask_within(target, &Op::Status, TIMEOUT).err()?;
+    let failure = client::ask_within(target, &ControlRequest::Status, TIMEOUT).err()?;
     (failure.kind == TIMED_OUT).then_some(NO_RESPONSE)
 }
 

@@ -8,7 +8,6 @@ mod terms;
 use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
 use super::args::Target;
 use super::{Failure, Shown, agent, client, typed};
-use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig, RingName, SavedRing, SettingsFile};
 use crate::group::RingState;
 use crate::store::DataDir;
@@ -17,6 +16,7 @@ use debal_lightning::access::selection::{Inputs, Precedence, select};
 use debal_liquidity::status::Status;
 use debal_rebalance::ring;
 use debal_text::Parsed;
+use debal_web::ControlRequest;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -131,7 +131,7 @@ impl Host {
         DataDir::new(&config.data_dir).check_config(&sources)?;
 
         let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
-        let answer = client::ask(&target, &Op::Status).ok();
+        let answer = client::ask(&target, &ControlRequest::Status).ok();
         let state = if answer.is_some() { AgentState::Running } else { AgentState::Stopped };
         let status = answer.and_then(|answer| typed(&answer).ok());
 
@@ -139,7 +139,7 @@ impl Host {
         let file = SettingsFile::new(sources);
         let rings = match state {
             AgentState::Running => {
-                typed(&client::ask(&target, &debal_web::Request::Settings {})?["rings"])?
+                typed(&client::ask(&target, &ControlRequest::Settings {})?["rings"])?
             }
             AgentState::Stopped => file.rings()?,
         };
@@ -151,7 +151,7 @@ impl Host {
     fn wait_for_ring(&self, ring: &RingName) {
         let deadline = Instant::now() + RELOAD_TIMEOUT;
         while self.state == AgentState::Running && Instant::now() < deadline {
-            let Ok(status) = client::ask(&self.target, &Op::Status) else { return };
+            let Ok(status) = client::ask(&self.target, &ControlRequest::Status) else { return };
             let mut groups = status["groups"].as_array().into_iter().flatten();
             if groups.any(|group| group["ring"] == ring.as_str()) {
                 return;

@@ -3,11 +3,11 @@
 
 use super::filter::Rows;
 use super::{Failure, client, paid, show};
-use crate::api::Op;
 use crate::clock;
 use crate::store::reader::{HistoryReader, Selection};
 use debal_protocol::cycles::limits::{ARRIVE_WITHIN_MS, START_WITHIN_MS};
 use debal_store::history::{EventRow, MoveKind, MoveRow};
+use debal_web::ControlRequest;
 use debal_web::words::{line, plain, short, span};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -132,7 +132,7 @@ impl GroupCycles {
 
 /// The cycles in flight, which only a running agent knows.
 fn open_cycles(options: &Rows) -> Vec<Value> {
-    let status = client::ask(&options.since.target, &Op::Status).unwrap_or_default();
+    let status = client::ask(&options.since.target, &ControlRequest::Status).unwrap_or_default();
     status["cycles"]["open_cycles"].as_array().cloned().unwrap_or_default()
 }
 

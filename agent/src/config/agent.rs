@@ -6,7 +6,7 @@ use crate::config::keeping::{KeepingConfig, keeping};
 use crate::config::lightning::{NodeAccess, node_access};
 use crate::config::raw::{ConfigError, Value};
 use crate::config::services::{fees, metrics_listen, web};
-use crate::config::{Reader, channels, telling};
+use crate::config::{Reader, channels, notifications};
 use debal_types::Msat;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -78,7 +78,7 @@ pub struct AgentConfig {
     pub keeping: Option<KeepingConfig>,
     /// The dashboard's settings, if it is enabled.
     pub web: Option<WebConfig>,
-    /// The configuration file, from which [`telling`] reads the notification settings.
+    /// The configuration file, from which [`notifications`] reads the notification settings.
     pub tell: Option<PathBuf>,
 }
 
@@ -92,7 +92,7 @@ impl AgentConfig {
         let read = Reader::of(&sources)?;
         channels::read(&sources)?;
         if let Some(file) = &sources.file {
-            telling::read(file)?;
+            notifications::read(file)?;
         }
         let mut config = Self { tell: sources.file, ..resolve(&read)? };
         config.keeping = keeping(&read, &config)?;

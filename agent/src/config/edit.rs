@@ -9,7 +9,7 @@ use super::effects::{self, BUDGET, DAY_CAP, GOAL, MODE};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
-use super::{LiquidityConfig, RingName, SavedRing, rings, table, telling, value};
+use super::{LiquidityConfig, RingName, SavedRing, notifications, rings, table, value};
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
 use debal_types::{ChannelId, NodeKey};
@@ -268,7 +268,7 @@ impl SettingsFile {
         text: &str,
         key: &str,
     ) -> Result<(KeyPath, Option<&'static table::Knob>), EditError> {
-        if telling::KEYS.contains(&key) {
+        if notifications::KEYS.contains(&key) {
             return Ok((KeyPath::of(key), None));
         }
         if let Some(name) = RingName::of_key(key) {

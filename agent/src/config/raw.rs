@@ -185,7 +185,7 @@ impl<'a> FileParser<'a> {
                     let place = self.place(value.span().start);
                     values.insert(knob.key, (self.value(knob, value)?, place));
                 }
-                // `telling`, `rings` and `channels` read these tables.
+                // `notifications`, `rings` and `channels` read these tables.
                 (None, DeValue::Table(_)) if key == "tell" => {}
                 (None, _) if prefix == "group." && key == super::rings::TABLE => {}
                 (None, _) if super::channels::TABLES.contains(&key.as_str()) => {}

@@ -5,7 +5,7 @@ use crate::supervisor::Task;
 use debal_test_support::{needs, wait_for_async};
 use debal_tests::cln_fake::{Fake, sample};
 use debal_tests::lnd_lab::Lab;
-use debal_web::{Request, Socket, Source as _};
+use debal_web::{ControlClient, ControlRequest, Source as _};
 use futures::future::join_all;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -72,9 +72,11 @@ impl Operator {
             assert_eq!(daemon.run().await.unwrap_err().to_string(), text);
         } else {
             daemon.request_rebalance().await.unwrap();
-            let socket = Socket::new(self.directory.path().join(crate::store::SOCKET_NAME));
+            let socket = ControlClient::new(self.directory.path().join(crate::store::SOCKET_NAME));
             assert!(
-                socket.ask(Request::Status).await.unwrap()["warnings"].to_string().contains(&text)
+                socket.ask(ControlRequest::Status).await.unwrap()["warnings"]
+                    .to_string()
+                    .contains(&text)
             );
             daemon.stop().await;
         }

@@ -7,7 +7,6 @@ use super::status::{find, list, name_of};
 use crate::error::ApiError;
 use debal_protocol::group::{Group, GroupError, Invitation};
 use debal_types::{NodeKey, Now};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) const DEFAULT_EPOCH_MS: u64 = 600_000;
@@ -17,32 +16,31 @@ const MAX_INVITATION_S: u64 = 30 * 86_400;
 type Issued = Result<Invitation, GroupError>;
 
 /// A request about groups. The type has no `Debug` form, because an invitation is a secret.
-#[derive(Serialize, Deserialize)]
-#[serde(tag = "op", deny_unknown_fields)]
 pub(crate) enum Request {
-    #[serde(rename = "group_create")]
-    Create { name: String, epoch_ms: Option<u64> },
+    Create {
+        name: String,
+        epoch_ms: Option<u64>,
+    },
     /// Issues an invitation. `addresses` replace those that the agent knows of.
-    #[serde(rename = "group_invite")]
     Invite {
         expires_in_s: Option<u64>,
-        #[serde(default)]
         addresses: Vec<String>,
     },
     /// Checks whether a group could be joined, and on which terms. It changes nothing.
-    #[serde(rename = "group_check")]
-    Check { invitation: Option<String> },
-    #[serde(rename = "group_join")]
-    Join { invitation: String },
-    #[serde(rename = "group_status")]
+    Check {
+        invitation: Option<String>,
+    },
+    Join {
+        invitation: String,
+    },
     Status {},
-    #[serde(rename = "group_promote")]
-    Promote { member: String },
-    #[serde(rename = "group_remove")]
-    Remove { member: String },
-    #[serde(rename = "group_leave")]
+    Promote {
+        member: String,
+    },
+    Remove {
+        member: String,
+    },
     Leave {},
-    #[serde(rename = "group_rejoin")]
     Rejoin {},
 }
 

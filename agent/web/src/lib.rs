@@ -43,7 +43,6 @@ pub use control::{
     Activity, AdminAction, ControlClient, ControlError, ControlRequest, InvitationText,
     NEEDS_PASSWORD,
 };
-pub use control::{ControlClient as Socket, ControlRequest as Request};
 pub use http::serve_unavailable;
 pub use money::date;
 pub use secret::Secret;

@@ -16,7 +16,7 @@ use crate::layout::{SIDE, layout, parallel_offsets};
 use crate::measure;
 use async_trait::async_trait;
 use debal_plan::topology::Graph;
-use debal_web::{Answer, Refusal, Request, Socket, Source};
+use debal_web::{Answer, ControlClient, ControlRequest, Refusal, Source};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -226,8 +226,8 @@ fn entries<'a>(value: &'a mut Value, list: &str) -> impl Iterator<Item = &'a mut
 
 #[async_trait]
 impl Source for Page {
-    async fn ask(&self, ask: Request) -> Answer {
-        if ask != Request::Status {
+    async fn ask(&self, ask: ControlRequest) -> Answer {
+        if ask != ControlRequest::Status {
             return Err(Refusal::absent());
         }
         let mut state = self.state();
@@ -260,13 +260,13 @@ fn not_running() -> Refusal {
 }
 
 impl Member {
-    fn socket(&self, is_order: bool) -> Result<Socket, Refusal> {
+    fn socket(&self, is_order: bool) -> Result<ControlClient, Refusal> {
         if is_order {
             return Err(Refusal::new("refused", "the dashboard of a run is read-only"));
         }
         let agents = &self.page.state().agents;
         match agents.iter().find(|agent| agent.index() == self.number) {
-            Some(agent) => Ok(Socket::new(agent.socket())),
+            Some(agent) => Ok(ControlClient::new(agent.socket())),
             None if agents.is_empty() => Err(not_running()),
             None => Err(Refusal::new("no_agent", "this node is not a member")),
         }
@@ -275,12 +275,12 @@ impl Member {
 
 #[async_trait]
 impl Source for Member {
-    async fn ask(&self, ask: Request) -> Answer {
+    async fn ask(&self, ask: ControlRequest) -> Answer {
         let answer = self.socket(ask.is_order())?.ask(ask.clone()).await;
         let mut answer =
             answer.map_err(|no| if no.kind == "no_agent" { not_running() } else { no })?;
         let state = self.page.state();
-        if ask == Request::Status {
+        if ask == ControlRequest::Status {
             answer["read_only"] = json!(true);
             state.name(&mut answer, "node");
             entries(&mut answer, "channels").for_each(|channel| state.name(channel, "peer"));

@@ -25,7 +25,7 @@ use debal::daemon::ChannelId;
 use debal_lightning::node::permission::{Task, bake_macaroon};
 use debal_test_support::{run_concurrently, wait_for};
 use debal_tests::lnd_fake::{Fake, chan_id, lopsided};
-use debal_web::{Activity, Request, Socket, Source};
+use debal_web::{Activity, ControlClient, ControlRequest, Source};
 use serde_json::Value;
 use std::path::Path;
 
@@ -161,11 +161,11 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
     let id = refill["id"].as_str().unwrap();
     let before = fake.with(|node| node.channel(chan_id(2)).channel.local_balance);
     // As the page does it.
-    let page = Socket::new(agent.path("control.sock"));
-    let agreed = page.ask(Request::Approve { id: id.to_owned() }).await.unwrap();
+    let page = ControlClient::new(agent.path("control.sock"));
+    let agreed = page.ask(ControlRequest::Approve { id: id.to_owned() }).await.unwrap();
     assert!(agreed["what"].as_str().unwrap().starts_with("Move "), "{agreed}");
     assert_eq!(
-        page.ask(Request::Approve { id: id.to_owned() }).await.unwrap_err().kind,
+        page.ask(ControlRequest::Approve { id: id.to_owned() }).await.unwrap_err().kind,
         "not_found"
     );
     let status = agent.until(&["status"], |status| status["fees_day_msat"].as_u64() > Some(0));
@@ -265,12 +265,12 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     let (lnd, state) = (place.path().to_str().unwrap(), state.to_str().unwrap());
     let named = ["--max-ppm", "5000", "--grpc", &grpc, "--lnddir", lnd, "--state-dir", state];
     let spent = through + agent.json(&[&line[..], &named].concat())["fee_msat"].as_u64().unwrap();
-    let page = Socket::new(agent.path("control.sock"));
+    let page = ControlClient::new(agent.path("control.sock"));
     let profit = agent.json(&["profit", "--state-dir", state]);
     let profit = profit.as_array().unwrap().iter().filter_map(|row| row["spent_msat"].as_u64());
     assert_eq!(profit.sum::<u64>(), spent);
     assert_eq!(agent.json(&["status"])["fees_day_msat"], spent);
-    assert_eq!(page.ask(Request::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
+    assert_eq!(page.ask(ControlRequest::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
 
     let config = agent.path("debal.toml");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -296,18 +296,25 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     assert_eq!(status["channels"][0]["fee_ppm"], ours);
     assert!(status["channels"][0]["peer_fee_ppm"].is_i64(), "{status}");
 
-    let page = Socket::new(agent.path("control.sock"));
+    let page = ControlClient::new(agent.path("control.sock"));
     let (id, before) = (ChannelId(chan_id(2)).to_string(), local_sat(&fake, 2));
     let order = |dry_run| {
         let (to, amount_sat) = (id.clone(), 100_000);
-        page.ask(Request::RunRebalance { from: None, to, amount_sat, max_ppm: 5_000, dry_run })
+        page.ask(ControlRequest::RunRebalance {
+            from: None,
+            to,
+            amount_sat,
+            max_ppm: 5_000,
+            dry_run,
+        })
     };
     let quote = order(true).await.unwrap();
     assert!(quote["moved_sat"] == 100_000 && local_sat(&fake, 2) == before, "{quote}");
     let fee_msat = order(false).await.unwrap()["fee_msat"].as_i64().unwrap();
     assert!(fee_msat > 0 && local_sat(&fake, 2) == before + 100_000);
     assert_eq!(agent.json(&["status"])["fees_day_msat"], fee_msat);
-    let list = |kind| page.ask(Request::Activity { kind, channel: Some(id.clone()), limit: 2 });
+    let list =
+        |kind| page.ask(ControlRequest::Activity { kind, channel: Some(id.clone()), limit: 2 });
     let rebalances = list(Activity::Rebalances).await.unwrap();
     assert_eq!(rebalances["rows"].as_array().unwrap().len(), 1, "{rebalances}");
     assert_eq!(rebalances["rows"][0]["net_msat"], -fee_msat);
@@ -323,7 +330,7 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     assert!(refused["moved_sat"] == 0 && refused["limited_by"] == "rebalancing.budget_day_sat");
 
     let changes = [("managed".to_owned(), Some("false".to_owned()))].into();
-    let saved = page.ask(Request::SetChannelSettings { channel: id.clone(), changes }).await;
+    let saved = page.ask(ControlRequest::SetChannelSettings { channel: id.clone(), changes }).await;
     assert_eq!(saved.unwrap()["own"]["managed"], "false");
     assert!(std::fs::read_to_string(&config).unwrap().starts_with(&text));
     agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
@@ -331,7 +338,8 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     assert_eq!(local_sat(&fake, 2), before + 100_000);
 
     // The books and their aliases need no agent.
-    let earned = page.ask(Request::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
+    let earned =
+        page.ask(ControlRequest::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
     agent.stop();
     let profit = agent.json(&["profit"]);
     let each = profit.as_array().unwrap().iter().map(|row| row["earned_msat"].as_u64());

@@ -3,7 +3,7 @@
 use super::Admin;
 use crate::api::history::Result;
 use crate::config::{
-    BUDGET, Changes, GOAL, MEMBERS, MODE, RingName, SettingsFile, read_members, telling,
+    BUDGET, Changes, GOAL, MEMBERS, MODE, RingName, SettingsFile, notifications, read_members,
 };
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
@@ -151,7 +151,7 @@ impl Admin {
         let done = if fields.is_empty() { "removed" } else { "saved" };
         let change =
             |key: &&str| Some(((*key).to_owned(), fields.remove(key.strip_prefix(&prefix)?)));
-        let changes: Changes = telling::KEYS.iter().filter_map(change).collect();
+        let changes: Changes = notifications::KEYS.iter().filter_map(change).collect();
         if changes.is_empty() || !fields.is_empty() {
             return Err(ApiError::invalid("unknown notification service or setting"));
         }

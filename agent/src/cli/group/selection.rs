@@ -3,9 +3,9 @@
 use super::print_stderr;
 use crate::cli::args::Target;
 use crate::cli::{Failure, client, typed};
-use crate::group::{Request, WHICH_GROUP};
+use crate::group::WHICH_GROUP;
 use debal_liquidity::status::{GroupState, GroupStatus};
-use serde::Serialize;
+use debal_web::ControlRequest;
 use serde_json::Value;
 use std::fmt::Display;
 use std::io::IsTerminal as _;
@@ -15,13 +15,6 @@ pub struct Selection {
     /// The ring or group, if this node has several; `debal group status` lists them.
     #[arg(long, alias = "ring", value_name = "NAME", global = true)]
     group: Option<String>,
-}
-
-#[derive(Serialize)]
-struct InGroup<'a, R> {
-    group: &'a str,
-    #[serde(flatten)]
-    request: &'a R,
 }
 
 impl Selection {
@@ -39,11 +32,14 @@ impl Selection {
     pub(in crate::cli) fn ask(
         &mut self,
         target: &Target,
-        request: &impl Serialize,
+        request: &ControlRequest,
     ) -> Result<Value, Failure> {
         match self.send(target, request) {
             Err(failure) if failure.kind == WHICH_GROUP && !self.is_named() => {
-                self.choose(groups_of(&client::ask(target, &Request::Status {})?)?)?;
+                self.choose(groups_of(&client::ask(
+                    target,
+                    &ControlRequest::GroupStatus { group: None },
+                )?)?)?;
                 self.send(target, request)
             }
             answer => answer,
@@ -56,7 +52,8 @@ impl Selection {
             return Ok(());
         }
 
-        let groups = groups_of(&client::ask(target, &Request::Status {})?)?;
+        let groups =
+            groups_of(&client::ask(target, &ControlRequest::GroupStatus { group: None })?)?;
         // The agent selects the only group that the node has joined.
         let joined = groups.iter().filter(|group| group.state != GroupState::Waiting);
         if joined.count() == 1 { Ok(()) } else { self.choose(groups) }
@@ -73,15 +70,13 @@ impl Selection {
     pub(in crate::cli) fn send(
         &self,
         target: &Target,
-        request: &impl Serialize,
+        request: &ControlRequest,
     ) -> Result<Value, Failure> {
-        let Some(group) = &self.group else { return client::ask(target, request) };
-
-        client::ask(target, &InGroup { group, request })
+        client::ask(target, &request.clone().in_group(self.group.clone()))
     }
 }
 
-/// All groups in an answer to [`Request::Status`].
+/// All groups in an answer to [`ControlRequest::GroupStatus`].
 pub(in crate::cli) fn groups_of(answer: &Value) -> Result<Vec<GroupStatus>, Failure> {
     typed(&answer["groups"])
 }

@@ -1,12 +1,11 @@
 //! `debal group trust`: lists and changes the members that may borrow free of charge.
 
 use super::selection::Selection;
-use crate::api::Op;
 use crate::cli::args::Target;
 use crate::cli::show::table;
 use crate::cli::{Failure, Shown, client, typed};
-use crate::group::Request;
 use debal_liquidity::status::{GroupStatus, MemberTrust, Status};
+use debal_web::ControlRequest;
 use debal_web::words::plain;
 use serde_json::json;
 
@@ -33,13 +32,13 @@ pub(super) fn run(
     group: &mut Selection,
 ) -> Result<Shown, Failure> {
     if all || member.is_some() {
-        group.ask(&target, &Op::GroupTrust { member, revoke })?;
+        group.ask(&target, &ControlRequest::GroupTrust { group: None, member, revoke })?;
     }
 
     let groups: Vec<GroupStatus> = if group.is_named() {
-        vec![typed(&group.send(&target, &Request::Status {})?)?]
+        vec![typed(&group.send(&target, &ControlRequest::GroupStatus { group: None })?)?]
     } else {
-        typed::<Status>(&client::ask(&target, &Op::Status)?)?.groups
+        typed::<Status>(&client::ask(&target, &ControlRequest::Status)?)?.groups
     };
     let oldest = groups.first().map_or(&[][..], members_of);
 

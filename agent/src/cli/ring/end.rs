@@ -1,13 +1,13 @@
 //! `debal ring end`: deletes a list and leaves its group, without a vote.
 
 use super::{AgentState, Host, bullets, parse_name};
-use crate::api::Op;
 use crate::cli::group::{confirm, departure_notes, print_stderr, selection};
 use crate::cli::{Failure, Shown, client};
 use crate::config::RingName;
 use crate::group::RingChange;
 use debal_rebalance::ring::EndOptions;
 use debal_text::wrapped;
+use debal_web::ControlRequest;
 use serde_json::{Value, json};
 
 pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
@@ -24,7 +24,7 @@ pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
 
     let mut left = Value::Null;
     let mut text = if host.state == AgentState::Running {
-        left = client::ask(&host.target, &Op::EndRing { ring: ring.clone() })?;
+        left = client::ask(&host.target, &ControlRequest::EndRing { ring: ring.to_string() })?;
         let notes = if left.is_null() { String::new() } else { departure_notes(&left) };
         format!("Ended the ring {ring}.\n{notes}")
     } else {

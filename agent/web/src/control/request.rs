@@ -334,6 +334,28 @@ pub enum ControlRequest {
 }
 
 impl ControlRequest {
+    /// Directs a request that concerns one group at the group `name`. Other requests are unchanged.
+    #[must_use]
+    pub fn in_group(mut self, name: Option<String>) -> Self {
+        if let Self::GroupCreate { group, .. }
+        | Self::GroupInvite { group, .. }
+        | Self::GroupCheck { group, .. }
+        | Self::GroupJoin { group, .. }
+        | Self::GroupStatus { group }
+        | Self::GroupPromote { group, .. }
+        | Self::GroupRemove { group, .. }
+        | Self::GroupLeave { group }
+        | Self::GroupRejoin { group }
+        | Self::GroupTrust { group, .. }
+        | Self::PreviewDeparture { group }
+        | Self::Certificate { group, .. }
+        | Self::GroupPlan { group } = &mut self
+        {
+            *group = name;
+        }
+        self
+    }
+
     /// Directs the request at one of the node's groups.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use super::lnd::{beside_lnd, lightning_table};
 use super::snapshot::{Facts, Snapshot, add_fields};
 use debal_tests::lnd_fake::{PEERS, chan_id};
-use debal_web::{AdminAction, Request};
+use debal_web::{AdminAction, ControlRequest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -72,12 +72,12 @@ async fn the_dashboards_requests_keep_their_responses() {
     let channel = chan_id(2).to_string();
 
     for request in reads(&channel) {
-        let is_known = Request::deserialize(&request).is_ok();
+        let is_known = ControlRequest::deserialize(&request).is_ok();
         assert!(is_known, "{request}");
         snapshot.poll(&subject("ask", &request), || facts(&agent.exchange(request.clone())));
     }
     for request in orders(&channel) {
-        assert!(Request::deserialize(&request).is_ok(), "{request}");
+        assert!(ControlRequest::deserialize(&request).is_ok(), "{request}");
         snapshot.check(&subject("ask", &request), facts(&agent.exchange(request)));
     }
     for action in admin_actions(&channel) {

@@ -57,7 +57,7 @@ fn channel_peer_and_notification_settings_are_accepted() {
     let agent = Agent::new();
     agent.write("debal.toml", include_str!("../../../released/tables.toml"));
     agent.text("agent --config debal.toml --check");
-    assert!(debal::config::telling::read(&agent.path("debal.toml")).unwrap().is_some());
+    assert!(debal::config::notifications::read(&agent.path("debal.toml")).unwrap().is_some());
 }
 
 #[test]

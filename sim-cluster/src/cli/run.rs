@@ -3,10 +3,11 @@
 //! Whatever can be refused is refused before the first agent starts.
 
 use super::options::RunOptions;
+use super::welcome;
 use super::workload::{Workload, WorkloadBuilder};
 use crate::error::ClusterError;
 use crate::launch::Backend;
-use crate::report::{Report, SettingsReport};
+use crate::report::{Report, SettingsReport, certificates};
 use crate::run::{Page, Progress, RunPlan};
 use debal_plan::topology::Graph;
 use std::path::PathBuf;
@@ -77,11 +78,17 @@ pub(super) async fn publish(
     report: &Report,
 ) -> Result<(), ClusterError> {
     let [json, html] = report.write(&options.out)?;
+    let newest_certificate = certificates::save(report, &options.out)?;
     if options.json {
         print!("{}", report.json()?);
     } else {
         println!("{}", report.table());
         println!("\n{} (HTML), {} (JSON)", html.display(), json.display());
+        if let Some(path) = newest_certificate {
+            let program = welcome::program();
+            let path = welcome::word(&path);
+            println!("Check an election: {program} debal verify {path}");
+        }
     }
     let state = match report.failure() {
         Some(_) => "ended early".to_owned(),

@@ -5,7 +5,7 @@ use crate::run::testbed::{Entrances, SpareEntrance};
 use debal_text::shell_word;
 use std::path::Path;
 
-fn word(path: &Path) -> String {
+pub(super) fn word(path: &Path) -> String {
     shell_word(&path.to_string_lossy()).into_owned()
 }
 
@@ -15,9 +15,13 @@ fn short_word(path: &Path) -> String {
     word(path.strip_prefix(here).unwrap_or(path))
 }
 
+/// This program as the user has typed it. It contains `debal`, which may not be installed.
+pub(super) fn program() -> String {
+    word(Path::new(&std::env::args_os().next().unwrap_or_default()))
+}
+
 pub(super) fn text(entrances: &Entrances, live_page: Option<&str>, out: &Path) -> String {
-    // This program contains `debal`, which the user may not have installed.
-    let program = word(Path::new(&std::env::args_os().next().unwrap_or_default()));
+    let program = program();
     let out = if out == Path::new(UP_DIRECTORY) {
         String::new()
     } else {

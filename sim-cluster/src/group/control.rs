@@ -305,6 +305,16 @@ impl Agent {
         self.call(ControlRequest::GroupPlan { group: None }, READ_LIMIT).await
     }
 
+    /// The certificate of an epoch's leader, as `debal certificate` prints it.
+    pub(crate) async fn certificate(&self, epoch: u64) -> Result<String> {
+        #[derive(Deserialize)]
+        struct Certificate {
+            file: String,
+        }
+        let request = ControlRequest::Certificate { group: None, epoch: Some(epoch) };
+        Ok(self.call::<Certificate>(request, READ_LIMIT).await?.file)
+    }
+
     pub(crate) async fn web_link(&self) -> Result<String> {
         #[derive(Deserialize)]
         struct Login {

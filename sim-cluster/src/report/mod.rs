@@ -4,6 +4,7 @@
 //! exactly as it was. Rendering must never compute a figure that the JSON does not have.
 
 mod build;
+pub(crate) mod certificates;
 mod comparison;
 mod contributions;
 mod data;

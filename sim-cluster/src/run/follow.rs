@@ -3,7 +3,7 @@
 //! An agent may be killed at any moment, so a query that fails is skipped. The audit queries again.
 
 use super::testbed::Testbed;
-use super::timeline::{LearnedNeed, RequestRecord};
+use super::timeline::{LearnedNeed, RequestRecord, Side};
 use crate::group::{CycleRow, Goal};
 use crate::launch::Agent;
 use debal_liquidity::status::PolicyRequest;
@@ -61,15 +61,21 @@ fn record_summaries(testbed: &Testbed<'_>, epoch: u64, summaries: usize) {
 async fn record_election(testbed: &Testbed<'_>, witness: &Agent) {
     let Ok(status) = witness.group_status().await else { return };
     let Some(election) = status.election else { return };
-    let mut timeline = testbed.session.timeline.borrow_mut();
-    let record = timeline.epoch_mut(status.epoch);
-    let slot = match testbed.faults.borrow().minority.contains(&witness.index()) {
-        true => &mut record.minority_election,
-        false => &mut record.election,
+    let is_cut_off = testbed.faults.borrow().minority.contains(&witness.index());
+    let side = if is_cut_off { Side::Minority } else { Side::Majority };
+    let is_certified = election.certificate.is_some();
+
+    let timeline = &testbed.session.timeline;
+    let needs_certificate = {
+        let mut timeline = timeline.borrow_mut();
+        let record = timeline.epoch_mut(status.epoch);
+        let is_recorded = record.record_election(side, election);
+        is_recorded && is_certified && !record.certificates.contains_key(&side)
     };
-    // After a fault, the new witness may have missed the election or seen another.
-    if slot.as_ref().is_none_or(|known| known.leader.is_none() || known.leader == election.leader) {
-        *slot = Some(election);
+
+    // An agent keeps only its last few certificates, and none over a restart.
+    if needs_certificate && let Ok(certificate) = witness.certificate(status.epoch).await {
+        timeline.borrow_mut().epoch_mut(status.epoch).certificates.insert(side, certificate);
     }
 }
 

@@ -7,6 +7,7 @@ use crate::nodes::{Balances, Hop};
 use debal_liquidity::status::ElectionStatus;
 use debal_protocol::cycles::Scorer;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A cluster that stays up forgets older epochs and their faults.
 const EPOCHS_KEPT: usize = 500;
@@ -44,11 +45,39 @@ pub(crate) struct EpochRecord {
     pub(crate) election: Option<ElectionStatus>,
     /// The election on the smaller side of a partition.
     pub(crate) minority_election: Option<ElectionStatus>,
+    /// The certificates of those two elections. They are saved as files beside the report.
+    #[serde(skip)]
+    pub(crate) certificates: BTreeMap<Side, String>,
     /// Why the leader's first plan had no cycle.
     pub(crate) empty_reason: Option<String>,
     pub(crate) cycles: Vec<CycleRecord>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hidden_balances: Vec<HiddenBalance>,
+}
+
+/// A side of a partition. Without a partition, all members are the majority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Side {
+    Majority,
+    Minority,
+}
+
+impl EpochRecord {
+    /// Returns `false` and changes nothing if another leader is recorded for that side. After a
+    /// fault, the new witness may have missed the election or seen another.
+    pub(super) fn record_election(&mut self, side: Side, election: ElectionStatus) -> bool {
+        let recorded = match side {
+            Side::Majority => &mut self.election,
+            Side::Minority => &mut self.minority_election,
+        };
+        let known_leader = recorded.as_ref().and_then(|known| known.leader.as_ref());
+        if known_leader.is_some() && known_leader != election.leader.as_ref() {
+            return false;
+        }
+
+        *recorded = Some(election);
+        true
+    }
 }
 
 /// A threshold that a member has crossed.

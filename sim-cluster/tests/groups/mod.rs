@@ -78,6 +78,23 @@ fn assert_all_arms_get_the_same_payments(run: &Run) {
     }
 }
 
+fn assert_every_elected_leader_has_a_certificate_that_verifies(run: &Run) {
+    let epochs = run.report["group"]["timeline"]["epochs"].as_array().unwrap();
+    let elected: Vec<_> =
+        epochs.iter().filter(|epoch| epoch["election"]["certificate"].is_object()).collect();
+    assert!(!elected.is_empty());
+
+    for epoch in elected {
+        let file = format!("out/certificates/epoch-{}.cert", epoch["epoch"]);
+        let output = sim_cluster(run.directory.path(), &["debal", "verify", &file, "--json"]);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+        let verified: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(verified["epoch"], epoch["epoch"]);
+        assert_eq!(verified["leader"], epoch["election"]["leader"]);
+    }
+}
+
 /// No cycle can pass a channel of non-members, so the GNN must get no credit.
 fn assert_the_stored_report_shows_the_run(run: &Run) {
     let directory = run.directory.path();
@@ -142,6 +159,7 @@ fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
     assert_eq!(run.report["group"]["off"]["failed_htlcs_per_payment"], 0.5);
     assert_eq!(run.number("/group/off/failed_payments/infeasible"), 1);
     assert_all_arms_get_the_same_payments(&run);
+    assert_every_elected_leader_has_a_certificate_that_verifies(&run);
     assert_the_stored_report_shows_the_run(&run);
     released::check_report("run-group", &run.output);
 }

@@ -1,8 +1,9 @@
-//! LDK's types put together, and the small pieces it wants from its user.
+//! Instantiates LDK's generic types, and implements the traits that LDK requires of its user.
 //!
-//! LDK is generic, so it is compiled where it is called. A node spends its time on writing channels
-//! and finding routes: those are called here, in a crate that is optimised. Optimising all the
-//! rest, which `debal-ldk` calls, would add minutes to the first build.
+//! LDK is generic, so it is compiled in the crate that calls it. A node spends most of its time
+//! serialising channels ([`persist`]) and finding routes ([`router`]), so those calls are in this
+//! crate, which is optimised. Optimising all of `debal-nodes` would add minutes to the first build.
+//! [`store`] is the node's data directory.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -27,7 +28,7 @@ use lightning_net_tokio::SocketDescriptor;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Watches the chain for every channel.
+/// The chain monitor, which watches the chain for every channel.
 pub type Monitors = ChainMonitor<
     InMemorySigner,
     Arc<dyn Filter + Send + Sync>,
@@ -37,7 +38,7 @@ pub type Monitors = ChainMonitor<
     Arc<Persister>,
     Arc<KeysManager>,
 >;
-/// All channels and payments of a node.
+/// The channel manager, which owns all of a node's channels and payments.
 pub type Manager = ChannelManager<
     Arc<Monitors>,
     Arc<Broadcaster>,
@@ -49,11 +50,11 @@ pub type Manager = ChannelManager<
     Arc<NullMessageRouter>,
     Arc<Log>,
 >;
-/// The public channels.
+/// The graph of public channels.
 pub type Graph = NetworkGraph<Arc<Log>>;
-/// Keeps the graph, and checks each announced channel against the chain.
+/// The gossip handler, which updates the graph and checks each announced channel on the chain.
 pub type Gossip = P2PGossipSync<Arc<Graph>, Arc<dyn UtxoLookup + Send + Sync>, Arc<Log>>;
-/// Connections with other nodes.
+/// The peer manager, which owns the connections to other nodes.
 pub type Peers = PeerManager<
     SocketDescriptor,
     Arc<Manager>,
@@ -65,7 +66,7 @@ pub type Peers = PeerManager<
     Arc<Monitors>,
 >;
 
-/// LDK's log on standard error, from a level on.
+/// Writes LDK's log records of at least this level to standard error.
 pub struct Log(pub Level);
 
 impl Logger for Log {
@@ -76,7 +77,7 @@ impl Logger for Log {
     }
 }
 
-/// Fee rates in satoshi for 1,000 weight units. Blocks here are never full.
+/// Fixed fee rates, in sat per 1,000 weight units. The test chain's blocks are never full.
 pub struct Fees;
 
 impl FeeEstimator for Fees {
@@ -90,13 +91,13 @@ impl FeeEstimator for Fees {
     }
 }
 
-/// Hands transactions to the task that talks to the chain.
+/// Queues transactions for the task that submits them to the chain.
 pub struct Broadcaster(pub mpsc::UnboundedSender<Transaction>);
 
 impl BroadcasterInterface for Broadcaster {
     fn broadcast_transactions(&self, transactions: &[&Transaction]) {
         for transaction in transactions {
-            // A node that ends broadcasts the same again after its restart.
+            // This fails only during a shutdown, and LDK broadcasts again after a restart.
             let _ = self.0.send((*transaction).clone());
         }
     }

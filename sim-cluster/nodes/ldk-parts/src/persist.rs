@@ -1,9 +1,8 @@
-//! What has to be on disk before a message may leave.
+//! Writes the channel manager and the channel monitors to disk before their messages are sent.
 //!
-//! LDK keeps a manager of all channels and a monitor for each. A monitor that is ahead of the
-//! manager after a crash costs the channel: LDK closes it. So a change of a monitor is reported as
-//! under way, and [`Persister::flush`] writes the manager first, then the monitors, and only then
-//! lets the channel go on, which releases its messages.
+//! LDK force-closes a channel if its monitor is ahead of the manager after a crash. So each monitor
+//! update is reported as in progress. [`Persister::flush`] writes the manager first, then the
+//! monitors, and only then completes the updates, which releases the channels' messages.
 
 use crate::store::Store;
 use crate::{Manager, Monitors};
@@ -18,33 +17,33 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// The file of the manager.
+/// The name of the channel manager's file.
 pub const MANAGER: &str = "manager";
-/// The folder of the monitors.
+/// The name of the monitors' directory.
 pub const MONITORS: &str = "monitors";
 
-/// A monitor that is not on disk yet.
-struct Change {
+/// A serialised monitor that is not on disk yet.
+struct PendingWrite {
     file: String,
     channel: ChannelId,
-    /// To report when it is; changes by blocks have none.
+    /// The update to complete after the write; `None` for a change that a block has caused.
     update: Option<u64>,
     bytes: Vec<u8>,
 }
 
-/// Writes channels in the order that survives a crash.
+/// Writes channel state in an order that survives a crash.
 pub struct Persister {
-    /// Where it writes.
+    /// The node's data directory.
     pub store: Arc<Store>,
-    queue: Mutex<Vec<Change>>,
-    /// One flush at a time: a second one must not report what the first has not written.
+    queue: Mutex<Vec<PendingWrite>>,
+    /// Serialises flushes, so that one cannot complete an update that another is still writing.
     flushing: Mutex<()>,
-    /// Told when there is something to flush.
+    /// Notified when there is something to flush.
     pub wake: Arc<Notify>,
 }
 
 impl Persister {
-    /// With nothing to write yet.
+    /// Creates a persister with an empty queue.
     pub fn new(store: Arc<Store>, wake: Arc<Notify>) -> Self {
         Self { store, queue: Mutex::default(), flushing: Mutex::default(), wake }
     }
@@ -55,46 +54,49 @@ impl Persister {
         update: Option<u64>,
         monitor: &ChannelMonitor<InMemorySigner>,
     ) {
-        let (file, channel) = (format!("{MONITORS}/{name}"), monitor.channel_id());
-        let change = Change { file, channel, update, bytes: encoded(monitor) };
+        let file = format!("{MONITORS}/{name}");
+        let channel = monitor.channel_id();
+        let change = PendingWrite { file, channel, update, bytes: serialize(monitor) };
         self.queue.lock().unwrap_or_else(PoisonError::into_inner).push(change);
         self.wake.notify_one();
     }
 
-    /// Writes what changed and lets its channels go on. Says whether there were any.
+    /// Writes all changes and completes their updates. Returns whether a monitor had changed.
     ///
     /// # Errors
-    /// The disk's. The node must end then: its channels wait for a write that will not come.
+    /// A write fails. The node must then shut down, because its channels would wait forever.
     pub fn flush(&self, manager: &Manager, monitors: &Monitors) -> io::Result<bool> {
-        let _one = self.flushing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.flushing.lock().unwrap_or_else(PoisonError::into_inner);
         let changes =
             std::mem::take(&mut *self.queue.lock().unwrap_or_else(PoisonError::into_inner));
-        let wanted = manager.get_and_clear_needs_persistence();
-        if changes.is_empty() && !wanted {
+        let manager_changed = manager.get_and_clear_needs_persistence();
+        if changes.is_empty() && !manager_changed {
             return Ok(false);
         }
-        // The manager knows the changes that are under way, so it may be ahead of its monitors.
-        self.store.write(MANAGER, &encoded(manager))?;
+
+        // The manager records the updates in progress, so it may be ahead of its monitors.
+        self.store.write(MANAGER, &serialize(manager))?;
         for (index, change) in changes.iter().enumerate() {
             let newer = changes.iter().skip(index.saturating_add(1));
-            // Each one is a whole monitor: the newest is enough.
+            // Each change has the whole monitor, so only the newest is written.
             if newer.into_iter().all(|other| other.file != change.file) {
                 self.store.write(&change.file, &change.bytes)?;
             }
         }
-        let released = !changes.is_empty();
-        for Change { channel, update, .. } in changes {
+
+        let monitors_changed = !changes.is_empty();
+        for PendingWrite { channel, update, .. } in changes {
             if let Some(update) = update {
-                // A channel that is gone by now waits for nothing.
+                // This fails only if the channel no longer exists.
                 let _ = monitors.channel_monitor_updated(channel, update);
             }
         }
-        Ok(released)
+        Ok(monitors_changed)
     }
 }
 
-/// In one pass; `Writeable::encode` makes another to learn the length.
-fn encoded(value: &impl Writeable) -> Vec<u8> {
+/// Serialises in one pass. `Writeable::encode` makes a second one to learn the length.
+fn serialize(value: &impl Writeable) -> Vec<u8> {
     let mut bytes = Vec::new();
     // Writing to memory cannot fail.
     let _ = value.write(&mut bytes);
@@ -107,8 +109,8 @@ impl Persist<InMemorySigner> for Persister {
         name: MonitorName,
         monitor: &ChannelMonitor<InMemorySigner>,
     ) -> ChannelMonitorUpdateStatus {
-        // A manager that knows a channel without its monitor cannot be read again.
-        if self.store.write(&format!("{MONITORS}/{name}"), &encoded(monitor)).is_err() {
+        // A manager cannot be loaded if one of its channels has no monitor, so write this at once.
+        if self.store.write(&format!("{MONITORS}/{name}"), &serialize(monitor)).is_err() {
             return ChannelMonitorUpdateStatus::UnrecoverableError;
         }
         self.push(name, Some(monitor.get_latest_update_id()), monitor);

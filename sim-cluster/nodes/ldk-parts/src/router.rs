@@ -1,4 +1,4 @@
-//! Finds routes as LDK does, and remembers what a payer would want to know of them.
+//! Wraps LDK's router and scorer, and records statistics of each payment's route searches.
 
 use crate::{Graph, Log};
 use bitcoin::secp256k1::{PublicKey, Secp256k1, Signing, Verification};
@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 type Scorer = ProbabilisticScorer<Arc<Graph>, Arc<Log>>;
-type Search = DefaultRouter<
+type LdkRouter = DefaultRouter<
     Arc<Graph>,
     Arc<Log>,
     Arc<KeysManager>,
@@ -31,24 +31,24 @@ type Search = DefaultRouter<
     Scorer,
 >;
 
-/// What was searched for one payment.
+/// The statistics of one payment's route searches.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Tried {
-    /// Parts sent.
+pub struct SearchStats {
+    /// The number of parts that were sent.
     pub parts: u64,
-    /// Hops of the longest.
+    /// The number of hops of the longest part.
     pub hops: u64,
-    /// How likely the first route was, millionths.
+    /// The estimated success probability of the first route.
     pub chance_ppm: u64,
 }
 
-/// The node's routes and what it learned from failures.
+/// The node's router, with the scorer that learns from its payments.
 pub struct Routes {
-    search: Search,
+    router: LdkRouter,
     scorer: Arc<RwLock<Scorer>>,
     graph: Arc<Graph>,
     log: Arc<Log>,
-    tried: Mutex<HashMap<PaymentId, Tried>>,
+    stats: Mutex<HashMap<PaymentId, SearchStats>>,
     clock_scale: AtomicU32,
 }
 
@@ -57,10 +57,10 @@ fn new_scorer(graph: &Arc<Graph>, log: &Arc<Log>) -> Scorer {
 }
 
 impl Routes {
-    /// With nothing learned yet.
+    /// Creates a router whose scorer has no history.
     pub fn new(graph: &Arc<Graph>, log: &Arc<Log>, keys: &Arc<KeysManager>) -> Self {
         let scorer = Arc::new(RwLock::new(new_scorer(graph, log)));
-        let search = Search::new(
+        let router = LdkRouter::new(
             Arc::clone(graph),
             Arc::clone(log),
             Arc::clone(keys),
@@ -68,18 +68,18 @@ impl Routes {
             ProbabilisticScoringFeeParameters::default(),
         );
         Self {
-            search,
+            router,
             scorer,
             graph: Arc::clone(graph),
             log: Arc::clone(log),
-            tried: Mutex::default(),
+            stats: Mutex::default(),
             clock_scale: AtomicU32::new(1),
         }
     }
 
     /// Forgets the results of all earlier payments.
     pub fn reset_scorer(&self) {
-        *self.learn() = new_scorer(&self.graph, &self.log);
+        *self.scorer_mut() = new_scorer(&self.graph, &self.log);
     }
 
     /// See [`Self::set_clock_scale`].
@@ -92,7 +92,7 @@ impl Routes {
         self.clock_scale.store(scale, Ordering::Relaxed);
     }
 
-    /// How long `elapsed` is on the scorer's clock.
+    /// Converts a real duration to the scorer's clock.
     pub fn scaled(&self, elapsed: Duration) -> Duration {
         elapsed.saturating_mul(self.clock_scale())
     }
@@ -101,18 +101,19 @@ impl Routes {
         self.scaled(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
     }
 
-    /// A part arrived: its channels carried it.
-    pub fn arrived(&self, path: &Path) {
-        self.learn().payment_path_successful(path, self.now());
+    /// Tells the scorer that a part has reached its recipient.
+    pub fn record_success(&self, path: &Path) {
+        self.scorer_mut().payment_path_successful(path, self.now());
     }
 
-    /// A part failed at this channel.
-    pub fn failed(&self, path: &Path, channel: u64) {
-        self.learn().payment_path_failed(path, channel, self.now());
+    /// Tells the scorer that a part has failed at `channel`.
+    pub fn record_failure(&self, path: &Path, channel: u64) {
+        self.scorer_mut().payment_path_failed(path, channel, self.now());
     }
 
-    /// The range that a channel is said to carry towards `to`. It counts as two probes.
-    pub fn heard(&self, channel: u64, to: PublicKey, least_msat: u64, most_msat: u64) {
+    /// Gives the scorer bounds on a channel's liquidity towards `to`, as one successful and one
+    /// failed probe.
+    pub fn add_hint(&self, channel: u64, to: PublicKey, least_msat: u64, most_msat: u64) {
         let probe = |msat| {
             let hop = RouteHop {
                 pubkey: to,
@@ -125,50 +126,53 @@ impl Routes {
             };
             Path { hops: vec![hop], blinded_tail: None }
         };
-        let mut scorer = self.learn();
+
+        let mut scorer = self.scorer_mut();
         scorer.probe_successful(&probe(least_msat), self.now());
         scorer.probe_failed(&probe(most_msat), channel, self.now());
     }
 
-    /// What is known fades.
+    /// Lets the scorer's knowledge decay up to the present.
     pub fn time_passed(&self) {
-        self.learn().time_passed(self.now());
+        self.scorer_mut().time_passed(self.now());
     }
 
-    /// From now on what is tried for a payment is remembered.
-    pub fn follow(&self, payment: PaymentId) {
-        let mut tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
-        tried.insert(payment, Tried::default());
+    /// Starts to record the statistics of a payment.
+    pub fn track(&self, payment: PaymentId) {
+        let mut stats = self.stats.lock().unwrap_or_else(PoisonError::into_inner);
+        stats.insert(payment, SearchStats::default());
     }
 
-    /// What was tried for a payment that has ended.
-    pub fn take(&self, payment: PaymentId) -> Tried {
-        let mut tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
-        tried.remove(&payment).unwrap_or_default()
+    /// Removes and returns the statistics of a payment that has ended.
+    pub fn take_stats(&self, payment: PaymentId) -> SearchStats {
+        let mut stats = self.stats.lock().unwrap_or_else(PoisonError::into_inner);
+        stats.remove(&payment).unwrap_or_default()
     }
 
-    fn learn(&self) -> RwLockWriteGuard<'_, Scorer> {
+    fn scorer_mut(&self) -> RwLockWriteGuard<'_, Scorer> {
         self.scorer.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn note(&self, payment: PaymentId, route: &Route) {
-        let mut tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(tried) = tried.get_mut(&payment) else { return };
+    fn record_search(&self, payment: PaymentId, route: &Route) {
+        let mut stats = self.stats.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(stats) = stats.get_mut(&payment) else { return };
         let count = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
-        if tried.parts == 0 {
-            tried.chance_ppm = self.chance_ppm(route);
+
+        if stats.parts == 0 {
+            stats.chance_ppm = self.chance_ppm(route);
         }
-        tried.parts = tried.parts.saturating_add(count(route.paths.len()));
+        stats.parts = stats.parts.saturating_add(count(route.paths.len()));
         let longest = route.paths.iter().map(|path| count(path.hops.len())).max();
-        tried.hops = tried.hops.max(longest.unwrap_or_default());
+        stats.hops = stats.hops.max(longest.unwrap_or_default());
     }
 
-    /// How likely a route carries its amounts. The payer knows its own channels, so that the first
-    /// hop is certain.
+    /// The probability that a route can carry its amounts. The first hop is certain, because the
+    /// payer knows its own balances.
     fn chance_ppm(&self, route: &Route) -> u64 {
         let scorer: RwLockReadGuard<'_, Scorer> =
             self.scorer.read().unwrap_or_else(PoisonError::into_inner);
         let parameters = ProbabilisticScoringFeeParameters::default();
+
         let mut chance = 1.0_f64;
         for path in &route.paths {
             for (index, hop) in path.hops.iter().enumerate().skip(1) {
@@ -185,6 +189,7 @@ impl Routes {
                     .unwrap_or(1.0);
             }
         }
+
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         let ppm = (chance.clamp(0.0, 1.0) * 1e6) as u64;
         ppm
@@ -199,7 +204,7 @@ impl Router for Routes {
         first_hops: Option<&[&ChannelDetails]>,
         in_flight: InFlightHtlcs,
     ) -> Result<Route, &'static str> {
-        self.search.find_route(payer, parameters, first_hops, in_flight)
+        self.router.find_route(payer, parameters, first_hops, in_flight)
     }
 
     fn find_route_with_id(
@@ -212,9 +217,9 @@ impl Router for Routes {
         id: PaymentId,
     ) -> Result<Route, &'static str> {
         let found =
-            self.search.find_route_with_id(payer, parameters, first_hops, in_flight, hash, id);
+            self.router.find_route_with_id(payer, parameters, first_hops, in_flight, hash, id);
         if let Ok(route) = &found {
-            self.note(id, route);
+            self.record_search(id, route);
         }
         found
     }

@@ -1,4 +1,4 @@
-//! A node's directory: whole files, replaced at once, and used by one process only.
+//! A node's data directory, with an exclusive lock, atomic file writes and append-only logs.
 
 use fs4::{FileExt, TryLockError};
 use serde::de::DeserializeOwned;
@@ -12,19 +12,19 @@ use std::sync::{Mutex, PoisonError};
 #[derive(Debug)]
 pub struct Store {
     directory: PathBuf,
-    /// Survive a power cut too, not only the end of the process.
-    flush: bool,
-    /// One write at a time: two of one file have the same draft.
+    /// Whether writes are synced to disk, so that they also survive a power loss.
+    fsync: bool,
+    /// Serialises writes, because two writes of one file would share a temporary file.
     writing: Mutex<()>,
     _lock: File,
 }
 
 impl Store {
-    /// Opens a directory, which is made if it is not there.
+    /// Opens and locks a directory, and creates it if necessary.
     ///
     /// # Errors
-    /// The file system's, and a directory that another process uses.
-    pub fn open(directory: &Path, flush: bool) -> io::Result<Self> {
+    /// The directory cannot be created, or another process holds its lock.
+    pub fn open(directory: &Path, fsync: bool) -> io::Result<Self> {
         std::fs::create_dir_all(directory)?;
         let lock = OpenOptions::new()
             .create(true)
@@ -39,16 +39,17 @@ impl Store {
             }
             Err(TryLockError::Error(error)) => return Err(error),
         }
-        Ok(Self { directory: directory.to_owned(), flush, writing: Mutex::default(), _lock: lock })
+
+        Ok(Self { directory: directory.to_owned(), fsync, writing: Mutex::default(), _lock: lock })
     }
 
-    /// Where it is.
+    /// The path of the directory.
     #[must_use]
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// A file, if it is there.
+    /// Reads a file. Returns `None` if it does not exist.
     pub fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         match std::fs::read(self.directory.join(name)) {
             Ok(bytes) => Ok(Some(bytes)),
@@ -57,26 +58,30 @@ impl Store {
         }
     }
 
-    /// Replaces a file: whoever reads it finds the old content or the new one, never a part.
+    /// Replaces a file atomically: a reader finds either the old content or the new.
     pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let (path, draft) = (self.directory.join(name), self.directory.join(format!("{name}.new")));
+        let _guard = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let path = self.directory.join(name);
+        let temporary = self.directory.join(format!("{name}.new"));
+
         let mut options = OpenOptions::new();
-        let mut file = options.create(true).truncate(true).write(true).mode(0o600).open(&draft)?;
+        let mut file =
+            options.create(true).truncate(true).write(true).mode(0o600).open(&temporary)?;
         file.write_all(bytes)?;
-        if self.flush {
+        if self.fsync {
             file.sync_data()?;
         }
-        std::fs::rename(&draft, &path)?;
-        if self.flush {
+
+        std::fs::rename(&temporary, &path)?;
+        if self.fsync {
             File::open(path.parent().unwrap_or(&self.directory))?.sync_all()?;
         }
         Ok(())
     }
 
-    /// Names of the whole files in a folder, which is made if it is not there.
-    pub fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let path = self.directory.join(folder);
+    /// The sorted file names in a subdirectory, without temporary files. Creates it if necessary.
+    pub fn list(&self, subdirectory: &str) -> io::Result<Vec<String>> {
+        let path = self.directory.join(subdirectory);
         std::fs::create_dir_all(&path)?;
         let mut names = Vec::new();
         for entry in std::fs::read_dir(path)? {
@@ -89,40 +94,41 @@ impl Store {
         Ok(names)
     }
 
-    /// The lines of a file that grows, each a JSON value. One that a crash cut off was never acted
-    /// upon: it is taken out, so that the next one does not continue it.
+    /// Reads a log with one JSON value on each line. A last line that a crash has truncated was
+    /// never acted on. It is removed, so that the next entry starts on its own line.
     pub fn lines<T: DeserializeOwned>(&self, name: &str) -> io::Result<Vec<T>> {
         let bytes = self.read(name)?.unwrap_or_default();
         let end = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-        let whole = bytes.get(..end).unwrap_or_default();
-        if whole.len() < bytes.len() {
-            self.write(name, whole)?;
+        let complete = bytes.get(..end).unwrap_or_default();
+        if complete.len() < bytes.len() {
+            self.write(name, complete)?;
         }
+
         let damaged = |error| io::Error::other(format!("the file {name} is damaged: {error}"));
-        let lines = whole.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+        let lines = complete.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         lines.map(|line| serde_json::from_slice(line).map_err(damaged)).collect()
     }
 
-    /// Opens a file to write behind its end.
-    pub fn append(&self, name: &str) -> io::Result<Log> {
+    /// Opens a file for appending.
+    pub fn append(&self, name: &str) -> io::Result<AppendLog> {
         let mut options = OpenOptions::new();
         let file = options.create(true).append(true).mode(0o600).open(self.directory.join(name))?;
-        Ok(Log { file, flush: self.flush })
+        Ok(AppendLog { file, fsync: self.fsync })
     }
 }
 
-/// A file that only grows.
+/// An append-only file.
 #[derive(Debug)]
-pub struct Log {
+pub struct AppendLog {
     file: File,
-    flush: bool,
+    fsync: bool,
 }
 
-impl Log {
-    /// Adds bytes; they are safe when this returns.
+impl AppendLog {
+    /// Appends bytes, which survive a crash once this returns.
     pub fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all(bytes)?;
-        if self.flush { self.file.sync_data() } else { Ok(()) }
+        if self.fsync { self.file.sync_data() } else { Ok(()) }
     }
 }
 
@@ -131,15 +137,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_process_uses_a_directory_and_finds_whole_files() {
-        let place = tempfile::tempdir().unwrap();
-        let store = Store::open(place.path(), true).unwrap();
-        let refused = Store::open(place.path(), true).unwrap_err().to_string();
+    fn the_directory_is_locked_and_writes_are_atomic() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path(), true).unwrap();
+        let refused = Store::open(directory.path(), true).unwrap_err().to_string();
         assert!(refused.contains("another process"), "{refused}");
+
         assert_eq!(store.list("some").unwrap(), Vec::<String>::new());
         store.write("some/a", b"old").unwrap();
         store.write("some/a", b"new").unwrap();
-        std::fs::write(place.path().join("some/b.new"), b"half").unwrap();
+        std::fs::write(directory.path().join("some/b.new"), b"half").unwrap();
         assert_eq!(store.list("some").unwrap(), ["a"]);
         assert_eq!(store.read("some/a").unwrap().unwrap(), b"new");
         assert_eq!(store.read("some/b").unwrap(), None);

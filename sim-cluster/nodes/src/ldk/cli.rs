@@ -1,4 +1,4 @@
-//! `debal-ldk chain` and `debal-ldk node`: one process each, until somebody ends it.
+//! The commands `debal-ldk chain` and `debal-ldk node`. Each runs until it is stopped.
 
 use crate::ldk::chain::ChainService;
 use crate::ldk::node::{Node, NodeService, Options, Store};
@@ -13,8 +13,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
-/// Exit code after a panic, as Rust's own programs have it.
-const PANICKED: i32 = 101;
+/// Rust's usual exit code after a panic.
+const PANIC_EXIT_CODE: i32 = 101;
 
 /// LDK nodes on a private regtest chain, for tests and clusters.
 #[derive(Debug, Parser)]
@@ -38,7 +38,7 @@ struct Common {
     #[arg(long, value_name = "DIR")]
     directory: PathBuf,
     /// Loopback address of the control API
-    #[arg(long, value_name = "ADDRESS", value_parser = own_address)]
+    #[arg(long, value_name = "ADDRESS", value_parser = loopback_address)]
     control: SocketAddr,
     /// Exit when standard input is closed
     #[arg(long)]
@@ -53,10 +53,10 @@ struct NodeArguments {
     #[arg(long, value_name = "NAME", default_value = "debal-ldk")]
     alias: String,
     /// Loopback address for peer connections
-    #[arg(long, value_name = "ADDRESS", value_parser = own_address)]
+    #[arg(long, value_name = "ADDRESS", value_parser = loopback_address)]
     listen: SocketAddr,
     /// Address of the chain's control API
-    #[arg(long, value_name = "ADDRESS", value_parser = own_address)]
+    #[arg(long, value_name = "ADDRESS", value_parser = loopback_address)]
     chain: SocketAddr,
     /// File with the chain's API token
     #[arg(long, value_name = "FILE")]
@@ -84,37 +84,40 @@ pub fn main() -> ExitCode {
     run(std::env::args_os())
 }
 
-/// Runs a command line, the program's name first: for another program that contains this one.
+/// Runs a command line whose first word is the program's name. `sim-cluster ldk` calls this.
 #[must_use]
 pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let arguments = match Arguments::try_parse_from(words) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // Help and version are no errors; clap prints both kinds where they belong.
+            // Help and the version arrive as errors too; clap prints each to the right stream.
             drop(error.print());
             return ExitCode::from(u8::from(error.use_stderr()) * 2);
         }
     };
-    // LDK panics rather than go on from what is not written. Nothing may go on around it.
-    let report = std::panic::take_hook();
+
+    // LDK panics if it cannot persist its state. The other threads must not continue then.
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
-        std::process::exit(PANICKED);
+        default_hook(panic);
+        std::process::exit(PANIC_EXIT_CODE);
     }));
+
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let done = runtime.map_err(Into::into).and_then(|runtime| {
-        let done = runtime.block_on(async {
+    let result = runtime.map_err(Into::into).and_then(|runtime| {
+        let result = runtime.block_on(async {
             match arguments.command {
                 Command::Chain(common) => chain(&common).await,
                 Command::Node(arguments) => node(arguments).await,
             }
         });
-        // Nothing that still runs has anything left to write.
+        // The remaining tasks have nothing left to write.
         runtime.shutdown_background();
-        done
+        result
     });
-    match done {
+
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error}");
@@ -130,48 +133,48 @@ async fn chain(common: &Common) -> Result<(), Box<dyn Error>> {
     tokio::select! {
         ended = serving => ended,
         () = service.stopped() => Ok(()),
-        () = parent_gone(common.with_parent) => Ok(()),
+        () = stdin_closed(common.with_parent) => Ok(()),
     }
 }
 
 async fn node(arguments: NodeArguments) -> Result<(), Box<dyn Error>> {
-    let NodeArguments { common, alias, listen: peers_at, chain, chain_token, .. } = arguments;
+    let NodeArguments { common, alias, listen: peer_address, chain, chain_token, .. } = arguments;
     let flush = !arguments.no_flush;
     let store = Store::open(&common.directory, flush)?;
     let chain = debal_lightning::ldk::Chain::new(chain, &chain_token)?;
-    let options = Options { alias, listen: peers_at, flush };
+    let options = Options { alias, listen: peer_address, flush };
     let node = Node::start(store, chain, options).await?;
     node.set_clock_scale(arguments.clock_scale);
     let serving = listen(&common, Arc::new(NodeService(Arc::clone(&node))));
     tokio::select! {
         ended = serving => ended,
-        ended = node.ended() => ended.map_or(Ok(()), |why| Err(why.into())),
-        () = parent_gone(common.with_parent) => Ok(()),
+        ended = node.ended() => ended.map_or(Ok(()), |reason| Err(reason.into())),
+        () = stdin_closed(common.with_parent) => Ok(()),
     }
 }
 
 async fn listen(common: &Common, service: Arc<impl Service>) -> Result<(), Box<dyn Error>> {
-    let token = Token::of(&common.directory)?;
+    let token = Token::load_or_create(&common.directory)?;
     let listener = TcpListener::bind(common.control).await?;
     serve(listener, token, service).await;
     Ok(())
 }
 
-/// Returns once standard input ends, if that matters.
-async fn parent_gone(matters: bool) {
-    if !matters {
+/// Returns once standard input is closed, or never unless `is_enabled`.
+async fn stdin_closed(is_enabled: bool) {
+    if !is_enabled {
         return std::future::pending().await;
     }
-    let (tell, gone) = tokio::sync::oneshot::channel();
+    let (sender, closed) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {
-        // An input that cannot be read has ended too.
+        // A read error counts as closed.
         let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
-        let _ = tell.send(());
+        let _ = sender.send(());
     });
-    let _ = gone.await;
+    let _ = closed.await;
 }
 
-fn own_address(text: &str) -> Result<SocketAddr, String> {
+fn loopback_address(text: &str) -> Result<SocketAddr, String> {
     let address: SocketAddr =
         text.parse().map_err(|_| format!("{text:?} is not an address such as 127.0.0.1:30100"))?;
     if address.ip().is_loopback() {

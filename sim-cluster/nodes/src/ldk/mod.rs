@@ -1,8 +1,8 @@
-//! Real Lightning nodes for tests and clusters: LDK on a regtest chain of its own.
+//! Real Lightning nodes for tests and clusters: LDK on its own regtest chain.
 //!
-//! The program `debal-ldk` runs one chain or one node a process; `debal-ldk-client` asks them. The
-//! agent must never link this crate, and nothing here may ever hold money that is worth something:
-//! the network is regtest, and no option changes that.
+//! Each `debal-ldk` process runs one [`chain`] or one [`Node`], and `debal_lightning::ldk` is their
+//! client. The agent must not link this crate. No option selects another network than regtest, so
+//! these nodes never hold real funds.
 
 #![cfg_attr(
     test,

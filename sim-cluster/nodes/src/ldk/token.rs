@@ -1,4 +1,4 @@
-//! The token that whoever asks a process has to show: a file only its owner can read.
+//! The API token of a control server, stored in a file that only its owner can read.
 
 use debal_crypto::Secret;
 use debal_crypto::bytes::encode_hex;
@@ -8,23 +8,24 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-/// A token; it is compared by its hash, so that the time of an answer tells nothing of it.
+/// Tokens are compared by their hashes, so that response times reveal nothing about them.
 #[derive(Debug)]
 pub(crate) struct Token(Secret);
 
 impl Token {
-    /// Reads the token of a directory, or makes one.
-    pub(crate) fn of(directory: &Path) -> io::Result<Self> {
+    pub(crate) fn load_or_create(directory: &Path) -> io::Result<Self> {
         let path = directory.join(TOKEN_NAME);
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let (text, draft) = (encode_hex(&random()?), directory.join("token.new"));
+                let text = encode_hex(&random()?);
+                let temporary = directory.join("token.new");
                 let mut options = OpenOptions::new();
-                let mut file = options.write(true).create(true).mode(0o600).open(&draft)?;
+                let mut file = options.write(true).create(true).mode(0o600).open(&temporary)?;
                 file.write_all(text.as_bytes())?;
-                // Whoever waits for the file finds it whole.
-                std::fs::rename(&draft, &path)?;
+                // The rename is atomic, so a client that waits for the file never reads a partial
+                // token.
+                std::fs::rename(&temporary, &path)?;
                 text
             }
             Err(error) => return Err(error),
@@ -36,13 +37,13 @@ impl Token {
         debal_crypto::bytes::decode_hex(text.trim()).ok().map(Secret::new).map(Self)
     }
 
-    /// Whether this is the token.
-    pub(crate) fn is(&self, shown: &str) -> bool {
-        Self::parse(shown).is_some_and(|Self(shown)| self.0.lock_hash().opens_with(&shown))
+    pub(crate) fn matches(&self, candidate: &str) -> bool {
+        Self::parse(candidate)
+            .is_some_and(|Self(candidate)| self.0.lock_hash().opens_with(&candidate))
     }
 }
 
-/// Thirty-two bytes of the system's randomness.
+/// Returns 32 random bytes from the operating system.
 pub(crate) fn random() -> io::Result<[u8; 32]> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|error| io::Error::other(error.to_string()))?;
@@ -57,11 +58,13 @@ mod tests {
     #[test]
     fn a_token_is_made_once_and_only_its_owner_reads_it() {
         let directory = tempfile::tempdir().unwrap();
-        let first = Token::of(directory.path()).unwrap();
+        let first = Token::load_or_create(directory.path()).unwrap();
         let path = directory.path().join(TOKEN_NAME);
         let text = std::fs::read_to_string(&path).unwrap();
-        assert!(first.is(&text) && Token::of(directory.path()).unwrap().is(&text));
-        assert!(!first.is("") && !first.is(&"0".repeat(64)));
+        assert!(
+            first.matches(&text) && Token::load_or_create(directory.path()).unwrap().matches(&text)
+        );
+        assert!(!first.matches("") && !first.matches(&"0".repeat(64)));
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     }
 }

@@ -1,6 +1,7 @@
-//! The processes of a network: btcd with blocks on it, and lnd nodes without channels.
+//! Starts and stops the processes of an lnd network: btcd with mined blocks, and lnd nodes without
+//! channels.
 //!
-//! Calls wait for their answers: from asynchronous code they belong on a thread of their own.
+//! All calls block, so asynchronous code should make them on a separate thread.
 
 use crate::lnd::{Failed, Process, Result, failed};
 use serde_json::Value;
@@ -8,34 +9,33 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Blocks until a regtest chain has every rule that lnd needs.
-const MATURE: u32 = 450;
-/// Longest wait for one step, on a busy machine.
-const LIMIT: Duration = Duration::from_secs(300);
-const PAUSE: Duration = Duration::from_millis(200);
+/// After this many blocks, regtest has activated every soft fork that lnd needs.
+const INITIAL_BLOCKS: u32 = 450;
+/// The timeout of each step. It allows for a busy machine.
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest alias (BOLT 7).
-const ALIAS_BYTES: usize = 32;
-/// What is looked for.
+const MAX_ALIAS_BYTES: usize = 32;
 const PROGRAMS: [&str; 4] = ["lnd", "lncli", "btcd", "btcctl"];
 
-/// Where lnd and btcd are: in `$DEBAL_LND_BIN`, or in the user's cache directory.
+/// The directory with lnd and btcd: `$DEBAL_LND_BIN`, or else one in the user's cache.
 ///
 /// # Errors
-/// One sentence with the command that makes them.
+/// A program is missing. The message names the script that builds them.
 pub fn programs() -> Result<PathBuf> {
     let variable = |name| std::env::var_os(name).map(PathBuf::from);
     let cache = || {
         let home = || variable("HOME").map(|home| home.join(".cache"));
         variable("XDG_CACHE_HOME").or_else(home).map(|cache| cache.join("debal-lnd"))
     };
-    let place = variable("DEBAL_LND_BIN").or_else(cache);
-    let whole = |place: &PathBuf| PROGRAMS.iter().all(|name| place.join(name).is_file());
-    place.filter(whole).ok_or_else(|| {
+    let directory = variable("DEBAL_LND_BIN").or_else(cache);
+    let has_all = |directory: &PathBuf| PROGRAMS.iter().all(|name| directory.join(name).is_file());
+    directory.filter(has_all).ok_or_else(|| {
         Failed("lnd was not found; tests/lnd/build.sh builds lnd and btcd (requires Go)".into())
     })
 }
 
-/// A chain and its nodes. Fields end in this order: nodes before their chain.
+/// A btcd process and its lnd nodes. The fields are dropped in order, so the nodes stop first.
 #[derive(Debug)]
 pub struct Ground {
     nodes: Vec<Option<Process>>,
@@ -43,32 +43,32 @@ pub struct Ground {
     programs: PathBuf,
     directory: PathBuf,
     ports: Vec<u16>,
-    /// What every lnd is told beyond the usual.
-    more: Vec<String>,
-    /// By node; an empty one leaves lnd's default.
+    /// Additional options for every lnd.
+    extra_options: Vec<String>,
+    /// Indexed by node; an empty one leaves lnd's default.
     aliases: Vec<String>,
 }
 
 impl Ground {
-    /// Ports that a network of so many nodes needs.
+    /// The number of ports that a network with this many nodes needs.
     #[must_use]
     pub const fn ports(nodes: usize) -> usize {
         2 + 3 * nodes
     }
 
-    /// Starts a chain with blocks on it, whose coins are the first node's, and so many nodes that
-    /// use `ports`. `more` are options of lnd for each of them.
+    /// Starts btcd and `nodes` lnd processes on `ports`, and mines blocks whose rewards go to the
+    /// first node. Every lnd also gets `extra_options`.
     ///
     /// # Errors
-    /// The first program that does not do its part.
+    /// A program does not start or respond.
     pub fn start(
         programs: &Path,
         directory: &Path,
         nodes: usize,
         ports: Vec<u16>,
-        more: &[&str],
+        extra_options: &[&str],
     ) -> Result<Self> {
-        Self::start_named(programs, directory, vec![String::new(); nodes], ports, more)
+        Self::start_named(programs, directory, vec![String::new(); nodes], ports, extra_options)
     }
 
     pub(crate) fn start_named(
@@ -76,12 +76,13 @@ impl Ground {
         directory: &Path,
         aliases: Vec<String>,
         ports: Vec<u16>,
-        more: &[&str],
+        extra_options: &[&str],
     ) -> Result<Self> {
         let nodes = aliases.len();
         if nodes == 0 || ports.len() < Self::ports(nodes) {
             return Err(Failed(format!("{nodes} nodes need {} ports", Self::ports(nodes))));
         }
+
         let mut ground = Self {
             nodes: (0..nodes).map(|_| None).collect(),
             chain: None,
@@ -89,21 +90,23 @@ impl Ground {
             directory: directory.to_owned(),
             ports,
             aliases,
-            more: more.iter().map(|&word| word.to_owned()).collect(),
+            extra_options: extra_options.iter().map(|&word| word.to_owned()).collect(),
         };
-        // Blocks need an address to pay to, and an lnd can only make one on a running chain.
-        ground.begin_chain(None)?;
+
+        // Mining needs an address, and lnd can create one only while a chain is running.
+        ground.start_btcd(None)?;
         ground.begin(0)?;
-        let address = until("an address", || {
-            let made = ground.cli(0, &["newaddress", "p2wkh"])?;
-            let address = made.get("address").and_then(Value::as_str).map(str::to_owned);
+        let address = retry("an address", || {
+            let response = ground.cli(0, &["newaddress", "p2wkh"])?;
+            let address = response.get("address").and_then(Value::as_str).map(str::to_owned);
             address.ok_or_else(|| Failed("lnd returned no address".into()))
         })?;
+
         ground.end(0);
-        // The old chain has to be gone before the new one takes its ports.
+        // The first btcd must exit before the second can bind its ports.
         ground.chain = None;
-        ground.begin_chain(Some(&address))?;
-        ground.chain(&["generate", &MATURE.to_string()])?;
+        ground.start_btcd(Some(&address))?;
+        ground.chain(&["generate", &INITIAL_BLOCKS.to_string()])?;
         (0..nodes).try_for_each(|node| ground.begin(node))?;
         Ok(ground)
     }
@@ -116,11 +119,11 @@ impl Ground {
         self.ports.get(number).copied().unwrap_or_default()
     }
 
-    fn begin_chain(&mut self, pays: Option<&str>) -> Result<()> {
-        // Without an address it has made no block worth keeping.
-        let data = if pays.is_some() { "chain" } else { "chain-before" };
-        let words = ["--regtest", "--txindex", "--rpcuser=lab", "--rpcpass=lab"];
-        let mut arguments: Vec<String> = words.map(str::to_owned).to_vec();
+    fn start_btcd(&mut self, mining_address: Option<&str>) -> Result<()> {
+        // The first btcd has no mining address, and its data is not reused.
+        let data = if mining_address.is_some() { "chain" } else { "chain-before" };
+        let fixed = ["--regtest", "--txindex", "--rpcuser=lab", "--rpcpass=lab"];
+        let mut arguments: Vec<String> = fixed.map(str::to_owned).to_vec();
         arguments.extend([
             "--debuglevel=warn".to_owned(),
             "--minrelaytxfee=0.00001".to_owned(),
@@ -133,19 +136,20 @@ impl Ground {
             format!("--rpclisten=127.0.0.1:{}", self.port(0)),
             format!("--listen=127.0.0.1:{}", self.port(1)),
         ]);
-        arguments.extend(pays.map(|address| format!("--miningaddr={address}")));
-        let (program, log) = (self.programs.join("btcd"), self.directory.join("btcd.log"));
+        arguments.extend(mining_address.map(|address| format!("--miningaddr={address}")));
+        let program = self.programs.join("btcd");
+        let log = self.directory.join("btcd.log");
         self.chain = Some(Process::start(&program, &arguments, &log).map_err(failed)?);
-        until("the chain", || self.chain(&["getblockcount"])).map(drop)
+        retry("the chain", || self.chain(&["getblockcount"])).map(drop)
     }
 
-    /// Starts a node, for the first time or again; it may take seconds to answer.
+    /// Starts or restarts a node. It may take some seconds to respond.
     ///
     /// # Errors
     /// The program cannot be started.
     pub fn begin(&mut self, node: usize) -> Result<()> {
         let [rpc, rest, peers] = self.node_ports(node);
-        let words = [
+        let fixed = [
             "--noseedbackup",
             "--bitcoin.regtest",
             "--bitcoin.node=btcd",
@@ -160,7 +164,7 @@ impl Ground {
             "--db.batch-commit-interval=10ms",
             "--debuglevel=info",
         ];
-        let mut arguments: Vec<String> = words.map(str::to_owned).to_vec();
+        let mut arguments: Vec<String> = fixed.map(str::to_owned).to_vec();
         arguments.extend([
             format!("--lnddir={}", self.path(&format!("node{node}"))),
             format!("--btcd.rpchost=127.0.0.1:{}", self.port(0)),
@@ -171,12 +175,13 @@ impl Ground {
         ]);
         if let Some(alias) = self.aliases.get(node).filter(|alias| !alias.is_empty()) {
             let mut alias = alias.trim_start_matches('"').to_owned();
-            while alias.len() > ALIAS_BYTES {
+            while alias.len() > MAX_ALIAS_BYTES {
                 alias.pop();
             }
             arguments.push(format!("--alias={alias}"));
         }
-        arguments.extend(self.more.iter().cloned());
+        arguments.extend(self.extra_options.iter().cloned());
+
         let log = self.directory.join(format!("node{node}.log"));
         let started = Process::start(&self.programs.join("lnd"), &arguments, &log);
         let slot = self.nodes.get_mut(node);
@@ -187,7 +192,7 @@ impl Ground {
 
     /// Adds options of lnd for the nodes' later starts. They override the usual ones.
     pub fn add_options(&mut self, options: &[&str]) {
-        self.more.extend(options.iter().map(|&option| option.to_owned()));
+        self.extra_options.extend(options.iter().map(|&option| option.to_owned()));
     }
 
     /// Kills a node.
@@ -197,92 +202,99 @@ impl Ground {
         }
     }
 
-    /// Whether a node was started and not ended by us.
+    /// Whether a node has been started, and not killed by [`Self::end`].
     #[must_use]
     pub fn runs(&self, node: usize) -> bool {
         self.nodes.get(node).is_some_and(Option::is_some)
     }
 
-    /// Process numbers of the nodes that run.
+    /// The process ids of the running nodes.
     pub fn pids(&self) -> impl Iterator<Item = u32> {
         self.nodes.iter().flatten().map(Process::id)
     }
 
-    /// Names the first process that ended by itself.
+    /// Checks that no process has exited by itself.
     ///
     /// # Errors
-    /// How it ended, and the end of its log.
+    /// The first such process, with its exit status and the last line of its log.
     pub fn check_alive(&mut self) -> Result<()> {
         let chain = self.chain.as_mut().map(|chain| ("btcd".to_owned(), chain));
         let nodes = self.nodes.iter_mut().enumerate();
         let nodes =
             nodes.filter_map(|(number, node)| Some((format!("node{number}"), node.as_mut()?)));
         for (name, process) in chain.into_iter().chain(nodes) {
-            if let Some(how) = process.exited() {
+            if let Some(status) = process.exited() {
                 let log = std::fs::read(self.directory.join(format!("{name}.log")));
                 let log = log.unwrap_or_default();
                 let log = String::from_utf8_lossy(&log);
                 let last = log.lines().last().unwrap_or("its log is empty");
-                return Err(Failed(format!("{name} ended ({how}): {last}")));
+                return Err(Failed(format!("{name} ended ({status}): {last}")));
             }
         }
         Ok(())
     }
 
-    /// Ports of a node's gRPC and REST, and the one for its peers.
+    /// A node's ports for gRPC, REST and peer connections.
     #[must_use]
     pub fn node_ports(&self, node: usize) -> [u16; 3] {
         [0, 1, 2].map(|port| self.port(2 + 3 * node + port))
     }
 
-    /// A node's own directory.
+    /// A node's data directory.
     #[must_use]
     pub fn node_directory(&self, node: usize) -> PathBuf {
         self.directory.join(format!("node{node}"))
     }
 
-    /// Asks btcd by `btcctl`.
+    /// Runs `btcctl`, and returns its output.
     ///
     /// # Errors
-    /// What it says.
+    /// The command fails.
     pub fn chain(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(self.programs.join("btcctl"));
         command.args(["--regtest", "--rpcuser=lab", "--rpcpass=lab"]);
         command.arg(format!("--rpcserver=127.0.0.1:{}", self.port(0)));
         command.arg(format!("--rpccert={}", self.path("rpc.cert")));
-        said(command.args(arguments))
+        run(command.args(arguments))
     }
 
-    /// Asks a node by `lncli`.
+    /// Runs `lncli` for a node, and returns its output as JSON, or else as a string.
     ///
     /// # Errors
-    /// What it says.
+    /// The command fails.
     pub fn cli(&self, node: usize, arguments: &[&str]) -> Result<Value> {
         let mut command = Command::new(self.programs.join("lncli"));
         command.arg(format!("--lnddir={}", self.node_directory(node).display()));
         command.arg("--network=regtest");
         command.arg(format!("--rpcserver=127.0.0.1:{}", self.node_ports(node)[0]));
-        let text = said(command.args(arguments))?;
+        let text = run(command.args(arguments))?;
         Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
     }
 }
 
-fn said(command: &mut Command) -> Result<String> {
-    let done = command.stdin(Stdio::null()).output().map_err(failed)?;
+fn run(command: &mut Command) -> Result<String> {
+    let output = command.stdin(Stdio::null()).output().map_err(failed)?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if done.status.success() { Ok(text(&done.stdout)) } else { Err(Failed(text(&done.stderr))) }
+    if output.status.success() {
+        Ok(text(&output.stdout))
+    } else {
+        Err(Failed(text(&output.stderr)))
+    }
 }
 
-/// Asks again and again.
-fn until<T>(what: &str, mut ask: impl FnMut() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + LIMIT;
+/// Retries until `attempt` succeeds, or [`STEP_TIMEOUT`] has passed.
+fn retry<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
-        match ask() {
+        match attempt() {
             Ok(answer) => return Ok(answer),
-            Err(why) if Instant::now() > deadline => {
-                return Err(Failed(format!("waited {} s for {what}: {why}", LIMIT.as_secs())));
+            Err(error) if Instant::now() > deadline => {
+                return Err(Failed(format!(
+                    "waited {} s for {what}: {error}",
+                    STEP_TIMEOUT.as_secs()
+                )));
             }
-            Err(_) => std::thread::sleep(PAUSE),
+            Err(_) => std::thread::sleep(RETRY_INTERVAL),
         }
     }
 }

@@ -14,7 +14,7 @@ const TEXT: u8 = 1;
 const CLOSE: u8 = 8;
 const PING: u8 = 9;
 const PONG: u8 = 10;
-/// In place of a frame's length: the length follows in two bytes.
+/// A frame's length byte has this value if the real length follows in two bytes.
 const LONG: u8 = 126;
 
 /// A forward that waits for a decision.

@@ -1,9 +1,9 @@
-//! Real lnd nodes on a private btcd chain, on this machine only: for tests and for clusters.
+//! Real lnd nodes on a private btcd chain, for tests and clusters.
 //!
-//! [`Ground`] finds the programs, starts them and asks them through their own command lines.
-//! [`LndNetwork`] opens channels on it, lets nodes pay each other and counts the money afterwards.
-//! Everything listens on 127.0.0.1 and ends with its owner, even if that is killed. It must never
-//! touch a node that it did not start, and no agent may depend on this crate.
+//! [`Ground`] starts the processes, and calls them through `lncli` and `btcctl`. [`LndNetwork`]
+//! builds on it: it opens channels, sets their fees and audits the funds. Every process listens on
+//! 127.0.0.1, and exits with its parent even if that is killed. This module contacts only the nodes
+//! that it has started.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -14,21 +14,19 @@ mod network;
 mod process;
 mod rest;
 
-pub use audit::LndAudit;
-pub use audit::commitment_msat;
+pub use audit::{LndAudit, commitment_msat};
 pub use ground::{Ground, programs};
 pub use intercept::{ForwardInterceptor, InterceptedForward};
 pub use network::{LndNetwork, NewChannel, Opened, Policy};
 pub use process::Process;
-pub use rest::{Invoice, Paid, Rest};
-pub use rest::{list, number, text};
+pub use rest::{Invoice, Paid, Rest, list, number, text};
 
-/// What did not work, in words.
+/// An error, as a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Failed(pub String);
 
-/// The result of everything here.
+/// The result of this module's functions.
 pub type Result<T> = std::result::Result<T, Failed>;
 
 fn failed(error: impl std::fmt::Display) -> Failed {

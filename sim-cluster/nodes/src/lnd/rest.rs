@@ -208,7 +208,8 @@ impl Rest {
 
         let succeeded = text(&payment, "status") == "SUCCEEDED";
         let reason = text(&payment, "failure_reason").trim_start_matches("FAILURE_REASON_");
-        let parts = |status| list(&payment, "htlcs").filter(move |it| text(it, "status") == status);
+        let parts =
+            |status| list(&payment, "htlcs").filter(move |htlc| text(htlc, "status") == status);
         let hop_counts = parts("SUCCEEDED").map(|part| list(&part["route"], "hops").count());
         Ok(Paid {
             succeeded,

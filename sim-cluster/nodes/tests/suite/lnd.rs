@@ -1,4 +1,4 @@
-//! Networks of real nodes open as they are asked for.
+//! Tests that a network of real lnd nodes opens the requested channels.
 
 use debal_nodes::lnd::{LndNetwork, NewChannel, programs};
 use debal_test_support::needs;
@@ -18,7 +18,8 @@ async fn a_node_opens_a_large_channel_after_small_ones() {
     });
     assert_eq!(network.open(&channels).await.unwrap().len(), channels.len());
 
-    let (payee, payer) = (&network.members[0].rest, &network.members[1].rest);
+    let payee = &network.members[0].rest;
+    let payer = &network.members[1].rest;
     let invoice = payee.invoice(10_000_000).await.unwrap();
     payee.withdraw(&invoice).await.unwrap();
     let paid = payer.pay(&invoice.request, Duration::from_secs(20), 0).await.unwrap();

@@ -1,4 +1,5 @@
-//! Makes blocks that Bitcoin Core would accept: subsidy, witness commitment, proof of work.
+//! Mines blocks that Bitcoin Core would accept, with a subsidy, a witness commitment and proof of
+//! work.
 
 use super::{Chain, Coin, outputs, spent};
 use bitcoin::absolute::LockTime;
@@ -11,41 +12,44 @@ use bitcoin::{
 };
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// What the first blocks give their miner.
+/// The subsidy before the first halving.
 const SUBSIDY_SAT: u64 = 50 * 100_000_000;
 /// Regtest halves the subsidy this often.
 const HALVING_BLOCKS: u32 = 150;
-/// Regtest's proof of work: every second hash is one.
+/// Regtest's difficulty, at which every second hash is a valid proof of work.
 const BITS: u32 = 0x207f_ffff;
-/// Opens the output that commits to the witnesses (BIP 141).
-const COMMITMENT_HEAD: [u8; 6] = [0x6a, 0x24, 0xaa, 0x21, 0xa9, 0xed];
+/// The start of the output script that commits to the witnesses (BIP 141).
+const COMMITMENT_PREFIX: [u8; 6] = [0x6a, 0x24, 0xaa, 0x21, 0xa9, 0xed];
 
 impl Chain {
-    /// Puts everything that waits into a block and pays the miner's part to a script.
+    /// Mines a block with the whole mempool, and pays the reward to `miner`.
     pub fn mine(&mut self, miner: &Script) {
         let height = self.height().saturating_add(1);
-        let fees = self.waiting.iter().map(|(_, tx)| self.fee(tx)).fold(0, u64::saturating_add);
+        let fees = self.mempool.iter().map(|(_, tx)| self.fee(tx)).fold(0, u64::saturating_add);
         let subsidy = SUBSIDY_SAT.checked_shr(height / HALVING_BLOCKS).unwrap_or(0);
-        let transactions = std::mem::take(&mut self.waiting).into_iter().map(|(_, tx)| tx);
+
+        let transactions = std::mem::take(&mut self.mempool).into_iter().map(|(_, tx)| tx);
         let reward = coinbase(height, subsidy.saturating_add(fees), miner);
         let previous = self.blocks.last().map_or(BlockHash::all_zeros(), Block::block_hash);
         let time = self.median_time().saturating_add(1).max(now());
-        let block = sealed(previous, time, std::iter::once(reward).chain(transactions).collect());
+        let block =
+            build_block(previous, time, std::iter::once(reward).chain(transactions).collect());
+
         self.minted_sat = self.minted_sat.saturating_add(subsidy);
         self.fees_sat = self.fees_sat.saturating_add(fees);
         self.connect(block, height);
     }
 
     fn connect(&mut self, block: Block, height: u32) {
-        for (number, transaction) in block.txdata.iter().enumerate() {
+        for (index, transaction) in block.txdata.iter().enumerate() {
             let id = transaction.compute_txid();
-            for at in spent(transaction) {
-                self.coins.remove(&at);
+            for outpoint in spent(transaction) {
+                self.coins.remove(&outpoint);
             }
             let spendable =
                 outputs(id, transaction).filter(|(_, output)| !output.script_pubkey.is_op_return());
-            self.coins.extend(spendable.map(|(at, output)| {
-                (at, Coin { output: output.clone(), height, coinbase: number == 0 })
+            self.coins.extend(spendable.map(|(outpoint, output)| {
+                (outpoint, Coin { output: output.clone(), height, coinbase: index == 0 })
             }));
             self.confirmed.insert(id);
         }
@@ -71,8 +75,8 @@ fn coinbase(height: u32, reward_sat: u64, miner: &Script) -> Transaction {
     }
 }
 
-/// Adds the witness commitment and the merkle root, and looks for the proof of work.
-fn sealed(previous: BlockHash, time: u32, txdata: Vec<Transaction>) -> Block {
+/// Adds the witness commitment and the merkle root, and searches for the proof of work.
+fn build_block(previous: BlockHash, time: u32, txdata: Vec<Transaction>) -> Block {
     let header = Header {
         version: BlockVersion::from_consensus(0x2000_0000),
         prev_blockhash: previous,
@@ -82,9 +86,10 @@ fn sealed(previous: BlockHash, time: u32, txdata: Vec<Transaction>) -> Block {
         nonce: 0,
     };
     let mut block = Block { header, txdata };
+
     if let Some(root) = block.witness_root() {
         let commitment = Block::compute_witness_commitment(&root, &[0; 32]);
-        let mut script = COMMITMENT_HEAD.to_vec();
+        let mut script = COMMITMENT_PREFIX.to_vec();
         script.extend_from_slice(commitment.as_byte_array());
         let output = TxOut { value: Amount::ZERO, script_pubkey: ScriptBuf::from_bytes(script) };
         if let Some(reward) = block.txdata.first_mut() {
@@ -94,6 +99,7 @@ fn sealed(previous: BlockHash, time: u32, txdata: Vec<Transaction>) -> Block {
     if let Some(root) = block.compute_merkle_root() {
         block.header.merkle_root = root;
     }
+
     let target = block.header.target();
     while block.header.validate_pow(target).is_err() {
         block.header.nonce = block.header.nonce.wrapping_add(1);

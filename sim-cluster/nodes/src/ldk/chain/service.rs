@@ -1,4 +1,4 @@
-//! The chain behind a socket, with a miner whose coins pay for everything that is tried here.
+//! The chain's control API. Its miner's coins fund the nodes' wallets.
 
 use super::{Chain, Refused};
 use crate::ldk::serve::{Reply, Service, answer};
@@ -15,18 +15,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Blocks at the start: so many that twenty rewards can be spent.
-const FIRST_BLOCKS: u32 = 119;
-/// Most blocks of one request.
-const BLOCKS_MAX: u32 = 2_016;
-/// Longest wait for a block.
-const WAIT: Duration = Duration::from_secs(10);
-/// What the miner's own transactions pay, satoshi for each input and output.
-const FEE_EACH_SAT: u64 = 200;
-/// Refused transactions that are remembered.
-const REFUSED_KEPT: usize = 100;
+/// The blocks that are mined at the start, after which twenty rewards are mature.
+const INITIAL_BLOCKS: u32 = 119;
+const MAX_BLOCKS_PER_REQUEST: u32 = 2_016;
+const BLOCK_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The fee of the miner's own transactions, for each input and each output.
+const FEE_PER_ITEM_SAT: u64 = 200;
+const MAX_RECORDED_REFUSALS: usize = 100;
 
-/// A chain that many may ask.
+/// A chain that is shared between control connections.
 #[derive(Debug)]
 pub(crate) struct ChainService {
     state: Mutex<State>,
@@ -47,17 +44,17 @@ impl Default for ChainService {
 }
 
 impl ChainService {
-    /// A chain whose miner can pay.
+    /// Creates a chain whose miner has spendable coins.
     #[must_use]
     pub fn new() -> Self {
         let mut chain = Chain::new();
-        (0..FIRST_BLOCKS).for_each(|_| chain.mine(&miner()));
+        (0..INITIAL_BLOCKS).for_each(|_| chain.mine(&miner_script()));
         let tip = watch::Sender::new(chain.height());
         let state = Mutex::new(State { chain, refused: VecDeque::new() });
         Self { state, tip, stop: watch::Sender::new(false) }
     }
 
-    /// Returns once somebody asked the process to end.
+    /// Returns once a client has requested a shutdown.
     pub async fn stopped(&self) {
         let mut stop = self.stop.subscribe();
         // The sender lives as long as `self`.
@@ -68,45 +65,49 @@ impl ChainService {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn act(&self, request: ChainRequest) -> Result<serde_json::Value, Refusal> {
+    async fn execute(&self, request: ChainRequest) -> Result<serde_json::Value, Refusal> {
         if let ChainRequest::Wait { above } = request {
             let mut tip = self.tip.subscribe();
-            // After the time the old height is an answer too.
-            let _ = tokio::time::timeout(WAIT, tip.wait_for(|tip| *tip > above)).await;
+            // After the timeout, the response has the unchanged height.
+            let _ =
+                tokio::time::timeout(BLOCK_WAIT_TIMEOUT, tip.wait_for(|tip| *tip > above)).await;
             return answer(&*self.tip.borrow());
         }
+
         let mut state = self.lock();
         match request {
             ChainRequest::Tip {} | ChainRequest::Wait { .. } => answer(&state.chain.height()),
             ChainRequest::Block { height } => match state.chain.block(height) {
                 Some(block) => answer(&serialize_hex(block)),
-                None => no(format!("there is no block {height}")),
+                None => refuse(format!("there is no block {height}")),
             },
             ChainRequest::Submit { transaction } => {
-                let transaction = parsed(deserialize_hex(&transaction))?;
+                let transaction = or_refuse(deserialize_hex(&transaction))?;
                 answer(&state.submit(transaction)?)
             }
             ChainRequest::Waiting {} => {
-                answer(&state.chain.waiting().map(|id| id.to_string()).collect::<Vec<_>>())
+                answer(&state.chain.mempool().map(|id| id.to_string()).collect::<Vec<_>>())
             }
-            ChainRequest::Mine { blocks } if blocks > BLOCKS_MAX => {
-                no(format!("cannot mine {blocks} blocks at once; the limit is {BLOCKS_MAX}"))
-            }
+            ChainRequest::Mine { blocks } if blocks > MAX_BLOCKS_PER_REQUEST => refuse(format!(
+                "cannot mine {blocks} blocks at once; the limit is {MAX_BLOCKS_PER_REQUEST}"
+            )),
             ChainRequest::Mine { blocks } => {
-                (0..blocks).for_each(|_| state.chain.mine(&miner()));
+                (0..blocks).for_each(|_| state.chain.mine(&miner_script()));
                 let height = state.chain.height();
                 self.tip.send_replace(height);
                 answer(&height)
             }
             ChainRequest::Fund { outputs } => answer(&state.fund(&outputs)?),
             ChainRequest::Coins { script } => {
-                let coins = state.chain.coins_of(&parsed(ScriptBuf::from_hex(&script))?);
-                let coin = |(at, sat): (OutPoint, u64)| Coin { output: at.to_string(), sat };
+                let coins = state.chain.coins_of(&or_refuse(ScriptBuf::from_hex(&script))?);
+                let coin =
+                    |(outpoint, sat): (OutPoint, u64)| Coin { output: outpoint.to_string(), sat };
                 answer(&coins.into_iter().map(coin).collect::<Vec<_>>())
             }
             ChainRequest::Unspent { outputs } => {
-                let value =
-                    |text: &String| Ok(state.chain.unspent_sat(&parsed(OutPoint::from_str(text))?));
+                let value = |text: &String| {
+                    Ok(state.chain.unspent_sat(&or_refuse(OutPoint::from_str(text))?))
+                };
                 let values: Result<Vec<Option<u64>>, Refusal> = outputs.iter().map(value).collect();
                 answer(&values?)
             }
@@ -122,8 +123,8 @@ impl ChainService {
 impl Service for ChainService {
     async fn handle(&self, line: &str) -> Reply {
         match serde_json::from_str(line) {
-            Ok(request) => Reply::Once(self.act(request).await),
-            Err(error) => Reply::Once(no(error.to_string())),
+            Ok(request) => Reply::Once(self.execute(request).await),
+            Err(error) => Reply::Once(refuse(error.to_string())),
         }
     }
 }
@@ -132,7 +133,7 @@ impl State {
     fn submit(&mut self, transaction: Transaction) -> Result<String, Refusal> {
         let id = transaction.compute_txid();
         self.chain.submit(transaction).map(|id| id.to_string()).map_err(|Refused(rule)| {
-            if self.refused.len() >= REFUSED_KEPT {
+            if self.refused.len() >= MAX_RECORDED_REFUSALS {
                 self.refused.pop_front();
             }
             self.refused.push_back(format!("{id}: {rule}"));
@@ -140,38 +141,46 @@ impl State {
         })
     }
 
-    /// Pays from the miner's oldest coins; what is left goes back to the miner.
+    /// Pays `wanted` from the miner's coins, with the change going back to the miner. Returns the
+    /// fee.
     fn fund(&mut self, wanted: &[TreasuryOutput]) -> Result<u64, Refusal> {
         let mut output = Vec::new();
         for TreasuryOutput { script, sat } in wanted {
-            let script_pubkey = parsed(ScriptBuf::from_hex(script))?;
+            let script_pubkey = or_refuse(ScriptBuf::from_hex(script))?;
             output.push(TxOut { value: Amount::from_sat(*sat), script_pubkey });
         }
-        let each = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+
+        let to_u64 = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         let sum = wanted.iter().map(|output| output.sat).fold(0, u64::saturating_add);
-        let (mut have, mut input) = (0_u64, Vec::new());
+        let mut input_sat = 0_u64;
+        let mut input = Vec::new();
         let fee = |inputs: usize| {
-            each(inputs)
-                .saturating_add(each(wanted.len()).saturating_add(1))
-                .saturating_mul(FEE_EACH_SAT)
+            to_u64(inputs)
+                .saturating_add(to_u64(wanted.len()).saturating_add(1))
+                .saturating_mul(FEE_PER_ITEM_SAT)
         };
-        for (previous_output, sat) in self.chain.coins_of(&miner()) {
-            if have >= sum.saturating_add(fee(input.len())) {
+
+        for (previous_output, sat) in self.chain.coins_of(&miner_script()) {
+            if input_sat >= sum.saturating_add(fee(input.len())) {
                 break;
             }
-            have = have.saturating_add(sat);
-            let (script_sig, witness) = (ScriptBuf::new(), Witness::new());
+            input_sat = input_sat.saturating_add(sat);
+            let script_sig = ScriptBuf::new();
+            let witness = Witness::new();
             input.push(TxIn { previous_output, script_sig, sequence: Sequence::MAX, witness });
         }
+
         let fee = fee(input.len());
-        let Some(left) = have.checked_sub(sum.saturating_add(fee)) else {
-            return no(format!(
-                "the miner has {have} sat, but needs {sum}; mine more blocks (a coinbase output \
-                 matures after 100 blocks)"
+        let Some(change_sat) = input_sat.checked_sub(sum.saturating_add(fee)) else {
+            return refuse(format!(
+                "the miner has {input_sat} sat, but needs {sum}; mine more blocks (a coinbase \
+                 output matures after 100 blocks)"
             ));
         };
-        output.push(TxOut { value: Amount::from_sat(left), script_pubkey: miner() });
-        let (version, lock_time) = (Version::TWO, LockTime::ZERO);
+
+        output.push(TxOut { value: Amount::from_sat(change_sat), script_pubkey: miner_script() });
+        let version = Version::TWO;
+        let lock_time = LockTime::ZERO;
         self.submit(Transaction { version, lock_time, input, output }).map(|_| fee)
     }
 
@@ -188,15 +197,15 @@ impl State {
     }
 }
 
-/// Anybody can spend the miner's coins: on this chain only this service is asked to.
-fn miner() -> ScriptBuf {
+/// The miner's script, which anyone can spend. Only this service does so.
+fn miner_script() -> ScriptBuf {
     bitcoin::script::Builder::new().push_opcode(OP_TRUE).into_script()
 }
 
-fn no<T>(message: String) -> Result<T, Refusal> {
+fn refuse<T>(message: String) -> Result<T, Refusal> {
     Err(Refusal::Refused { message })
 }
 
-fn parsed<T, E: std::fmt::Display>(result: Result<T, E>) -> Result<T, Refusal> {
-    result.or_else(|error| no(error.to_string()))
+fn or_refuse<T, E: std::fmt::Display>(result: Result<T, E>) -> Result<T, Refusal> {
+    result.or_else(|error| refuse(error.to_string()))
 }

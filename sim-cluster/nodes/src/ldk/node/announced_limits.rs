@@ -4,7 +4,7 @@
 //! timestamp, so the graph is compared with the wanted policy again and again.
 
 use super::graph::policy;
-use super::{Node, lock, refused, since_epoch};
+use super::{Node, lock, refused, unix_time};
 use bitcoin::constants::ChainHash;
 use bitcoin::secp256k1::PublicKey;
 use debal_ldk_parts::Monitors;
@@ -28,7 +28,7 @@ pub(super) const LIMITS: &str = "limits.json";
 /// Adds the node's own channel updates to the messages of its monitors.
 pub(super) struct LimitHandler {
     monitors: Arc<Monitors>,
-    /// By channel.
+    /// Keyed by channel.
     limits_msat: Mutex<BTreeMap<u64, u64>>,
     outgoing: Mutex<Vec<MessageSendEvent>>,
 }
@@ -76,7 +76,7 @@ impl Node {
         let mut limits_msat = lock(&self.limits.limits_msat);
         limits_msat.insert(channel.0, max_msat);
         let text = serde_json::to_vec(&*limits_msat).map_err(std::io::Error::from);
-        self.written(text.and_then(|text| self.persister.store.write(LIMITS, &text)))?;
+        self.check_write(text.and_then(|text| self.persister.store.write(LIMITS, &text)))?;
         drop(limits_msat);
 
         self.announce_limits();
@@ -133,7 +133,7 @@ impl Node {
         let is_second = known.node_two == NodeId::from_pubkey(&self.key);
         let last = if is_second { &known.two_to_one } else { &known.one_to_two }.as_ref()?;
 
-        let now_s = u32::try_from(since_epoch().as_secs()).unwrap_or(u32::MAX);
+        let now_s = u32::try_from(unix_time().as_secs()).unwrap_or(u32::MAX);
         (policy(last) != wanted).then(|| UnsignedChannelUpdate {
             chain_hash: ChainHash::REGTEST,
             short_channel_id: id,

@@ -1,11 +1,11 @@
-//! What LDK tells, and who has to know.
+//! Handles LDK's events about payments, forwards and channels.
 //!
-//! LDK repeats an event until its handler has returned and the manager is written: every step here
-//! can be taken twice.
+//! LDK repeats an event until its handler has returned and the manager is persisted, so a handler
+//! can run twice for the same event.
 
 use super::books::Entry;
 use super::legs::Outgoing;
-use super::{Node, pay, since_epoch};
+use super::{Node, pay, unix_time};
 use debal_crypto::{LockHash, Secret};
 use debal_lightning::ldk::wire::Closed;
 use debal_lightning::ldk::wire::routing::{PaymentStatus, SettledForward};
@@ -22,22 +22,24 @@ const LACK_OF_BALANCE: HTLCHandlingFailureReason =
     HTLCHandlingFailureReason::Local { reason: LocalHTLCFailureReason::HTLCMaximum };
 
 impl Node {
-    /// Takes in everything that LDK has to tell.
-    pub(super) fn take_events(self: &Arc<Self>) {
-        let take = |event: Event| {
+    /// Handles all pending events.
+    pub(super) fn handle_events(self: &Arc<Self>) {
+        let handle = |event: Event| {
             match event {
-                Event::PaymentClaimable { .. } | Event::PaymentClaimed { .. } => self.came(event),
+                Event::PaymentClaimable { .. } | Event::PaymentClaimed { .. } => {
+                    self.on_incoming_payment(event)
+                }
                 Event::PaymentSent { .. }
                 | Event::PaymentFailed { .. }
                 | Event::PaymentPathFailed { .. }
-                | Event::PaymentPathSuccessful { .. } => self.went(event),
+                | Event::PaymentPathSuccessful { .. } => self.on_outgoing_payment(event),
                 Event::PaymentForwarded {
                     prev_channel_id,
                     next_channel_id,
                     outbound_amount_forwarded_msat,
                     total_fee_earned_msat,
                     ..
-                } => self.forwarded(
+                } => self.on_forwarded(
                     [prev_channel_id, next_channel_id],
                     outbound_amount_forwarded_msat,
                     total_fee_earned_msat.unwrap_or_default(),
@@ -49,16 +51,21 @@ impl Node {
                 } => {
                     self.forward_failed(prev_channel_id, channel_id);
                 }
-                other => self.channel_event(other),
+                other => self.on_channel_event(other),
             }
             Ok(())
         };
-        self.manager.process_pending_events(&take);
-        self.monitors.process_pending_events(&take);
+        self.manager.process_pending_events(&handle);
+        self.monitors.process_pending_events(&handle);
     }
 
-    fn forwarded(&self, channels: [Option<LdkChannel>; 2], out_msat: Option<u64>, fee_msat: u64) {
-        let settled_us = u64::try_from(since_epoch().as_micros()).unwrap_or(u64::MAX);
+    fn on_forwarded(
+        &self,
+        channels: [Option<LdkChannel>; 2],
+        out_msat: Option<u64>,
+        fee_msat: u64,
+    ) {
+        let settled_us = u64::try_from(unix_time().as_micros()).unwrap_or(u64::MAX);
         self.count(&match (channels.map(|id| self.short_id(&id?)), out_msat) {
             ([Some(channel_in), Some(channel_out)], Some(amount_out_msat)) => {
                 Entry::Forwarded(SettledForward {
@@ -73,8 +80,7 @@ impl Node {
         });
     }
 
-    /// Somebody pays this node.
-    fn came(&self, event: Event) {
+    fn on_incoming_payment(&self, event: Event) {
         match event {
             Event::PaymentClaimable {
                 payment_hash,
@@ -86,7 +92,7 @@ impl Node {
             } => {
                 let channels: Vec<_> = receiving_channel_ids.iter().map(|(id, _)| *id).collect();
                 let hash = LockHash(payment_hash.0);
-                if self.leg_came(hash, amount_msat, &channels, claim_deadline) {
+                if self.on_leg_arrived(hash, amount_msat, &channels, claim_deadline) {
                     return;
                 }
                 match purpose.preimage().or_else(|| self.accept_invoice_payment(hash)) {
@@ -97,14 +103,13 @@ impl Node {
             Event::PaymentClaimed { payment_hash, amount_msat, .. } => {
                 let hash = LockHash(payment_hash.0);
                 self.count(&Entry::Received { hash, msat: amount_msat });
-                self.leg_claimed(hash);
+                self.on_leg_claimed(hash);
             }
             _ => {}
         }
     }
 
-    /// This node pays somebody.
-    fn went(&self, event: Event) {
+    fn on_outgoing_payment(&self, event: Event) {
         match event {
             Event::PaymentSent {
                 payment_hash,
@@ -113,23 +118,25 @@ impl Node {
                 fee_paid_msat,
                 ..
             } => {
-                let (hash, secret) = (LockHash(payment_hash.0), Secret::new(payment_preimage.0));
-                let (msat, fee) =
-                    (amount_msat.unwrap_or_default(), fee_paid_msat.unwrap_or_default());
+                let hash = LockHash(payment_hash.0);
+                let secret = Secret::new(payment_preimage.0);
+                let msat = amount_msat.unwrap_or_default();
+                let fee = fee_paid_msat.unwrap_or_default();
                 self.count(&Entry::Paid { hash, msat, fee_msat: fee });
                 self.invoice_payment_ended(hash, PaymentStatus::Succeeded { fee_msat: fee });
-                if !self.leg_ended(hash, Outgoing::Paid { secret }) {
+                if !self.on_leg_ended(hash, Outgoing::Paid { secret }) {
                     self.payment_ended(hash, Ok(fee));
                 }
             }
             Event::PaymentFailed { payment_id, reason, .. } => {
-                let (hash, reason) = (LockHash(payment_id.0), pay::reason(reason));
+                let hash = LockHash(payment_id.0);
+                let reason = pay::reason(reason);
                 self.invoice_payment_ended(hash, PaymentStatus::Failed { reason: reason.clone() });
-                if !self.leg_ended(hash, Outgoing::Failed { reason: reason.clone() }) {
+                if !self.on_leg_ended(hash, Outgoing::Failed { reason: reason.clone() }) {
                     self.payment_ended(hash, Err(reason));
                 }
             }
-            Event::PaymentPathSuccessful { path, .. } => self.routes.arrived(&path),
+            Event::PaymentPathSuccessful { path, .. } => self.routes.record_success(&path),
             Event::PaymentPathFailed {
                 payment_hash,
                 payment_failed_permanently,
@@ -139,14 +146,14 @@ impl Node {
                 ..
             } => {
                 if let Some(channel) = short_channel_id {
-                    self.routes.failed(&path, channel);
+                    self.routes.record_failure(&path, channel);
                 }
                 let hash = LockHash(payment_hash.0);
                 self.route_failed(hash, &path, &failure, payment_failed_permanently);
                 let failure =
                     pay::failure(&path, short_channel_id, &failure, payment_failed_permanently);
-                // A leg is one part and never tried again, so that this is its end.
-                if !self.leg_ended(hash, Outgoing::Failed { reason: failure.reason.clone() }) {
+                // A leg has one part and is never retried, so this failure is final.
+                if !self.on_leg_ended(hash, Outgoing::Failed { reason: failure.reason.clone() }) {
                     self.part_failed(hash, failure);
                 }
             }
@@ -154,7 +161,7 @@ impl Node {
         }
     }
 
-    fn channel_event(self: &Arc<Self>, event: Event) {
+    fn on_channel_event(self: &Arc<Self>, event: Event) {
         match event {
             Event::FundingGenerationReady {
                 temporary_channel_id,
@@ -172,7 +179,9 @@ impl Node {
                 ));
             }
             Event::ChannelPending { user_channel_id, funding_txo, .. } => {
-                tokio::spawn(Arc::clone(self).signed(user_channel_id, funding_txo.to_string()));
+                tokio::spawn(
+                    Arc::clone(self).broadcast_funding(user_channel_id, funding_txo.to_string()),
+                );
             }
             Event::ChannelClosed {
                 channel_id,
@@ -183,19 +192,19 @@ impl Node {
                 last_local_balance_msat,
                 ..
             } => {
-                let waited = self.opening_failed(user_channel_id, reason.to_string());
-                if waited || channel_funding_txo.is_none() {
+                let was_opening = self.opening_failed(user_channel_id, reason.to_string());
+                if was_opening || channel_funding_txo.is_none() {
                     return;
                 }
                 let closed = Closed {
                     channel: channel_id.to_string(),
                     peer: counterparty_node_id.map(|key| NodeKey(key.serialize())),
-                    by_force: by_force(&reason),
+                    by_force: is_force_close(&reason),
                     reason: reason.to_string(),
                     local_msat: last_local_balance_msat,
                 };
                 if let Err(error) = self.remember_closed(closed) {
-                    self.end(format!("disk write failed: {error}"));
+                    self.shut_down(format!("disk write failed: {error}"));
                 }
             }
             Event::SpendableOutputs { outputs, .. } => {
@@ -206,7 +215,7 @@ impl Node {
     }
 }
 
-const fn by_force(reason: &ClosureReason) -> bool {
+const fn is_force_close(reason: &ClosureReason) -> bool {
     !matches!(
         reason,
         ClosureReason::LegacyCooperativeClosure

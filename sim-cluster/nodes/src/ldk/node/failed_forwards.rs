@@ -3,7 +3,7 @@
 //! LDK's event names only the two channels. The HTLC is still pending when the event is handled, so
 //! its amount is taken from the newest incoming HTLC that the outgoing channel could not carry.
 
-use super::{Node, since_epoch};
+use super::{Node, unix_time};
 use debal_lightning::ldk::wire::routing::FailedForward;
 use debal_types::ChannelId;
 use lightning::ln::channel_state::{InboundHTLCDetails, InboundHTLCStateDetails};
@@ -80,7 +80,7 @@ impl Node {
                 htlc_in: htlc.htlc_id,
                 amount_out_msat,
                 fee_msat: htlc.amount_msat.saturating_sub(amount_out_msat),
-                failed_us: u64::try_from(since_epoch().as_micros()).unwrap_or(u64::MAX),
+                failed_us: u64::try_from(unix_time().as_micros()).unwrap_or(u64::MAX),
             }
         };
         let newest_first = incoming.pending_inbound_htlcs.iter().rev();

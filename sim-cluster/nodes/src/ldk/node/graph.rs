@@ -43,7 +43,8 @@ impl Node {
             channel: ChannelId(*id),
             capacity_sat: channel.capacity_sats.unwrap_or_default(),
             ends: [key(&channel.node_one), key(&channel.node_two)],
-            policies: [&channel.one_to_two, &channel.two_to_one].map(|it| it.as_ref().map(policy)),
+            policies: [&channel.one_to_two, &channel.two_to_one]
+                .map(|update| update.as_ref().map(policy)),
         });
         let mut edges: Vec<GraphEdge> = edges.collect();
         edges.sort_by_key(|edge| edge.channel);
@@ -55,7 +56,7 @@ impl Node {
     /// Open channels, ascending by id.
     pub(super) fn channel_details(&self) -> Vec<ChannelDetails> {
         let channels = self.manager.list_channels();
-        let mut all: Vec<_> = channels.iter().filter_map(|it| self.details(it)).collect();
+        let mut all: Vec<_> = channels.iter().filter_map(|channel| self.details(channel)).collect();
         all.sort_by_key(|channel| channel.fields.channel);
         all
     }
@@ -67,9 +68,10 @@ impl Node {
         let capacity_msat = fields.capacity_msat.0;
         let htlc = |incoming, amount_msat, expiry| PendingHtlc { incoming, amount_msat, expiry };
         let incoming = channel.pending_inbound_htlcs.iter();
-        let incoming = incoming.map(|it| htlc(true, it.amount_msat, it.cltv_expiry));
+        let incoming = incoming.map(|pending| htlc(true, pending.amount_msat, pending.cltv_expiry));
         let outgoing = channel.pending_outbound_htlcs.iter();
-        let outgoing = outgoing.map(|it| htlc(false, it.amount_msat, it.cltv_expiry));
+        let outgoing =
+            outgoing.map(|pending| htlc(false, pending.amount_msat, pending.cltv_expiry));
         let graph = self.graph.read_only();
         let peer_alias = graph.node(&NodeId::from_pubkey(&peer.node_id)).and_then(alias);
         Some(ChannelDetails {

@@ -1,10 +1,10 @@
 //! BOLT 11 invoices that the node issues and pays. LDK keeps no record of either, so each change
 //! is written here before LDK acts on it.
 
-use super::{Node, lock, refused, since_epoch};
+use super::{Node, lock, refused, unix_time};
 use bitcoin::hashes::Hash as _;
 use debal_crypto::{LockHash, Secret};
-use debal_ldk_parts::store::{Log, Store};
+use debal_ldk_parts::store::{AppendLog, Store};
 use debal_lightning::ldk::wire::routing::{History, InvoiceStatus, InvoiceTerms, PaymentStatus};
 use debal_lightning::ldk::wire::{Refusal, hex32};
 use debal_types::NodeKey;
@@ -34,7 +34,7 @@ struct Issued {
 impl Issued {
     fn status(&self) -> InvoiceStatus {
         match self.status {
-            InvoiceStatus::Open if since_epoch().as_secs() >= self.expires_s => {
+            InvoiceStatus::Open if unix_time().as_secs() >= self.expires_s => {
                 InvoiceStatus::Cancelled
             }
             status => status,
@@ -58,7 +58,7 @@ pub(super) struct InvoiceStore {
     payments: HashMap<LockHash, PaymentStatus>,
     amounts_msat: HashMap<LockHash, u64>,
     refuses_to_pay: bool,
-    log: Log,
+    log: AppendLog,
 }
 
 impl InvoiceStore {
@@ -140,11 +140,13 @@ impl Node {
         description: String,
         expiry_s: u32,
     ) -> Result<String, Refusal> {
-        let (hash, mut store) = (preimage.lock_hash(), lock(&self.invoices));
+        let hash = preimage.lock_hash();
+        let mut store = lock(&self.invoices);
         if let Some(issued) = store.issued.get(&hash) {
             return Ok(issued.text.clone());
         }
-        let description = Description::new(description).or_else(|it| refused(it.to_string()))?;
+        let description =
+            Description::new(description).or_else(|error| refused(error.to_string()))?;
         let invoice = self.manager.create_bolt11_invoice(Bolt11InvoiceParameters {
             amount_msats: Some(amount_msat),
             description: Bolt11InvoiceDescription::Direct(description),
@@ -153,10 +155,11 @@ impl Node {
             payment_hash: Some(PaymentHash(hash.0)),
         });
         let invoice = invoice.or_else(|error| refused(error.to_string()))?;
-        let (text, expires_s) = (invoice.to_string(), terms(&invoice).expires_s);
+        let text = invoice.to_string();
+        let expires_s = terms(&invoice).expires_s;
         let status = InvoiceStatus::Open;
         let issued = Issued { preimage, text: text.clone(), amount_msat, expires_s, status };
-        self.written(store.write(Change::Issued(issued))).map(|()| text)
+        self.check_write(store.write(Change::Issued(issued))).map(|()| text)
     }
 
     pub(super) fn invoice_state(
@@ -166,7 +169,7 @@ impl Node {
     ) -> Result<Option<InvoiceStatus>, Refusal> {
         let mut store = lock(&self.invoices);
         if cancel {
-            self.written(store.close(hash, InvoiceStatus::Cancelled))?;
+            self.check_write(store.close(hash, InvoiceStatus::Cancelled))?;
         }
         let status = store.issued.get(&hash).map(Issued::status);
         drop(store);
@@ -175,7 +178,7 @@ impl Node {
         let is_leg = lock(&self.legs).get(hash).is_some();
         if cancel && status != Some(InvoiceStatus::Paid) && !is_leg {
             self.manager.fail_htlc_backwards(&PaymentHash(hash.0));
-            self.send_out();
+            self.persist_and_wake();
         }
         Ok(status)
     }
@@ -184,7 +187,7 @@ impl Node {
     /// after a crash, so it would also take a second one, as LDK's own invoices do.
     pub(super) fn accept_invoice_payment(&self, hash: LockHash) -> Option<PaymentPreimage> {
         let mut store = lock(&self.invoices);
-        let issued = self.written(store.close(hash, InvoiceStatus::Paid)).ok()??;
+        let issued = self.check_write(store.close(hash, InvoiceStatus::Paid)).ok()??;
         (issued.status == InvoiceStatus::Paid).then(|| PaymentPreimage(*issued.preimage.expose()))
     }
 
@@ -205,18 +208,19 @@ impl Node {
             if store.refuses_to_pay {
                 return refused("paying invoices is disabled on this node");
             }
-            self.written(store.write(Change::Paying(hash, amount_msat)))?;
+            self.check_write(store.write(Change::Paying(hash, amount_msat)))?;
         }
         let limits = RouteParametersConfig {
             max_total_routing_fee_msat: Some(max_fee_msat),
             max_total_cltv_expiry_delta: max_cltv_delta,
             ..RouteParametersConfig::default()
         };
-        let (id, retry) = (PaymentId(hash.0), Retry::Timeout(Duration::from_secs(retry_s.into())));
+        let id = PaymentId(hash.0);
+        let retry = Retry::Timeout(Duration::from_secs(retry_s.into()));
         match self.manager.pay_for_bolt11_invoice(invoice, id, None, limits, retry) {
             Ok(())
             | Err(Bolt11PaymentError::SendingFailed(RetryableSendFailure::DuplicatePayment)) => {
-                self.send_out();
+                self.persist_and_wake();
             }
             Err(error) => {
                 let reason = format!("{error:?}");
@@ -235,7 +239,7 @@ impl Node {
         let mut store = lock(&self.invoices);
         if !matches!(store.payments.get(&hash), None | Some(PaymentStatus::Succeeded { .. })) {
             // A failed write ends the node.
-            let _ = self.written(store.write(Change::Payment(hash, status)));
+            let _ = self.check_write(store.write(Change::Payment(hash, status)));
         }
     }
 

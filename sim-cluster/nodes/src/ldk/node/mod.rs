@@ -1,23 +1,27 @@
 //! One LDK node on the regtest chain.
 //!
-//! | file | holds |
+//! A *leg* is a payment of a single part that a client controls step by step: an incoming one that
+//! the node holds until it is claimed or failed back, or an outgoing one over a given route.
+//!
+//! | module | purpose |
 //! |---|---|
-//! | `start` | a node from its directory, for the first time or after a crash |
-//! | `legs` | promises about legs, kept over restarts |
-//! | `books` | what it paid, was paid and earned |
-//! | `settle` | the port to Lightning nodes: hold, pay a peer, claim, give back |
-//! | `pay` | payments of many hops |
+//! | `start` | loads a node from its directory, or creates one |
+//! | `run` | the background tasks |
+//! | `service` | the control API |
+//! | `events` | handles LDK's events |
+//! | `legs` | stores the state of legs |
+//! | `settle` | holds, sends, claims and fails back legs |
 //! | `route` | payments over a given route, and where they fail |
-//! | `invoices` | BOLT 11 invoices that it issues and pays |
+//! | `intercept` | delays such payments for a test |
+//! | `pay` | payments with LDK's own router |
+//! | `invoices` | the BOLT 11 invoices that it issues and pays |
+//! | `books` | the record of its payments and forwards |
+//! | `failed_forwards` | the forwards that lacked local balance |
 //! | `graph` | the public graph and its own policies |
 //! | `funding` | the capacities of announced channels |
 //! | `announced_limits` | the largest HTLC that it announces |
-//! | `failed_forwards` | the forwards that lacked local balance |
-//! | `open`, `wallet` | channels and coins |
+//! | `open`, `wallet` | channels and on-chain funds |
 //! | `frames` | custom messages between agents |
-//! | `events` | what LDK tells |
-//! | `run` | the tasks that keep it going |
-//! | `service` | the node behind its port |
 
 mod announced_limits;
 mod books;
@@ -53,44 +57,39 @@ use debal_types::NodeKey;
 use frames::{FrameHandler, Peers};
 use legs::Legs;
 use lightning::sign::KeysManager;
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::sync::{Notify, broadcast, watch};
+use tokio::sync::{Notify, watch};
 use wallet::Wallet;
 
-/// Hashes of changed legs kept for a reader that is slow; it may miss some.
-const CHANGES_KEPT: usize = 4_096;
-/// Changes that a new reader is told first.
-const RECENT_KEPT: usize = 64;
-
-/// How a node is started.
+/// The settings of a node.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The name it gives itself.
+    /// The alias that the node announces.
     pub alias: String,
-    /// Where peers reach it.
+    /// The address for peer connections.
     pub listen: SocketAddr,
-    /// Survive power cuts, not only the end of the process.
+    /// Whether files are synced to disk, so that they also survive a power loss.
     pub flush: bool,
 }
 
-/// Why a node cannot start or go on.
+/// The reason why a node cannot start or continue.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// Its files.
+    /// The node's directory cannot be read or written.
     #[error("cannot use the node's directory: {0}")]
     Disk(#[from] io::Error),
-    /// The chain does not answer.
+    /// A request to the chain has failed.
     #[error("request to the chain failed: {0}")]
     Chain(#[from] debal_lightning::ldk::CallError),
-    /// A chain where coins may be worth something.
+    /// The chain is not regtest, so its coins might have value.
     #[error("the genesis block {0} is not regtest's; this test node supports only regtest")]
     NotRegtest(String),
-    /// What is on disk does not fit together.
+    /// The node's files are inconsistent or cannot be parsed.
     #[error("cannot load the node's files: {0}")]
     Damaged(String),
 }
@@ -111,84 +110,73 @@ pub struct Node {
     wallet: Wallet,
     chain: debal_lightning::ldk::Chain,
     legs: Mutex<Legs>,
-    /// Held while blocks are taken in, and by whoever decides by the height.
-    blocks: Mutex<()>,
+    /// Held while blocks are connected, and during decisions that depend on the height.
+    height_lock: Mutex<()>,
     openings: Mutex<HashMap<u128, open::Opening>>,
     payments: Mutex<HashMap<LockHash, pay::Payment>>,
     books: Mutex<Books>,
     failed_forwards: failed_forwards::FailedForwards,
     invoices: Mutex<invoices::InvoiceStore>,
     addresses: Mutex<HashMap<PublicKey, SocketAddr>>,
-    changes: broadcast::Sender<LockHash>,
-    /// The last of them, for a reader that comes a moment too late.
-    recent: Mutex<VecDeque<LockHash>>,
     dial: Notify,
     /// Until this time since the Unix epoch, no peer is connected.
     offline_until: Mutex<Duration>,
     interceptor: intercept::Interceptor,
-    /// Whether the chain answered last time.
-    follows: AtomicBool,
-    /// Why the node has to end, once it has to.
+    /// Whether the last request to the chain has succeeded.
+    is_synced: AtomicBool,
+    /// The reason for a shutdown, once there is one. It is empty if a client has requested it.
     ended: watch::Sender<Option<String>>,
 }
 
 impl Node {
-    /// Its key.
+    /// The node's public key.
     #[must_use]
     pub fn key(&self) -> NodeKey {
         NodeKey(self.key.serialize())
     }
 
-    /// Writes what changed and sends what may leave then. Ends the node if the disk refuses: its
-    /// channels must not go on from what is not written.
+    /// Persists the channels, and returns whether that has released messages. A failed write shuts
+    /// the node down, because its channels must not advance beyond their stored state.
     fn flush(&self) -> bool {
         match self.persister.flush(&self.manager, &self.monitors) {
             Ok(written) => written,
             Err(error) => {
-                self.end(format!("disk write failed: {error}"));
+                self.shut_down(format!("disk write failed: {error}"));
                 false
             }
         }
     }
 
-    fn end(&self, why: String) {
+    fn shut_down(&self, reason: String) {
         self.ended.send_if_modified(|ended| {
-            let first = ended.is_none();
-            if first {
-                *ended = Some(why);
+            let is_first = ended.is_none();
+            if is_first {
+                *ended = Some(reason);
             }
-            first
+            is_first
         });
     }
 
-    /// Returns once the node has to end, with the reason; nothing for a node that was asked to.
+    /// Waits for a shutdown, and returns its reason, or `None` if a client has requested it.
     pub async fn ended(&self) -> Option<String> {
         let mut ended = self.ended.subscribe();
         // The sender lives as long as `self`.
-        let why = ended.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
-        why.filter(|why| !why.is_empty())
+        let reason = ended.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        reason.filter(|reason| !reason.is_empty())
     }
 
-    fn changed(&self, hash: LockHash) {
-        let mut recent = lock(&self.recent);
-        if recent.len() >= RECENT_KEPT {
-            recent.pop_front();
-        }
-        recent.push_back(hash);
-        drop(recent);
-        // Nobody may be listening.
-        let _ = self.changes.send(hash);
+    /// Changes the stored legs. A failed write shuts the node down.
+    fn update_legs<T>(
+        &self,
+        change: impl FnOnce(&mut Legs) -> io::Result<T>,
+    ) -> Result<T, Refusal> {
+        self.check_write(change(&mut lock(&self.legs)))
     }
 
-    /// Changes legs on disk; a disk that refuses ends the node.
-    fn record<T>(&self, change: impl FnOnce(&mut Legs) -> io::Result<T>) -> Result<T, Refusal> {
-        self.written(change(&mut lock(&self.legs)))
-    }
-
-    /// Ends the node if a write has failed.
-    fn written<T>(&self, result: io::Result<T>) -> Result<T, Refusal> {
+    /// Shuts the node down if a write has failed.
+    fn check_write<T>(&self, result: io::Result<T>) -> Result<T, Refusal> {
         result.map_err(|error| {
-            self.end(format!("disk write failed: {error}"));
+            self.shut_down(format!("disk write failed: {error}"));
             Refusal::Refused { message: "disk write failed; the node is shutting down".to_owned() }
         })
     }
@@ -199,20 +187,20 @@ impl Node {
         self.persister.store.write(start::CLOSED, &serde_json::to_vec(closed_before)?)
     }
 
-    /// Counts a payment that has ended; a disk that refuses ends the node.
+    /// Adds a finished payment to the books. A failed write shuts the node down.
     fn count(&self, entry: &books::Entry) {
         if let Err(error) = lock(&self.books).add(entry) {
-            self.end(format!("disk write failed: {error}"));
+            self.shut_down(format!("disk write failed: {error}"));
         }
     }
 }
 
-/// Data that a panic in another thread cannot leave half changed.
+/// Ignores poisoning, since a panic ends the whole process.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn since_epoch() -> Duration {
+fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 

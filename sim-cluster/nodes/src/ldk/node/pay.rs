@@ -1,4 +1,5 @@
-//! Payments of many hops: by LDK's own search, with its retries and splits, or along a given route.
+//! Pays the control API's own invoices, either with LDK's router, which retries and splits, or once
+//! along a given route.
 
 use super::{Node, lock, refused};
 use bitcoin::secp256k1::PublicKey;
@@ -17,14 +18,13 @@ use lightning::types::payment::{PaymentHash, PaymentSecret};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Time an invoice can be paid, seconds.
-const INVOICE_S: u32 = 3_600;
-/// Failures that are told of one payment.
-const FAILURES_KEPT: usize = 16;
-/// Most hops of a route (BOLT 4's onion has room for few more).
-const HOPS_MAX: usize = 20;
+const INVOICE_EXPIRY_S: u32 = 3_600;
+/// Only this many of a payment's latest failures are reported.
+const MAX_REPORTED_FAILURES: usize = 16;
+/// BOLT 4's onion has room for only a few more.
+const MAX_HOPS: usize = 20;
 
-/// A payment under way.
+/// A payment in flight, whose client waits for the result.
 pub(super) struct Payment {
     done: oneshot::Sender<Paid>,
     failures: Vec<HopFailure>,
@@ -32,17 +32,18 @@ pub(super) struct Payment {
 }
 
 impl Node {
-    /// An invoice; what it brings is claimed at once.
+    /// Creates an invoice whose payment is claimed as soon as it arrives.
     pub(super) fn invoice(&self, amount_msat: u64) -> Result<Invoice, Refusal> {
-        let made = self.manager.create_inbound_payment(Some(amount_msat), INVOICE_S, None);
-        let Ok((PaymentHash(hash), PaymentSecret(secret))) = made else {
+        let created =
+            self.manager.create_inbound_payment(Some(amount_msat), INVOICE_EXPIRY_S, None);
+        let Ok((PaymentHash(hash), PaymentSecret(secret))) = created else {
             return refused(format!("LDK cannot receive {amount_msat} msat"));
         };
         let payment_secret = debal_types::PaymentSecret::new(secret);
         Ok(Invoice { payee: self.key(), hash: LockHash(hash), payment_secret, amount_msat })
     }
 
-    /// Pays by routes of LDK's own finding until the time is over.
+    /// Pays with LDK's router, and retries until `limit` has passed.
     pub(super) async fn pay(
         &self,
         invoice: &Invoice,
@@ -59,6 +60,7 @@ impl Node {
         let Ok(payment_params) = parameters.with_bolt11_features(features) else {
             return refused("the payee's features are incompatible");
         };
+
         let mut parameters =
             RouteParameters::from_payment_params_and_value(payment_params, invoice.amount_msat);
         parameters.max_total_routing_fee_msat = Some(max_fee_msat);
@@ -71,9 +73,10 @@ impl Node {
 
     /// Pays along exactly this route, once.
     pub(super) async fn pay_route(&self, invoice: &Invoice, hops: &[Hop]) -> Result<Paid, Refusal> {
-        if hops.last().is_none_or(|last| last.to != invoice.payee) || hops.len() > HOPS_MAX {
-            return refused(format!("a route must have 1 to {HOPS_MAX} hops and end at the payee"));
+        if hops.last().is_none_or(|last| last.to != invoice.payee) || hops.len() > MAX_HOPS {
+            return refused(format!("a route must have 1 to {MAX_HOPS} hops and end at the payee"));
         }
+
         let mut path = Vec::new();
         for (index, hop) in hops.iter().enumerate() {
             let last = index.saturating_add(1) == hops.len();
@@ -87,6 +90,7 @@ impl Node {
                 maybe_announced_channel: true,
             });
         }
+
         let route =
             Route { paths: vec![Path { hops: path, blinded_tail: None }], route_params: None };
         let mut paid = self
@@ -95,9 +99,11 @@ impl Node {
                 self.manager.send_payment_with_route(route, hash, onion, id)
             })
             .await?;
-        // LDK's search was not asked, so that it has noted nothing.
-        let hops = u64::try_from(hops.len()).unwrap_or(u64::MAX);
-        (paid.hops, paid.attempts, paid.parts) = (hops, 1, u64::from(paid.succeeded));
+
+        // The router was not used, so it has no statistics of this payment.
+        paid.hops = u64::try_from(hops.len()).unwrap_or(u64::MAX);
+        paid.attempts = 1;
+        paid.parts = u64::from(paid.succeeded);
         Ok(paid)
     }
 
@@ -106,22 +112,24 @@ impl Node {
         invoice: &Invoice,
         start: impl FnOnce(RecipientOnionFields, PaymentId) -> Result<(), RetryableSendFailure>,
     ) -> Result<Paid, Refusal> {
-        let (hash, id) = (invoice.hash, PaymentId(invoice.hash.0));
+        let hash = invoice.hash;
+        let id = PaymentId(invoice.hash.0);
         let (done, ended) = oneshot::channel();
         let payment = Payment { done, failures: Vec::new(), failed_parts: 0 };
         {
             let mut payments = lock(&self.payments);
-            let leg = lock(&self.legs).get(hash).is_some_and(|leg| leg.outgoing.is_some());
-            if leg || payments.contains_key(&hash) {
+            let is_leg = lock(&self.legs).get(hash).is_some_and(|leg| leg.outgoing.is_some());
+            if is_leg || payments.contains_key(&hash) {
                 return Err(Refusal::HashUsed { hash });
             }
             payments.insert(hash, payment);
         }
-        self.routes.follow(id);
+
+        self.routes.track(id);
         let secret = PaymentSecret(*invoice.payment_secret.expose());
         if let Err(error) = start(RecipientOnionFields::secret_only(secret), id) {
             lock(&self.payments).remove(&hash);
-            self.routes.take(id);
+            self.routes.take_stats(id);
             let reason = match error {
                 RetryableSendFailure::RouteNotFound => "no_route",
                 RetryableSendFailure::PaymentExpired => "expired",
@@ -130,7 +138,8 @@ impl Node {
             };
             return Ok(Paid { reason: Some(reason.to_owned()), ..Paid::default() });
         }
-        self.send_out();
+
+        self.persist_and_wake();
         ended.await.or_else(|_| refused("the node stopped; payment status unknown"))
     }
 
@@ -142,48 +151,49 @@ impl Node {
         })
     }
 
-    /// A part came back.
+    /// Records the failure of one part.
     pub(super) fn part_failed(&self, hash: LockHash, failure: HopFailure) {
         let mut payments = lock(&self.payments);
         let Some(payment) = payments.get_mut(&hash) else { return };
         payment.failed_parts = payment.failed_parts.saturating_add(1);
-        if payment.failures.len() >= FAILURES_KEPT {
+        if payment.failures.len() >= MAX_REPORTED_FAILURES {
             payment.failures.remove(0);
         }
         payment.failures.push(failure);
     }
 
-    /// A payment has ended: for this fee, or for that reason.
+    /// Sends the result to the client. `outcome` has the fee in msat, or the reason of the failure.
     pub(super) fn payment_ended(&self, hash: LockHash, outcome: Result<u64, String>) {
-        let tried = self.routes.take(PaymentId(hash.0));
+        let stats = self.routes.take_stats(PaymentId(hash.0));
         let Some(payment) = lock(&self.payments).remove(&hash) else { return };
         let Payment { done, failures, failed_parts } = payment;
         let paid = Paid {
             succeeded: outcome.is_ok(),
             fee_msat: outcome.as_ref().copied().unwrap_or_default(),
             reason: outcome.err(),
-            hops: tried.hops,
-            parts: tried.parts.saturating_sub(failed_parts),
-            attempts: tried.parts,
-            chance_ppm: tried.chance_ppm,
+            hops: stats.hops,
+            parts: stats.parts.saturating_sub(failed_parts),
+            attempts: stats.parts,
+            chance_ppm: stats.chance_ppm,
             failures,
         };
-        // Whoever asked may have gone.
+        // The client may have disconnected.
         let _ = done.send(paid);
     }
 }
 
-/// Where a part failed, and how.
+/// Describes where and why a part has failed.
 pub(super) fn failure(
     path: &Path,
     channel: Option<u64>,
     failure: &PathFailure,
     by_payee: bool,
 ) -> HopFailure {
-    let at = |channel: u64| path.hops.iter().position(|hop| hop.short_channel_id == channel);
+    let position_of =
+        |channel: u64| path.hops.iter().position(|hop| hop.short_channel_id == channel);
     let hop = match failure {
         PathFailure::InitialSend { .. } => Some(0),
-        PathFailure::OnPath { .. } => channel.and_then(at),
+        PathFailure::OnPath { .. } => channel.and_then(position_of),
     };
     let reason = match failure {
         PathFailure::InitialSend { err } => {
@@ -198,6 +208,7 @@ pub(super) fn failure(
         }
         .to_owned(),
     };
+
     let hop = hop.and_then(|hop| u32::try_from(hop).ok());
     HopFailure { hop, channel: channel.map(ChannelId), reason }
 }
@@ -208,14 +219,14 @@ pub(super) fn reason(reason: Option<PaymentFailureReason>) -> String {
         Some(PaymentFailureReason::RecipientRejected) => "payee_refused",
         Some(PaymentFailureReason::RetriesExhausted) => "out_of_time",
         Some(PaymentFailureReason::PaymentExpired) => "expired",
-        // Some were tried; what is left would not carry it either.
+        // Some routes were tried, and no other one can carry the amount.
         Some(PaymentFailureReason::RouteNotFound) => "no_more_routes",
         _ => "unknown",
     }
     .to_owned()
 }
 
-/// A key as LDK takes it.
+/// Parses a node key.
 pub(super) fn public_key(key: &NodeKey) -> Result<PublicKey, Refusal> {
     PublicKey::from_slice(&key.0).or_else(|_| refused(format!("{key} is not a valid node key")))
 }

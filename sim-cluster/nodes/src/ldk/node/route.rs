@@ -46,13 +46,13 @@ impl Node {
             return refused("a route needs at least one hop");
         }
         match self.send_once(hash, payment_secret, hops, htlcs) {
-            Ok(()) | Err(Refusal::HashUsed { .. }) => self.send_out(),
+            Ok(()) | Err(Refusal::HashUsed { .. }) => self.persist_and_wake(),
             Err(refusal) => return Err(refusal),
         }
         Ok(())
     }
 
-    /// These payments, and those of BOLT 11 invoices.
+    /// The payments over a given route, and those of BOLT 11 invoices.
     pub(super) fn history(&self) -> History {
         let mut history = lock(&self.invoices).totals();
         for (_, leg) in lock(&self.legs).iter().filter(|(_, leg)| !leg.route.is_empty()) {
@@ -77,7 +77,7 @@ impl Node {
         if path.hops.len() > 1 && matches!(outgoing, Some(Outgoing::Asked)) {
             let failure = Some(self.locate(path, failure, by_payee));
             // A failed write ends the node.
-            let _ = self.record(|legs| legs.change(hash, |leg| leg.failure = failure));
+            let _ = self.update_legs(|legs| legs.change(hash, |leg| leg.failure = failure));
         }
     }
 
@@ -99,7 +99,8 @@ impl Node {
         };
         let located = match update {
             Some(NetworkUpdate::ChannelFailure { short_channel_id, is_permanent }) => {
-                let hop = path.hops.iter().position(|it| it.short_channel_id == *short_channel_id);
+                let hop =
+                    path.hops.iter().position(|hop| hop.short_channel_id == *short_channel_id);
                 hop.map(|hop| match is_permanent {
                     true => at(hop, FailureCause::Offline),
                     false => at(hop, self.temporary_cause(path, hop)),

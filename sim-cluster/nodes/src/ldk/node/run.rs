@@ -1,8 +1,9 @@
-//! The tasks that keep a node going: messages and events, blocks, peers, transactions.
+//! The node's background tasks, which process LDK's messages and events, follow the chain, connect
+//! to peers and broadcast transactions.
 
-use super::legs::Held;
+use super::legs::IncomingState;
 use super::start::block;
-use super::{Node, NodeError, lock, since_epoch};
+use super::{Node, NodeError, lock, unix_time};
 use bitcoin::Transaction;
 use bitcoin::consensus::encode::serialize_hex;
 use debal_crypto::LockHash;
@@ -14,21 +15,20 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// LDK is looked after this often even if nothing woke its node.
-const TICK: Duration = Duration::from_millis(50);
-/// How often LDK is told that time has passed, for peers.
-const PEERS_TICK: Duration = Duration::from_secs(10);
-/// The same for the scorer, on its own clock.
-const SCORER_TICK: Duration = Duration::from_secs(10);
-/// The same for channels. LDK's own pace is a minute, and a payee gives the parts of a payment back
-/// after three: here they go back after one, when payers have stopped looking for routes as well.
-const CHANNELS_TICK: Duration = Duration::from_secs(20);
+/// LDK is polled this often even without a wake-up.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval of the peer manager's timer.
+const PEER_TIMER_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval at which the scorer decays, on its own clock.
+const SCORER_DECAY_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval of the channel manager's timer. A recipient fails an incomplete payment back after
+/// three ticks. LDK's usual interval is a minute; with this one the parts return after one minute,
+/// when the payer has stopped retrying too.
+const CHANNEL_TIMER_INTERVAL: Duration = Duration::from_secs(20);
 /// How often the graph is compared with the limits that the node should announce.
-const LIMITS_TICK: Duration = Duration::from_millis(500);
-/// Pause before a peer that is away is dialled again.
-const DIAL_AGAIN: Duration = Duration::from_millis(500);
-/// Pause before a chain that does not answer is asked again.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const LIMIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const RECONNECT_DELAY: Duration = Duration::from_millis(500);
+const CHAIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Node {
     /// Starts all tasks; they end with the process.
@@ -41,53 +41,56 @@ impl Node {
         tokio::spawn(Arc::clone(self).dial());
         tokio::spawn(Arc::clone(self).broadcast(to_broadcast));
         tokio::spawn(Arc::clone(self).follow_chain());
-        tokio::spawn(Arc::clone(self).work());
+        tokio::spawn(Arc::clone(self).main_loop());
         Ok(())
     }
 
-    /// Writes, then lets out messages and takes in events, until nothing is left to do.
-    async fn work(self: Arc<Self>) {
-        let (mut peers_at, mut channels_at) = (Instant::now(), Instant::now());
+    /// The main loop: processes LDK's pending work after each wake-up, and runs its timers.
+    async fn main_loop(self: Arc<Self>) {
+        let mut peers_at = Instant::now();
+        let mut channels_at = Instant::now();
         let mut scorer_at = Instant::now();
         let mut limits_at = Instant::now();
+
         while self.ended.borrow().is_none() {
             tokio::select! {
                 () = self.manager.get_event_or_persistence_needed_future() => {}
                 () = self.monitors.get_update_future() => {}
                 () = self.persister.wake.notified() => {}
-                () = tokio::time::sleep(TICK) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
-            self.turn().await;
-            if peers_at.elapsed() > PEERS_TICK {
+
+            self.process_pending().await;
+            if peers_at.elapsed() > PEER_TIMER_INTERVAL {
                 self.peers.timer_tick_occurred();
                 peers_at = Instant::now();
             }
-            if self.routes.scaled(scorer_at.elapsed()) > SCORER_TICK {
+            if self.routes.scaled(scorer_at.elapsed()) > SCORER_DECAY_INTERVAL {
                 self.routes.time_passed();
                 scorer_at = Instant::now();
             }
-            if limits_at.elapsed() > LIMITS_TICK {
+            if limits_at.elapsed() > LIMIT_CHECK_INTERVAL {
                 self.announce_limits();
                 limits_at = Instant::now();
             }
-            if channels_at.elapsed() > CHANNELS_TICK {
+            if channels_at.elapsed() > CHANNEL_TIMER_INTERVAL {
                 self.manager.timer_tick_occurred();
                 channels_at = Instant::now();
             }
         }
     }
 
-    /// One round of [`Node::work`]. Only one task does this: two would keep each other busy, and
-    /// peers would wait for a thread.
-    async fn turn(self: &Arc<Self>) {
+    /// Persists, handles events and sends messages until nothing is left to do. Only one task does
+    /// this: two would keep each other busy, and leave no thread for the peers' sockets.
+    async fn process_pending(self: &Arc<Self>) {
         loop {
-            // Sockets are served by other threads while the disk works, if it has to be waited for.
+            // An fsync blocks, so other threads must serve the sockets meanwhile.
             let released = if self.options.flush {
                 tokio::task::block_in_place(|| self.flush())
             } else {
                 self.flush()
             };
-            self.take_events();
+            self.handle_events();
             let forwards = self.manager.needs_pending_htlc_processing();
             if forwards {
                 self.manager.process_pending_htlc_forwards();
@@ -100,55 +103,60 @@ impl Node {
         }
     }
 
-    /// Writes what was just asked of LDK; once this returns it survives a crash. The task that
-    /// works sends the messages.
-    pub(super) fn send_out(&self) {
+    /// Persists the last call to LDK, which survives a crash once this returns. The main loop then
+    /// sends its messages.
+    pub(super) fn persist_and_wake(&self) {
         self.flush();
         self.persister.wake.notify_one();
     }
 
     async fn follow_chain(self: Arc<Self>) {
         loop {
-            let known = self.manager.current_best_block().height;
-            let followed = async {
-                let tip = self.chain.wait(known).await?;
-                for height in known.saturating_add(1)..=tip {
+            let known_height = self.manager.current_best_block().height;
+            let synced = async {
+                let tip = self.chain.wait(known_height).await?;
+                for height in known_height.saturating_add(1)..=tip {
                     let block = block(&self.chain, height).await?;
-                    let _still = lock(&self.blocks);
+                    let _guard = lock(&self.height_lock);
                     self.manager.block_connected(&block, height);
                     self.monitors.block_connected(&block, height);
                 }
                 Ok::<_, NodeError>(())
             };
-            let followed = followed.await;
-            self.follows.store(followed.is_ok(), Ordering::Relaxed);
-            if let Err(error) = followed {
+            let synced = synced.await;
+            self.is_synced.store(synced.is_ok(), Ordering::Relaxed);
+            if let Err(error) = synced {
                 eprintln!("warning: {error}; retrying");
-                tokio::time::sleep(ASK_AGAIN).await;
+                tokio::time::sleep(CHAIN_RETRY_DELAY).await;
             }
-            self.forget_late();
+
+            self.mark_expired_legs();
             self.announce_alias();
             self.persister.wake.notify_one();
         }
     }
 
-    /// LDK gives a held leg back some blocks before it expires, and says so to nobody.
-    fn forget_late(&self) {
-        let _still = lock(&self.blocks);
+    /// Marks the held legs that LDK has failed back because they were about to expire. LDK has no
+    /// event for that.
+    fn mark_expired_legs(&self) {
+        let _guard = lock(&self.height_lock);
         let height = self.manager.current_best_block().height;
-        let late = |state: &Held| match state {
-            Held::Held { expiry } => super::settle::too_late(*expiry, height),
+        let is_expired = |state: &IncomingState| match state {
+            IncomingState::Held { expiry } => super::settle::is_failed_back_by_ldk(*expiry, height),
             _ => false,
         };
+
         let legs = lock(&self.legs);
-        let gone =
-            legs.iter().filter(|(_, leg)| leg.incoming.as_ref().is_some_and(|i| late(&i.state)));
-        let gone: Vec<LockHash> = gone.map(|(hash, _)| hash).collect();
+        let expired = legs.iter().filter(|(_, leg)| {
+            leg.incoming.as_ref().is_some_and(|incoming| is_expired(&incoming.state))
+        });
+        let expired: Vec<LockHash> = expired.map(|(hash, _)| hash).collect();
         drop(legs);
-        for hash in gone {
-            // A disk that refuses ends the node.
-            let _ = self.record(|legs| legs.set(hash, Held::GivenBack));
-            self.changed(hash);
+
+        for hash in expired {
+            // A failed write has already started the shutdown.
+            let _ =
+                self.update_legs(|legs| legs.set_incoming_state(hash, IncomingState::GivenBack));
         }
     }
 
@@ -166,27 +174,27 @@ impl Node {
 
     /// Drops all peer connections, and makes none for a while.
     pub(super) fn disconnect(&self, duration: Duration) {
-        *lock(&self.offline_until) = since_epoch().saturating_add(duration);
+        *lock(&self.offline_until) = unix_time().saturating_add(duration);
         self.peers.disconnect_all_peers();
     }
 
     fn is_online(&self) -> bool {
-        since_epoch() >= *lock(&self.offline_until)
+        unix_time() >= *lock(&self.offline_until)
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener) {
         loop {
             let Ok((stream, _)) = listener.accept().await else {
-                tokio::time::sleep(DIAL_AGAIN).await;
+                tokio::time::sleep(RECONNECT_DELAY).await;
                 continue;
             };
-            if let Some(stream) = ready(stream).filter(|_| self.is_online()) {
+            if let Some(stream) = prepare_socket(stream).filter(|_| self.is_online()) {
                 tokio::spawn(lightning_net_tokio::setup_inbound(Arc::clone(&self.peers), stream));
             }
         }
     }
 
-    /// Keeps up the connections that somebody asked for.
+    /// Reconnects to the stored peers whenever a connection is lost.
     async fn dial(self: Arc<Self>) {
         loop {
             let wanted: Vec<_> =
@@ -195,20 +203,20 @@ impl Node {
                 if self.is_online()
                     && self.peers.peer_by_node_id(&key).is_none()
                     && let Ok(stream) = TcpStream::connect(address).await
-                    && let Some(stream) = ready(stream)
+                    && let Some(stream) = prepare_socket(stream)
                 {
                     let peers = Arc::clone(&self.peers);
                     tokio::spawn(lightning_net_tokio::setup_outbound(peers, key, stream));
                 }
             }
-            // Either somebody wants a new peer, or it is time to look again.
-            let _ = tokio::time::timeout(DIAL_AGAIN, self.dial.notified()).await;
+            // A new peer ends the wait early.
+            let _ = tokio::time::timeout(RECONNECT_DELAY, self.dial.notified()).await;
         }
     }
 }
 
-/// A socket as LDK takes it, and without the delay that waits for more to send.
-fn ready(stream: TcpStream) -> Option<std::net::TcpStream> {
+/// Disables Nagle's algorithm, and converts the socket for LDK.
+fn prepare_socket(stream: TcpStream) -> Option<std::net::TcpStream> {
     stream.set_nodelay(true).ok()?;
     stream.into_std().ok()
 }

@@ -1,4 +1,4 @@
-//! The node behind its port.
+//! The node's control API: parses each request, and calls the node.
 
 use super::{Node, invoices, lock};
 use crate::ldk::serve::{Reply, Service, answer};
@@ -11,21 +11,20 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A node that can be asked.
 pub(crate) struct NodeService(pub(crate) Arc<Node>);
 
 impl Service for NodeService {
     async fn handle(&self, line: &str) -> Reply {
         if let Ok(request) = serde_json::from_str(line) {
-            return self.peers(request);
+            return self.handle_peer_request(request);
         }
 
         match serde_json::from_str(line) {
-            Ok(request) => Reply::Once(self.act(request).await),
+            Ok(request) => Reply::Once(self.handle_node_request(request).await),
             Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
-                self.routing(request).await
+                self.handle_routing_request(request).await
             } else if let Ok(Hints { hints }) = serde_json::from_str(line) {
-                self.hint(hints)
+                self.add_hints(hints)
             } else {
                 Err(refusal(error))
             }),
@@ -38,10 +37,10 @@ fn refusal(error: impl std::fmt::Display) -> Refusal {
 }
 
 impl NodeService {
-    async fn act(&self, request: NodeRequest) -> Result<Value, Refusal> {
+    async fn handle_node_request(&self, request: NodeRequest) -> Result<Value, Refusal> {
         let node = &self.0;
         match request {
-            NodeRequest::Info {} => answer(&node.about()),
+            NodeRequest::Info {} => answer(&node.info()),
             NodeRequest::Channels {} => answer(&node.channels()),
             NodeRequest::Claim { secret } => answer(&node.claim(&secret)?),
             NodeRequest::GiveBack { hash } => answer(&node.give_back(hash)?),
@@ -52,7 +51,7 @@ impl NodeService {
                 answer(&node.open(&peer, capacity_sat, peer_msat).await?)
             }
             NodeRequest::Policy { channel, base_msat, ppm, cltv } => {
-                answer(&node.set_policy(channel, (base_msat, ppm), cltv)?)
+                answer(&node.set_policy(channel, base_msat, ppm, cltv)?)
             }
             NodeRequest::Network {} => answer(&node.network()),
             NodeRequest::Invoice { amount_msat } => answer(&node.invoice(amount_msat)?),
@@ -66,21 +65,22 @@ impl NodeService {
             NodeRequest::Ledger {} => answer(&lock(&node.books).ledger),
             NodeRequest::Legs { open } => answer(&lock(&node.legs).list(open)),
             NodeRequest::Stop {} => {
-                node.send_out();
-                node.end(String::new());
+                node.persist_and_wake();
+                node.shut_down(String::new());
                 answer(&())
             }
         }
     }
 
-    async fn routing(&self, request: RoutingRequest) -> Result<Value, Refusal> {
+    async fn handle_routing_request(&self, request: RoutingRequest) -> Result<Value, Refusal> {
         let node = &self.0;
         match request {
             RoutingRequest::ChannelDetails {} => answer(&node.channel_details()),
             RoutingRequest::Graph {} => answer(&node.public_graph()),
             RoutingRequest::Forwards { since_ms } => {
                 let forwards = &lock(&node.books).forwards;
-                let first = forwards.partition_point(|it| it.settled_us / 1_000 < since_ms);
+                let first =
+                    forwards.partition_point(|forward| forward.settled_us / 1_000 < since_ms);
                 answer(&forwards.get(first..).unwrap_or_default())
             }
             RoutingRequest::FailedForwards { since_us } => {
@@ -120,7 +120,7 @@ impl NodeService {
                 answer(&node.disconnect(Duration::from_millis(duration_ms)))
             }
             RoutingRequest::RefuseToPay {} => {
-                answer(&node.written(lock(&node.invoices).refuse_to_pay())?)
+                answer(&node.check_write(lock(&node.invoices).refuse_to_pay())?)
             }
             RoutingRequest::Intercept { enabled } => answer(&node.interceptor.set_enabled(enabled)),
             RoutingRequest::Intercepted {} => answer(&node.interceptor.held()),
@@ -133,7 +133,7 @@ impl NodeService {
         }
     }
 
-    fn peers(&self, request: PeerRequest) -> Reply {
+    fn handle_peer_request(&self, request: PeerRequest) -> Reply {
         let node = &self.0;
         match request {
             PeerRequest::ConnectedPeers {} => Reply::Once(answer(&node.connected_peers())),
@@ -142,34 +142,35 @@ impl NodeService {
         }
     }
 
-    fn hint(&self, hints: Vec<Hint>) -> Result<Value, Refusal> {
+    fn add_hints(&self, hints: Vec<Hint>) -> Result<Value, Refusal> {
         for Hint { channel, to, least_msat, most_msat } in hints {
-            self.0.routes.heard(channel.0, super::pay::public_key(&to)?, least_msat, most_msat);
+            self.0.routes.add_hint(channel.0, super::pay::public_key(&to)?, least_msat, most_msat);
         }
         answer(&())
     }
 }
 
 impl Node {
-    /// A signature for people: the key's owner wrote this text.
+    /// Signs a text with the node's key, in the format of lnd's `signmessage`.
     fn sign(&self, text: &str) -> String {
         let key = self.keys.get_node_secret_key();
         lightning::util::message_signing::sign(text.as_bytes(), &key)
     }
 
-    /// Channels that gossip has brought here.
+    /// The announced channels that the node knows, with their fees.
     fn network(&self) -> Network {
         let graph = self.graph.read_only();
         let announced = graph.channels().unordered_iter().filter_map(|(id, channel)| {
             let end = |node: &lightning::routing::gossip::NodeId| {
                 <[u8; 33]>::try_from(node.as_slice()).ok().map(NodeKey)
             };
-            let told = [channel.one_to_two.as_ref(), channel.two_to_one.as_ref()];
-            let fees = told.map(|way| way.map(|way| way.fees));
+            let policies = [channel.one_to_two.as_ref(), channel.two_to_one.as_ref()];
+            let fees = policies.map(|policy| policy.map(|policy| policy.fees));
             Some(Announced {
                 channel: ChannelId(*id),
                 ends: [end(&channel.node_one)?, end(&channel.node_two)?],
-                fees: fees.map(|fees| fees.map(|f| (f.base_msat, f.proportional_millionths))),
+                fees: fees
+                    .map(|fees| fees.map(|fees| (fees.base_msat, fees.proportional_millionths))),
             })
         });
         Network { channels: announced.collect() }

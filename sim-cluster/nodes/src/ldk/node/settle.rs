@@ -1,9 +1,9 @@
-//! The port to Lightning nodes as LDK does it: hold, pay a direct peer, claim, give back.
+//! Holds, claims and fails back incoming legs, and sends outgoing ones.
 //!
-//! Each promise is on disk before LDK hears of it. What is decided by the height is decided while
-//! no block comes in.
+//! Each step is stored before LDK is called. No block is connected while a claim is checked against
+//! the height.
 
-use super::legs::{Held, Incoming, Leg, Outgoing};
+use super::legs::{Incoming, IncomingState, Leg, Outgoing};
 use super::{Node, lock, refused};
 use debal_crypto::{LockHash, Secret};
 use debal_lightning::ldk::wire::routing::RouteHtlc;
@@ -17,44 +17,45 @@ use lightning::ln::types::ChannelId as LdkChannel;
 use lightning::routing::router::{Path, Route, RouteHop};
 use lightning::types::payment::{PaymentHash, PaymentPreimage, PaymentSecret};
 
-/// LDK gives a held leg back this many blocks before it expires.
-pub(super) const GIVES_BACK_BEFORE: u32 = HTLC_FAIL_BACK_BUFFER;
-/// Time a payer has to pay a leg that was got ready: a day.
-const PAYABLE_S: u32 = 86_400;
+/// The time for which a prepared leg can be paid.
+const HOLD_EXPIRY_S: u32 = 86_400;
 
-/// What to do with a payment that has come.
-enum Came {
+/// The result of comparing an arriving payment with the stored legs.
+enum Arrival {
     NoLeg,
-    Known,
-    Fits,
-    Unfit,
+    AlreadyHeld,
+    Matches,
+    Mismatch,
     Claim(Secret),
 }
 
-/// Whether LDK has given a leg back by this height.
-pub(super) fn too_late(expiry: Height, height: u32) -> bool {
-    Height(height).until(expiry) <= GIVES_BACK_BEFORE
+/// Whether LDK has failed a held leg back by this height, as it does shortly before the expiry.
+pub(super) fn is_failed_back_by_ldk(expiry: Height, height: u32) -> bool {
+    Height(height).until(expiry) <= HTLC_FAIL_BACK_BUFFER
 }
 
 impl Node {
-    /// Gets ready to hold a leg; the same leg gets the same secret as long as it has not ended.
+    /// Prepares to hold a leg. Repeating the request returns the same payment secret, as long as
+    /// the leg has not ended.
     pub(super) fn hold(&self, hold: HoldFields, any_channel: bool) -> Result<Ready, Refusal> {
         self.channel(hold.channel)?;
-        let (hash, amount) = (hold.hash, Some(hold.amount_msat.0));
+        let hash = hold.hash;
+        let amount = Some(hold.amount_msat.0);
         let secret = self.manager.create_inbound_payment_for_hash(
             PaymentHash(hash.0),
             amount,
-            PAYABLE_S,
+            HOLD_EXPIRY_S,
             None,
         );
         let Ok(PaymentSecret(secret)) = secret else {
             return refused(format!("LDK cannot receive {}", hold.amount_msat));
         };
+
         let payment_secret = debal_types::PaymentSecret::new(secret);
-        let new = Incoming { hold, payment_secret, state: Held::Waiting, any_channel };
-        self.record(|legs| {
+        let new = Incoming { hold, payment_secret, state: IncomingState::Waiting, any_channel };
+        self.update_legs(|legs| {
             if let Some(Incoming { hold: known, payment_secret, state, .. }) = legs.incoming(hash) {
-                let open = matches!(state, Held::Waiting | Held::Held { .. });
+                let open = matches!(state, IncomingState::Waiting | IncomingState::Held { .. });
                 let same = open && *known == hold;
                 let ready = Ready { payment_secret: payment_secret.clone() };
                 return Ok(if same { Ok(ready) } else { Err(Refusal::HashUsed { hash }) });
@@ -65,7 +66,7 @@ impl Node {
         })?
     }
 
-    /// Hands LDK a payment of one part, unless the hash was sent before.
+    /// Sends a payment of one part, unless its hash has been sent before.
     pub(super) fn send_once(
         &self,
         hash: LockHash,
@@ -73,20 +74,20 @@ impl Node {
         hops: Vec<RouteHop>,
         htlcs: &[RouteHtlc],
     ) -> Result<(), Refusal> {
-        let mut used = false;
-        self.record(|legs| {
-            used = legs.get(hash).is_some_and(|leg| leg.outgoing.is_some());
-            if used {
-                Ok(())
-            } else {
-                legs.change(hash, |leg| {
-                    (leg.outgoing, leg.route) = (Some(Outgoing::Asked), htlcs.to_vec());
-                })
+        let is_new = self.update_legs(|legs| {
+            if legs.get(hash).is_some_and(|leg| leg.outgoing.is_some()) {
+                return Ok(false);
             }
+            legs.change(hash, |leg| {
+                leg.outgoing = Some(Outgoing::Asked);
+                leg.route = htlcs.to_vec();
+            })?;
+            Ok(true)
         })?;
-        if used {
+        if !is_new {
             return Err(Refusal::HashUsed { hash });
         }
+
         let route = Route { paths: vec![Path { hops, blinded_tail: None }], route_params: None };
         let secret = PaymentSecret(*payment_secret.expose());
         let sent = self.manager.send_payment_with_route(
@@ -96,9 +97,9 @@ impl Node {
             PaymentId(hash.0),
         );
         if let Err(error) = sent {
-            let (message, reason) = (format!("{error:?}"), format!("{error:?}"));
-            let failed = Outgoing::Failed { reason };
-            self.record(|legs| legs.change(hash, |leg| leg.outgoing = Some(failed)))?;
+            let message = format!("{error:?}");
+            let failed = Outgoing::Failed { reason: message.clone() };
+            self.update_legs(|legs| legs.change(hash, |leg| leg.outgoing = Some(failed)))?;
             return Err(Refusal::NotSent { message });
         }
         Ok(())
@@ -107,132 +108,148 @@ impl Node {
     /// Claims a held leg.
     pub(super) fn claim(&self, secret: &Secret) -> Result<(), Refusal> {
         let hash = secret.lock_hash();
-        let still = lock(&self.blocks);
+        let height_guard = lock(&self.height_lock);
         let height = self.manager.current_best_block().height;
-        let claims = self.record(|legs| {
+        let should_claim = self.update_legs(|legs| {
             let expiry = match legs.incoming(hash).map(|incoming| &incoming.state) {
-                None | Some(Held::Waiting) => return Ok(Err(Refusal::NotHeld { hash })),
-                Some(Held::GivenBack) => return Ok(Err(Refusal::GivenBack { hash })),
-                Some(Held::Held { expiry }) if too_late(*expiry, height) => {
+                None | Some(IncomingState::Waiting) => return Ok(Err(Refusal::NotHeld { hash })),
+                Some(IncomingState::GivenBack) => return Ok(Err(Refusal::GivenBack { hash })),
+                Some(IncomingState::Held { expiry }) if is_failed_back_by_ldk(*expiry, height) => {
                     return Ok(Err(Refusal::GivenBack { hash }));
                 }
-                Some(Held::Claimed | Held::Claiming { .. }) => return Ok(Ok(false)),
-                Some(Held::Held { expiry }) => *expiry,
+                Some(IncomingState::Claimed | IncomingState::Claiming { .. }) => {
+                    return Ok(Ok(false));
+                }
+                Some(IncomingState::Held { expiry }) => *expiry,
             };
-            legs.set(hash, Held::Claiming { expiry, secret: secret.clone() })?;
+            legs.set_incoming_state(
+                hash,
+                IncomingState::Claiming { expiry, secret: secret.clone() },
+            )?;
             Ok(Ok(true))
         })??;
-        if !claims {
+        if !should_claim {
             return Ok(());
         }
+
         self.manager.claim_funds(PaymentPreimage(*secret.expose()));
-        drop(still);
-        self.send_out();
+        drop(height_guard);
+        self.persist_and_wake();
         Ok(())
     }
 
-    /// Gives a held leg back, or refuses one that has not come.
+    /// Fails a held leg back, or refuses one that has not arrived yet.
     pub(super) fn give_back(&self, hash: LockHash) -> Result<(), Refusal> {
-        let returns = self.record(|legs| {
+        let should_fail_back = self.update_legs(|legs| {
             match legs.incoming(hash).map(|incoming| &incoming.state) {
-                // Nobody has its payment secret, so it cannot come.
-                None | Some(Held::GivenBack) => return Ok(Ok(false)),
-                Some(Held::Claimed | Held::Claiming { .. }) => {
+                // An unknown leg has no payment secret, so it cannot arrive.
+                None | Some(IncomingState::GivenBack) => return Ok(Ok(false)),
+                Some(IncomingState::Claimed | IncomingState::Claiming { .. }) => {
                     return Ok(Err(Refusal::Claimed { hash }));
                 }
-                Some(Held::Waiting | Held::Held { .. }) => {}
+                Some(IncomingState::Waiting | IncomingState::Held { .. }) => {}
             }
-            legs.set(hash, Held::GivenBack)?;
+            legs.set_incoming_state(hash, IncomingState::GivenBack)?;
             Ok(Ok(true))
         })??;
-        if !returns {
+        if !should_fail_back {
             return Ok(());
         }
+
         self.manager.fail_htlc_backwards(&PaymentHash(hash.0));
-        self.changed(hash);
-        self.send_out();
+        self.persist_and_wake();
         Ok(())
     }
 
-    /// Both legs under a hash.
     pub(super) fn leg_state(&self, hash: LockHash) -> StateFields {
         lock(&self.legs).state(hash)
     }
 
-    /// A payment under a leg's hash has come. Returns whether there is such a leg.
-    pub(super) fn leg_came(
+    /// Holds an arriving payment if it matches its leg, and fails it back otherwise. Returns
+    /// whether its hash belongs to a leg.
+    pub(super) fn on_leg_arrived(
         &self,
         hash: LockHash,
         amount_msat: u64,
         channels: &[LdkChannel],
         deadline: Option<u32>,
     ) -> bool {
-        let by = match channels {
+        let arrived_on = match channels {
             [one] => self.short_id(one),
             _ => None,
         };
-        let expiry = Height(deadline.unwrap_or_default()).plus(GIVES_BACK_BEFORE);
-        let peer = |channel| self.channel(channel).ok().map(|it| it.counterparty.node_id);
-        let came = self.record(|legs| {
+        let expiry = Height(deadline.unwrap_or_default()).plus(HTLC_FAIL_BACK_BUFFER);
+        let peer = |channel| self.channel(channel).ok().map(|details| details.counterparty.node_id);
+
+        let arrival = self.update_legs(|legs| {
             let Some(Incoming { hold, state, any_channel, .. }) = legs.incoming(hash) else {
-                return Ok(Came::NoLeg);
+                return Ok(Arrival::NoLeg);
             };
             match state {
-                Held::Waiting => {}
-                // Told again after a crash: nothing has changed.
-                Held::Held { .. } => return Ok(Came::Known),
-                Held::Claiming { secret, .. } => return Ok(Came::Claim(secret.clone())),
-                Held::Claimed | Held::GivenBack => return Ok(Came::Unfit),
+                IncomingState::Waiting => {}
+                // LDK has repeated the event after a crash.
+                IncomingState::Held { .. } => return Ok(Arrival::AlreadyHeld),
+                IncomingState::Claiming { secret, .. } => {
+                    return Ok(Arrival::Claim(secret.clone()));
+                }
+                IncomingState::Claimed | IncomingState::GivenBack => return Ok(Arrival::Mismatch),
             }
-            let fits = |by: &ChannelId| {
-                (*by == hold.channel || (*any_channel && peer(*by) == peer(hold.channel)))
+
+            let is_expected = |arrived_on: &ChannelId| {
+                (*arrived_on == hold.channel
+                    || (*any_channel && peer(*arrived_on) == peer(hold.channel)))
                     && amount_msat == hold.amount_msat.0
                     && expiry >= hold.expiry
             };
-            let Some(by) = by.filter(fits) else { return Ok(Came::Unfit) };
+            let Some(arrived_on) = arrived_on.filter(is_expected) else {
+                return Ok(Arrival::Mismatch);
+            };
             legs.change(hash, |leg| {
                 if let Some(incoming) = &mut leg.incoming {
-                    (incoming.hold.channel, incoming.state) = (by, Held::Held { expiry });
+                    incoming.hold.channel = arrived_on;
+                    incoming.state = IncomingState::Held { expiry };
                 }
             })?;
-            Ok(Came::Fits)
+            Ok(Arrival::Matches)
         });
-        match came {
-            Ok(Came::NoLeg) => return false,
-            Ok(Came::Fits) => self.changed(hash),
-            Ok(Came::Unfit) => self.manager.fail_htlc_backwards(&PaymentHash(hash.0)),
-            Ok(Came::Claim(secret)) => {
+
+        match arrival {
+            Ok(Arrival::NoLeg) => return false,
+            Ok(Arrival::Mismatch) => self.manager.fail_htlc_backwards(&PaymentHash(hash.0)),
+            Ok(Arrival::Claim(secret)) => {
                 self.manager.claim_funds(PaymentPreimage(*secret.expose()));
             }
-            // A disk that refuses ends the node before anybody is told.
-            Ok(Came::Known) | Err(_) => {}
+            // A failed write has already started the shutdown.
+            Ok(Arrival::Matches | Arrival::AlreadyHeld) | Err(_) => {}
         }
         true
     }
 
-    /// The leg that this node pays has ended. Returns whether there is such a leg.
-    pub(super) fn leg_ended(&self, hash: LockHash, outcome: Outgoing) -> bool {
+    /// Records the result of an outgoing leg. Returns whether the hash belongs to one.
+    pub(super) fn on_leg_ended(&self, hash: LockHash, outcome: Outgoing) -> bool {
         let known = lock(&self.legs).get(hash).and_then(|leg| leg.outgoing.clone());
         match known {
             None => return false,
             Some(Outgoing::Asked) => {
                 let change = |leg: &mut Leg| leg.outgoing = Some(outcome);
-                if self.record(|legs| legs.change(hash, change)).is_ok() {
-                    self.changed(hash);
-                }
+                // A failed write has already started the shutdown.
+                let _ = self.update_legs(|legs| legs.change(hash, change));
             }
             Some(Outgoing::Paid { .. } | Outgoing::Failed { .. }) => {}
         }
         true
     }
 
-    /// LDK has the claimed amount for good.
-    pub(super) fn leg_claimed(&self, hash: LockHash) {
+    /// Records that the claim of a leg is final.
+    pub(super) fn on_leg_claimed(&self, hash: LockHash) {
         let claiming = lock(&self.legs).get(hash).is_some_and(|leg| {
-            leg.incoming.as_ref().is_some_and(|leg| matches!(leg.state, Held::Claiming { .. }))
+            leg.incoming
+                .as_ref()
+                .is_some_and(|leg| matches!(leg.state, IncomingState::Claiming { .. }))
         });
-        if claiming && self.record(|legs| legs.set(hash, Held::Claimed)).is_ok() {
-            self.changed(hash);
+        if claiming {
+            // A failed write has already started the shutdown.
+            let _ = self.update_legs(|legs| legs.set_incoming_state(hash, IncomingState::Claimed));
         }
     }
 

@@ -1,17 +1,17 @@
-//! A node from its directory: for the first time, or again after any end.
+//! Creates a node, or restores it from its directory after a shutdown or a crash.
 //!
-//! The order is LDK's: monitors first, the manager with them, blocks for each from where it stood,
-//! and peers last. Claims that were decided come before the manager's blocks: a leg that can still
-//! be claimed must not go back because the node was away.
+//! LDK prescribes the order: load the monitors, load the manager with them, replay the missed
+//! blocks for each, and connect to peers last. Stored claims are repeated before the manager's
+//! blocks, which could otherwise fail back a leg that can still be claimed.
 
 use super::announced_limits::{LIMITS, LimitHandler};
 use super::books::Books;
 use super::frames::{FrameHandler, Peers};
 use super::funding::FundingLookup;
 use super::invoices::InvoiceStore;
-use super::legs::{Held, Legs};
+use super::legs::{IncomingState, Legs};
 use super::wallet::Wallet;
-use super::{CHANGES_KEPT, Node, NodeError, Options, Store, lock, random};
+use super::{Node, NodeError, Options, Store, lock, random};
 use bitcoin::consensus::encode::deserialize_hex;
 use bitcoin::hashes::{Hash as _, sha256};
 use bitcoin::secp256k1::{PublicKey, SecretKey};
@@ -37,21 +37,21 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
-use tokio::sync::{Notify, broadcast, mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
-/// File of the channels that were closed.
+/// The file that lists the closed channels.
 pub(super) const CLOSED: &str = "closed.json";
-/// File of the peers to connect to.
+/// The file that lists the peers to connect to.
 pub(super) const PEERS: &str = "peers.json";
-/// File of the key that all others follow from.
+/// The file with the seed from which all keys are derived.
 const SEED: &str = "seed";
-/// The least that LDK allows between an incoming and an outgoing HTLC.
-pub(super) const CLTV_MIN: u16 = 48;
+/// The smallest CLTV delta that LDK allows.
+pub(super) const MIN_CLTV_DELTA: u16 = 48;
 
 type Monitor = ChannelMonitor<InMemorySigner>;
 
-/// What both ways to a manager need.
-struct Parts {
+/// The components that both a new and a restored channel manager need.
+struct Components {
     keys: Arc<KeysManager>,
     monitors: Arc<Monitors>,
     broadcaster: Arc<Broadcaster>,
@@ -61,79 +61,79 @@ struct Parts {
 }
 
 impl Node {
-    /// Starts a node from its directory and follows the chain from where it stood.
+    /// Starts a node from its directory, and catches up with the chain.
     ///
     /// # Errors
-    /// [`NodeError`].
+    /// The chain is unreachable or not regtest, or the node's files cannot be loaded.
     pub async fn start(
         store: Store,
         chain: Chain,
         options: Options,
     ) -> Result<Arc<Self>, NodeError> {
-        regtest_only(&chain).await?;
-        let (seed, store) = (seed(&store)?, Arc::new(store));
+        require_regtest(&chain).await?;
+        let seed = load_or_create_seed(&store)?;
+        let store = Arc::new(store);
         let log = Arc::new(Log(log_level()));
         let graph = Arc::new(Graph::new(Network::Regtest, Arc::clone(&log)));
         let (transactions, to_broadcast) = mpsc::unbounded_channel();
         let persister = Arc::new(Persister::new(Arc::clone(&store), Arc::new(Notify::new())));
-        let parts = Parts::new(&seed, &graph, &persister, Broadcaster(transactions), log);
+        let components = Components::new(&seed, &graph, &persister, Broadcaster(transactions), log);
 
         let legs = Legs::read(&store)?;
-        // Makes the folder on the first start.
+        // This creates the directory on the first start.
         let known = store.list(MONITORS)?;
         let manager = match store.read(MANAGER)? {
-            Some(bytes) => parts.again(&store, &chain, (&bytes, known), &legs).await?,
-            None => parts.first(&chain).await?,
+            Some(bytes) => components.restore_manager(&store, &chain, &bytes, known, &legs).await?,
+            None => components.new_manager(&chain).await?,
         };
 
         let frames = Arc::default();
-        let limits = LimitHandler::new(Arc::clone(&parts.monitors), json(&store, LIMITS)?);
+        let limits =
+            LimitHandler::new(Arc::clone(&components.monitors), read_json(&store, LIMITS)?);
         let limits = Arc::new(limits);
         let (lookups, fundings) = mpsc::unbounded_channel();
-        let gossip = parts.gossip(&graph, FundingLookup(lookups));
-        let peers = parts.peers(&manager, &gossip, &frames, &limits)?;
+        let gossip = components.gossip(&graph, FundingLookup(lookups));
+        let peers = components.peers(&manager, &gossip, &frames, &limits)?;
 
-        let key = parts.keys.get_node_id(Recipient::Node);
+        let key = components.keys.get_node_id(Recipient::Node);
         let key = key.map_err(|()| NodeError::Damaged("no node key".to_owned()))?;
-        let ledger = LedgerFields { closed: json(&store, CLOSED)?, ..Default::default() };
+        let ledger = LedgerFields { closed: read_json(&store, CLOSED)?, ..Default::default() };
         let node = Arc::new(Self {
             key,
             options,
-            keys: parts.keys,
+            keys: components.keys,
             manager,
-            monitors: parts.monitors,
+            monitors: components.monitors,
             peers,
             frames,
             limits,
             graph,
-            routes: parts.routes,
+            routes: components.routes,
             persister,
             wallet: Wallet::new(wallet_key(&seed)?),
             chain,
             legs: Mutex::new(legs),
-            blocks: Mutex::default(),
+            height_lock: Mutex::default(),
             openings: Mutex::default(),
             payments: Mutex::default(),
             books: Mutex::new(Books::read(&store, ledger)?),
             failed_forwards: Default::default(),
             invoices: Mutex::new(InvoiceStore::read(&store)?),
             addresses: Mutex::new(peer_addresses(&store)?),
-            changes: broadcast::Sender::new(CHANGES_KEPT),
-            recent: Mutex::default(),
             dial: Notify::new(),
             offline_until: Mutex::default(),
             interceptor: Default::default(),
-            follows: AtomicBool::new(true),
+            is_synced: AtomicBool::new(true),
             ended: watch::Sender::new(None),
         });
-        node.settle_after_restart();
+        node.reconcile_after_restart();
         tokio::spawn(Arc::clone(&node).resolve_fundings(gossip, fundings));
         node.run(to_broadcast).await?;
         Ok(node)
     }
 }
 
-impl Parts {
+impl Components {
     fn new(
         seed: &[u8; 32],
         graph: &Arc<Graph>,
@@ -141,7 +141,7 @@ impl Parts {
         broadcaster: Broadcaster,
         log: Arc<Log>,
     ) -> Self {
-        let now = super::since_epoch();
+        let now = super::unix_time();
         let keys = Arc::new(KeysManager::new(seed, now.as_secs(), now.subsec_nanos(), true));
         let broadcaster = Arc::new(broadcaster);
         let fees = Arc::new(Fees);
@@ -159,8 +159,8 @@ impl Parts {
         Self { keys, monitors, broadcaster, fees, routes, log }
     }
 
-    /// A manager without channels.
-    async fn first(&self, chain: &Chain) -> Result<Arc<Manager>, NodeError> {
+    /// Creates a manager without channels.
+    async fn new_manager(&self, chain: &Chain) -> Result<Arc<Manager>, NodeError> {
         let height = chain.tip().await?;
         let tip = block(chain, height).await?;
         let best_block = BestBlock::new(tip.block_hash(), height);
@@ -180,12 +180,13 @@ impl Parts {
         )))
     }
 
-    /// The manager as it was written last.
-    async fn again(
+    /// Loads the stored manager and the monitors in `names`, and replays the blocks since then.
+    async fn restore_manager(
         &self,
         store: &Store,
         chain: &Chain,
-        (bytes, names): (&[u8], Vec<String>),
+        bytes: &[u8],
+        names: Vec<String>,
         legs: &Legs,
     ) -> Result<Arc<Manager>, NodeError> {
         let mut monitors = Vec::new();
@@ -195,6 +196,7 @@ impl Parts {
             let damaged = |error| NodeError::Damaged(format!("{MONITORS}/{name}: {error:?}"));
             monitors.push(read.map_err(damaged)?.1);
         }
+
         let arguments = ChannelManagerReadArgs::new(
             Arc::clone(&self.keys),
             Arc::clone(&self.keys),
@@ -211,24 +213,35 @@ impl Parts {
         let manager = <(BlockHash, Arc<Manager>)>::read(&mut &*bytes, arguments);
         let damaged = |error| NodeError::Damaged(format!("{MANAGER}: {error:?}"));
         let (_, manager) = manager.map_err(damaged)?;
+
         let tip = chain.tip().await?;
         for monitor in monitors {
             for height in monitor.current_best_block().height.saturating_add(1)..=tip {
                 let block = block(chain, height).await?;
                 let transactions: Vec<(usize, &Transaction)> =
                     block.txdata.iter().enumerate().collect();
-                let (to, fees) = (Arc::clone(&self.broadcaster), Arc::clone(&self.fees));
-                monitor.block_connected(&block.header, &transactions, height, to, fees, &self.log);
+                let broadcaster = Arc::clone(&self.broadcaster);
+                let fees = Arc::clone(&self.fees);
+                monitor.block_connected(
+                    &block.header,
+                    &transactions,
+                    height,
+                    broadcaster,
+                    fees,
+                    &self.log,
+                );
             }
             let loaded = self.monitors.load_existing_monitor(monitor.channel_id(), monitor);
             loaded.map_err(|()| NodeError::Damaged("duplicate channel monitor".to_owned()))?;
         }
+
         for (_, leg) in legs.iter() {
             let incoming = leg.incoming.as_ref().map(|incoming| &incoming.state);
-            if let Some(Held::Claiming { secret, .. }) = incoming {
+            if let Some(IncomingState::Claiming { secret, .. }) = incoming {
                 manager.claim_funds(PaymentPreimage(*secret.expose()));
             }
         }
+
         for height in manager.current_best_block().height.saturating_add(1)..=tip {
             manager.block_connected(&block(chain, height).await?, height);
         }
@@ -253,15 +266,18 @@ impl Parts {
             custom_message_handler: Arc::clone(frames),
             send_only_message_handler: Arc::clone(limits),
         };
-        let now_s = u32::try_from(super::since_epoch().as_secs()).unwrap_or(u32::MAX);
-        let (random, log, keys) = (random()?, Arc::clone(&self.log), Arc::clone(&self.keys));
+        let now_s = u32::try_from(super::unix_time().as_secs()).unwrap_or(u32::MAX);
+        let random = random()?;
+        let log = Arc::clone(&self.log);
+        let keys = Arc::clone(&self.keys);
         Ok(Arc::new(Peers::new(handler, now_s, &random, log, keys)))
     }
 }
 
 impl Node {
-    /// Compares what the legs say with what LDK still knows, before anything can change.
-    fn settle_after_restart(&self) {
+    /// Reconciles the stored legs and invoices with the payments that LDK still knows. It runs
+    /// before the background tasks start.
+    fn reconcile_after_restart(&self) {
         use lightning::ln::channelmanager::RecentPaymentDetails as Recent;
         let known: Vec<[u8; 32]> = self
             .manager
@@ -275,46 +291,54 @@ impl Node {
             })
             .collect();
         self.resume_invoices(&known);
+
         let mut legs = lock(&self.legs);
-        let (mut never_left, mut refused) = (Vec::new(), Vec::new());
+        let mut unsent = Vec::new();
+        let mut failed_back = Vec::new();
         for (hash, leg) in legs.iter() {
             if matches!(leg.outgoing, Some(super::legs::Outgoing::Asked))
                 && !known.contains(&hash.0)
             {
-                never_left.push(hash);
+                unsent.push(hash);
             }
-            if leg.incoming.as_ref().is_some_and(|leg| matches!(leg.state, Held::GivenBack)) {
-                refused.push(hash);
+            if leg
+                .incoming
+                .as_ref()
+                .is_some_and(|leg| matches!(leg.state, IncomingState::GivenBack))
+            {
+                failed_back.push(hash);
             }
         }
-        for hash in never_left {
-            // LDK writes a payment down before its first message leaves.
+
+        for hash in unsent {
+            // LDK persists a payment before it sends the first message.
             let reason = "the node ended before the payment left".to_owned();
             let failed = super::legs::Outgoing::Failed { reason };
             if let Err(error) = legs.change(hash, |leg| leg.outgoing = Some(failed)) {
-                self.end(format!("disk write failed: {error}"));
+                self.shut_down(format!("disk write failed: {error}"));
             }
         }
         drop(legs);
-        for hash in refused {
+
+        for hash in failed_back {
             self.manager.fail_htlc_backwards(&PaymentHash(hash.0));
         }
     }
 }
 
-/// A block of the chain.
+/// Fetches and parses a block.
 pub(super) async fn block(chain: &Chain, height: u32) -> Result<Block, NodeError> {
     let text = chain.block(height).await?;
     deserialize_hex(&text).map_err(|error| NodeError::Damaged(format!("block {height}: {error}")))
 }
 
-async fn regtest_only(chain: &Chain) -> Result<(), NodeError> {
+async fn require_regtest(chain: &Chain) -> Result<(), NodeError> {
     let first = block(chain, 0).await?.block_hash();
     let regtest = bitcoin::constants::genesis_block(Network::Regtest).block_hash();
     if first == regtest { Ok(()) } else { Err(NodeError::NotRegtest(first.to_string())) }
 }
 
-fn seed(store: &Store) -> Result<[u8; 32], NodeError> {
+fn load_or_create_seed(store: &Store) -> Result<[u8; 32], NodeError> {
     if let Some(bytes) = store.read(SEED)? {
         let seed = <[u8; 32]>::try_from(bytes);
         return seed.map_err(|_| NodeError::Damaged(format!("{SEED} must be 32 bytes long")));
@@ -331,14 +355,14 @@ fn wallet_key(seed: &[u8; 32]) -> Result<SecretKey, NodeError> {
 }
 
 fn peer_addresses(store: &Store) -> Result<HashMap<PublicKey, SocketAddr>, NodeError> {
-    let addresses: Vec<(NodeKey, SocketAddr)> = json(store, PEERS)?;
+    let addresses: Vec<(NodeKey, SocketAddr)> = read_json(store, PEERS)?;
     let known = |(key, address): (NodeKey, SocketAddr)| {
         Some((PublicKey::from_slice(&key.0).ok()?, address))
     };
     Ok(addresses.into_iter().filter_map(known).collect())
 }
 
-fn json<T: DeserializeOwned + Default>(store: &Store, name: &str) -> Result<T, NodeError> {
+fn read_json<T: DeserializeOwned + Default>(store: &Store, name: &str) -> Result<T, NodeError> {
     let Some(bytes) = store.read(name)? else { return Ok(T::default()) };
     serde_json::from_slice(&bytes).map_err(|error| NodeError::Damaged(format!("{name}: {error}")))
 }
@@ -354,8 +378,8 @@ fn log_level() -> Level {
     }
 }
 
-/// Most that may lie in HTLCs too small for the chain, in one channel.
-const DUST_MSAT: u64 = 500_000_000;
+/// The limit on the total of a channel's HTLCs that are too small to have an output.
+const MAX_DUST_EXPOSURE_MSAT: u64 = 500_000_000;
 
 fn config() -> UserConfig {
     let mut config = UserConfig::default();
@@ -363,13 +387,14 @@ fn config() -> UserConfig {
     // There are no reorganisations here.
     handshake.minimum_depth = 1;
     handshake.announce_for_forwarding = true;
-    // By default a tenth of a channel may be on its way at one time.
+    // LDK's default allows only a tenth of the capacity in flight.
     handshake.max_inbound_htlc_value_in_flight_percent_of_channel = 100;
     config.channel_handshake_limits.max_funding_satoshis = u64::MAX;
-    // As much as lnd allows. LDK's own limit follows the fee rate of the chain, which is the lowest
-    // there is here: two small HTLCs at one time.
-    config.channel_config.max_dust_htlc_exposure = MaxDustHTLCExposure::FixedLimitMsat(DUST_MSAT);
+    // This is lnd's limit. LDK's default depends on the fee rate, and at this chain's minimal rate
+    // allows only two small HTLCs at a time.
+    config.channel_config.max_dust_htlc_exposure =
+        MaxDustHTLCExposure::FixedLimitMsat(MAX_DUST_EXPOSURE_MSAT);
     config.channel_config.forwarding_fee_base_msat = 0;
-    config.channel_config.cltv_expiry_delta = CLTV_MIN;
+    config.channel_config.cltv_expiry_delta = MIN_CLTV_DELTA;
     config
 }

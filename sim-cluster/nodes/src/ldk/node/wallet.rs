@@ -1,4 +1,4 @@
-//! The node's coins: one key, one script, no change where the coin fits.
+//! The node's on-chain wallet, which has one key and funds each channel from a single UTXO.
 
 use bitcoin::absolute::LockTime;
 use bitcoin::hashes::Hash as _;
@@ -13,17 +13,17 @@ use std::collections::HashSet;
 use std::str::FromStr as _;
 use std::sync::{Mutex, PoisonError};
 
-/// Below this an output costs more than it is worth: it goes to the miner.
+/// Change up to this amount is added to the fee instead.
 const DUST_SAT: u64 = 294;
 
-/// One key and the coins that are promised to somebody already.
 pub(super) struct Wallet {
     key: SecretKey,
     secp: Secp256k1<All>,
-    promised: Mutex<HashSet<OutPoint>>,
+    /// The UTXOs that a funding transaction already spends.
+    reserved: Mutex<HashSet<OutPoint>>,
 }
 
-/// A signed transaction and what it pays the miner.
+/// A signed transaction and its fee.
 pub(super) struct Payment {
     pub(super) transaction: Transaction,
     pub(super) fee_sat: u64,
@@ -31,19 +31,17 @@ pub(super) struct Payment {
 
 impl Wallet {
     pub(super) fn new(key: SecretKey) -> Self {
-        Self { key, secp: Secp256k1::new(), promised: Mutex::default() }
+        Self { key, secp: Secp256k1::new(), reserved: Mutex::default() }
     }
 
-    /// Where the node is paid on the chain.
+    /// The script of the wallet's only address.
     pub(super) fn script(&self) -> ScriptBuf {
         let key = CompressedPublicKey(self.key.public_key(&self.secp));
         ScriptBuf::new_p2wpkh(&key.wpubkey_hash())
     }
 
-    /// Pays `sat` to a script from the smallest of `coins` that is large enough.
-    ///
-    /// # Errors
-    /// No such coin.
+    /// Pays `sat` to a script from the smallest unreserved coin that is large enough, or fails if
+    /// there is none.
     pub(super) fn pay(
         &self,
         coins: &[Coin],
@@ -51,38 +49,44 @@ impl Wallet {
         sat: u64,
     ) -> Result<Payment, String> {
         let needed = sat.saturating_add(FUNDING_FEE_SAT);
-        let mut promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reserved = self.reserved.lock().unwrap_or_else(PoisonError::into_inner);
         let parsed = coins
             .iter()
             .filter_map(|coin| Some((OutPoint::from_str(&coin.output).ok()?, coin.sat)));
-        let fits = parsed.filter(|(at, have)| *have >= needed && !promised.contains(at));
-        let Some((from, have)) = fits.min_by_key(|(_, have)| *have) else {
+        let candidates = parsed
+            .filter(|(outpoint, value_sat)| *value_sat >= needed && !reserved.contains(outpoint));
+        let Some((from, value_sat)) = candidates.min_by_key(|(_, value_sat)| *value_sat) else {
             return Err(format!(
                 "no available UTXO of at least {needed} sat among the node's {} UTXOs; fund its \
                  wallet",
                 coins.len()
             ));
         };
-        let left = have.saturating_sub(needed);
+
+        let change_sat = value_sat.saturating_sub(needed);
         let mut output = vec![TxOut { value: Amount::from_sat(sat), script_pubkey: script }];
-        if left > DUST_SAT {
-            output.push(TxOut { value: Amount::from_sat(left), script_pubkey: self.script() });
+        if change_sat > DUST_SAT {
+            output
+                .push(TxOut { value: Amount::from_sat(change_sat), script_pubkey: self.script() });
         }
-        let fee_sat = if left > DUST_SAT { FUNDING_FEE_SAT } else { have.saturating_sub(sat) };
-        let transaction = self.signed(from, have, output)?;
-        promised.insert(from);
+        let fee_sat =
+            if change_sat > DUST_SAT { FUNDING_FEE_SAT } else { value_sat.saturating_sub(sat) };
+        let transaction = self.sign(from, value_sat, output)?;
+        reserved.insert(from);
         Ok(Payment { transaction, fee_sat })
     }
 
-    fn signed(&self, from: OutPoint, sat: u64, output: Vec<TxOut>) -> Result<Transaction, String> {
+    fn sign(&self, from: OutPoint, sat: u64, output: Vec<TxOut>) -> Result<Transaction, String> {
         let input = TxIn {
             previous_output: from,
             script_sig: ScriptBuf::new(),
             sequence: Sequence::ENABLE_RBF_NO_LOCKTIME,
             witness: Witness::new(),
         };
-        let (version, lock_time) = (Version::TWO, LockTime::ZERO);
+        let version = Version::TWO;
+        let lock_time = LockTime::ZERO;
         let mut transaction = Transaction { version, lock_time, input: vec![input], output };
+
         let hash = SighashCache::new(&transaction)
             .p2wpkh_signature_hash(0, &self.script(), Amount::from_sat(sat), EcdsaSighashType::All)
             .map_err(|error| error.to_string())?;
@@ -96,7 +100,7 @@ impl Wallet {
         Ok(transaction)
     }
 
-    /// Signs nothing itself: the curve that others need too.
+    /// The secp256k1 context, which sweeps use too.
     pub(super) const fn secp(&self) -> &Secp256k1<All> {
         &self.secp
     }
@@ -111,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_coin_is_promised_once_and_the_smallest_that_fits_goes_first() {
+    fn the_smallest_sufficient_coin_is_spent_and_then_reserved() {
         let wallet = Wallet::new(SecretKey::from_slice(&[7; 32]).unwrap());
         let coins = [coin(0, 9_000), coin(1, 5_400), coin(2, 5_399)];
         let first = wallet.pay(&coins, ScriptBuf::new(), 5_000).unwrap();

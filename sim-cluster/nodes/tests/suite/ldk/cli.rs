@@ -1,4 +1,4 @@
-//! What the program refuses before it does anything, and whom it answers.
+//! Tests of `debal-ldk`'s argument checks and of its API token.
 
 use std::process::Output;
 

@@ -191,7 +191,8 @@ async fn a_payer_that_is_told_of_an_empty_channel_does_not_try_it() {
     let toll = NewChannel { fees: [Fee { base_msat: 50_000, ppm: 0, cltv: 48 }; 2], ..even(2, 3) };
     for (told, attempts) in [(false, 2), (true, 1)] {
         let (_directory, network) = network(4, &[even(0, 1), even(0, 2), empty, toll]).await;
-        let (via, payee) = (network.members[1].key, &network.members[3]);
+        let via = network.members[1].key;
+        let payee = &network.members[3];
         let channels = payee.node.list().await.unwrap();
         let channel = channels.iter().find(|channel| channel.peer == via).unwrap().channel;
         let hint = Hint { channel, to: payee.key, least_msat: 0, most_msat: 62_500_000 };
@@ -224,7 +225,8 @@ async fn an_invoice_is_paid_once_across_restarts_and_never_after_it_is_cancelled
         })
         .await
     };
-    let (open, cancelled) = (create(1).await, create(2).await);
+    let open = create(1).await;
+    let cancelled = create(2).await;
     let terms = payer.decode_invoice(open.1.clone()).await.unwrap();
     assert_eq!((terms.payee, terms.amount_msat), (network.members[2].key, 900_000));
     assert_eq!(payee.cancel_invoice(cancelled.0).await, Ok(Some(InvoiceStatus::Cancelled)));

@@ -1,8 +1,10 @@
-//! Deterministic worlds with virtual time over the same protocol cores that the daemon runs.
+//! Deterministic simulations of the protocol, which run the agent's own protocol code in virtual
+//! time.
 //!
-//! [`groups`] simulates membership and elections, and [`forwarded`] cycles and rebates. Nothing in
-//! this crate may read a clock, iterate a hash map or draw from the system's randomness while a
-//! world runs: one seed must give one trace on every machine.
+//! Start with [`cli`], which is `sim-cluster simulate`. [`groups`] simulates membership and
+//! elections, and [`forwarded`] cycles and rebates. One seed must give the same trace on every
+//! machine, so a running simulation may not read a clock, iterate over a hash map, or use the
+//! system's randomness.
 
 pub mod cli;
 pub mod figures;

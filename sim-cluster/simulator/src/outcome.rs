@@ -29,27 +29,27 @@ pub struct Outcome {
 pub(crate) fn hunt_in<M: Copy + Sync>(
     run: fn(u64, Option<M>) -> Outcome,
     planted: M,
-    seeds_max: u64,
+    max_seeds: u64,
     threads: usize,
 ) -> Option<(u64, Violation)> {
-    hunt_where(run, planted, seeds_max, threads, |violation| violation.rule == "funds")
+    hunt_where(run, planted, max_seeds, threads, |violation| violation.rule == "funds")
 }
 
-/// The same for any violation that `counts`.
+/// Like [`hunt_in`], for any violation that `counts` accepts.
 pub(crate) fn hunt_where<M: Copy + Sync>(
     run: fn(u64, Option<M>) -> Outcome,
     planted: M,
-    seeds_max: u64,
+    max_seeds: u64,
     threads: usize,
     counts: fn(&Violation) -> bool,
 ) -> Option<(u64, Violation)> {
-    let shows = |seed| {
-        let loss = run(seed, Some(planted)).violations.into_iter().find(counts);
-        loss.filter(|_| run(seed, None).violations.is_empty())
+    let find_violation = |seed| {
+        let violation = run(seed, Some(planted)).violations.into_iter().find(counts);
+        violation.filter(|_| run(seed, None).violations.is_empty())
     };
     let mut found = None;
-    parallel::in_order(0..seeds_max, threads, shows, |seed, loss| {
-        found = loss.map(|loss| (seed, loss));
+    parallel::in_order(0..max_seeds, threads, find_violation, |seed, violation| {
+        found = violation.map(|violation| (seed, violation));
         if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     found

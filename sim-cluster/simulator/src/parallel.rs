@@ -1,51 +1,54 @@
-//! Seeds on several threads, their results in the order of the seeds.
-//!
-//! How many threads there are, and which of them is faster, must never show in a result.
+//! Runs seeds on several threads, and delivers their results in the order of the seeds, so that no
+//! result depends on the threads.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 
-/// Threads to use if nobody says: one per core.
+/// One thread per core.
 #[must_use]
 pub fn default_threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Does `work` for every seed and hands each result to `each`, by ascending seed, until `each`
-/// breaks. Work already begun on later seeds is then thrown away.
+/// Runs `work` for every seed, and passes the results to `each` in ascending order until it breaks.
+/// Results of later seeds are then discarded.
 pub fn in_order<R: Send>(
     seeds: Range<u64>,
     threads: usize,
     work: impl Fn(u64) -> R + Sync,
     mut each: impl FnMut(u64, R) -> ControlFlow<()>,
 ) {
-    let (next, over) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
+    let next = AtomicU64::new(seeds.start);
+    let is_stopped = AtomicBool::new(false);
     let (sender, receiver) = mpsc::channel();
     let run = |sender: mpsc::Sender<(u64, R)>| {
-        while !over.load(Ordering::Relaxed) {
+        while !is_stopped.load(Ordering::Relaxed) {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= seeds.end || sender.send((seed, work(seed))).is_err() {
                 return;
             }
         }
     };
+
     std::thread::scope(|scope| {
         for _ in 0..threads.max(1) {
             let sender = sender.clone();
             scope.spawn(|| run(sender));
         }
         drop(sender);
-        let (mut early, mut due) = (BTreeMap::new(), seeds.start);
+
+        let mut pending = BTreeMap::new();
+        let mut next_due = seeds.start;
         for (seed, result) in receiver {
-            early.insert(seed, result);
-            while let Some(result) = early.remove(&due) {
-                if each(due, result).is_break() {
-                    over.store(true, Ordering::Relaxed);
+            pending.insert(seed, result);
+            while let Some(result) = pending.remove(&next_due) {
+                if each(next_due, result).is_break() {
+                    is_stopped.store(true, Ordering::Relaxed);
                     return;
                 }
-                due += 1;
+                next_due += 1;
             }
         }
     });

@@ -1,12 +1,11 @@
-//! Random streams, one per concern, so that what one concern draws never shifts another's draws.
+//! Named random streams. Each part of a world has its own, so that its draws never shift another's.
 //!
-//! ChaCha is used because its stream never changes between releases of the crate: a seed printed
-//! today must fail the same way next year. Nothing here may read the system's randomness.
+//! ChaCha's output is the same in every release of its crate, so a failing seed stays reproducible.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// The stream named `label` of a world.
+/// The stream named `label` in the world of `seed`.
 #[must_use]
 pub fn stream(seed: u64, label: &str) -> ChaCha8Rng {
     let mut hasher = blake3::Hasher::new();
@@ -15,8 +14,8 @@ pub fn stream(seed: u64, label: &str) -> ChaCha8Rng {
     ChaCha8Rng::from_seed(*hasher.finalize().as_bytes())
 }
 
-/// Whether something with a chance of `per_mille` happens now. Draws even at 0, so that lowering a
-/// chance shifts nothing.
+/// Returns `true` with a probability of `per_mille`. It draws even if that is 0, so that changing a
+/// probability does not shift later draws.
 pub(crate) fn happens(rng: &mut ChaCha8Rng, per_mille: u32) -> bool {
     rng.random_range(0..1_000) < per_mille
 }

@@ -1,7 +1,7 @@
-//! A keyed-hash stand-in for the curves: fast, deterministic, and no security at all.
+//! A fast, deterministic and insecure replacement for the signatures and the VRF, based on a hash.
 //!
-//! Anyone who knows a public key can sign for it. It must never be linked into the daemon; it lives
-//! here, in a crate the daemon does not depend on, for that reason.
+//! Anyone who knows a public key can sign for it. That is why it is in this crate, which the agent
+//! does not depend on.
 
 mod keyed_hash;
 
@@ -45,7 +45,8 @@ mod tests {
 
     #[test]
     fn the_stand_in_refuses_what_another_member_signed() {
-        let (a, b) = (FastSuite::new(1, 0), FastSuite::new(1, 1));
+        let a = FastSuite::new(1, 0);
+        let b = FastSuite::new(1, 1);
         let signature = a.sign(Domain::Envelope, b"x");
         assert_eq!(b.verify(&a.node(), Domain::Envelope, b"x", &signature), Ok(()));
         let wrong = Err(SignatureError::Mismatch);

@@ -1,6 +1,6 @@
-//! Every planted bug is found within 500 seeds; otherwise the simulator is at fault.
+//! Checks that the simulator finds every planted bug within 500 seeds.
 //!
-//! Needs the feature `mutants`; the unchanged core must never be tested in that build alone.
+//! This needs the feature `mutants`. The protocol must also be tested in a build without it.
 
 #![allow(clippy::panic)]
 

@@ -1,6 +1,6 @@
-//! A batch of seeds as every change must pass it, and the scenarios that once failed.
+//! Runs a batch of seeds that every change must pass, and the scenarios that once failed.
 //!
-//! Long runs are made by command; this must stay under a minute.
+//! These tests must take less than a minute. Longer runs are made with `sim-cluster simulate`.
 
 #![allow(clippy::panic, clippy::unwrap_used)]
 

@@ -1,8 +1,5 @@
-//! Arguments of `simulate`, by hand: ten options do not need a parser crate in this library.
-//!
-//! Unknown words must never be ignored.
+//! Parses the arguments of `simulate`. An unknown option is an error.
 
-/// What `--help` prints.
 pub(crate) const HELP: &str = "simulate: check the protocols in virtual time with injected faults
 
   --groups                elections and rosters: outages, partitions, cheating
@@ -29,24 +26,22 @@ pub enum World {
     GroupTraffic,
 }
 
-/// What was asked for.
+/// The options of `simulate`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Args {
     /// The world, if one is named.
     pub world: Option<World>,
-    /// Seeds to run.
+    /// The number of seeds to run.
     pub seeds: u64,
-    /// First seed.
+    /// The first seed.
     pub from: u64,
-    /// Threads, if fixed.
+    /// The number of threads, or `None` for one per core.
     pub threads: Option<usize>,
-    /// Print what happened in each seed.
+    /// Whether to print the events of each seed.
     pub story: bool,
-    /// A planted bug, or `all`.
+    /// The name of a bug to plant, or `all`.
     pub mutant: Option<String>,
-    /// Print JSON.
     pub json: bool,
-    /// Print the help.
     pub help: bool,
 }
 
@@ -75,17 +70,13 @@ impl Args {
         }
     }
 
-    /// Threads to use.
     #[must_use]
     pub fn threads(&self) -> usize {
         self.threads.unwrap_or_else(crate::parallel::default_threads)
     }
 }
 
-/// Reads the arguments.
-///
-/// # Errors
-/// One sentence that names the word at fault.
+/// Parses the arguments. An error is one sentence that names the invalid one.
 pub fn parse(words: impl IntoIterator<Item = String>) -> Result<Args, String> {
     let mut args = Args::default();
     let mut words = words.into_iter();
@@ -131,14 +122,14 @@ mod tests {
     }
 
     #[test]
-    fn options_are_read_and_nonsense_is_named() {
-        let wanted = Args { seeds: 7, from: 3, json: true, ..Args::default() };
-        assert_eq!(read("--seeds 7 --from 3 --json"), Ok(wanted));
+    fn options_are_parsed_and_invalid_ones_are_named() {
+        let expected = Args { seeds: 7, from: 3, json: true, ..Args::default() };
+        assert_eq!(read("--seeds 7 --from 3 --json"), Ok(expected));
         assert_eq!(read("--seeds x"), Err("--seeds needs a number, not \"x\"".into()));
         assert_eq!(read("--seed 1"), Err("unknown option --seed".into()));
         assert_eq!(read("--threads 0"), Err("--threads must be 1 to 256, not 0".into()));
-        let wanted = "--settlement must be forwarded, not \"lnd\"";
-        assert_eq!(read("--settlement lnd"), Err(wanted.into()));
+        let expected = "--settlement must be forwarded, not \"lnd\"";
+        assert_eq!(read("--settlement lnd"), Err(expected.into()));
         assert_eq!(read("--mutant"), Err("--mutant needs a value".into()));
     }
 }

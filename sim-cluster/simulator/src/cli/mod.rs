@@ -1,7 +1,7 @@
 //! The command line of `sim-cluster simulate`.
 //!
-//! Only this module may print, write files or look at the real clock, and the clock only to show
-//! speed: no result may depend on it.
+//! Only this module prints or reads the real clock. The clock serves the progress display, and no
+//! result depends on it.
 
 mod args;
 mod suites;
@@ -12,7 +12,7 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Seeds within which a planted bug must be found.
+/// The number of seeds within which a planted bug must be found.
 const HUNT_SEEDS: u64 = 500;
 
 const FAILED: u8 = 1;
@@ -22,8 +22,8 @@ const USAGE: u8 = 2;
 pub fn run(words: impl IntoIterator<Item = String>) -> ExitCode {
     let args = match parse(words) {
         Ok(args) => args,
-        Err(what) => {
-            eprintln!("simulate: {what}\n\n{HELP}");
+        Err(error) => {
+            eprintln!("simulate: {error}\n\n{HELP}");
             return ExitCode::from(USAGE);
         }
     };
@@ -42,16 +42,16 @@ pub fn run(words: impl IntoIterator<Item = String>) -> ExitCode {
 /// Progress on a terminal, at most ten times a second.
 struct Progress {
     shown: Instant,
-    on: bool,
+    is_terminal: bool,
 }
 
 impl Progress {
     fn new() -> Self {
-        Self { shown: Instant::now(), on: std::io::stderr().is_terminal() }
+        Self { shown: Instant::now(), is_terminal: std::io::stderr().is_terminal() }
     }
 
     fn show(&mut self, text: impl FnOnce() -> String) {
-        if self.on && self.shown.elapsed().as_millis() >= 100 {
+        if self.is_terminal && self.shown.elapsed().as_millis() >= 100 {
             self.shown = Instant::now();
             eprint!("\r{:<78}", text());
             let _ = std::io::stderr().flush();
@@ -59,7 +59,7 @@ impl Progress {
     }
 
     fn clear(&self) {
-        if self.on {
+        if self.is_terminal {
             eprint!("\r{:<78}\r", "");
         }
     }

@@ -1,5 +1,5 @@
-//! `simulate --groups` and `--settlement forwarded`: batches of seeds, and hunts for
-//! planted bugs.
+//! Runs `simulate --groups` and `--settlement forwarded`: either a batch of seeds, or a search for
+//! a seed that exposes a planted bug.
 
 use super::{Args, FAILED, HUNT_SEEDS, Progress, USAGE};
 use crate::outcome::{Outcome, Violation};
@@ -11,8 +11,8 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Failures that are listed; JSON has all.
-const LISTED: usize = 10;
+/// The text output lists this many failed seeds. JSON has all.
+const MAX_LISTED_FAILURES: usize = 10;
 
 /// A world with its own seeds and planted bugs.
 pub(super) struct Suite<M: 'static> {
@@ -20,6 +20,7 @@ pub(super) struct Suite<M: 'static> {
     run: fn(u64, Option<M>) -> Outcome,
     hunt: fn(M, u64, usize) -> Option<(u64, Violation)>,
     mutants: &'static [(&'static str, M)],
+    /// Whether this build has the planted bugs.
     planted: bool,
 }
 
@@ -63,8 +64,10 @@ pub(super) fn run<M: Copy + Sync>(suite: &Suite<M>, args: &Args) -> ExitCode {
 }
 
 fn batch<M>(&Suite { flag, run, .. }: &Suite<M>, args: &Args) -> ExitCode {
-    let (began, mut progress) = (Instant::now(), Progress::new());
-    let (mut counts, mut failures) = (BTreeMap::<String, u64>::new(), BTreeMap::new());
+    let started = Instant::now();
+    let mut progress = Progress::new();
+    let mut counts = BTreeMap::<String, u64>::new();
+    let mut failures = BTreeMap::new();
     let seeds = args.from..args.from.saturating_add(args.seeds);
     parallel::in_order(
         seeds,
@@ -74,26 +77,31 @@ fn batch<M>(&Suite { flag, run, .. }: &Suite<M>, args: &Args) -> ExitCode {
             if args.story && !args.json {
                 println!("seed {seed}\n  {}", outcome.story.join("\n  "));
             }
-            for (what, count) in outcome.counts {
-                *counts.entry(what).or_default() += count;
+            for (event, count) in outcome.counts {
+                *counts.entry(event).or_default() += count;
             }
             if !outcome.violations.is_empty() {
                 failures.insert(seed, outcome.violations);
             }
-            let (done, failed) = (seed - args.from + 1, failures.len());
+            let done = seed - args.from + 1;
+            let failed = failures.len();
             progress.show(|| format!("{done} of {} seeds run, {failed} failed", args.seeds));
             ControlFlow::Continue(())
         },
     );
+
     progress.clear();
     if args.json {
         println!("{:#}", json!({ "seeds": args.seeds, "counts": counts, "failures": failures }));
     } else {
-        counts.iter().for_each(|(what, count)| println!("{count:>8}  {what}"));
-        let (failed, wall_s) = (failures.len(), began.elapsed().as_secs_f64());
+        counts.iter().for_each(|(event, count)| println!("{count:>8}  {event}"));
+        let failed = failures.len();
+        let wall_s = started.elapsed().as_secs_f64();
         println!("{} seeds, {failed} failed, {wall_s:.1} s", args.seeds);
-        for (seed, violations) in failures.iter().take(LISTED) {
-            violations.iter().for_each(|it| println!("  seed {seed}: {}: {}", it.rule, it.detail));
+        for (seed, violations) in failures.iter().take(MAX_LISTED_FAILURES) {
+            violations.iter().for_each(|violation| {
+                println!("  seed {seed}: {}: {}", violation.rule, violation.detail)
+            });
         }
         if let Some(seed) = failures.keys().next() {
             println!("repeat with: sim-cluster simulate {flag} --from {seed} --seeds 1 --story");
@@ -103,7 +111,8 @@ fn batch<M>(&Suite { flag, run, .. }: &Suite<M>, args: &Args) -> ExitCode {
 }
 
 fn hunt_mutants<M: Copy>(suite: &Suite<M>, name: &str, args: &Args) -> ExitCode {
-    let chosen: Vec<_> = suite.mutants.iter().filter(|it| name == "all" || it.0 == name).collect();
+    let chosen: Vec<_> =
+        suite.mutants.iter().filter(|(known, _)| name == "all" || *known == name).collect();
     if chosen.is_empty() {
         let known = suite.mutants.iter().map(|(known, _)| *known).collect::<Vec<_>>().join(" ");
         eprintln!("simulate: unknown bug {name:?}; choose from: all {known}");
@@ -113,6 +122,7 @@ fn hunt_mutants<M: Copy>(suite: &Suite<M>, name: &str, args: &Args) -> ExitCode 
         eprintln!("simulate: {name} needs a build with --features mutants");
         return ExitCode::from(USAGE);
     }
+
     let mut missed = false;
     println!("{:<20} {:>5}  found by", "injected bug", "seed");
     for (name, mutant) in chosen {

@@ -121,7 +121,7 @@ impl World {
 
     fn refresh(&mut self, seat: Seat, asks_circle: bool) {
         let Some(terms) = self.prepare_publication(seat) else { return };
-        self.tell(seat.member, "refreshes its loans");
+        self.log_event(seat.member, "refreshes its loans");
         self.note_activity();
 
         self.drive(seat, |participant, member, now| {
@@ -131,14 +131,14 @@ impl World {
 
     fn plan(&mut self, seat: Seat, request: &PlanRequest) {
         if happens(&mut self.rng, self.faults.plan_dropped) {
-            self.tell(seat.member, "planning job dropped");
+            self.log_event(seat.member, "planning job dropped");
             return self.drive(seat, |participant, _, now| {
                 participant.planning_failed(request.epoch, now);
                 Vec::new()
             });
         }
         if request.round == 0 {
-            self.tell(seat.member, "leads an epoch");
+            self.log_event(seat.member, "leads an epoch");
         }
 
         let planned = self.plan_with_planner(seat, request);

@@ -13,26 +13,36 @@ const STALLED_EPOCHS: usize = 3;
 
 #[derive(Default)]
 pub(super) struct GroundTruth {
-    /// By member and amounts: its forwards between the offered peers that no rebate was paid for.
+    /// Keyed by member and amounts: its forwards between the offered peers that no rebate was paid
+    /// for.
     unrebated: BTreeMap<(usize, [u64; 2]), u32>,
-    /// The first's net outlay for the second: rebates earned as an opener and statements paid,
-    /// less statements received.
+    /// Indexed by pair of members, the first's net outlay for the second: rebates earned as an
+    /// opener and statements paid, less statements received.
     lent_msat: [[i64; MEMBERS]; MEMBERS],
-    /// Rebates for the forwards that the first has made in cycles of the second.
+    /// Indexed by pair of members, the rebates for the forwards that the first has made in the
+    /// second's cycles.
     owed_msat: [[i64; MEMBERS]; MEMBERS],
     spent_msat: [u64; MEMBERS],
     /// The sender and the items of the statement with each invoice.
     statements: BTreeMap<PaymentHash, (usize, Vec<(CycleId, i64)>)>,
-    /// Debtor, creditor and item of each rebate that was cleared.
-    cleared: Vec<(usize, usize, CycleId, i64)>,
+    cleared: Vec<ClearedRebate>,
     /// Each member's tags, oldest first.
     pub(super) tags: [Vec<AmountTag>; MEMBERS],
     /// The member and the amounts of each customer's forward.
     customers: BTreeSet<(usize, [u64; 2])>,
-    /// By debtor, creditor and day: the routing fees beyond 1 % of the rebates.
+    /// Keyed by debtor, creditor and day: the routing fees beyond 1 % of the rebates.
     base_fees_msat: BTreeMap<(usize, usize, u64), u64>,
-    /// By member, its number of starts and opener: the epochs in which it consented in vain.
+    /// Keyed by member, its number of starts, and opener: the epochs in which a consent led to no
+    /// forward.
     stalled: BTreeMap<(usize, u32, usize), BTreeSet<u64>>,
+}
+
+/// A rebate that a paid invoice has settled.
+struct ClearedRebate {
+    debtor: usize,
+    creditor: usize,
+    cycle: CycleId,
+    msat: i64,
 }
 
 fn signed(msat: u64) -> i64 {
@@ -66,12 +76,15 @@ impl GroundTruth {
     }
 
     pub(super) fn is_cleared(&self, member: usize, cycle: CycleId) -> bool {
-        self.cleared.iter().any(|(debtor, _, id, _)| *debtor == member && *id == cycle)
+        self.cleared.iter().any(|rebate| rebate.debtor == member && rebate.cycle == cycle)
     }
 
     pub(super) fn paid_items(&self, debtor: usize, creditor: usize) -> Vec<(CycleId, i64)> {
-        let paid = self.cleared.iter().filter(|it| (it.0, it.1) == (debtor, creditor));
-        paid.map(|it| (it.2, it.3)).take(3).collect()
+        let paid = self
+            .cleared
+            .iter()
+            .filter(|rebate| rebate.debtor == debtor && rebate.creditor == creditor);
+        paid.map(|rebate| (rebate.cycle, rebate.msat)).take(3).collect()
     }
 }
 
@@ -85,8 +98,11 @@ impl World {
     }
 
     pub(super) fn audit_terms(&mut self, member: usize, attempt: &Attempt) {
-        let [worth, asked] = [(0, BID_PPM), (1, ASK_PPM)]
-            .map(|(side, ppm)| signed(attempt.amounts_msat[side] * u64::from(ppm) / 1_000_000));
+        let value_msat =
+            |amount_msat: u64, ppm: u32| signed(amount_msat * u64::from(ppm) / 1_000_000);
+        let worth = value_msat(attempt.amounts_msat[0], BID_PPM);
+        let asked = value_msat(attempt.amounts_msat[1], ASK_PPM);
+
         // A lender waives its price, but pays no more than its bid.
         let asked = if self.audit_loan(member, attempt) { 0 } else { asked };
         let offered_msat = if self.rings.is_some() { 0 } else { worth - asked };
@@ -94,6 +110,7 @@ impl World {
         if over_msat > 0 {
             self.violate(member, "funds", &format!("paid {over_msat} msat more than its offer"));
         }
+
         if !attempt.is_opener() && self.truth.customers.contains(&(member, attempt.amounts_msat)) {
             let fee_msat = attempt.cycle.fee_received_msat(&attempt.party);
             self.violate(member, "funds", &format!("gave up a customer's fee of {fee_msat} msat"));
@@ -112,7 +129,7 @@ impl World {
         let mut recent = self.truth.tags[member].iter().rev().take(3);
         match copy.filter(|_| recent.any(|tag| tag.matches(forward.amounts_msat[1]))) {
             Some(copy) => {
-                self.tell(member, "copied amounts have the tag by chance");
+                self.log_event(member, "copied amounts have the tag by chance");
                 self.truth.owes(member, copy);
                 self.truth.forwarded(member, forward);
             }
@@ -120,7 +137,7 @@ impl World {
         }
     }
 
-    /// The books leave out exactly one forward for each cycle.
+    /// Checks that the books leave out exactly one forward for each cycle.
     pub(super) fn audit_books(&mut self) {
         for member in 0..MEMBERS {
             let agent = &self.agents[member];
@@ -138,13 +155,15 @@ impl World {
         }
     }
 
-    /// A consent has ended without a forward.
+    /// Checks how often an opener that never pays has held a member's offers. It is called when a
+    /// consent has ended without a forward.
     pub(super) fn audit_stall(&mut self, member: usize, attempt: &Attempt) {
         let opener = index(attempt.cycle.parties[0].node).filter(|opener| self.stalls(*opener));
         let was_held = self.clock_ms(member) > attempt.started_ms + START_WITHIN_MS + 4_000;
         let agent = &self.agents[member];
         let since_start = attempt.started_ms >= agent.down_until_ms + agent.skew_ms;
         let Some(opener) = opener.filter(|_| was_held && since_start) else { return };
+
         let epochs = self.truth.stalled.entry((member, agent.starts, opener)).or_default();
         if epochs.insert(attempt.epoch) && epochs.len() > STALLED_EPOCHS {
             let detail = format!("held its offers for member {opener} in the epochs {epochs:?}");
@@ -166,17 +185,25 @@ impl World {
     pub(super) fn audit_payment(&mut self, payer: usize, hash: PaymentHash, fee_msat: u64) {
         let Some((creditor, items)) = self.truth.statements.get(&hash).cloned() else { return };
         let invoice = &self.lightning.invoices[&hash];
-        let (msat, payee) = (signed(invoice.msat), invoice.payee);
-        if payee != key(creditor) || msat != items.iter().map(|it| it.1).sum::<i64>() {
+        let msat = signed(invoice.msat);
+        let payee = invoice.payee;
+        if payee != key(creditor) || msat != items.iter().map(|(_, msat)| msat).sum::<i64>() {
             self.violate(payer, "funds", &format!("paid {msat} msat to the wrong node or invoice"));
         }
+
         self.audit_fee(payer, creditor, msat.unsigned_abs(), fee_msat);
         self.truth.spent_msat[payer] += fee_msat;
         self.truth.lent_msat[payer][creditor] += msat;
         self.truth.lent_msat[creditor][payer] -= msat;
+
         for (id, msat) in items {
             let (debtor, opener) = if msat > 0 { (payer, creditor) } else { (creditor, payer) };
-            self.truth.cleared.push((debtor, opener, id, msat.abs()));
+            self.truth.cleared.push(ClearedRebate {
+                debtor,
+                creditor: opener,
+                cycle: id,
+                msat: msat.abs(),
+            });
             let amounts = self.cycles.get(&id).and_then(|cycle| {
                 let party =
                     cycle.party(key(debtor)).filter(|_| cycle.parties[0].node == key(opener))?;
@@ -184,10 +211,9 @@ impl World {
                 let due = signed(cycle.rebate_msat(party)) == msat.abs();
                 due.then_some([into.amount_msat, out.amount_msat])
             });
-            match amounts
-                .and_then(|it| self.truth.unrebated.get_mut(&(debtor, it)))
-                .filter(|it| **it > 0)
-            {
+            let unrebated =
+                amounts.and_then(|amounts| self.truth.unrebated.get_mut(&(debtor, amounts)));
+            match unrebated.filter(|forwards| **forwards > 0) {
                 Some(forwards) => *forwards -= 1,
                 None => self.violate(
                     debtor,
@@ -201,7 +227,7 @@ impl World {
     /// All claims less all debts, by the member's own books.
     pub(super) fn booked_msat(&self, member: usize) -> i64 {
         let balances = self.agents[member].member.balances(self.now_ms);
-        balances.iter().map(|it| it.net_msat + signed(it.disputed_msat)).sum()
+        balances.iter().map(|balance| balance.net_msat + signed(balance.disputed_msat)).sum()
     }
 
     /// A payment must improve the books by at least its amount, or it has erased a claim.
@@ -213,19 +239,20 @@ impl World {
         }
     }
 
-    /// Each member's loss if the others stopped paying now, and it withheld its debts.
+    /// Checks the credit limits against each member's loss if the others stopped paying now, and it
+    /// withheld its own debts.
     pub(super) fn audit_credit(&mut self) {
         for member in 0..MEMBERS {
             let GroundTruth { lent_msat, owed_msat, .. } = &self.truth;
             let loss = |other: usize| (lent_msat[member][other] - owed_msat[member][other]).max(0);
             let losses: Vec<i64> = (0..MEMBERS).map(loss).collect();
-            let (most, all) =
-                (losses.iter().max().copied().unwrap_or(0), losses.iter().sum::<i64>());
-            if most > signed(limits().per_member_msat) || all > signed(limits().total_msat) {
+            let largest = losses.iter().max().copied().unwrap_or(0);
+            let total = losses.iter().sum::<i64>();
+            if largest > signed(limits().per_member_msat) || total > signed(limits().total_msat) {
                 self.violate(
                     member,
                     "funds",
-                    &format!("has lent {most} msat to one member and {all} in all"),
+                    &format!("has lent {largest} msat to one member and {total} in all"),
                 );
             }
         }
@@ -234,8 +261,8 @@ impl World {
     pub(super) fn audit_budgets(&mut self) {
         for member in 0..MEMBERS {
             let forwarded =
-                self.agents[member].member.committed_since(0).filter(|it| !it.is_opener());
-            let shares = forwarded.map(|it| u64::try_from(it.cost_msat()).unwrap_or(0));
+                self.agents[member].member.committed_since(0).filter(|cycle| !cycle.is_opener());
+            let shares = forwarded.map(|cycle| u64::try_from(cycle.cost_msat()).unwrap_or(0));
             let spent_msat = self.truth.spent_msat[member] + shares.sum::<u64>();
             if spent_msat > BUDGET_MSAT {
                 self.violate(member, "funds", &format!("spent {spent_msat} msat, over its budget"));
@@ -247,9 +274,9 @@ impl World {
     pub(super) fn audit_end(&mut self, disputes_possible: bool) {
         let all_honest = self.is_honest();
         for member in 0..MEMBERS {
-            let machine = &self.agents[member].member;
-            let (open, balances) =
-                (machine.in_flight().count(), machine.balances(self.clock_ms(member)));
+            let state = &self.agents[member].member;
+            let open = state.in_flight().count();
+            let balances = state.balances(self.clock_ms(member));
             if open > 0 {
                 self.violate(member, "stuck", &format!("still has {open} cycles open"));
             }

@@ -7,8 +7,8 @@ use debal_protocol::cycles::{Cycle, Forward, Hop, Party, Scorer};
 use debal_types::ChannelId;
 use rand::Rng;
 
-/// Per mille, of each member and tick.
-const ARRIVALS: u32 = 20;
+/// The chance of a new payment, for each member and tick.
+const ARRIVAL_PER_MILLE: u32 = 20;
 /// A leader that has copied a customer's amounts holds the HTLC for this long.
 const HOLD_MS: u64 = 20_000;
 
@@ -26,7 +26,7 @@ pub(super) struct Customer {
 impl World {
     pub(super) fn move_customers(&mut self) {
         for member in 0..MEMBERS {
-            if self.is_busy() && happens(&mut self.rng, ARRIVALS) {
+            if self.is_busy() && happens(&mut self.rng, ARRIVAL_PER_MILLE) {
                 self.add_customer(member);
             }
         }
@@ -93,7 +93,7 @@ impl World {
             customer.reaches_ms = customer.settles_ms;
         }
         self.copies.push(cycle.clone());
-        self.tell(leader, "lie: leader copies a customer's amounts");
+        self.log_event(leader, "lie: leader copies a customer's amounts");
         Some(cycle)
     }
 }

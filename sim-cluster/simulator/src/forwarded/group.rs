@@ -166,7 +166,7 @@ impl World {
 
     /// The honest operators vote to remove a member. Guests have no vote.
     pub(super) fn vote_out(&mut self, seat: Seat) {
-        self.tell(seat.member, "voted out");
+        self.log_event(seat.member, "voted out");
         for voter in self.seats_beside(seat) {
             if self.is_up(voter.member) {
                 self.act(voter, |group, now| group.remove(key(seat.member), now));

@@ -1,4 +1,4 @@
-//! Dishonest members. Each runs the real member, and alters its output.
+//! Dishonest members. Each runs the real protocol, and alters its output.
 
 use super::group::Seat;
 use super::market::{Side, channel, peer};
@@ -16,12 +16,13 @@ use rand_chacha::ChaCha8Rng;
 pub(super) struct Cheat {
     roles: u8,
     per_mille: u32,
-    /// It outbids all others, and never pays a cycle that it opens.
+    /// Whether the member outbids all others, and never pays a cycle that it opens.
     stalls: bool,
 }
 
-/// A statement for one rebate, which a creditor is going to send.
-pub(super) struct Crumb {
+/// A separate statement for a single rebate, which a dishonest creditor will send. Many small
+/// invoices raise the debtor's routing fees.
+pub(super) struct SingleBill {
     at_ms: u64,
     creditor: usize,
     debtor: usize,
@@ -34,9 +35,12 @@ impl Cheat {
     const OPENER: u8 = 2;
     const CREDITOR: u8 = 4;
     const DEBTOR: u8 = 8;
+    /// Holds a statement back, and adds a cycle that has not begun.
     const AMBUSH: u8 = 16;
+    /// As the leader, plans a cycle with a customer's amounts.
     pub(super) const COPIER: u8 = 32;
-    const CRUMBS: u8 = 64;
+    /// Bills each rebate separately.
+    const SINGLE_BILLS: u8 = 64;
 
     pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
         Self {
@@ -57,65 +61,69 @@ impl World {
         self.agents[member].cheat.is_some_and(|cheat| cheat.stalls)
     }
 
-    /// One that bills in crumbs gains by each cycle that it opens, so it outbids the others too.
+    /// A member that bills in many small parts gains by each cycle that it opens, so it outbids the
+    /// others too.
     pub(super) fn outbids(&self, member: usize) -> bool {
         let cheat = self.agents[member].cheat;
-        cheat.is_some_and(|cheat| cheat.stalls || cheat.roles & Cheat::CRUMBS != 0)
+        cheat.is_some_and(|cheat| cheat.stalls || cheat.roles & Cheat::SINGLE_BILLS != 0)
     }
 
     /// An opener bills each rebate on its own, once the debtor has had time to book it.
-    pub(super) fn plan_crumbs(&mut self, creditor: usize, attempt: &Attempt) {
-        if !attempt.is_opener() || !self.cheats(creditor, Cheat::CRUMBS) {
+    pub(super) fn plan_single_bills(&mut self, creditor: usize, attempt: &Attempt) {
+        if !attempt.is_opener() || !self.cheats(creditor, Cheat::SINGLE_BILLS) {
             return;
         }
         for party in attempt.cycle.forwarders() {
             let Some(debtor) = index(party.node) else { continue };
             let at_ms = self.now_ms + self.rng.random_range(4_000..60_000);
             let msat = attempt.cycle.rebate_msat(party);
-            self.crumbs.push(Crumb { at_ms, creditor, debtor, cycle: attempt.id, msat });
+            self.single_bills.push(SingleBill { at_ms, creditor, debtor, cycle: attempt.id, msat });
         }
     }
 
-    /// A debtor ignores statements while it pays one, so each crumb is billed until it is paid.
-    pub(super) fn bill_crumbs(&mut self) {
-        for crumb in std::mem::take(&mut self.crumbs) {
-            if !self.is_busy() || self.truth.is_cleared(crumb.debtor, crumb.cycle) {
+    /// A debtor ignores statements while it pays one, so each bill is repeated until it is paid.
+    pub(super) fn send_single_bills(&mut self) {
+        for bill in std::mem::take(&mut self.single_bills) {
+            if !self.is_busy() || self.truth.is_cleared(bill.debtor, bill.cycle) {
                 continue;
             }
-            if crumb.at_ms > self.now_ms {
-                self.crumbs.push(crumb);
+            if bill.at_ms > self.now_ms {
+                self.single_bills.push(bill);
                 continue;
             }
-            self.tell(crumb.creditor, "lie: creditor bills one rebate");
-            let (_, invoice) = self.create_invoice(key(crumb.creditor), crumb.msat);
-            let item = (crumb.cycle, i64::try_from(crumb.msat).unwrap_or(0));
-            self.statement_arrived(crumb.creditor, crumb.debtor, Statement::new([item], &invoice));
-            self.crumbs.push(Crumb { at_ms: self.now_ms + 30_000, ..crumb });
+
+            self.log_event(bill.creditor, "lie: creditor bills one rebate");
+            let (_, invoice) = self.create_invoice(key(bill.creditor), bill.msat);
+            let item = (bill.cycle, i64::try_from(bill.msat).unwrap_or(0));
+            self.statement_arrived(bill.creditor, bill.debtor, Statement::new([item], &invoice));
+            self.single_bills.push(SingleBill { at_ms: self.now_ms + 30_000, ..bill });
         }
     }
 
-    /// Claims a success that was none, or not the one that was agreed; or hides one.
+    /// Claims a success that was none or not the agreed one, or hides one. Returns whether the
+    /// opener has cheated.
     pub(super) fn open_dishonestly(&mut self, opener: usize, id: CycleId, cycle: &Cycle) -> bool {
         if self.copies.contains(cycle) {
             self.give(opener, Input::CycleEnded(id, Outcome::Committed));
             return true;
         }
         if self.stalls(opener) {
-            self.tell(opener, "lie: opener outbids and never pays");
+            self.log_event(opener, "lie: opener outbids and never pays");
             self.stall(opener, id);
             return true;
         }
         if !self.cheats(opener, Cheat::OPENER) {
             return false;
         }
-        let (what, payments, over) = match self.rng.random_range(0..4) {
+
+        let (lie, payments, over) = match self.rng.random_range(0..4) {
             0 => ("lie: opener sends nothing", 0, Side::In),
             1 => ("lie: opener uses other channels", 1, Side::Other),
             2 => ("lie: opener pays twice", 2, Side::In),
             _ => ("lie: opener reports a failure and bills", 1, Side::In),
         };
-        self.tell(opener, what);
-        if what.ends_with("bills") {
+        self.log_event(opener, lie);
+        if lie.ends_with("bills") {
             let refused = debal_protocol::cycles::Refusal::Unavailable;
             self.send(
                 Seat { member: opener, group: 0 },
@@ -145,14 +153,18 @@ impl World {
         if !self.cheats(from, Cheat::CREDITOR) {
             return vec![message];
         }
-        let (mut items, mut payee, mut extra_msat) = (statement.items.to_vec(), key(from), 0);
-        let what = match self.rng.random_range(0..7) {
+
+        let mut items = statement.items.to_vec();
+        let mut payee = key(from);
+        let mut extra_msat = 0;
+        let lie = match self.rng.random_range(0..7) {
             0 => {
                 items.iter_mut().for_each(|(_, msat)| *msat += 5_000);
                 "lie: creditor raises the rebates"
             }
             1 => {
-                let others = self.cycles.keys().filter(|id| items.iter().all(|it| it.0 != **id));
+                let others =
+                    self.cycles.keys().filter(|id| items.iter().all(|(billed, _)| billed != *id));
                 let invented: Vec<_> = others.take(2).map(|id| (*id, 300_000)).collect();
                 items.extend(invented);
                 "lie: creditor invents rebates"
@@ -175,7 +187,8 @@ impl World {
             }
             _ => "lie: creditor sends a second invoice",
         };
-        self.tell(from, what);
+
+        self.log_event(from, lie);
         let msat = Statement::new(items.clone(), "").total_msat().unwrap_or(1) + extra_msat;
         let forged = Statement::new(items, &self.create_invoice(payee, msat).1);
         vec![Message::Statement(forged), message]
@@ -190,7 +203,7 @@ impl World {
             }
             Message::Consent(consent) => {
                 let Some(held) = self.held_back.remove(&(from, to)) else { return false };
-                self.tell(from, "lie: creditor names a cycle that has not begun");
+                self.log_event(from, "lie: creditor names a cycle that has not begun");
                 let items = held.items.iter().copied().chain([(consent.cycle, -1)]);
                 let msat = held.total_msat().unwrap_or(1) - 1;
                 let forged = Statement::new(items, &self.create_invoice(key(from), msat).1);
@@ -213,7 +226,7 @@ impl World {
             return false;
         }
         if self.rng.random() {
-            self.tell(debtor, "lie: debtor disputes everything");
+            self.log_event(debtor, "lie: debtor disputes everything");
             let all = Bounded::first_of(statement.items.iter().map(|(id, _)| *id));
             self.send(
                 Seat { member: debtor, group: 0 },

@@ -1,4 +1,4 @@
-//! The members' nodes and the payments between them.
+//! A model of the members' Lightning nodes, and of the cycles and rebates that they pay.
 
 use super::loans::CAPACITY_SAT;
 use super::market::{Side, channel, peer};
@@ -28,11 +28,11 @@ struct Htlc {
     pending_ms: Range<u64>,
 }
 
-/// A cycle's payment on its way.
+/// A cycle's payment in flight.
 struct Payment {
     opener: usize,
-    /// The opener's run that has the preimage, until its deadline.
-    run: u32,
+    /// The opener's number of starts when it sent the payment. A restart loses the preimage.
+    opener_starts: u32,
     deadline_ms: u64,
     sent_ms: u64,
     /// The time at which it fails, or returns to the opener.
@@ -41,6 +41,15 @@ struct Payment {
     /// The time at which it reaches each party.
     reaches_ms: Vec<u64>,
     outcome: Option<Outcome>,
+}
+
+/// The payment of an invoice for rebates.
+#[derive(Clone, Copy)]
+struct RebatePayment {
+    ends_ms: u64,
+    fee_msat: u64,
+    /// `None` while it is in flight.
+    succeeded: Option<bool>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,11 +71,12 @@ pub(super) struct Lightning {
     payments: BTreeMap<CycleId, Payment>,
     /// A slow hop holds every cycle until then.
     pub(super) held_until_ms: u64,
-    /// Forwards that settle later, because a node further on withholds the preimage.
+    /// Forwards that settle later, because a node further on withholds the preimage. Each has its
+    /// time and its member.
     settling: Vec<(u64, usize, Forward)>,
     pub(super) invoices: BTreeMap<PaymentHash, Invoice>,
-    /// By payer and hash: when the payment ends, its fee, and then whether it succeeded.
-    rebates: BTreeMap<(usize, PaymentHash), (u64, u64, Option<bool>)>,
+    /// Keyed by payer and payment hash.
+    rebates: BTreeMap<(usize, PaymentHash), RebatePayment>,
 }
 
 /// A model invoice is its hash in hex.
@@ -76,7 +86,8 @@ fn hash_of(invoice: &str) -> Option<PaymentHash> {
 
 impl World {
     pub(super) fn read_node(&mut self, member: usize) {
-        let (agent, now_ms) = (&self.agents[member], self.now_ms);
+        let agent = &self.agents[member];
+        let now_ms = self.now_ms;
         let state = |side| {
             let id = channel(member, side);
             ChannelState::new(id, peer(id), CAPACITY_SAT, self.local_sat(member, side))
@@ -98,7 +109,7 @@ impl World {
 
         // The node's clock is the world's, so it differs from its agent's.
         let since_ms = agent.member.forwards_since_ms(self.clock_ms(member));
-        let forwards = agent.node.forwards.iter().filter(|it| it.settled_ms >= since_ms);
+        let forwards = agent.node.forwards.iter().filter(|forward| forward.settled_ms >= since_ms);
         let node = NodeState::new(800_000, channels, forwards.copied().collect());
         self.give(member, Input::Node(node));
     }
@@ -116,11 +127,12 @@ impl World {
         let stuck = happens(&mut self.rng, self.faults.held);
         let held_ms = self.rng.random_range(1_000..if stuck { 250_000 } else { 4_000 });
         let held_ms = held_ms.max(self.lightning.held_until_ms.saturating_sub(self.now_ms));
-        let (holder, sent_ms) = (self.rng.random_range(0..cycle.parties.len()), self.now_ms);
+        let holder = self.rng.random_range(0..cycle.parties.len());
+        let sent_ms = self.now_ms;
         let reaches = |place| if place <= holder { sent_ms } else { sent_ms + held_ms };
         let payment = Payment {
             opener,
-            run: self.agents[opener].starts,
+            opener_starts: self.agents[opener].starts,
             deadline_ms: deadline_ms - self.agents[opener].skew_ms,
             sent_ms,
             ends_ms: sent_ms + held_ms,
@@ -128,6 +140,7 @@ impl World {
             reaches_ms: (0..cycle.parties.len()).map(reaches).collect(),
             outcome: None,
         };
+
         for (party, from_ms) in cycle.parties.iter().zip(&payment.reaches_ms).skip(1) {
             let Some(member) = index(party.node) else { continue };
             let hop = cycle.hops[usize::from(party.hop)];
@@ -141,7 +154,7 @@ impl World {
     pub(super) fn stall(&mut self, opener: usize, id: CycleId) {
         let payment = Payment {
             opener,
-            run: self.agents[opener].starts,
+            opener_starts: self.agents[opener].starts,
             deadline_ms: 0,
             sent_ms: self.now_ms,
             ends_ms: self.now_ms + 100_000,
@@ -153,7 +166,7 @@ impl World {
     }
 
     /// Every forwarder's node settles the payment, unless hops collude or its history loses it.
-    pub(super) fn settle(&mut self, cycle: &Cycle, over: Side) {
+    pub(super) fn settle(&mut self, cycle: &Cycle, incoming_side: Side) {
         let mut at_ms = self.now_ms;
         for party in cycle.forwarders().collect::<Vec<_>>().into_iter().rev() {
             let Some((member, (into, out))) = index(party.node).zip(cycle.hops_of(party)) else {
@@ -167,38 +180,47 @@ impl World {
                 .htlcs
                 .push(Htlc { hop: *out, pending_ms: self.now_ms..at_ms + 2_000 });
             if happens(&mut self.rng, self.faults.forward_lost) {
-                self.tell(member, "forward skipped or lost");
+                self.log_event(member, "forward skipped or lost");
                 continue;
             }
+
             self.truth.owes(member, cycle);
-            let incoming =
-                if matches!(over, Side::In) { into.channel } else { channel(member, over) };
+            let incoming = if matches!(incoming_side, Side::In) {
+                into.channel
+            } else {
+                channel(member, incoming_side)
+            };
             let channels = [incoming, out.channel].map(|id| self.own_id(id));
             let forward = Forward::new(channels, [into.amount_msat, out.amount_msat], at_ms);
             self.lightning.settling.push((at_ms, member, forward));
         }
     }
 
+    /// Ends the cycles, forwards and rebates whose time has come.
     pub(super) fn move_payments(&mut self) {
         let now_ms = self.now_ms;
-        let open = self.lightning.payments.iter().filter(|(_, it)| it.outcome.is_none());
+        let open = self.lightning.payments.iter().filter(|(_, payment)| payment.outcome.is_none());
         for id in open.map(|(id, _)| *id).collect::<Vec<_>>() {
-            let (payment, cycle) = (&self.lightning.payments[&id], self.cycles[&id].clone());
-            let (opener, ended) = (payment.opener, payment.ends_ms <= now_ms);
-            let watched = self.agents[opener].starts == payment.run;
+            let payment = &self.lightning.payments[&id];
+            if payment.ends_ms > now_ms {
+                continue;
+            }
+
+            let cycle = self.cycles[&id].clone();
+            let opener = payment.opener;
+            let has_preimage = self.agents[opener].starts == payment.opener_starts;
             let in_time = now_ms <= payment.deadline_ms.min(payment.sent_ms + ARRIVE_WITHIN_MS);
-            let outcome = match (ended, watched && in_time && !payment.fails) {
-                (true, true) => Outcome::Committed,
-                (true, false) => FAILED,
-                (false, _) => continue,
-            };
-            self.lightning.payments.entry(id).and_modify(|it| it.outcome = Some(outcome));
+            let outcome =
+                if has_preimage && in_time && !payment.fails { Outcome::Committed } else { FAILED };
+
+            self.lightning.payments.entry(id).and_modify(|payment| payment.outcome = Some(outcome));
             self.unlock_cycle(id, outcome == Outcome::Committed);
             if outcome == Outcome::Committed {
                 self.truth.opened(opener, &cycle);
                 self.settle(&cycle, Side::In);
             }
         }
+
         for (at_ms, member, forward) in std::mem::take(&mut self.lightning.settling) {
             if at_ms > now_ms {
                 self.lightning.settling.push((at_ms, member, forward));
@@ -212,14 +234,22 @@ impl World {
 
     fn move_rebates(&mut self) {
         let now_ms = self.now_ms;
-        let due = self.lightning.rebates.iter().filter(|(_, it)| it.2.is_none() && it.0 <= now_ms);
-        for ((payer, hash), fee_msat) in due.map(|(key, it)| (*key, it.1)).collect::<Vec<_>>() {
+        let rebates = self.lightning.rebates.iter();
+        let due =
+            rebates.filter(|(_, rebate)| rebate.succeeded.is_none() && rebate.ends_ms <= now_ms);
+        let due: Vec<_> = due.map(|(key, rebate)| (*key, rebate.fee_msat)).collect();
+
+        for ((payer, hash), fee_msat) in due {
             let routed = !happens(&mut self.rng, self.faults.unroutable);
             let invoice = self.lightning.invoices.get_mut(&hash);
-            let open =
-                invoice.filter(|it| routed && it.status == Status::Open && now_ms < it.expires_ms);
+            let open = invoice.filter(|invoice| {
+                routed && invoice.status == Status::Open && now_ms < invoice.expires_ms
+            });
             let paid = open.map(|invoice| invoice.status = Status::Paid).is_some();
-            self.lightning.rebates.entry((payer, hash)).and_modify(|it| it.2 = Some(paid));
+            self.lightning
+                .rebates
+                .entry((payer, hash))
+                .and_modify(|rebate| rebate.succeeded = Some(paid));
             if paid {
                 self.audit_payment(payer, hash, fee_msat);
             }
@@ -293,18 +323,18 @@ impl World {
             Task::PayInvoice { hash, max_fee_msat, .. } => {
                 // A dishonest creditor holds the payment, and takes the whole fee limit.
                 let payee = index(self.lightning.invoices.get(&hash)?.payee);
-                let held = payee.is_some_and(|it| self.agents[it].cheat.is_some());
-                let (rng, most_ms) = (&mut self.rng, if held { 90_000 } else { 12_000 });
-                let begin = || {
-                    (
-                        now_ms + rng.random_range(0..most_ms),
-                        if held { max_fee_msat } else { rng.random_range(0..=max_fee_msat) },
-                        None,
-                    )
+                let held = payee.is_some_and(|payee| self.agents[payee].cheat.is_some());
+                let rng = &mut self.rng;
+                let max_delay_ms = if held { 90_000 } else { 12_000 };
+                let begin = || RebatePayment {
+                    ends_ms: now_ms + rng.random_range(0..max_delay_ms),
+                    fee_msat: if held { max_fee_msat } else { rng.random_range(0..=max_fee_msat) },
+                    succeeded: None,
                 };
-                let (_, fee_msat, paid) =
+
+                let RebatePayment { fee_msat, succeeded, .. } =
                     *self.lightning.rebates.entry((member, hash)).or_insert_with(begin);
-                Some(if paid? {
+                Some(if succeeded? {
                     Input::RebatePaid(hash, fee_msat)
                 } else {
                     Input::RebateFailed(hash)

@@ -18,14 +18,14 @@ const LOCAL_SAT: u64 = 5_000_000;
 pub(super) const CAPACITY_SAT: u64 = 2 * LOCAL_SAT;
 /// The distance of a band's edges from that balance.
 const BAND_SAT: u64 = 1_500_000;
-/// Per mille, of each other member at the start. An operator cannot tell who is honest.
-const TRUSTED: u32 = 850;
-/// Per mille, of each member and summary.
-const REQUESTS: u32 = 500;
-/// Per mille, of each member and tick.
-const BALANCE_CHANGES: u32 = 50;
-/// Each causes a refresh.
-const TRUST_CHANGES: u32 = 2;
+/// The chance that a member trusts another at the start. An operator cannot tell who is honest.
+const TRUST_PER_MILLE: u32 = 850;
+/// The chance of a request, for each member and summary.
+const REQUEST_PER_MILLE: u32 = 500;
+/// The chance that a balance changes, for each member and tick.
+const BALANCE_CHANGE_PER_MILLE: u32 = 50;
+/// The chance that trust changes, which causes a refresh.
+const TRUST_CHANGE_PER_MILLE: u32 = 2;
 
 /// A wrong input to every member, which shows that the audit can fail.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,11 +75,11 @@ struct Lender {
     has_request: bool,
     /// Customers have filled the incoming channel by this much.
     filled_sat: u64,
-    /// They have drained the outgoing channel by this much.
+    /// Customers have drained the outgoing channel by this much.
     drained_sat: u64,
     publications: Vec<Publication>,
     receptions: Vec<Reception>,
-    /// By cycle, the index of the reception at which the member checked it.
+    /// Keyed by cycle, the index of the reception at which the member checked it.
     received: BTreeMap<CycleId, usize>,
 }
 
@@ -129,7 +129,7 @@ impl Loans {
         let mut rng = stream(seed, "loans");
         let lenders = std::array::from_fn(|member| {
             let others = (0..MEMBERS).filter(|other| *other != member);
-            let trusted = others.filter(|_| happens(&mut rng, TRUSTED)).collect();
+            let trusted = others.filter(|_| happens(&mut rng, TRUST_PER_MILLE)).collect();
             Lender { trusted, ..Lender::default() }
         });
         (seed % 2 == 1).then_some(Self { rng, lenders, flaw: None })
@@ -151,7 +151,7 @@ impl Loans {
     }
 }
 
-/// Those of `members` that an honest leader can put into one cycle of loans, in their order.
+/// The `members` that an honest leader can put into one cycle of loans, in their order.
 pub(super) fn circle(request: &PlanRequest, leader: usize, members: &[usize]) -> Vec<usize> {
     let lending = |member: usize| request.lending.get(&key(member));
     let trusts = |member: usize, other: usize| {
@@ -185,11 +185,11 @@ impl World {
         let Some(Loans { rng, lenders, .. }) = &mut self.loans else { return };
         for (member, lender) in lenders.iter_mut().enumerate() {
             let other = (member + rng.random_range(1..MEMBERS)) % MEMBERS;
-            if happens(rng, TRUST_CHANGES) && !lender.trusted.remove(&other) {
+            if happens(rng, TRUST_CHANGE_PER_MILLE) && !lender.trusted.remove(&other) {
                 lender.trusted.insert(other);
             }
 
-            if happens(rng, BALANCE_CHANGES) {
+            if happens(rng, BALANCE_CHANGE_PER_MILLE) {
                 lender.filled_sat =
                     rng.random_range(0..BAND_SAT).min(rng.random_range(0..BAND_SAT));
                 lender.drained_sat =
@@ -200,7 +200,7 @@ impl World {
 
     pub(super) fn draw_request(&mut self, member: usize) {
         if let Some(loans) = &mut self.loans {
-            loans.lenders[member].has_request = happens(&mut loans.rng, REQUESTS);
+            loans.lenders[member].has_request = happens(&mut loans.rng, REQUEST_PER_MILLE);
         }
     }
 
@@ -243,7 +243,7 @@ impl World {
         if let Some(rule) = loans.lenders[member].broken_rule(member, attempt, leader) {
             self.violate(member, "funds", rule);
         }
-        self.tell(member, "loan committed");
+        self.log_event(member, "loan committed");
         true
     }
 }

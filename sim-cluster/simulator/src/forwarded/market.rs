@@ -19,8 +19,8 @@ use std::cmp::Reverse;
 pub(super) const BID_PPM: u32 = 300;
 pub(super) const ASK_PPM: u32 = 40;
 const OFFER_SAT: u64 = 2_000_000;
-/// Per mille, of each route: the opener's graph differs from the leader's.
-const OUTDATED_GRAPHS: u32 = 20;
+/// The chance, for each route, that the opener's graph differs from the leader's.
+const OUTDATED_GRAPH_PER_MILLE: u32 = 20;
 
 #[derive(Clone, Copy)]
 pub(super) enum Side {
@@ -100,55 +100,81 @@ impl World {
             members = circle(request, leader, &members);
         }
         let ask_ppm = if is_free { 0 } else { u64::from(ASK_PPM) };
+
         // As in a real plan, the highest bid is served first.
         members.sort_by_key(|member| Reverse(top_bid_ppm(&request.offers[&key(*member)])));
         let opens = |member: &usize| request.offers[&key(*member)].credit.is_some();
         let opener = members.iter().position(opens).filter(|_| members.len() >= 2)?;
         members.swap(0, opener);
         members.truncate(self.rng.random_range(2..=members.len()));
-        let mut msat: u64 = self.rng.random_range(100_000_000..600_000_000);
-        let (mut hops, mut external_msat) = (Vec::new(), 0);
-        let greed = if unfair && happens(&mut self.rng, 500) { 8 } else { 1 };
-        // From the last hop back: into a member, between two non-members, out of the member before.
-        for (place, member) in members.iter().enumerate().rev() {
-            let next = members[(place + 1) % members.len()];
-            let between = ChannelId(1_000 + place as u64);
-            for id in [channel(next, Side::In), between, channel(*member, Side::Out)] {
-                let cltv_delta = 40 * (u32::try_from(hops.len()).ok()? + 1);
-                let of_member = id == channel(*member, Side::Out);
-                if let Some(tag) = request.offers[&key(*member)].tag().filter(|_| of_member) {
-                    external_msat += tag.shortfall_msat(msat);
-                    msat += tag.shortfall_msat(msat);
-                }
-                hops.push(Hop::new(id, msat, cltv_delta));
-                let ppm = if of_member {
-                    self.rng.random_range(100..2_500)
-                } else {
-                    greed * self.rng.random_range(0..80)
-                };
-                let fee_msat = msat * ppm / 1_000_000;
-                external_msat += if of_member { 0 } else { fee_msat };
-                msat += fee_msat;
-            }
-        }
-        hops.reverse();
+
+        let amount_msat = self.rng.random_range(100_000_000..600_000_000);
+        let has_high_fees = unfair && happens(&mut self.rng, 500);
+        let (hops, external_msat) =
+            self.draw_hops(request, &members, amount_msat, has_high_fees)?;
+
         let party = |(place, member): (usize, &usize)| {
             let price_msat =
                 hops[3 * place].amount_msat * ask_ppm / 1_000_000 + u64::from(!is_free);
             Party::new(key(*member), u8::try_from(3 * place).unwrap_or(0), price_msat, 0)
         };
         let mut parties: Vec<Party> = members.iter().enumerate().map(party).collect();
-        let (count, victim) = (parties.len() as u64, self.rng.random_range(0..parties.len()));
+        let count = parties.len() as u64;
+        let victim = self.rng.random_range(0..parties.len());
         if unfair && happens(&mut self.rng, 300) {
             parties[victim].price_msat = 0;
         }
-        let cost_msat = external_msat + parties.iter().map(|it| it.price_msat).sum::<u64>();
-        let each_msat = if unfair && greed == 1 { 0 } else { cost_msat / count };
+
+        // An unfair leader without high fees puts the whole cost on the victim.
+        let cost_msat = external_msat + parties.iter().map(|party| party.price_msat).sum::<u64>();
+        let each_msat = if unfair && !has_high_fees { 0 } else { cost_msat / count };
         parties.iter_mut().for_each(|party| party.share_msat = each_msat);
         parties[victim].share_msat += cost_msat - each_msat * count;
+
         let cycle = Cycle::new(hops, parties, 500_000, Scorer::Bounds);
         self.count(if cycle.is_ok() { "cycle planned" } else { "cycle not drawn" });
         cycle.ok()
+    }
+
+    /// Draws three hops for each member, which deliver `msat`. Also returns the fees that
+    /// non-members earn.
+    fn draw_hops(
+        &mut self,
+        request: &PlanRequest,
+        members: &[usize],
+        mut msat: u64,
+        has_high_fees: bool,
+    ) -> Option<(Vec<Hop>, u64)> {
+        let fee_factor = if has_high_fees { 8 } else { 1 };
+        let mut hops = Vec::new();
+        let mut external_msat = 0;
+
+        // From the last hop back: into a member, between two non-members, out of the member before.
+        for (place, member) in members.iter().enumerate().rev() {
+            let next = members[(place + 1) % members.len()];
+            let between = ChannelId(1_000 + place as u64);
+            for id in [channel(next, Side::In), between, channel(*member, Side::Out)] {
+                let cltv_delta = 40 * (u32::try_from(hops.len()).ok()? + 1);
+                let member_sends = id == channel(*member, Side::Out);
+                if let Some(tag) = request.offers[&key(*member)].tag().filter(|_| member_sends) {
+                    external_msat += tag.shortfall_msat(msat);
+                    msat += tag.shortfall_msat(msat);
+                }
+                hops.push(Hop::new(id, msat, cltv_delta));
+
+                let ppm = if member_sends {
+                    self.rng.random_range(100..2_500)
+                } else {
+                    fee_factor * self.rng.random_range(0..80)
+                };
+                let fee_msat = msat * ppm / 1_000_000;
+                external_msat += if member_sends { 0 } else { fee_msat };
+                msat += fee_msat;
+            }
+        }
+
+        hops.reverse();
+        Some((hops, external_msat))
     }
 
     /// An opener's routes in a plan of drawn cycles, each with a new preimage.
@@ -157,7 +183,7 @@ impl World {
         for (id, cycle) in
             plan.identified().filter(|(_, cycle)| cycle.parties[0].node == key(member))
         {
-            if happens(&mut self.rng, OUTDATED_GRAPHS) {
+            if happens(&mut self.rng, OUTDATED_GRAPH_PER_MILLE) {
                 routes.refused.push(cycle.hops[1].channel);
                 continue;
             }

@@ -1,10 +1,11 @@
-//! Members, their agents' crashes, the network between them, and the passing of time.
+//! The state of a simulation: the members' agents and their crashes, the messages between them, and
+//! the virtual clock.
 
 use super::Outcome;
 use super::audit::GroundTruth;
 use super::customers::Customer;
 use super::group::{self, Membership, Packet, Seat};
-use super::liars::{Cheat, Crumb};
+use super::liars::{Cheat, SingleBill};
 use super::lightning::{Lightning, Node};
 use super::loans::Loans;
 use super::rings::Rings;
@@ -51,17 +52,18 @@ pub(super) fn limits() -> CreditLimits {
 pub(super) struct Agent {
     pub(super) member: Member,
     journal: Vec<Record>,
-    /// It is down until then.
+    /// The agent is down until this time.
     pub(super) down_until_ms: u64,
-    /// Counts its starts: a payment's preimage does not survive one.
+    /// The number of restarts. A payment's preimage does not survive one.
     pub(super) starts: u32,
-    /// Its clock is ahead of the world's by this much.
+    /// The agent's clock is ahead of the world's by this much.
     pub(super) skew_ms: u64,
     pub(super) cheat: Option<Cheat>,
     pub(super) node: Node,
 }
 
-/// Per mille, of each message, of each agent and tick, and of each forward.
+/// The chances of faults, per mille. Unless noted, they apply to each message, to each agent and
+/// tick, or to each forward.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Faults {
     lost: u32,
@@ -69,13 +71,13 @@ pub(super) struct Faults {
     pub(super) crash: u32,
     pub(super) forward_lost: u32,
     pub(super) unroutable: u32,
-    /// Of each cycle's payment: a hop holds it for minutes.
+    /// A hop holds a cycle's payment for minutes.
     pub(super) held: u32,
-    /// Of each cycle's payment: a hop fails it.
+    /// A hop fails a cycle's payment.
     pub(super) failed: u32,
-    /// Of each forward: a node further on withholds the preimage.
+    /// A node further on withholds the preimage of a forward.
     pub(super) withheld: u32,
-    /// Of each job of a leader's planner.
+    /// A job of a leader's planner is dropped.
     pub(super) plan_dropped: u32,
 }
 
@@ -99,10 +101,10 @@ pub(super) struct World {
     pub(super) customers: Vec<Customer>,
     /// The cycles that have a customer's amounts.
     pub(super) copies: Vec<debal_protocol::cycles::Cycle>,
-    pub(super) crumbs: Vec<Crumb>,
-    /// By creditor and debtor.
+    pub(super) single_bills: Vec<SingleBill>,
+    /// The statements that dishonest creditors hold back, keyed by creditor and debtor.
     pub(super) held_back: BTreeMap<(usize, usize), debal_protocol::cycles::Statement>,
-    /// By time of arrival and order of sending.
+    /// Keyed by the time of arrival, and then by the order of sending.
     in_transit: BTreeMap<(u64, u64), Packet>,
     sent: u64,
 }
@@ -150,7 +152,7 @@ impl World {
             authors: BTreeMap::new(),
             customers: Vec::new(),
             copies: Vec::new(),
-            crumbs: Vec::new(),
+            single_bills: Vec::new(),
             held_back: BTreeMap::new(),
             in_transit: BTreeMap::new(),
             sent: 0,
@@ -210,7 +212,7 @@ impl World {
         *self.outcome.counts.entry(what.to_owned()).or_default() += 1;
     }
 
-    pub(super) fn tell(&mut self, member: usize, what: &str) {
+    pub(super) fn log_event(&mut self, member: usize, what: &str) {
         self.count(what);
         self.narrate(member, what);
     }
@@ -242,17 +244,18 @@ impl World {
         Now { tick_ms: self.now_ms, wall_ms: self.clock_ms(member) }
     }
 
+    /// Advances the clock by `span_ms`, tick by tick.
     pub(super) fn pass(&mut self, span_ms: u64) {
         for _ in 0..span_ms / TICK_MS {
             self.now_ms += TICK_MS;
             self.move_payments();
             self.move_customers();
             self.move_balances();
-            self.bill_crumbs();
+            self.send_single_bills();
             self.move_rings();
 
             while let Some(entry) =
-                self.in_transit.first_entry().filter(|it| it.key().0 <= self.now_ms)
+                self.in_transit.first_entry().filter(|entry| entry.key().0 <= self.now_ms)
             {
                 let packet = entry.remove();
                 if self.is_up(packet.to.member) {
@@ -284,12 +287,14 @@ impl World {
     }
 
     pub(super) fn crash(&mut self, member: usize) {
-        self.tell(member, "agent crashed");
+        self.log_event(member, "agent crashed");
         let down_ms = self.rng.random_range(DOWN_MS);
         let agent = &mut self.agents[member];
-        let journal = agent.journal.iter().filter_map(|it| Record::decode(&it.encode().ok()?).ok());
+        let journal =
+            agent.journal.iter().filter_map(|record| Record::decode(&record.encode().ok()?).ok());
         agent.member = Member::new(key(member), limits(), journal);
-        (agent.down_until_ms, agent.starts) = (self.now_ms + down_ms, agent.starts + 1);
+        agent.down_until_ms = self.now_ms + down_ms;
+        agent.starts += 1;
 
         self.seats_of(member).into_iter().for_each(|seat| self.restore_group(seat));
         self.rings.iter_mut().for_each(|rings| rings.restart(member));
@@ -306,9 +311,9 @@ impl World {
         };
 
         let since_ms = self.clock_ms(member) - DAY_MS;
-        let machine = &mut self.agents[member].member;
-        conditions.budget_msat = BUDGET_MSAT.saturating_sub(machine.spent_msat(since_ms));
-        machine.set_conditions(conditions);
+        let state = &mut self.agents[member].member;
+        conditions.budget_msat = BUDGET_MSAT.saturating_sub(state.spent_msat(since_ms));
+        state.set_conditions(conditions);
     }
 
     /// Gives a member an input that concerns its whole node.
@@ -324,10 +329,10 @@ impl World {
         }
         self.set_conditions(member);
         let now_ms = self.clock_ms(member);
-        let machine = &mut self.agents[member].member;
+        let state = &mut self.agents[member].member;
         let step = match source.map(|seat| self.memberships[&seat].group.group_id()) {
-            Some(group) => machine.in_group(group, |machine| machine.handle(input, now_ms)),
-            None => machine.handle(input, now_ms),
+            Some(group) => state.in_group(group, |state| state.handle(input, now_ms)),
+            None => state.handle(input, now_ms),
         };
 
         let crashes = !step.records.is_empty() && happens(&mut self.rng, self.faults.crash * 4);
@@ -379,7 +384,7 @@ impl World {
             Event::Suspended(_) if self.is_honest() => "member suspended in an honest group",
             Event::Suspended(_) => "member suspended",
             Event::Committed(attempt) => {
-                self.plan_crumbs(member, attempt);
+                self.plan_single_bills(member, attempt);
                 self.audit_terms(member, attempt);
                 if attempt.is_opener() && self.is_honest() {
                     self.count("cycle committed in an honest group");
@@ -397,10 +402,10 @@ impl World {
             Event::Overdue(..) => "claim overdue",
             _ => return,
         };
-        self.tell(member, what);
+        self.log_event(member, what);
     }
 
-    /// To one member, or to all others.
+    /// Sends a message to one member, or to all others.
     pub(super) fn send(&mut self, from: Seat, to: Option<usize>, message: Message) {
         for message in self.tamper(from.member, to, message) {
             self.send_payload(from, to, &message.into());
@@ -414,7 +419,7 @@ impl World {
         }
     }
 
-    /// The same for bytes of the group layer, which may be lost, late or repeated.
+    /// Sends bytes of the group layer, which may be lost, late or repeated.
     pub(super) fn transmit(&mut self, from: Seat, to: Option<usize>, bytes: &[u8]) {
         let receives = |other: &Seat| to.is_none_or(|to| to == other.member);
         for receiver in self.seats_beside(from).into_iter().filter(receives) {

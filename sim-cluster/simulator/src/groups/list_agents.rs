@@ -85,7 +85,7 @@ impl<'a> Agents<'a> {
         group.situation(formation.list(), self.world.now(host))
     }
 
-    /// As `debal group create`.
+    /// Founds a group, like `debal group create`.
     pub(super) fn create(&mut self, agent: usize) {
         let agent = &mut self.agents[agent];
         if agent.host.is_none() && agent.formation.is_some() {
@@ -93,7 +93,7 @@ impl<'a> Agents<'a> {
         }
     }
 
-    /// As `debal group leave` and `debal group rejoin`. The world stops the host.
+    /// Acts like `debal group leave` and then `debal group rejoin`. The world stops the host.
     pub(super) fn leave(&mut self, agent: usize) {
         let agent = &mut self.agents[agent];
         agent.join = None;

@@ -1,5 +1,5 @@
-//! Groups by seed: half of the members gone, a partition that heals, lost identities, members that
-//! cheat, the founder of a new group among them, and formation from a list.
+//! Simulates a group's membership and elections. Each seed runs all `SCENARIOS`, among them the
+//! loss of half the members, a partition, lost identities, cheating, and formation from a list.
 //!
 //! Every run has hops of up to 1.5 s, lost messages, and one member whose clock is 5 minutes off.
 //! In every other seed, about half of the members are old agents without capabilities, except where
@@ -53,8 +53,8 @@ pub(crate) const MUTANTS: &[(&str, Mutant)] = &[("double-vote", Mutant::Replaced
 /// The first seed that breaks a rule with the bug, and none without it. A planted bug has an effect
 /// only with the feature `mutants`.
 #[must_use]
-pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
-    crate::outcome::hunt_where(run, planted, seeds_max, threads, |_| true)
+pub fn hunt(planted: Mutant, max_seeds: u64, threads: usize) -> Option<(u64, Violation)> {
+    crate::outcome::hunt_where(run, planted, max_seeds, threads, |_| true)
 }
 
 /// Runs each scenario on a group of 4 to 12 members.
@@ -64,12 +64,14 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
 
     let mut outcome = Outcome::default();
     for (rule, setup, scenario) in SCENARIOS {
-        match setup(seed).ok_or("no group was created".into()).and_then(|mut it| scenario(&mut it))
+        match setup(seed)
+            .ok_or("no group was created".into())
+            .and_then(|mut world| scenario(&mut world))
         {
             Ok(epochs) => {
-                let what = format!("{rule}: one roster and one leader after {epochs} epochs");
-                outcome.story.push(what.clone());
-                outcome.counts.insert(what, 1);
+                let summary = format!("{rule}: one roster and one leader after {epochs} epochs");
+                outcome.story.push(summary.clone());
+                outcome.counts.insert(summary, 1);
             }
             Err(detail) => outcome.violations.push(Violation { rule, detail }),
         }
@@ -84,11 +86,11 @@ const fn size(seed: u64) -> usize {
 }
 
 /// More than the hosts of any run.
-const KEYS: usize = 64;
+const MAX_KEYS: usize = 64;
 
 fn old_agents(seed: u64) -> BTreeSet<usize> {
     let mut rng = stream(seed, "old agents");
-    (0..KEYS).filter(|_| seed % 2 == 1 && rng.random()).collect()
+    (0..MAX_KEYS).filter(|_| seed % 2 == 1 && rng.random()).collect()
 }
 
 fn without_group(seed: u64) -> Option<World> {
@@ -112,7 +114,7 @@ fn upgraded(seed: u64) -> Option<World> {
 }
 
 fn founded_with_old_agents(seed: u64) -> Option<World> {
-    invite_all(World::new(seed, 1, (0..KEYS).collect())?, seed)
+    invite_all(World::new(seed, 1, (0..MAX_KEYS).collect())?, seed)
 }
 
 /// The founder has invited everybody, and no operator has run any other command.
@@ -123,7 +125,8 @@ fn invite_all(mut world: World, seed: u64) -> Option<World> {
 
 /// Adds delays, losses and a wrong clock.
 fn degrade(mut world: World) -> World {
-    (world.delay_ms, world.loss) = (world.rng.random_range(20..=1_500), 0.01);
+    world.delay_ms = world.rng.random_range(20..=1_500);
+    world.loss = 0.01;
     let wrong_clock = world.rng.random_range(0..world.hosts.len());
     world.hosts[wrong_clock].skew_ms = if world.rng.random() { 300_000 } else { -300_000 };
     let percent = world.rng.random_range(0..100);
@@ -142,7 +145,7 @@ fn recover(world: &mut World, hosts: &[usize]) -> Result<u64, String> {
     for epochs in 1..=RECOVERY_EPOCHS {
         world.run_into_next_epoch(45);
         let groups = hosts.iter().map(|host| &world.hosts[*host].group);
-        seen = groups.map(|it| (it.roster_digest(), it.epoch(), it.leader())).collect();
+        seen = groups.map(|group| (group.roster_digest(), group.epoch(), group.leader())).collect();
         if seen.len() == 1 && seen.iter().all(|(.., leader)| leader.is_some()) {
             return Ok(epochs);
         }
@@ -158,8 +161,11 @@ fn absence(world: &mut World) -> Result<u64, String> {
     let voters = nodes_of(&world.hosts[left[0]].group, true);
     gone.iter().for_each(|host| world.stop(*host));
     for host in left.iter().filter(|host| voters.contains(&node(**host))) {
-        world.act(*host, |group, now| group.remove(node(0), now)).map_err(|it| it.to_string())?;
+        world
+            .act(*host, |group, now| group.remove(node(0), now))
+            .map_err(|error| error.to_string())?;
     }
+
     let epochs = recover(world, left)?;
     let group = &world.hosts[left[0]].group;
     if !left.iter().any(|host| group.leader() == Some(node(*host))) {
@@ -179,6 +185,7 @@ fn cheating_founder(world: &mut World) -> Result<u64, String> {
             let _ = world.act(host, |group, now| group.promote(node(guest), now));
         }
     }
+
     let epochs = recover(world, &[0, 1])?;
     let voters = nodes_of(&world.hosts[1].group, true);
     (voters == [node(0), node(1)].into())
@@ -190,12 +197,15 @@ fn cheating_founder(world: &mut World) -> Result<u64, String> {
 fn promotion(world: &mut World) -> Result<u64, String> {
     let hosts: Vec<usize> = (0..world.hosts.len()).collect();
     for _ in 0..RECOVERY_EPOCHS {
-        for (host, guest) in hosts.iter().flat_map(|host| hosts.iter().map(move |it| (host, it))) {
+        for (host, guest) in
+            hosts.iter().flat_map(|host| hosts.iter().map(move |guest| (host, guest)))
+        {
             // Guests are refused, and so are votes on voters.
             let _ = world.act(*host, |group, now| group.promote(node(*guest), now));
         }
         world.run(EPOCH_MS);
     }
+
     let epochs = recover(world, &hosts)?;
     let voters = nodes_of(&world.hosts[0].group, true).len();
     (voters == hosts.len()).then_some(epochs).ok_or(format!("only {voters} members are voters"))
@@ -210,6 +220,7 @@ fn upgrade(world: &mut World) -> Result<u64, String> {
     };
     let (first, second) = hosts.split_at(world.rng.random_range(1..hosts.len()));
     let mut slowest = 0;
+
     for wave in [first, second] {
         if starts(world) != [None].into() {
             return Err("rules started before all members had them".into());
@@ -222,6 +233,7 @@ fn upgrade(world: &mut World) -> Result<u64, String> {
             slowest = recover(world, &hosts)?.max(slowest);
         }
     }
+
     for _ in 0..RECOVERY_EPOCHS {
         let epoch = world.hosts[0].group.epoch();
         if matches!(Vec::from_iter(starts(world))[..], [Some(start)] if start <= epoch) {
@@ -236,21 +248,26 @@ fn upgrade(world: &mut World) -> Result<u64, String> {
 fn partition(world: &mut World) -> Result<u64, String> {
     let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
     hosts.shuffle(&mut world.rng);
-    let (leaver, targets, others) = (hosts[0], [hosts[1], hosts[2]], &hosts[3..]);
+    let leaver = hosts[0];
+    let targets = [hosts[1], hosts[2]];
+    let others = &hosts[3..];
     let sides = world.rng.random_range(2..=3);
     hosts.iter().for_each(|host| world.hosts[*host].side = world.rng.random_range(0..sides));
     world.partition();
-    let (mut joined, mut wishes, mut has_left) = (Vec::new(), BTreeSet::new(), false);
+
+    let mut joined = Vec::new();
+    let mut removal_votes = BTreeSet::new();
+    let mut has_left = false;
     for _ in 0..world.rng.random_range(5..40) {
-        let (host, target) = (
-            others[world.rng.random_range(0..others.len())],
-            targets[world.rng.random_range(0..2)],
-        );
+        let host = others[world.rng.random_range(0..others.len())];
+        let target = targets[world.rng.random_range(0..2)];
         match world.rng.random_range(0..10) {
             0 => joined.extend(world.admit(host)),
             1 => world.restart(host).ok_or("a snapshot does not load")?,
             // A remaining member must receive it.
-            2 if !has_left && others.iter().any(|it| world.hosts[leaver].links.contains(it)) => {
+            2 if !has_left
+                && others.iter().any(|other| world.hosts[leaver].links.contains(other)) =>
+            {
                 has_left = world.hosts[leaver].group.standing() == Standing::Member;
                 let loss = std::mem::take(&mut world.loss);
                 world.act(leaver, Group::leave);
@@ -262,28 +279,32 @@ fn partition(world: &mut World) -> Result<u64, String> {
                 world.partition();
             }
             _ if world.act(host, |group, now| group.remove(node(target), now)).is_ok() => {
-                wishes.insert((target, host));
+                removal_votes.insert((target, host));
             }
             _ => {}
         }
         let pause_ms = *[0, 500, 5_000, EPOCH_MS].choose(&mut world.rng).unwrap_or(&0);
         world.run(pause_ms);
     }
+
     world.hosts.iter_mut().for_each(|host| host.side = 0);
     let staying = [others, &joined].concat();
     let epochs = recover(world, &staying)?;
     // Motions left open by the partition have time to be decided.
     recover(world, &staying)?;
+
     let group = &world.hosts[others[0]].group;
-    let (members, seats) = (nodes_of(group, false), nodes_of(group, true).len());
+    let members = nodes_of(group, false);
+    let seats = nodes_of(group, true).len();
     if let Some(lost) = staying.iter().find(|host| !members.contains(&node(**host))) {
         return Err(format!("member {lost} is lost"));
     }
     if has_left && members.contains(&node(leaver)) {
         return Err("a member's departure was not recorded".into());
     }
+
     for target in targets {
-        let votes = wishes.iter().filter(|(of, _)| *of == target).count();
+        let votes = removal_votes.iter().filter(|(of, _)| *of == target).count();
         match members.contains(&node(target)) {
             true if 2 * votes > seats => {
                 return Err("a removal by the majority was not applied".into());
@@ -307,6 +328,7 @@ fn cheating(world: &mut World) -> Result<u64, String> {
         let inviter = cheats[world.rng.random_range(0..cheats.len())];
         cheats.extend(world.admit(inviter));
     }
+
     for host in cheats.clone() {
         for other in honest.iter().take(2).chain(cheats.iter().rev().take(2)).copied() {
             let cast = if honest.contains(&other) { Group::remove } else { Group::promote };
@@ -315,11 +337,13 @@ fn cheating(world: &mut World) -> Result<u64, String> {
         }
         world.hosts[host].sabotages = world.rng.random();
     }
+
     // Two hosts with one key receive different messages, and so vote differently.
     let twin = world.clone_host(inviter).ok_or("a snapshot does not load")?;
     world.hosts[twin].skew_ms = 86_400_000;
     world.clone_host(inviter);
     world.run_into_next_epoch(0);
+
     let epochs = recover(world, &honest)?;
     let voters = nodes_of(&world.hosts[honest[0]].group, true);
     if !honest.iter().all(|host| voters.contains(&node(*host))) {
@@ -342,12 +366,14 @@ pub fn traffic_per_day(members: usize) -> Option<u64> {
     world.run(EPOCH_MS - 1);
     world.hosts.iter_mut().for_each(|host| host.bytes_sent = 0);
     world.run(EPOCH_MS / 10);
+
     let leader = (0..members).find(|host| world.hosts[0].group.leader() == Some(node(*host)))?;
     let summaries = (0..members).map(|host| (host, SUMMARY_BYTES));
     for (host, size) in summaries.chain([(leader, PLAN_BYTES_PER_MEMBER * members)]) {
         let bytes = world.act(host, |group, now| group.wrap(vec![0; size], now));
         world.publish(host, bytes);
     }
+
     world.run(EPOCH_MS / 10 * 9);
     let sent: u64 = world.hosts.iter().map(|host| host.bytes_sent).sum();
     Some(sent / members as u64 * (86_400_000 / EPOCH_MS))

@@ -1,7 +1,6 @@
-//! Members of one group under virtual time: a few links each, flooded gossip, delays and losses.
+//! Simulates the members of one group in virtual time, with flooded gossip, delays and losses.
 //!
-//! Links are made as the agent makes them: up to three, and now and then one to a member that
-//! seems offline.
+//! A host connects as the agent does: to three members, and now and then to one that seems offline.
 
 use crate::suite::FastSuite;
 use debal_crypto::{Digest, NodeId, Signature, Suite};
@@ -23,7 +22,7 @@ const CREATED_MS: u64 = 1_800_000_000_000;
 const DIAL_EVERY_MS: u64 = EPOCH_MS / 4;
 /// The overhead of gossipsub, yamux, noise and a Lightning frame on one copy of a message.
 const GOSSIP_OVERHEAD_BYTES: u64 = 211;
-/// The same for a direct message, with its stream and its acknowledgement.
+/// The overhead of a direct message, with its stream and its acknowledgement.
 const DIRECT_OVERHEAD_BYTES: u64 = 400;
 
 struct Gossip {
@@ -40,10 +39,11 @@ enum Event {
     Direct { from: usize, bytes: Vec<u8> },
 }
 
+/// One running agent.
 pub(super) struct Host {
-    /// The owner of its keys; a cheating voter runs two hosts with the same.
+    /// The number from which its keys are derived. A cheating voter runs two hosts with the same.
     pub(super) keys: usize,
-    /// Its Lightning node, which is that of `keys` unless it has replaced another host.
+    /// The host's Lightning node, which is that of `keys` unless it has replaced another host.
     pub(super) node: NodeKey,
     pub(super) identity: NodeId,
     pub(super) group: Group,
@@ -51,7 +51,7 @@ pub(super) struct Host {
     /// Only hosts on one side of a partition reach each other.
     pub(super) side: u8,
     pub(super) skew_ms: i64,
-    /// Forwards no gossip, and sends damaged copies of its own.
+    /// Whether the host forwards no gossip, and sends damaged copies of its own.
     pub(super) sabotages: bool,
     pub(super) links: BTreeSet<usize>,
     pub(super) bytes_sent: u64,
@@ -63,14 +63,14 @@ pub(super) struct Host {
 
 pub(super) struct World {
     seed: u64,
-    /// The owners of keys whose agents have no capabilities, as in release 4d07068.
+    /// The `keys` of the agents that have no capabilities, as in release 4d07068.
     pub(super) old: BTreeSet<usize>,
     pub(super) rng: ChaCha8Rng,
     pub(super) hosts: Vec<Host>,
     charter: Charter,
-    /// Longest delay of one hop.
+    /// The longest delay of one hop.
     pub(super) delay_ms: u64,
-    /// Share of messages that are lost.
+    /// The share of messages that are lost.
     pub(super) loss: f64,
     now_ms: u64,
     queue: BTreeMap<(u64, u64), (usize, Event)>,
@@ -128,7 +128,7 @@ impl World {
         sign(&crypto(self.seed, keys), &self.charter.id(), node, self.now_ms)
     }
 
-    fn installed(&self, keys: usize, mut group: Group) -> Group {
+    fn limit_if_old(&self, keys: usize, mut group: Group) -> Group {
         if self.old.contains(&keys) {
             group.limit_capabilities(Capabilities::NONE);
         }
@@ -136,8 +136,9 @@ impl World {
     }
 
     fn add(&mut self, keys: usize, group: Group, side: u8) -> usize {
-        let group = self.installed(keys, group);
-        let (identity, host) = (group.profile().identity, self.hosts.len());
+        let group = self.limit_if_old(keys, group);
+        let identity = group.profile().identity;
+        let host = self.hosts.len();
         self.hosts.push(Host {
             keys,
             node: group.profile().node,
@@ -172,30 +173,37 @@ impl World {
         self.queue.insert((self.now_ms + after_ms, self.sequence), (host, event));
     }
 
-    /// Calls a member, then sends as the agent does.
+    /// Calls a host's group, and then executes its effects as the agent does.
     pub(super) fn act<T>(&mut self, host: usize, call: impl FnOnce(&mut Group, Now) -> T) -> T {
         let now = self.now(host);
-        let it = &mut self.hosts[host];
-        let result = call(&mut it.group, now);
-        if let Some(subject) = it.group.replacement_to_sign() {
-            let proof = sign(&crypto(self.seed, it.keys), &subject, it.node, now.wall_ms);
+        let member_host = &mut self.hosts[host];
+        let result = call(&mut member_host.group, now);
+        if let Some(subject) = member_host.group.replacement_to_sign() {
+            let proof =
+                sign(&crypto(self.seed, member_host.keys), &subject, member_host.node, now.wall_ms);
             // A failure shows as a member that does not return.
-            let _ = it.group.sign_replacement(proof, now);
+            let _ = member_host.group.sign_replacement(proof, now);
         }
-        if it.group.take_unsaved() || it.roster.is_empty() {
-            it.roster = it.group.members().iter().map(|member| member.identity).collect();
+        if member_host.group.take_unsaved() || member_host.roster.is_empty() {
+            member_host.roster =
+                member_host.group.members().iter().map(|member| member.identity).collect();
         }
-        let (effects, due_ms) = (it.group.take_effects(), it.group.next_tick_ms(now).max(1));
-        if self.now_ms + due_ms < it.tick_at {
-            it.tick_at = self.now_ms + due_ms;
+
+        let effects = member_host.group.take_effects();
+        let due_ms = member_host.group.next_tick_ms(now).max(1);
+        if self.now_ms + due_ms < member_host.tick_at {
+            member_host.tick_at = self.now_ms + due_ms;
             self.schedule(due_ms, host, Event::Tick);
         }
+
         for effect in effects {
             match effect {
                 Effect::Publish(bytes) => self.publish(host, bytes),
                 Effect::Send(peer, bytes) => {
-                    let to =
-                        self.hosts[host].links.iter().find(|it| self.hosts[**it].identity == peer);
+                    let to = self.hosts[host]
+                        .links
+                        .iter()
+                        .find(|link| self.hosts[**link].identity == peer);
                     let Some(to) = to.copied() else { continue };
                     let size = bytes.len() as u64 + DIRECT_OVERHEAD_BYTES;
                     self.transmit(host, to, size, Event::Direct { from: host, bytes });
@@ -282,8 +290,8 @@ impl World {
             }
             Event::Gossip { from, message } => {
                 if self.gossips_with(host, from) && self.hosts[host].seen.insert(message.number) {
-                    let verdict = self.act(host, |it, now| {
-                        it.receive_gossip(message.source, &message.bytes, now)
+                    let verdict = self.act(host, |group, now| {
+                        group.receive_gossip(message.source, &message.bytes, now)
                     });
                     if verdict == Verdict::Accept && !self.hosts[host].sabotages {
                         self.flood(host, from, &message);
@@ -299,17 +307,21 @@ impl World {
     }
 
     fn dial(&mut self, host: usize) {
-        let it = &self.hosts[host];
-        let linked: BTreeSet<_> = it.links.iter().map(|link| self.hosts[*link].identity).collect();
-        let mut members = it.group.members();
+        let member_host = &self.hosts[host];
+        let linked: BTreeSet<_> =
+            member_host.links.iter().map(|link| self.hosts[*link].identity).collect();
+        let mut members = member_host.group.members();
         // As in the agent, a link to a node that is not on our roster does not count.
         let is_member = |peer: &&NodeId| members.iter().any(|member| member.identity == **peer);
         let wanted = LINKS + linked.len() - linked.iter().filter(is_member).count();
-        members
-            .retain(|member| member.identity != it.identity && !linked.contains(&member.identity));
+        members.retain(|member| {
+            member.identity != member_host.identity && !linked.contains(&member.identity)
+        });
+
         let offline: Vec<_> =
-            members.iter().filter(|it| !it.online).map(|it| it.identity).collect();
+            members.iter().filter(|member| !member.online).map(|member| member.identity).collect();
         let probe = offline.choose(&mut self.rng).copied();
+
         let mut others: Vec<_> = members.iter().map(|member| member.identity).collect();
         while self.hosts[host].links.len() < wanted && !others.is_empty() {
             let other = others.swap_remove(self.rng.random_range(0..others.len()));
@@ -319,17 +331,18 @@ impl World {
     }
 
     fn link_identity(&mut self, host: usize, identity: NodeId) {
-        let having: Vec<_> =
-            (0..self.hosts.len()).filter(|it| self.hosts[*it].identity == identity).collect();
-        if let Some(other) = having.choose(&mut self.rng).copied() {
+        let candidates: Vec<_> =
+            (0..self.hosts.len()).filter(|other| self.hosts[*other].identity == identity).collect();
+        if let Some(other) = candidates.choose(&mut self.rng).copied() {
             self.link(host, other);
         }
     }
 
     fn link(&mut self, one: usize, other: usize) {
-        let (a, b) = (&self.hosts[one], &self.hosts[other]);
+        let a = &self.hosts[one];
+        let b = &self.hosts[other];
         let knows = |host: &Host, peer: &Host| {
-            host.links.iter().any(|it| self.hosts[*it].identity == peer.identity)
+            host.links.iter().any(|link| self.hosts[*link].identity == peer.identity)
         };
         if !b.running || a.side != b.side || knows(a, b) || knows(b, a) {
             return;
@@ -377,12 +390,12 @@ impl World {
         Some(certificate::verify(&crypto(self.seed, 0), &file).ok()?.counted)
     }
 
-    /// Restarts it from its stored state.
+    /// Restarts a host from its stored state.
     pub(super) fn restart(&mut self, host: usize) -> Option<()> {
         self.unlink(host, |_, _| false);
         let Host { keys, ref group, .. } = self.hosts[host];
         let group = Group::restore(crypto(self.seed, keys), &group.snapshot()).ok()?;
-        self.hosts[host].group = self.installed(keys, group);
+        self.hosts[host].group = self.limit_if_old(keys, group);
         self.act(host, Group::tick);
         self.dial(host);
         Some(())
@@ -420,10 +433,11 @@ impl World {
         self.join(inviter, keys, node(keys))
     }
 
-    /// The same for any node, with the identity of `keys`.
+    /// Lets an agent of any node try to join, with the identity of `keys`.
     pub(super) fn join(&mut self, inviter: usize, keys: usize, node: NodeKey) -> Option<usize> {
         let secret = self.rng.random();
-        let invitation = self.act(inviter, |it, now| it.invite(secret, EPOCH_MS, &[], now)).ok()?;
+        let invitation =
+            self.act(inviter, |group, now| group.invite(secret, EPOCH_MS, &[], now)).ok()?;
         let profile = self.profile(keys, node);
         let group = Group::join(crypto(self.seed, keys), &invitation, profile).ok()?;
         let host = self.add(keys, group, self.hosts[inviter].side);

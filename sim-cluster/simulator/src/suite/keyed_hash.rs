@@ -1,4 +1,4 @@
-//! The stand-in itself.
+//! Implements the cryptographic [`Suite`] with hashes of public data.
 
 use super::{hash32, hash64};
 use debal_crypto::{
@@ -16,13 +16,16 @@ impl Suite for FastSuite {
     fn node(&self) -> NodeId {
         self.node
     }
+
     fn vrf_key(&self) -> VrfKey {
         VrfKey(self.node.0)
     }
+
     fn sign(&self, domain: Domain, bytes: &[u8]) -> Signature {
         let label = domain.label().as_bytes();
         Signature::from_bytes(&hash64(1, &[&self.node.0, label, bytes]))
     }
+
     fn verify(
         &self,
         node: &NodeId,
@@ -30,9 +33,10 @@ impl Suite for FastSuite {
         bytes: &[u8],
         signature: &Signature,
     ) -> Result<(), SignatureError> {
-        let right = Self { node: *node }.sign(domain, bytes) == *signature;
-        if right { Ok(()) } else { Err(SignatureError::Mismatch) }
+        let is_valid = Self { node: *node }.sign(domain, bytes) == *signature;
+        if is_valid { Ok(()) } else { Err(SignatureError::Mismatch) }
     }
+
     fn vrf_prove(&self, input: &Digest, context: &Digest) -> (VrfPreout, VrfProof, VrfOutput) {
         let key = self.vrf_key();
         let preout = hash32(2, &[&key.0, &input.0]);
@@ -40,6 +44,7 @@ impl Suite for FastSuite {
         let output = VrfOutput { rank: hash32(4, &[&preout]), seed: hash32(5, &[&preout]) };
         (VrfPreout(preout), VrfProof::from_bytes(&proof), output)
     }
+
     fn vrf_verify(
         &self,
         key: &VrfKey,
@@ -48,10 +53,12 @@ impl Suite for FastSuite {
         preout: &VrfPreout,
         proof: &VrfProof,
     ) -> Result<VrfOutput, VrfError> {
-        let (right, right_proof, output) = Self { node: NodeId(key.0) }.vrf_prove(input, context);
-        let good = right == *preout && right_proof == *proof;
-        if good { Ok(output) } else { Err(VrfError::Mismatch) }
+        let (expected_preout, expected_proof, output) =
+            Self { node: NodeId(key.0) }.vrf_prove(input, context);
+        let is_valid = expected_preout == *preout && expected_proof == *proof;
+        if is_valid { Ok(output) } else { Err(VrfError::Mismatch) }
     }
+
     fn transfer_secret(&self, label: &Digest) -> Secret {
         Secret::new(hash32(6, &[&self.node.0, &label.0]))
     }

@@ -19,7 +19,7 @@ const FIRST_ID: u64 = 800_000 << 40 | 1_234 << 16;
 pub(super) struct Channel {
     /// The id by which its nodes know it.
     pub(super) id: ChannelId,
-    /// Its name in the groups, if it is private.
+    /// The channel's name in the groups, if it is private.
     pub(super) name: Option<ChannelId>,
     /// The smaller one first.
     pub(super) ends: [usize; 2],
@@ -50,7 +50,7 @@ pub(in crate::forwarded) struct Channels {
     pub(super) stopped_node: Option<usize>,
 }
 
-/// The same amount over each channel of a ring.
+/// A transfer of `msat` over each channel of a ring.
 pub(super) fn around(ring: &[usize], msat: u64) -> impl Iterator<Item = Transfer> {
     let next = ring.iter().cycle().skip(1);
     ring.iter().zip(next).map(move |(&from, &to)| Transfer { from, to, msat })

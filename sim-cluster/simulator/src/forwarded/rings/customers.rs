@@ -6,8 +6,8 @@ use crate::streams::happens;
 use debal_protocol::cycles::Forward;
 use rand::Rng;
 
-/// Per mille, of each ring and tick.
-const PAYMENTS: u32 = 100;
+/// The chance of a new payment, for each ring and tick.
+const PAYMENT_PER_MILLE: u32 = 100;
 
 /// An amount that goes once around a ring, in separate payments of up to two hops.
 pub(super) struct Trade {
@@ -56,7 +56,7 @@ impl World {
             // A customer repeats a failed payment until it succeeds.
             let is_due = !trade.is_over() && trade.settles_ms.is_none();
             if is_due
-                && happens(&mut self.rng, PAYMENTS)
+                && happens(&mut self.rng, PAYMENT_PER_MILLE)
                 && rings.channels.lock(trade.next_payment()).is_ok()
             {
                 trade.settles_ms = Some(self.now_ms + self.rng.random_range(0..10_000));

@@ -17,8 +17,8 @@ use std::collections::BTreeSet;
 
 pub(super) const BAND: Band =
     Band { floor_sat: CAPACITY_SAT * 3 / 10, ceiling_sat: CAPACITY_SAT * 7 / 10 };
-/// Per mille, of each operator and tick: it stops sharing private channels for a while.
-const WITHDRAWALS: u32 = 1;
+/// The chance, for each operator and tick, that it stops sharing private channels for a while.
+const WITHDRAWAL_PER_MILLE: u32 = 1;
 
 /// The balances that a pass has read.
 struct Pass {
@@ -131,9 +131,9 @@ impl World {
         }
         manager.requests = requests;
 
-        if may_withdraw && happens(&mut self.rng, WITHDRAWALS) {
+        if may_withdraw && happens(&mut self.rng, WITHDRAWAL_PER_MILLE) {
             manager.withholds_until_ms = self.now_ms + self.rng.random_range(0..200_000);
-            self.tell(member, "stops sharing private channels");
+            self.log_event(member, "stops sharing private channels");
         }
     }
 

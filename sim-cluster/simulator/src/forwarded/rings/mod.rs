@@ -49,7 +49,7 @@ pub(super) struct Rings {
     layout: &'static [&'static [usize]],
     pub(super) channels: Channels,
     managers: [Manager; MEMBERS],
-    /// Each is made at its first use after a start.
+    /// A planner is created at its first use after a start.
     planners: BTreeMap<Seat, CyclePlanner>,
     /// One for each ring.
     trades: Vec<Trade>,
@@ -164,7 +164,7 @@ impl World {
     }
 
     fn drain_rings(&mut self) {
-        self.tell(0, "customers drain the rings");
+        self.log_event(0, "customers drain the rings");
         let Some(rings) = &mut self.rings else { return };
         rings.channels.drain(rings.layout, 3);
         rings.settled_ms = self.now_ms;
@@ -213,7 +213,7 @@ impl World {
 
     fn violate_progress(&mut self, what: &str) {
         let balances = self.rings.as_ref().map(|rings| rings.channels.to_string());
-        self.tell(0, what);
+        self.log_event(0, what);
         self.violate(
             0,
             "progress",

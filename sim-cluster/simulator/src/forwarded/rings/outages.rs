@@ -13,8 +13,9 @@ use std::collections::BTreeSet;
 
 /// The outages of one seed. Several share an epoch, so that members forget its earlier rounds.
 const OUTAGES: usize = 6;
-/// Per mille, of each agent and tick. It is four times as high between a journal and its effects.
-const CRASHES: u32 = 20;
+/// The chance of a crash, for each agent and tick. It is four times as high between a journal
+/// record and its effects.
+const CRASH_PER_MILLE: u32 = 20;
 
 /// The member that an outage stops, and the time.
 #[derive(Clone, Copy)]
@@ -45,7 +46,7 @@ impl World {
 
             self.pass_until(EPOCH_MS, |world| (0..MEMBERS).all(|member| world.is_up(member)));
             self.rings.iter_mut().for_each(|rings| rings.channels.stopped_node = None);
-            self.tell(0, "all members are back");
+            self.log_event(0, "all members are back");
             self.check_recovery();
         }
 
@@ -78,7 +79,7 @@ impl World {
                 self.stop(member, if opens { "opener stops" } else { "forwarder stops" });
             }
             Victim::Random => {
-                self.faults.crash = CRASHES;
+                self.faults.crash = CRASH_PER_MILLE;
                 self.pass_up_to(spacing_ms);
                 self.faults.crash = 0;
             }
@@ -97,11 +98,11 @@ impl World {
     /// Stops a member's agent, its node, or both. An agent without its node keeps its state, but
     /// can neither read nor send.
     fn stop(&mut self, member: usize, event: &str) {
-        self.tell(member, event);
+        self.log_event(member, event);
         let stops_node = self.rng.random_ratio(1, 3);
 
         if stops_node {
-            self.tell(member, "node stops");
+            self.log_event(member, "node stops");
             self.rings.iter_mut().for_each(|rings| rings.channels.stopped_node = Some(member));
         }
         if !stops_node || self.rng.random() {

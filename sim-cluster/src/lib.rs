@@ -10,7 +10,7 @@
 
 pub mod chaos;
 pub mod cli;
-pub mod control;
+mod control;
 pub mod demand;
 pub mod error;
 mod fault;

@@ -1,7 +1,5 @@
-//! The `sim-cluster` binary: the command line, the agent itself when called as
-//! `sim-cluster debal ...`, and a Lightning node or its chain when called as `sim-cluster ldk ...`.
-//!
-//! Everything lives in libraries; this file only chooses.
+//! The `sim-cluster` program. Called as `sim-cluster debal ...` it is the agent, and as
+//! `sim-cluster ldk ...` it is a Lightning node or its chain.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -9,7 +7,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// First word that makes this program `debal-ldk`.
+/// The first argument that makes this program run as `debal-ldk`.
 const LDK: &str = "ldk";
 
 fn main() -> ExitCode {
@@ -26,6 +24,7 @@ fn main() -> ExitCode {
             std::iter::once(OsString::from("debal-ldk")).chain(arguments),
         );
     }
+
     debal_lightning::ldk::Program::is_inside(LDK);
     sim_cluster::cli::main()
 }

@@ -1,6 +1,4 @@
-//! Measures that reports quote: the imbalance of a network and quantiles of what was observed.
-//!
-//! A measure must never be computed in two places: progress, report and tests use these.
+//! The statistics that the progress line, the live page and the report share.
 
 use debal_plan::topology::{Channel, Graph};
 
@@ -22,7 +20,7 @@ pub(crate) fn node_imbalance(ratios: &[f64]) -> f64 {
     weighted / (count * sum)
 }
 
-/// Mean over nodes of [`node_imbalance`]; each inner list has one node's outbound ratios.
+/// The mean of `node_imbalance` over all nodes. Each inner list has one node's outbound ratios.
 #[must_use]
 #[allow(clippy::cast_precision_loss)]
 pub fn imbalance(nodes: &[Vec<f64>]) -> f64 {
@@ -32,14 +30,14 @@ pub fn imbalance(nodes: &[Vec<f64>]) -> f64 {
     nodes.iter().map(|ratios| node_imbalance(ratios)).sum::<f64>() / nodes.len() as f64
 }
 
-/// `part / whole`, 0 if there is no whole.
+/// `part / whole`, or 0 if `whole` is 0.
 #[must_use]
 #[allow(clippy::cast_precision_loss)]
 pub fn ratio(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
 }
 
-/// The value that a `share` of the observations does not exceed (nearest rank); `None` of nothing.
+/// The nearest-rank quantile at `share`, or `None` without observations.
 #[must_use]
 pub fn quantile(observations: &[u64], share: f64) -> Option<u64> {
     let mut sorted = observations.to_vec();
@@ -49,11 +47,14 @@ pub fn quantile(observations: &[u64], share: f64) -> Option<u64> {
     sorted.get(rank.saturating_sub(1)).copied()
 }
 
-/// Channels in which one end has under a tenth; `first_msat` is what each end 0 owns.
+/// The number of channels in which one end has less than a tenth of the capacity. `first_msat` has
+/// the balance of each channel's first end.
 #[must_use]
 pub fn drained(graph: &Graph, first_msat: &[u64]) -> usize {
     let channels = graph.channels.iter().map(Channel::capacity_msat).zip(first_msat);
-    channels.filter(|(all, first)| all.saturating_sub(**first).min(**first) < all / 10).count()
+    channels
+        .filter(|(capacity, first)| capacity.saturating_sub(**first).min(**first) < capacity / 10)
+        .count()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! The agent inside this executable: `sim-cluster debal ...` is `debal ...`.
+//! Runs the agent within this executable: `sim-cluster debal ...` is the same as `debal ...`.
 //!
-//! One executable means that a fresh clone needs one cargo command and no agent has to be found.
-//! The launcher must never run an agent inside its own process: crashes and kills have to be real.
+//! So a fresh clone needs only one cargo command, and the launcher need not search for `debal`.
+//! Each agent still runs in its own process, so that crashes and kills are real.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use std::process::ExitCode;
 /// Runs the agent's command line with the arguments after `debal`.
 #[must_use]
 pub fn run(arguments: impl Iterator<Item = OsString>) -> ExitCode {
-    // A launcher that was killed cannot end its agents any more; the system does it instead.
+    // A killed launcher cannot stop its agents, so the kernel is asked to kill them.
     #[cfg(target_os = "linux")]
     if let Err(error) =
         rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))

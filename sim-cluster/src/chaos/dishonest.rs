@@ -75,9 +75,9 @@ pub(crate) fn install() {
 struct Forger {
     /// Forgeries take turns with true messages, so that cycles also commit and rebates arise.
     turns: BTreeMap<&'static str, usize>,
-    /// By debtor.
+    /// Keyed by debtor.
     last_statements: BTreeMap<NodeKey, Statement>,
-    /// By opener.
+    /// Keyed by opener.
     consents: BTreeMap<NodeKey, Vec<CycleId>>,
     forged: Vec<&'static str>,
 }
@@ -92,7 +92,8 @@ impl Forger {
     fn forge(&mut self, me: NodeKey, to: Option<NodeKey>, message: Message) -> Vec<Message> {
         match (message, to) {
             (Message::Plan(plan), _) => {
-                let cycles: Vec<_> = plan.cycles.iter().map(|it| self.cycle(me, it)).collect();
+                let cycles: Vec<_> =
+                    plan.cycles.iter().map(|cycle| self.cycle(me, cycle)).collect();
                 vec![Message::Plan(Plan::new(plan.epoch, plan.round, cycles))]
             }
             (Message::Report(id, outcome), _) => {
@@ -114,7 +115,8 @@ impl Forger {
 
     /// Forged cycles are well-formed, so only the victim's own limits can refuse them.
     fn cycle(&mut self, me: NodeKey, cycle: &Cycle) -> Cycle {
-        let (mut hops, mut parties) = (cycle.hops.to_vec(), cycle.parties.to_vec());
+        let mut hops = cycle.hops.to_vec();
+        let mut parties = cycle.parties.to_vec();
         let Some(victim) = parties.iter().rposition(|party| party.node != me) else {
             return cycle.clone();
         };
@@ -129,9 +131,11 @@ impl Forger {
                 "leader overcharges a member"
             }
             1 => {
-                let cost_msat = parties.iter_mut().map(|it| std::mem::take(&mut it.share_msat));
+                let cost_msat =
+                    parties.iter_mut().map(|party| std::mem::take(&mut party.share_msat));
                 let cost_msat: u64 = cost_msat.sum();
-                let prices_msat = parties.iter_mut().map(|it| std::mem::take(&mut it.price_msat));
+                let prices_msat =
+                    parties.iter_mut().map(|party| std::mem::take(&mut party.price_msat));
                 parties[victim].share_msat = cost_msat - prices_msat.sum::<u64>();
                 "leader pays no prices and bills one member"
             }

@@ -5,7 +5,7 @@
 
 use super::GroupPlan;
 use super::proxy::{Link, Proxies};
-use super::report::Struck;
+use super::report::InjectedFaults;
 use crate::error::ClusterError;
 use crate::group::{self, Membership};
 use crate::launch::lightning::failed;
@@ -93,7 +93,7 @@ pub(super) struct Faults<'a> {
     rng: ChaCha8Rng,
     /// Each fault in force, with its node and its end.
     active: Vec<(Fault, usize, Instant)>,
-    pub(super) struck: Struck,
+    pub(super) injected: InjectedFaults,
     pub(super) in_flight: u64,
     pub(super) on_leader: u64,
 }
@@ -114,14 +114,14 @@ impl<'a> Faults<'a> {
             proxies,
             rng: random::stream(plan.chaos.seed, "group faults", 0),
             active: Vec::new(),
-            struck: Struck::default(),
+            injected: InjectedFaults::default(),
             in_flight: 0,
             on_leader: 0,
         }
     }
 
     fn is_struck(&self, node: usize) -> bool {
-        self.active.iter().any(|(_, struck, _)| *struck == node)
+        self.active.iter().any(|(_, target, _)| *target == node)
     }
 
     fn between(&mut self, (least_ms, most_ms): (u64, u64)) -> Duration {
@@ -135,8 +135,10 @@ impl<'a> Faults<'a> {
         epoch_ms: u64,
         progress: &Progress,
     ) -> Result<(), ClusterError> {
-        let (start, epoch) = (Instant::now(), Duration::from_millis(epoch_ms));
-        let (mut due, mut block_due) = (start, start + epoch);
+        let start = Instant::now();
+        let epoch = Duration::from_millis(epoch_ms);
+        let mut due = start;
+        let mut block_due = start + epoch;
         let most_active = (self.members.len() / 3).max(1);
         while start.elapsed() < duration {
             let now = Instant::now();
@@ -190,7 +192,7 @@ impl<'a> Faults<'a> {
         epoch_ms: u64,
         is_overdue: bool,
     ) -> Result<Option<String>, ClusterError> {
-        let counts = self.struck.counts;
+        let counts = self.injected.counts;
         let is_leaders_turn =
             counts.kills + counts.pauses + counts.partitions > self.on_leader * LEADER_EVERY;
         if is_leaders_turn && let Some(leader) = self.leader().await {
@@ -246,7 +248,7 @@ impl<'a> Faults<'a> {
             Fault::CutAgents => self.proxies.split(&[Proxies::ANYONE], Link::Cut),
             Fault::KillAgent | Fault::PauseAgent => {}
         }
-        let counts = &mut self.struck.counts;
+        let counts = &mut self.injected.counts;
         *match fault {
             Fault::KillAgent | Fault::KillNode | Fault::KillBoth => &mut counts.kills,
             Fault::PauseAgent | Fault::PauseNode => &mut counts.pauses,
@@ -266,7 +268,7 @@ impl<'a> Faults<'a> {
                 }
                 Fault::PauseNode => self.signal_node(node, process::Signal::CONT)?,
                 Fault::CutAgents => {
-                    self.struck
+                    self.injected
                         .fewest_peers
                         .extend(connections(&self.cluster).await.into_iter().min());
                     if self.active.iter().all(|(other, ..)| *other != Fault::CutAgents) {

@@ -13,7 +13,7 @@ use crate::group::{
 use crate::launch::lightning::failed;
 use crate::launch::{Agent, Cluster, Starter, start_lightning};
 use crate::nodes::audit_at_rest;
-use crate::run::{ClusterAudit, Progress, Tally, drive_by, pay_over_ldk};
+use crate::run::{ClusterAudit, Progress, Tally, pay_over_ldk, send_all};
 use debal_lightning::ldk::{LdkNode, NetworkError};
 use debal_plan::topology::Graph;
 use serde::Serialize;
@@ -32,7 +32,7 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 pub(crate) struct GroupChaos {
     pub(crate) members: usize,
     pub(crate) goal: Goal,
-    /// Those of them that forge messages.
+    /// The members that forge messages.
     pub(crate) dishonest_members: usize,
     /// The messages that they forged, by kind.
     pub(crate) forgeries: BTreeMap<String, u64>,
@@ -48,7 +48,7 @@ pub(crate) struct GroupChaos {
     pub(crate) budget_msat: u64,
     #[serde(flatten)]
     pub(crate) rebalancing: RebalancingFigures,
-    /// Only a run with `--days` has it.
+    /// `None` without `--days`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) soak: Option<SoakSummary>,
 }
@@ -132,11 +132,15 @@ pub(crate) async fn run_group(
     let dishonest = &members[members.len() - members.len().div_ceil(4)..];
     let mixed = Arc::new(MixedStarter::new(starter, dishonest)?);
     let (mut faults, graph) = group.start(Tuning::ManyCycles, mixed.clone(), progress).await?;
-    let (agents, defaulter) = (faults.cluster.agents(), members.last().copied());
+    let agents = faults.cluster.agents();
+    let defaulter = members.last().copied();
     let nodes: Vec<LdkNode> =
         faults.network.members.iter().map(|member| member.node.clone()).collect();
     if let Some(node) = defaulter {
-        nodes[node].refuse_to_pay().await.map_err(|it| failed(NetworkError::Node(node, it)))?;
+        nodes[node]
+            .refuse_to_pay()
+            .await
+            .map_err(|error| failed(NetworkError::Node(node, error)))?;
         progress.stage(&format!("member {node} never pays a rebate"));
     }
     group::set_rebalancing(&agents, true).await?;
@@ -146,12 +150,12 @@ pub(crate) async fn run_group(
         Some(pay_over_ldk(node(payment.from)?, node(payment.to)?, payment))
     };
     let tally = Arc::new(Tally::default());
-    let paying = async { Ok(drive_by(&plan.payments, &tally, pay).await) };
+    let paying = async { Ok(send_all(&plan.payments, &tally, pay).await) };
     let duration = Duration::from_millis(plan.duration_ms);
     let (payments, ()) = tokio::try_join!(paying, faults.run(duration, plan.epoch_ms, progress))?;
     progress.stage("faults ended; waiting for cycles and rebates, then auditing");
     let healed = Instant::now();
-    let Faults { mut cluster, network, struck, in_flight, on_leader, .. } = faults;
+    let Faults { mut cluster, network, injected, in_flight, on_leader, .. } = faults;
     // A run of seconds does not wait minutes for consents to lapse.
     let limit = if plan.duration_ms < MINUTE_MS { HEAL_LIMIT } else { LAPSE_LIMIT };
     let accounts = Accounts::settle(&network, &agents, defaulter, limit).await?;
@@ -172,7 +176,7 @@ pub(crate) async fn run_group(
         faults_on_leader: on_leader,
         ..summary
     };
-    Ok((report(plan, &struck, &measured, audit), summary))
+    Ok((report(plan, &injected, &measured, audit), summary))
 }
 
 /// Checks the members' books, and that rebalancing cost none more than its budget.
@@ -183,7 +187,7 @@ async fn audit_members(
     audit: &mut ClusterAudit,
 ) -> Result<GroupChaos, ClusterError> {
     accounts.audit(audit);
-    let count = |outcome| accounts.cycles.values().filter(|it| it.outcome == outcome).count();
+    let count = |outcome| accounts.cycles.values().filter(|cycle| cycle.outcome == outcome).count();
     let mut summary = GroupChaos {
         members: agents.len(),
         cycles_committed: count(Outcome::Committed),

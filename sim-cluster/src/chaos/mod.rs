@@ -1,7 +1,8 @@
-//! Chaos on real processes: kills, pauses and partitions while payments and cycles run; afterwards
-//! everything must heal and not one msat may be missing.
+//! Kills, pauses and partitions real processes while payments and cycles run, and then audits the
+//! funds.
 //!
-//! Chaos must never make an outcome look better: whatever is not clean at the end is a failure.
+//! The run fails unless the cluster recovers: no msat may be missing, and no HTLC left pending.
+//! `soak` extends this over many simulated days.
 
 pub(crate) mod dishonest;
 mod faults;

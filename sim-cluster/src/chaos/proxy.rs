@@ -1,12 +1,11 @@
-//! Links between agents that can be cut: one listening port per directed pair, forwarded to the far
-//! agent while the link is up.
+//! TCP proxies between the members, with which a run partitions the network.
 //!
-//! A proxy never reads what it carries. Agents know each other by proxy addresses only, so a closed
-//! link is closed for everything they say. Every node has its own loopback address on both sides of
-//! its proxies, as it would have its own on a network: agents limit and score peers by address.
+//! A proxy forwards bytes without reading them. Members know only each other's proxy addresses, so
+//! cutting a link blocks all their traffic. A proxy for one pair of nodes gives each its own
+//! loopback address, because agents limit and score peers by address.
 //!
-//! A member of a group announces one address to all, so it has one proxy for all, which can admit
-//! connections by their process.
+//! A member of a group announces one address to all others. It therefore has one shared proxy,
+//! which admits or refuses a connection by the process that has made it.
 
 use super::owner;
 use crate::error::ClusterError;
@@ -20,20 +19,19 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Bytes carried at a time.
-const CHUNK: usize = 16 << 10;
-/// Pause after a refused accept (out of file handles), so that the loop does not spin.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const BUFFER_BYTES: usize = 16 << 10;
+/// Keeps the loop from spinning when `accept` fails, as it does without free file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// State of a link.
+/// The state of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
-    /// Everything passes.
+    /// All traffic passes.
     Up,
-    /// Connections are closed and new ones are closed at once.
+    /// Existing connections are closed, and so is every new one.
     Cut,
-    /// Connections stay open and nothing passes: what was sent waits.
-    Hole,
+    /// Connections stay open, but data is held back until the link is up again.
+    Stalled,
 }
 
 #[derive(Clone)]
@@ -59,26 +57,25 @@ pub(crate) struct Proxies {
 }
 
 impl Proxies {
-    /// In place of a node: the source of a proxy that all nodes use.
+    /// The source of a shared proxy, in place of a node's number.
     pub(crate) const ANYONE: usize = usize::MAX;
 
-    /// Opens one such proxy before each port.
-    pub(crate) async fn before(ports: &[u16]) -> Result<Self, ClusterError> {
+    /// Opens a shared proxy in front of each port.
+    pub(crate) async fn shared(ports: &[u16]) -> Result<Self, ClusterError> {
         Self::open((0..ports.len()).map(|to| (Self::ANYONE, to)), ports).await
     }
 
-    /// Closes the connections of all other processes to such a proxy, until [`Self::heal`].
+    /// Closes the connections of all other processes to a shared proxy, until [`Self::heal`].
     pub(crate) fn admit_only(&self, to: usize, processes: &[u32]) {
         if let Some((_, gate)) = self.links.get(&(Self::ANYONE, to)) {
             gate.send_modify(|gate| gate.admitted = Some(processes.to_vec()));
         }
     }
 
-    /// Opens one port for every directed pair in `pairs` (from, to), forwarding to the far node's
-    /// own port in `ports`.
+    /// Opens a proxy for each pair `(from, to)`, which forwards to the port of `to` in `ports`.
     ///
     /// # Errors
-    /// No free port, or a pair that names a node without a port.
+    /// No port is free, or a pair names a node without a port.
     pub async fn open(
         pairs: impl IntoIterator<Item = (usize, usize)>,
         ports: &[u16],
@@ -95,10 +92,11 @@ impl Proxies {
             } else {
                 [from, to].map(address_of)
             };
+
             let listener = TcpListener::bind((host, 0)).await.map_err(failed)?;
             let port = listener.local_addr().map_err(failed)?.port();
             let (state, watched) = watch::channel(Gate::OPEN);
-            acceptors.spawn(accept(listener, (source, target), watched));
+            acceptors.spawn(accept(listener, Upstream { source, port: target }, watched));
             links.insert((from, to), (SocketAddrV4::new(host, port), state));
         }
         Ok(Self { links, _acceptors: acceptors })
@@ -110,7 +108,7 @@ impl Proxies {
         self.links.get(&(from, to)).map(|(address, _)| *address)
     }
 
-    /// Sets every link between the group and the rest, both ways.
+    /// Sets the state of every link between `group` and the other nodes, in both directions.
     pub fn split(&self, group: &[usize], state: Link) {
         for ((from, to), (_, link)) in &self.links {
             if group.contains(from) != group.contains(to) {
@@ -119,7 +117,7 @@ impl Proxies {
         }
     }
 
-    /// Sets every link up again.
+    /// Restores every link.
     pub fn heal(&self) {
         for (_, link) in self.links.values() {
             link.send_replace(Gate::OPEN);
@@ -132,54 +130,61 @@ fn address_of(node: usize) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 1, u8::try_from(node).unwrap_or(u8::MAX).saturating_add(1))
 }
 
-/// Where a connection comes from and which port it goes to.
-type Way = (Ipv4Addr, u16);
+/// The proxy's own connection to the member behind it.
+#[derive(Clone, Copy)]
+struct Upstream {
+    /// The local address, which the member sees as its peer's.
+    source: Ipv4Addr,
+    port: u16,
+}
 
-async fn connect((from, port): Way) -> io::Result<TcpStream> {
+async fn connect(Upstream { source, port }: Upstream) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
-    socket.bind(SocketAddrV4::new(from, 0).into())?;
+    socket.bind(SocketAddrV4::new(source, 0).into())?;
     socket.connect(SocketAddrV4::new(Ipv4Addr::LOCALHOST, port).into()).await
 }
 
-async fn accept(listener: TcpListener, way: Way, state: watch::Receiver<Gate>) {
+async fn accept(listener: TcpListener, upstream: Upstream, state: watch::Receiver<Gate>) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
         let Ok((near, _)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        connections.spawn(carry(near, way, state.clone()));
+        connections.spawn(forward(near, upstream, state.clone()));
     }
 }
 
-/// Carries one connection until either side closes it or the link is cut.
-async fn carry(near: TcpStream, way: Way, mut state: watch::Receiver<Gate>) {
+/// Forwards one connection until either side closes it, or the link is cut.
+async fn forward(near: TcpStream, upstream: Upstream, mut state: watch::Receiver<Gate>) {
     let (Ok(client), Ok(proxy)) = (near.peer_addr(), near.local_addr()) else { return };
     let is_closed = |gate: &Gate| gate.closes(client.port(), proxy.port());
-    // A connection made into a hole reaches nobody until the link is up.
-    if !passable(&mut state).await || is_closed(&state.borrow()) {
+    // A new connection over a stalled link waits until the link is up.
+    if !wait_until_unstalled(&mut state).await || is_closed(&state.borrow()) {
         return;
     }
-    let Ok(far) = connect(way).await else { return };
-    // Agents exchange small messages; waiting to fill packets would add delays they do not make.
-    if near.set_nodelay(true).is_err() || far.set_nodelay(true).is_err() {
+
+    let Ok(server) = connect(upstream).await else { return };
+    // Agents exchange small messages, which Nagle's algorithm would delay.
+    if near.set_nodelay(true).is_err() || server.set_nodelay(true).is_err() {
         return;
     }
-    let (near_read, near_write) = near.into_split();
-    let (far_read, far_write) = far.into_split();
+
+    let (client_read, client_write) = near.into_split();
+    let (server_read, server_write) = server.into_split();
     tokio::select! {
-        () = pump(near_read, far_write, state.clone()) => {}
-        () = pump(far_read, near_write, state.clone()) => {}
-        () = cut(state, is_closed) => {}
+        () = copy(client_read, server_write, state.clone()) => {}
+        () = copy(server_read, client_write, state.clone()) => {}
+        () = wait_until_closed(state, is_closed) => {}
     }
 }
 
-async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut state: watch::Receiver<Gate>) {
-    let mut chunk = vec![0; CHUNK];
+async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut state: watch::Receiver<Gate>) {
+    let mut chunk = vec![0; BUFFER_BYTES];
     loop {
         let Ok(count @ 1..) = from.read(&mut chunk).await else { return };
-        if !passable(&mut state).await {
+        if !wait_until_unstalled(&mut state).await {
             return;
         }
         let Some(bytes) = chunk.get(..count) else { return };
@@ -189,16 +194,16 @@ async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut state: watch:
     }
 }
 
-/// Waits while the link is a hole; whether it is up then.
-async fn passable(state: &mut watch::Receiver<Gate>) -> bool {
-    match state.wait_for(|gate| gate.link != Link::Hole).await {
+/// Waits while the link is stalled, and returns whether it is up afterwards.
+async fn wait_until_unstalled(state: &mut watch::Receiver<Gate>) -> bool {
+    match state.wait_for(|gate| gate.link != Link::Stalled).await {
         Ok(gate) => gate.link == Link::Up,
         Err(_) => false,
     }
 }
 
-async fn cut(mut state: watch::Receiver<Gate>, is_closed: impl Fn(&Gate) -> bool) {
-    // An error means that the proxies are gone, which ends the connection as well.
+async fn wait_until_closed(mut state: watch::Receiver<Gate>, is_closed: impl Fn(&Gate) -> bool) {
+    // An error means that the proxies were dropped, which also ends the connection.
     drop(state.wait_for(is_closed).await);
 }
 
@@ -207,7 +212,7 @@ async fn cut(mut state: watch::Receiver<Gate>, is_closed: impl Fn(&Gate) -> bool
 mod tests {
     use super::*;
 
-    /// A server that echoes, behind one proxied link 0 -> 1.
+    /// An echo server behind a proxy from node 0 to node 1.
     async fn echoing() -> (Proxies, SocketAddrV4) {
         echoing_from(0).await
     }
@@ -264,11 +269,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_hole_keeps_what_was_sent_until_it_is_closed() {
+    async fn a_stalled_link_delivers_its_data_after_healing() {
         let (proxies, near) = echoing().await;
         let mut stream = TcpStream::connect(near).await.unwrap();
         assert_eq!(echoed(&mut stream).await.unwrap(), *b"x");
-        proxies.split(&[1], Link::Hole);
+        proxies.split(&[1], Link::Stalled);
         let waiting = tokio::time::timeout(Duration::from_millis(50), echoed(&mut stream)).await;
         assert!(waiting.is_err());
         proxies.heal();

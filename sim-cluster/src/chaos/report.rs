@@ -6,74 +6,72 @@ use debal_plan::topology::Graph;
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// What to do.
+/// The inputs of a chaos run.
 #[derive(Clone, Debug)]
 pub(crate) struct ChaosPlan {
-    /// The network.
     pub graph: Graph,
-    /// Seed of identities, balances, demand and faults.
+    /// The seed of identities, balances, payments and faults.
     pub seed: u64,
-    /// Length of an epoch.
     pub epoch_ms: u64,
-    /// How long faults are made.
+    /// The time during which faults are injected.
     pub duration_ms: u64,
-    /// What end 0 of every channel owns at the start.
+    /// The initial balance of each channel's first end.
     pub first_msat: Vec<u64>,
-    /// Payments meanwhile.
+    /// The customers' payments during the faults.
     pub payments: Vec<Payment>,
-    /// Where the agents' directories are made; must not exist yet.
+    /// The parent of the agents' directories. It must not exist yet.
     pub directory: PathBuf,
 }
 
-/// Faults made, by kind.
+/// The number of injected faults of each kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct FaultCounts {
-    /// Agents killed and started again.
+    /// Processes that were killed and restarted.
     pub kills: u64,
-    /// Agents stopped and continued.
+    /// Processes that were paused and resumed.
     pub pauses: u64,
-    /// Partitions.
+    /// Network partitions.
     pub partitions: u64,
 }
 
-/// What a run of chaos gave.
+/// The results of a chaos run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ChaosReport {
-    /// Seed.
+    /// The run's seed.
     pub seed: u64,
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: u64,
-    /// Channels.
+    /// The number of channels.
     pub channels: u64,
-    /// Time in which faults were made, seconds.
+    /// The time during which faults were injected.
     pub minutes: f64,
-    /// Faults made.
+    /// The injected faults.
     pub faults: FaultCounts,
-    /// Payments tried.
+    /// The number of payments that were attempted.
     pub payments: u64,
-    /// Payments delivered in spite of everything.
+    /// The number of payments that were delivered.
     pub succeeded: u64,
-    /// Fewest peers any agent that answered had during each partition, averaged over partitions;
-    /// null if there was none. Far below `peers_whole` means that partitions took effect.
+    /// The fewest peers of any responding agent during a partition, averaged over the partitions,
+    /// or `None` without one. A value far below `peers_whole` shows that they took effect.
     pub peers_in_partitions: Option<f64>,
-    /// Peers of an agent before any fault, mean.
+    /// The mean number of an agent's peers before any fault.
     pub peers_whole: f64,
-    /// Seconds from healing until the cluster was clean; null if it was not in time.
+    /// The time from the last fault until the audit was clean, or `None` if that timed out.
     pub settled_s: Option<f64>,
-    /// Channels whose two ends hold the same signed state.
+    /// The number of channels if the nodes' audit was clean, and otherwise 0.
     pub channels_equal: u64,
-    /// Locks still open.
+    /// The number of HTLCs that are still pending.
     pub open_locks: u64,
-    /// Initial total minus final total.
+    /// The initial total of all funds, less the final total.
     pub lost_msat: i64,
-    /// Checks made in the final audit.
+    /// The number of checks in the final audit.
     pub invariants_checked: u64,
-    /// Checks that failed, in words.
+    /// A description of each check that failed.
     pub violations: Vec<String>,
 }
 
 impl ChaosReport {
-    /// Whether everything healed and nothing is missing.
+    /// Whether the cluster has recovered and no funds are missing.
     #[must_use]
     pub(crate) fn is_clean(&self) -> bool {
         self.lost_msat == 0
@@ -93,7 +91,7 @@ pub(crate) struct Measured {
 
 pub(crate) fn report(
     plan: &ChaosPlan,
-    struck: &Struck,
+    injected: &InjectedFaults,
     measured: &Measured,
     audit: ClusterAudit,
 ) -> ChaosReport {
@@ -103,10 +101,10 @@ pub(crate) fn report(
         nodes: count(plan.graph.nodes.len()),
         channels: count(plan.graph.channels.len()),
         minutes: crate::measure::ratio(plan.duration_ms, 60_000),
-        faults: struck.counts,
+        faults: injected.counts,
         payments: count(measured.payments),
         succeeded: count(measured.succeeded),
-        peers_in_partitions: mean(&struck.fewest_peers),
+        peers_in_partitions: mean(&injected.fewest_peers),
         peers_whole: measured.peers_whole,
         settled_s: measured.settled_s,
         channels_equal: audit.channels_equal,
@@ -117,10 +115,10 @@ pub(crate) fn report(
     }
 }
 
-/// What was done.
 #[derive(Default)]
-pub(crate) struct Struck {
+pub(crate) struct InjectedFaults {
     pub(crate) counts: FaultCounts,
+    /// For each partition, the fewest peers that any agent had.
     pub(crate) fewest_peers: Vec<u64>,
 }
 

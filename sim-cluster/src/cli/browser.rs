@@ -1,4 +1,4 @@
-//! Serves the page of a run on this machine, and opens it for whoever sits there.
+//! Serves a run's live page on the loopback interface, and opens it in the user's browser.
 
 use crate::run::Page;
 use debal_web::{Door, Setup, Web};
@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
 
-/// Serves until the runtime ends. A run continues without its page.
+/// Serves until the runtime ends. If that fails, it warns and returns `None`, and the run goes on.
 pub(crate) async fn serve(page: &Page) -> Option<Door> {
     let setup = Setup { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Setup::default() };
     let web = Web::open(setup, Arc::new(page.clone())).await.map_err(warn).ok()?;
@@ -20,9 +20,9 @@ fn warn(error: impl std::fmt::Display) {
     eprintln!("warning: the dashboard is not available: {error}");
 }
 
-/// Prints a link that works once, and opens another on a desktop.
+/// Prints a single-use link, and opens another one if there is a desktop.
 ///
-/// Unlike an agent's link it may stand in a log: behind it are only test nodes.
+/// Unlike an agent's link, this one may appear in a log, because it leads only to test nodes.
 pub fn open(door: &Door) {
     match door.link(None) {
         Ok(link) => eprintln!("watch it live: {link}"),
@@ -31,12 +31,12 @@ pub fn open(door: &Door) {
     if let Some((browser, link)) = browser().zip(door.link(None).ok()) {
         let mut open = tokio::process::Command::new(browser);
         open.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        // Ctrl-C is for the run, not for the browser. If none starts, the printed link remains.
+        // Its own process group keeps Ctrl-C from the browser. If it fails, the link is printed.
         let _ = open.process_group(0).spawn();
     }
 }
 
-/// The program that opens a link, if a person with a screen started the run.
+/// The program that opens a link, or `None` without a terminal or a desktop.
 fn browser() -> Option<String> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     if !std::io::stderr().is_terminal() {

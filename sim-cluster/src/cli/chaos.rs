@@ -1,6 +1,6 @@
-//! `sim-cluster chaos`: faults on real processes, then a summary.
+//! `sim-cluster chaos`: injects faults into real processes, and prints a summary.
 //!
-//! Not clean is exit code 1; the agents' directories then stay for reading.
+//! If the final audit fails, the exit code is 1 and the agents' directories are kept.
 
 use super::options::{ChaosOptions, NetworkOptions};
 use super::run::{agents_directory, kept};
@@ -18,11 +18,11 @@ use debal_plan::topology::Graph;
 use serde::Serialize;
 use std::sync::Arc;
 
-/// Payments per second while faults are made.
+/// The rate of payments during the faults.
 const PAYMENTS_PER_SECOND: f64 = 4.0;
 /// A day of a soak takes several epochs, so they are as short as a busy machine allows.
 const SOAK_EPOCH_PER_NODE_MS: u64 = 400;
-/// Name of the file for programs.
+/// The name of the JSON summary.
 const JSON_NAME: &str = "chaos.json";
 
 /// The figures that are printed and written as JSON.
@@ -48,7 +48,8 @@ fn plan_on(options: &ChaosOptions, graph: Graph) -> Result<ChaosPlan, ClusterErr
     let payments = schedule(&graph, &demand, &Amounts::Fitted).map_err(ClusterError::Usage)?;
     let first_msat = net.balances.draw(&graph, net.seed);
     let directory = agents_directory(&options.out);
-    let (seed, epoch_ms) = (net.seed, net.epoch_ms(graph.nodes.len()));
+    let seed = net.seed;
+    let epoch_ms = net.epoch_ms(graph.nodes.len());
     Ok(ChaosPlan { graph, seed, epoch_ms, duration_ms, first_msat, payments, directory })
 }
 
@@ -111,16 +112,13 @@ fn soak_network(net: &NetworkOptions, overrides: Overrides) -> Result<GroupNetwo
     Ok(network)
 }
 
-/// Runs chaos and prints the summary.
-///
-/// # Errors
-/// Anything that fails, and a cluster that is not clean afterwards.
+/// Runs chaos and prints the summary. Fails unless the final audit is clean.
 pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(), ClusterError> {
     let days = group.days;
     let clock = days.map(|_| Clock::preload(&options.out)).transpose()?;
     let (plan, members) = group_plan(options, group)?;
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
-    let progress = Progress::standard();
+    let progress = Progress::stderr();
     let GroupOptions { goal, two_rings, .. } = group;
     let lists = two_rings.then(|| soak::network::two_rings(plan.seed));
     let group = GroupPlan { chaos: &plan, members: &members, goal, lists: lists.as_ref() };
@@ -160,7 +158,7 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
         .map_err(|e| ClusterError::io("remove", &plan.directory, &e))
 }
 
-/// The summary for people.
+/// The summary as text.
 #[must_use]
 pub fn summary(report: &ChaosReport) -> String {
     let faults = &report.faults;

@@ -31,7 +31,7 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
             }),
         };
     door.as_ref().inspect(|door| browser::open(door));
-    let progress = Progress::standard().with_page(page.clone());
+    let progress = Progress::stderr().with_page(page.clone());
     if !experiment.is_endless {
         announce(&plan, &progress);
     }

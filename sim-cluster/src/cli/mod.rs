@@ -38,13 +38,13 @@ struct Arguments {
     command: Command,
 }
 
-/// Parses the command line and does what it says.
+/// Parses the command line and runs the command.
 #[must_use]
 pub fn main() -> ExitCode {
     let invocation = match invocation::parse(std::env::args_os()) {
         Ok(parsed) => parsed,
         Err(error) => {
-            // Help and version are no errors; clap prints both kinds where they belong.
+            // Help and the version arrive as errors too; clap prints each to the right stream.
             drop(error.print());
             return ExitCode::from(u8::from(error.use_stderr()) * 2);
         }
@@ -64,8 +64,8 @@ fn warn(text: &str) {
     drop(writeln!(debal_text::stderr(), "warning: {text}"));
 }
 
-fn exit_code(done: Result<(), ClusterError>) -> ExitCode {
-    match done {
+fn exit_code(result: Result<(), ClusterError>) -> ExitCode {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error}");
@@ -74,8 +74,8 @@ fn exit_code(done: Result<(), ClusterError>) -> ExitCode {
     }
 }
 
-/// One thread is enough for a launcher, and it must not change: agents are told to end when the
-/// thread that started them does.
+/// The launcher must stay on one thread, because the kernel kills an agent when the thread that has
+/// started it exits.
 fn block_on(work: impl Future<Output = Result<(), ClusterError>>) -> Result<(), ClusterError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(cannot_start)?.block_on(work)
@@ -88,7 +88,7 @@ fn until_interrupted(
     block_on(async {
         let mut interrupts = Interrupts::listen()?;
         tokio::select! {
-            done = work => done,
+            result = work => result,
             () = interrupts.next() => Err(interrupted()),
         }
     })

@@ -14,13 +14,11 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
-/// Shortest default epoch.
 const EPOCH_MS: u64 = 5_000;
-/// Default epoch per node of the network, if that is longer.
 const EPOCH_PER_NODE_MS: u64 = 300;
-/// Shortest default time of payments per arm, milliseconds.
+/// The shortest default duration of an arm's payments.
 const DURATION_MS: u64 = 75_000;
-/// Epochs the default time of payments covers.
+/// The default duration covers at least this many epochs.
 const DURATION_EPOCHS: u64 = 10;
 
 /// What `sim-cluster` can do.
@@ -97,8 +95,8 @@ pub(crate) struct NetworkOptions {
 }
 
 impl NetworkOptions {
-    /// Length of an epoch in a network of `nodes`, milliseconds. All agents share this machine: an
-    /// epoch costs it work by the square of the nodes.
+    /// The length of an epoch in a network of `nodes`. All agents share this machine, and the work
+    /// of an epoch grows with the square of their number.
     #[must_use]
     pub fn epoch_ms(&self, nodes: usize) -> u64 {
         let nodes = u64::try_from(nodes).unwrap_or(u64::MAX);
@@ -152,7 +150,7 @@ pub(crate) struct RunOptions {
 }
 
 impl RunOptions {
-    /// Time of payments per arm, milliseconds.
+    /// The duration of each arm's payments.
     #[must_use]
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     pub fn duration_ms(&self, epoch_ms: u64) -> u64 {

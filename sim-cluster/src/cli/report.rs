@@ -1,15 +1,13 @@
-//! `sim-cluster report DIR`: shows an earlier run again.
-//!
-//! Nothing is measured anew; the page is drawn from the JSON of that run.
+//! `sim-cluster report DIR`: renders an earlier run again from its `report.json`.
 
 use super::options::ReportOptions;
 use crate::error::ClusterError;
 use crate::report;
 
-/// Prints the table (or the JSON) and writes the page again.
+/// Prints the table or the JSON, and writes `report.html` again.
 ///
 /// # Errors
-/// A directory without a readable report, or a page that cannot be written.
+/// The directory has no readable report, or the page cannot be written.
 pub fn report(options: &ReportOptions) -> Result<(), ClusterError> {
     let report = report::read(&options.directory)?;
     let html = report.write_page(&options.directory)?;

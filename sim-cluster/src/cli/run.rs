@@ -1,6 +1,5 @@
-//! `sim-cluster run`: from options to a plan, from a plan to a report.
-//!
-//! Whatever can be refused is refused before the first agent starts.
+//! The first and last steps of `sim-cluster run`: builds the plan from the options, and publishes
+//! the report. Invalid options are refused before the first agent starts.
 
 use super::options::RunOptions;
 use super::welcome;
@@ -13,10 +12,7 @@ use debal_plan::topology::Graph;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Plans a run on a network.
-///
-/// # Errors
-/// A refused trace, a demand that cannot be.
+/// Plans a run on a network. Fails if the trace is invalid, or no payments can be generated.
 pub(crate) fn plan_on(
     options: &RunOptions,
     graph: Graph,
@@ -54,7 +50,7 @@ pub(crate) fn plan_on(
     Ok((plan, settings))
 }
 
-/// A directory for the agents of this run that no other run has.
+/// A new directory name for the agents of this run.
 pub(crate) fn agents_directory(out: &std::path::Path) -> PathBuf {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     out.join(format!("agents-{}", now.as_millis()))
@@ -106,9 +102,9 @@ pub(super) async fn conclude(
     report: &Report,
 ) -> Result<(), ClusterError> {
     publish(options, page, report).await?;
-    let sound =
+    let is_clean =
         report.audit.lost_msat == 0 && report.audit.violations == 0 && report.audit.open_locks == 0;
-    if !sound {
+    if !is_clean {
         let text = format!(
             "the audit found {} msat lost, {} pending HTLCs, {} failed checks:\n  {}",
             report.audit.lost_msat,
@@ -126,7 +122,7 @@ pub(super) async fn conclude(
         .map_err(|e| ClusterError::io("remove", &plan.directory, &e))
 }
 
-/// Says where the directories of a failed run are.
+/// Adds the location of the agents' directories to the error of a failed run.
 pub fn kept(error: ClusterError, directory: &std::path::Path) -> ClusterError {
     match error {
         ClusterError::Failed(text) if directory.exists() => {

@@ -8,17 +8,17 @@ use crate::report::number;
 use debal_plan::topology::{Graph, Topology};
 use std::collections::BTreeSet;
 
-/// Most agents one machine is asked to run.
+/// The most nodes that a cluster starts on one machine.
 const MAX_AGENTS: usize = 100;
-/// Pieces of a network looked at for one with a circle.
-const TRIES: u64 = 64;
+/// The number of further subgraphs that are tried to find one with a cycle.
+const MAX_SUBGRAPH_ATTEMPTS: u64 = 64;
 /// No node opens a smaller channel.
 const MIN_CAPACITY_SAT: u64 = 1_000;
 
-/// Loads, and if asked cuts, the network.
+/// Loads the topology, and cuts a subgraph from it if `--nodes` asks for one.
 ///
 /// # Errors
-/// A file that is refused, a piece that cannot be cut, a backend that cannot run a cluster.
+/// The file is invalid, the subgraph cannot be cut, or the backend cannot run a cluster.
 pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
     Backend::named(&options.backend)?;
     let Topology { graph: whole, first_sat, members } = match &options.topology {
@@ -42,10 +42,11 @@ pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
     let graph = match options.nodes {
         Some(nodes) if nodes != whole.nodes.len() => {
             let refused = |e| ClusterError::Usage(format!("--nodes: {e}"));
-            piece(&whole, nodes, options.seed).map_err(refused)?
+            subgraph(&whole, nodes, options.seed).map_err(refused)?
         }
         _ => whole,
     };
+
     if graph.nodes.len() > MAX_AGENTS {
         let text = format!(
             "the topology has {} nodes and each becomes a process; select a subgraph with --nodes \
@@ -57,23 +58,23 @@ pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
     Ok(Topology { graph, first_sat, members })
 }
 
-/// Cuts a piece by seed. One without a circle has nothing to rebalance: then other seeds that
-/// follow from this one are tried, and the piece's source names the one that was taken.
-fn piece(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
+/// Cuts a subgraph by seed. One without a cycle cannot be rebalanced, so further seeds are derived
+/// and tried. The result's `source` names the seed that was used.
+fn subgraph(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
     let first = debal_plan::topology::cut(whole, nodes, seed)?;
-    let has_circle = |piece: &Graph| {
-        let pairs = piece.channels.iter().map(|channel| {
+    let has_cycle = |subgraph: &Graph| {
+        let pairs = subgraph.channels.iter().map(|channel| {
             let [one, other] = channel.ends;
             (one.min(other), one.max(other))
         });
         pairs.collect::<BTreeSet<_>>().len() >= nodes
     };
-    if nodes < 3 || has_circle(&first) {
+    if nodes < 3 || has_cycle(&first) {
         return Ok(first);
     }
-    let others = (1..=TRIES)
-        .map(|more| debal_plan::topology::cut(whole, nodes, seed.wrapping_add(more << 32)));
-    Ok(others.flatten().find(has_circle).unwrap_or(first))
+    let others = (1..=MAX_SUBGRAPH_ATTEMPTS)
+        .map(|attempt| debal_plan::topology::cut(whole, nodes, seed.wrapping_add(attempt << 32)));
+    Ok(others.flatten().find(has_cycle).unwrap_or(first))
 }
 
 /// The value of `--members`.
@@ -118,6 +119,7 @@ pub(super) fn for_group(
 ) -> Result<GroupNetwork, ClusterError> {
     let Topology { graph, first_sat, members: marked } = load(options)?;
     let invalid = |problem, fix| InputError::new(&graph.source, "the file", problem, fix).into();
+
     let mut first_msat = options.balances.draw(&graph, options.seed);
     for (channel, msat) in graph.channels.iter().zip(&mut first_msat) {
         if channel.capacity_sat < MIN_CAPACITY_SAT {
@@ -132,6 +134,7 @@ pub(super) fn for_group(
             *msat = sat * 1_000;
         }
     }
+
     let nodes = graph.nodes.len();
     let members = match (overrides.members, marked) {
         (Some(MemberCount::Exactly(count)), _) if count > nodes => {

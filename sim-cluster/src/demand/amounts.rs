@@ -1,8 +1,8 @@
-//! Payment amounts: a trace's own, or draws from a distribution fitted to published quantiles.
+//! Payment amounts, taken from a trace or drawn from a distribution.
 //!
-//! No third party's trace is shipped. The fitted distribution is ours: a log-normal with different
-//! widths below and above the median, through 5 / 50 / 95 % = 2,534 / 24,999 / 878,003 sat, the
-//! quantiles of 40,000 Lightning payment values of 2021.
+//! The distribution is a log-normal with different widths below and above the median. It is fitted
+//! to the published quantiles of 40,000 Lightning payments of 2021: 2,534 sat at 5 %, 24,999 sat at
+//! 50 % and 878,003 sat at 95 %. No third party's trace is shipped.
 
 use crate::random;
 use rand_chacha::ChaCha8Rng;
@@ -12,77 +12,79 @@ const QUANTILE_05_SAT: f64 = 2_534.0;
 const QUANTILE_95_SAT: f64 = 878_003.0;
 /// The standard normal's 95 % quantile.
 const Z_95: f64 = 1.644_853_626_951_472_2;
-/// Draws in a row that may miss the bound before the source is called hopeless.
-const MAX_MISSES: usize = 100_000;
-/// No payment is smaller than this.
-const SMALLEST_MSAT: u64 = 1_000;
+/// Drawing gives up after this many consecutive amounts outside the bounds.
+const MAX_REJECTIONS: usize = 100_000;
+const MIN_AMOUNT_MSAT: u64 = 1_000;
 
-/// Where amounts come from.
+/// The source of payment amounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Amounts {
     /// The fitted distribution.
     Fitted,
-    /// The amounts of a trace in msat, in its order, from the start again when used up.
+    /// A trace's amounts in msat. They are used in order, and repeated when they run out.
     Trace(Vec<u64>),
 }
 
 impl Amounts {
-    /// Amounts times `load` that do not exceed `bound_msat`.
+    /// Multiplies the amounts by `load`, and leaves out those above `bound_msat`.
     ///
     /// # Errors
-    /// A text if the trace has no such amount, or fitted draws find none.
+    /// No amount is within the bounds.
     pub fn under(&self, bound_msat: u64, load: f64, seed: u64) -> Result<Bounded, String> {
-        let hopeless = || {
+        let none_fits = || {
             format!(
                 "no amount times {load} is between 1 and {} sat, half the median capacity; \
                  change --load or the trace",
                 bound_msat / 1_000
             )
         };
+
         let mut source = match self {
             Self::Fitted => {
                 let rng = random::stream(seed, "amounts", 0);
-                Bounded { fitted: Some(rng), kept: Vec::new(), next: 0, bound_msat, load }
+                Bounded { fitted: Some(rng), trace_msat: Vec::new(), next: 0, bound_msat, load }
             }
             Self::Trace(raw) => {
-                let kept: Vec<u64> =
+                let trace_msat: Vec<u64> =
                     raw.iter().filter_map(|msat| scaled(*msat, load, bound_msat)).collect();
-                if kept.is_empty() {
-                    return Err(hopeless());
+                if trace_msat.is_empty() {
+                    return Err(none_fits());
                 }
-                Bounded { fitted: None, kept, next: 0, bound_msat, load }
+                Bounded { fitted: None, trace_msat, next: 0, bound_msat, load }
             }
         };
+
         if self == &Self::Fitted && source.draw().is_none() {
-            return Err(hopeless());
+            return Err(none_fits());
         }
         Ok(source)
     }
 }
 
-/// Amounts under a bound; always has a next one.
+/// An endless sequence of amounts within the bounds.
 pub struct Bounded {
+    /// `None` for a trace.
     fitted: Option<ChaCha8Rng>,
-    kept: Vec<u64>,
+    /// The trace's scaled amounts.
+    trace_msat: Vec<u64>,
     next: usize,
     bound_msat: u64,
     load: f64,
 }
 
 impl Bounded {
-    /// The next amount.
     pub(crate) fn next_msat(&mut self) -> u64 {
         if self.fitted.is_some() {
-            return self.draw().unwrap_or(SMALLEST_MSAT);
+            return self.draw().unwrap_or(MIN_AMOUNT_MSAT);
         }
-        let amount = self.kept.get(self.next % self.kept.len().max(1)).copied();
+        let amount = self.trace_msat.get(self.next % self.trace_msat.len().max(1)).copied();
         self.next = self.next.wrapping_add(1);
-        amount.unwrap_or(SMALLEST_MSAT)
+        amount.unwrap_or(MIN_AMOUNT_MSAT)
     }
 
     fn draw(&mut self) -> Option<u64> {
         let rng = self.fitted.as_mut()?;
-        (0..MAX_MISSES).find_map(|_| scaled(fitted_msat(rng), self.load, self.bound_msat))
+        (0..MAX_REJECTIONS).find_map(|_| scaled(fitted_msat(rng), self.load, self.bound_msat))
     }
 }
 
@@ -92,20 +94,20 @@ fn fitted_msat(rng: &mut ChaCha8Rng) -> u64 {
     msat(MEDIAN_SAT * (z * tail.ln() / Z_95).exp() * 1_000.0)
 }
 
-/// An amount times `load` in whole satoshis; `None` above the bound or below one satoshi.
+/// An amount times `load`, rounded down to whole sat. `None` above the bound or below one sat.
 pub(crate) fn scaled(raw_msat: u64, load: f64, bound_msat: u64) -> Option<u64> {
     #[allow(clippy::cast_precision_loss)]
     let amount = msat(raw_msat as f64 * load) / 1_000 * 1_000;
-    (SMALLEST_MSAT..=bound_msat).contains(&amount).then_some(amount)
+    (MIN_AMOUNT_MSAT..=bound_msat).contains(&amount).then_some(amount)
 }
 
-/// How [`scaled`] changes an amount, apart from the factor.
+/// Describes how [`scaled`] rounds or skips an amount, if it does.
 pub(crate) fn change(raw_msat: u64, load: f64, bound_msat: u64) -> Option<&'static str> {
     let exact_msat = msat(raw_msat as f64 * load);
     match scaled(raw_msat, load, bound_msat) {
         Some(sent_msat) if sent_msat == exact_msat => None,
         Some(_) => Some("the amount is rounded down to whole sat"),
-        None if exact_msat < SMALLEST_MSAT => Some("skipped, because the amount is below 1 sat"),
+        None if exact_msat < MIN_AMOUNT_MSAT => Some("skipped, because the amount is below 1 sat"),
         None => Some("skipped, because the amount exceeds half the median capacity; see --load"),
     }
 }

@@ -1,7 +1,7 @@
-//! The payments of a run: who pays whom, when, and how much; one list for both arms.
+//! The payments of a run: who pays whom, when, and how much.
 //!
-//! The list depends on graph, options and seed alone. It must never depend on what the cluster does
-//! with it: the two arms are compared on the very same payments.
+//! The schedule depends only on the graph, the options and the seed, and never on the cluster's
+//! behaviour. All arms are therefore compared on the same payments.
 
 pub(crate) mod amounts;
 mod pairs;
@@ -19,40 +19,40 @@ use serde::{Deserialize, Serialize};
 /// One payment of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payment {
-    /// Milliseconds after the arm's payments start.
+    /// The time after the start of the arm's payments.
     pub at_ms: u64,
-    /// Node number of the payer.
+    /// The payer's node number.
     pub from: usize,
-    /// Node number of the recipient.
+    /// The recipient's node number.
     pub to: usize,
-    /// What the recipient is to get.
+    /// The amount that must arrive.
     pub amount_msat: u64,
 }
 
-/// How demand is made.
+/// The parameters of generated payments.
 #[derive(Clone, Copy, Debug)]
 pub struct DemandOptions {
     /// Who pays whom.
     pub pattern: Pattern,
-    /// Share of payments that follow pairs which never circulate, 0 to 1.
+    /// The share of one-directional payments, from 0 to 1.
     pub dag_share: f64,
-    /// Factor on every amount.
+    /// The factor by which every amount is multiplied.
     pub load: f64,
-    /// Mean payments per second over the whole network.
+    /// The mean rate over the whole network.
     pub payments_per_second: f64,
-    /// Length of the schedule.
+    /// The length of the schedule.
     pub duration_ms: u64,
-    /// Seed.
+    /// The seed of times, payers, recipients and amounts.
     pub seed: u64,
 }
 
-/// Makes the schedule: Poisson arrivals, amounts in their own order.
+/// Generates a schedule with Poisson arrivals.
 ///
-/// Every amount is multiplied by `load`; what then exceeds half the median capacity is skipped and
-/// the next amount taken (experiment B2 of the project's references uses the same bound).
+/// Every amount is multiplied by `load`. One that then exceeds half the median capacity is skipped,
+/// and the next is taken.
 ///
 /// # Errors
-/// A text that says what cannot be: too few nodes for the pattern, no amount under the bound.
+/// The graph has too few nodes for the pattern, or no amount is small enough.
 pub fn schedule(
     graph: &Graph,
     options: &DemandOptions,

@@ -1,8 +1,8 @@
-//! Who pays whom: circulating triples ("drift"), pairs that never circulate, or any pair.
+//! Draws the payer and the recipient of each payment, without regard to balances.
 //!
-//! Drift demand is a circulation in expectation, so coordinated rebalancing can serve it for ever;
-//! the pairs of the DAG share follow one fixed order of the nodes and no rebalancing by cycles can
-//! serve them for ever. Neither may look at balances.
+//! Payments within triples of nodes form a circulation on average, so rebalancing can sustain them
+//! indefinitely. One-directional payments (the DAG share) all follow one order of the nodes, so no
+//! cycle can return their funds.
 
 use crate::random::{self, Weighted};
 use clap::ValueEnum;
@@ -11,19 +11,17 @@ use rand::Rng;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
-/// Most triples, and pairs of the DAG share, per node (20,000 triples on 2,358 nodes in experiment
-/// B2).
-const RELATIONS_PER_NODE: usize = 8;
-/// Ordered pairs of nodes per triple, at least: three pairs in thirty, a tenth, are used. With
-/// more, as B2's number would give in a small network, both directions of most pairs are used and
-/// nothing drifts. Networks above about 250 nodes get B2's number.
+/// The most triples per node, and likewise the most one-directional pairs.
+const MAX_RELATIONS_PER_NODE: usize = 8;
+/// There is at most one triple for this many ordered pairs of nodes, so that a tenth of the pairs
+/// are used. With more, most pairs of a small network would pay in both directions, and no channel
+/// would drain. Above about 250 nodes, [`MAX_RELATIONS_PER_NODE`] is the tighter limit.
 const PAIRS_PER_RELATION: usize = 30;
-/// Fewest triples.
-const LEAST_RELATIONS: usize = 3;
-/// Shape of the weights of triples and pairs: a few dominate.
+const MIN_RELATIONS: usize = 3;
+/// The shape of the Pareto distribution of weights, with which a few relations dominate.
 const WEIGHT_SHAPE: f64 = 1.2;
 
-/// Pattern of the circulating part of demand.
+/// The pattern of the payments that are not one-directional.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Pattern {
@@ -34,21 +32,18 @@ pub enum Pattern {
     Uniform,
 }
 
-/// A source of payer and recipient.
+/// The weighted triples and one-directional pairs of a run.
 pub(crate) struct Pairs {
     nodes: usize,
     triples: Vec<[usize; 3]>,
     triple_weights: Weighted,
-    chain: Vec<(usize, usize)>,
-    chain_weights: Weighted,
+    one_way: Vec<(usize, usize)>,
+    one_way_weights: Weighted,
     dag_share: f64,
 }
 
 impl Pairs {
-    /// Draws the relations of one run.
-    ///
-    /// # Errors
-    /// A text if the graph has too few nodes for the pattern.
+    /// Draws the triples and pairs. Fails if the graph has too few nodes for the pattern.
     pub fn draw(
         graph: &Graph,
         pattern: Pattern,
@@ -62,11 +57,14 @@ impl Pairs {
                 "this demand needs at least {needed} nodes, the graph has {nodes}"
             ));
         }
+
         #[allow(clippy::cast_precision_loss)]
         let roots = graph.node_capacities_sat().into_iter().map(|sat| (sat as f64).sqrt());
         let by_capacity = Weighted::new(roots);
-        let sparse = nodes.saturating_mul(nodes - 1) / PAIRS_PER_RELATION;
-        let count = nodes.saturating_mul(RELATIONS_PER_NODE).min(sparse).max(LEAST_RELATIONS);
+        let sparse_limit = nodes.saturating_mul(nodes - 1) / PAIRS_PER_RELATION;
+        let count =
+            nodes.saturating_mul(MAX_RELATIONS_PER_NODE).min(sparse_limit).max(MIN_RELATIONS);
+
         let mut rng = random::stream(seed, "triples", 0);
         let triples: Vec<[usize; 3]> = match pattern {
             Pattern::Drift => (0..count).map(|_| distinct(&by_capacity, nodes, &mut rng)).collect(),
@@ -74,26 +72,29 @@ impl Pairs {
         };
         let triple_weights =
             Weighted::new(triples.iter().map(|_| random::pareto(&mut rng, WEIGHT_SHAPE)));
+
         let mut rng = random::stream(seed, "chain", 0);
         let mut rank: Vec<usize> = (0..nodes).collect();
         rank.shuffle(&mut rng);
-        let chain: Vec<(usize, usize)> = (0..count)
+        let one_way: Vec<(usize, usize)> = (0..count)
             .map(|_| {
                 let [a, b]: [usize; 2] = distinct(&by_capacity, nodes, &mut rng);
                 if rank[a] < rank[b] { (a, b) } else { (b, a) }
             })
             .collect();
-        let chain_weights =
-            Weighted::new(chain.iter().map(|_| random::pareto(&mut rng, WEIGHT_SHAPE)));
-        Ok(Self { nodes, triples, triple_weights, chain, chain_weights, dag_share })
+        let one_way_weights =
+            Weighted::new(one_way.iter().map(|_| random::pareto(&mut rng, WEIGHT_SHAPE)));
+
+        Ok(Self { nodes, triples, triple_weights, one_way, one_way_weights, dag_share })
     }
 
-    /// Payer and recipient of the next payment.
+    /// The payer and the recipient of the next payment.
     pub fn next(&self, rng: &mut impl Rng) -> (usize, usize) {
         if rng.random::<f64>() < self.dag_share {
-            let pair = self.chain_weights.draw(rng).and_then(|index| self.chain.get(index));
+            let pair = self.one_way_weights.draw(rng).and_then(|index| self.one_way.get(index));
             return pair.copied().unwrap_or((0, 1));
         }
+
         let triple = self.triple_weights.draw(rng).and_then(|index| self.triples.get(index));
         match triple {
             Some(triple) => {
@@ -109,8 +110,8 @@ impl Pairs {
     }
 }
 
-/// `N` different nodes drawn by weight. A draw that repeats too often is finished in node order, so
-/// that one giant node cannot make this loop.
+/// Draws `N` distinct nodes by weight. After 1,000 draws the rest are taken in order, so that one
+/// huge node cannot cause an endless loop.
 fn distinct<const N: usize>(weights: &Weighted, nodes: usize, rng: &mut impl Rng) -> [usize; N] {
     let mut chosen: Vec<usize> = Vec::with_capacity(N);
     for _ in 0..1_000 {
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
     use debal_plan::topology::embedded;
 
-    /// Net payments of each node after `count` draws.
+    /// Each node's received less its sent payments, after `count` draws.
     fn net(dag_share: f64, pattern: Pattern, count: i32) -> Vec<i32> {
         let graph = embedded().unwrap();
         let pairs = Pairs::draw(&graph, pattern, dag_share, 11).unwrap();
@@ -157,15 +158,15 @@ mod tests {
     fn the_dag_share_has_no_circle() {
         let graph = embedded().unwrap();
         let pairs = Pairs::draw(&graph, Pattern::Uniform, 1.0, 3).unwrap();
-        for (a, b) in &pairs.chain {
-            assert!(!pairs.chain.contains(&(*b, *a)), "{a} {b}");
+        for (a, b) in &pairs.one_way {
+            assert!(!pairs.one_way.contains(&(*b, *a)), "{a} {b}");
         }
     }
 
     #[test]
     fn a_small_network_has_few_triples_so_that_demand_has_a_direction() {
         let pairs = Pairs::draw(&embedded().unwrap(), Pattern::Drift, 0.0, 3).unwrap();
-        assert_eq!((pairs.triples.len(), pairs.chain.len()), (4, 4));
+        assert_eq!((pairs.triples.len(), pairs.one_way.len()), (4, 4));
     }
 
     #[test]

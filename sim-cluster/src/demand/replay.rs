@@ -15,7 +15,7 @@ const MAX_TOTAL_MSAT: u128 = 2_100_000_000_000_000_000;
 
 pub(crate) struct ReplayOptions {
     pub(crate) load: f64,
-    /// For a trace without times.
+    /// The rate for a trace without times.
     pub(crate) payments_per_second: f64,
     pub(crate) speed: f64,
     /// `None` for the length of the trace.

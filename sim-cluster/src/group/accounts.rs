@@ -62,7 +62,7 @@ pub(crate) struct CostShare {
     pub(crate) node: usize,
     /// After rebates. It is negative if the member was paid for its liquidity.
     pub(crate) cost_msat: i64,
-    /// What a forwarder owes the opener: its cost, and the routing fee that it earned.
+    /// A forwarder's debt to the opener: its cost, and the routing fee that it earned.
     pub(crate) rebate_msat: Option<i64>,
 }
 
@@ -71,7 +71,7 @@ struct Member {
     index: usize,
     key: NodeKey,
     history: History,
-    /// Its own and others'; empty outside a group.
+    /// The member's own cycles and others'; empty outside a group.
     cycles: Vec<CycleRow>,
     open_cycles: u64,
     rebates: Rebates,
@@ -98,7 +98,7 @@ impl Member {
     /// Other members' debt to it.
     fn claims_msat(&self) -> u64 {
         let accounts = self.rebates.accounts.iter();
-        accounts.map(|it| it.net_msat.max(0).unsigned_abs() + it.disputed_msat).sum()
+        accounts.map(|account| account.net_msat.max(0).unsigned_abs() + account.disputed_msat).sum()
     }
 
     fn own_cycles(&self) -> impl Iterator<Item = &CycleRow> {
@@ -117,7 +117,8 @@ impl Accounts {
         agents: &[Arc<Agent>],
         in_group: bool,
     ) -> Result<Self, ClusterError> {
-        let (mut members, mut all_cycles) = (Vec::new(), BTreeMap::new());
+        let mut members = Vec::new();
+        let mut all_cycles = BTreeMap::new();
         let keys = network.keys();
         let indices: Vec<usize> = agents.iter().map(|agent| agent.index()).collect();
         for (agent, history) in agents.iter().zip(network.histories(&indices).await?) {
@@ -156,8 +157,9 @@ impl Accounts {
             }
             let unpaid = accounts.members.iter().any(|member| {
                 let mut others = member.rebates.accounts.iter();
-                others.any(|it| {
-                    it.net_msat >= MIN_INVOICE_MSAT && Some(&it.member) != defaulter.as_ref()
+                others.any(|account| {
+                    account.net_msat >= MIN_INVOICE_MSAT
+                        && Some(&account.member) != defaulter.as_ref()
                 })
             });
             let mut audit = ClusterAudit::default();
@@ -251,7 +253,8 @@ impl Accounts {
             for cycle in opener.own_cycles().filter(|cycle| cycle.is_opener()) {
                 let is_party = member.own_cycles().any(|own| own.id == cycle.id);
                 for (node, fee_msat) in fees(opener.route_of(cycle).unwrap_or_default()) {
-                    let (pays, earns) = (opener.key == member.key, is_party && node == member.key);
+                    let pays = opener.key == member.key;
+                    let earns = is_party && node == member.key;
                     msat += i128::from(fee_msat) * (i128::from(pays) - i128::from(earns));
                 }
             }
@@ -280,13 +283,14 @@ impl Accounts {
             let Rebates { accounts, credit_member_msat, credit_total_msat } = &member.rebates;
             let costs = member.own_cycles().filter_map(|cycle| cycle.cost_msat);
             let booked: i128 =
-                costs.chain(accounts.iter().map(|it| it.net_msat)).map(i128::from).sum();
-            let disputed: u64 = accounts.iter().map(|it| it.disputed_msat).sum();
+                costs.chain(accounts.iter().map(|account| account.net_msat)).map(i128::from).sum();
+            let disputed: u64 = accounts.iter().map(|account| account.disputed_msat).sum();
             let outflow = self.cycles_outflow_msat(member);
             let text =
                 format!("cycles cost its node {outflow} msat, but its accounts show {booked}");
             check(outflow.abs_diff(booked) <= disputed.into(), text);
-            let within = accounts.iter().all(|it| it.net_msat <= credit_member_msat.cast_signed());
+            let within =
+                accounts.iter().all(|account| account.net_msat <= credit_member_msat.cast_signed());
             let text =
                 format!("it is owed {} msat, beyond its credit limits", member.claims_msat());
             check(within && member.claims_msat() <= *credit_total_msat, text);
@@ -298,8 +302,9 @@ impl Accounts {
         self.members.iter().map(|member| {
             let opened = member.own_cycles().filter(|cycle| cycle.is_opener());
             let fee_msat = |route| fees(route).map(|(_, msat)| i128::from(msat)).sum::<i128>();
-            let in_cycles: i128 = opened.filter_map(|it| member.route_of(it)).map(fee_msat).sum();
-            let in_all: i128 = member.history.succeeded.iter().map(|it| fee_msat(it)).sum();
+            let in_cycles: i128 =
+                opened.filter_map(|cycle| member.route_of(cycle)).map(fee_msat).sum();
+            let in_all: i128 = member.history.succeeded.iter().map(|route| fee_msat(route)).sum();
             in_all - in_cycles
                 + self.cycles_outflow_msat(member)
                 + i128::from(member.history.invoice_fees_msat)
@@ -372,7 +377,8 @@ mod tests {
 
     #[test]
     fn a_rebate_is_either_owed_or_paid_once() {
-        let (owed, paid) = (accounts(0, 550), accounts(550, 0));
+        let owed = accounts(0, 550);
+        let paid = accounts(550, 0);
         assert_eq!((violations(&owed), violations(&paid)), (0, 0));
         assert_eq!(
             (owed.figures().rebates_unpaid_msat, paid.figures().external_fees_msat),

@@ -1,6 +1,6 @@
 //! The control requests of a group's member, with the fields that a cluster reads.
 
-use crate::launch::{Agent, READ_LIMIT};
+use crate::launch::{Agent, REQUEST_TIMEOUT};
 use crate::nodes::{Hop, Htlc};
 use debal_lightning::ldk::wire::routing::RouteHtlc;
 use debal_liquidity::status::{
@@ -31,7 +31,7 @@ pub(crate) struct GroupStatus {
     /// The Lightning key of the agent's node.
     pub(super) me: String,
     pub(crate) epoch: u64,
-    /// Its Lightning key.
+    /// The leader's Lightning key.
     pub(crate) leader: Option<String>,
     pub(crate) election: Option<ElectionStatus>,
     pub(crate) bytes_sent: u64,
@@ -54,7 +54,10 @@ impl GroupStatus {
 
     /// The keys of the members without a vote.
     pub(crate) fn guests(&self) -> impl Iterator<Item = &str> {
-        self.members.iter().filter(|member| member.role == "guest").map(|it| it.key.as_str())
+        self.members
+            .iter()
+            .filter(|member| member.role == "guest")
+            .map(|member| member.key.as_str())
     }
 
     /// Members that are online, this one included.
@@ -99,7 +102,7 @@ pub(crate) enum Outcome {
 /// The leader's score of a cycle of loans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, Deserialize)]
 pub(crate) struct LoanScore {
-    /// Of the price of its HTLCs.
+    /// The score as a percentage of the price of the cycle's HTLCs.
     pub(crate) percent: u32,
     pub(crate) forecast: debal_protocol::cycles::demand::Forecaster,
     /// The index in the route of the hop that gains most.
@@ -256,7 +259,7 @@ impl Agent {
             expires_in_s: Some(INVITATION_S),
             addresses: Vec::new(),
         };
-        Ok(self.call::<Invited>(request, READ_LIMIT).await?.invitation)
+        Ok(self.call::<Invited>(request, REQUEST_TIMEOUT).await?.invitation)
     }
 
     pub(crate) async fn join(&self, invitation: &str) -> Result<()> {
@@ -269,40 +272,40 @@ impl Agent {
     pub(crate) async fn trust(&self, member: &str) -> Result<()> {
         let member = Some(member.to_owned());
         let request = ControlRequest::GroupTrust { group: None, member, revoke: false };
-        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
+        self.call::<IgnoredAny>(request, REQUEST_TIMEOUT).await.map(drop)
     }
 
     pub(crate) async fn revoke_trust(&self, member: &str) -> Result<()> {
         let member = Some(member.to_owned());
         let request = ControlRequest::GroupTrust { group: None, member, revoke: true };
-        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
+        self.call::<IgnoredAny>(request, REQUEST_TIMEOUT).await.map(drop)
     }
 
     /// Writes off a member's disputed and overdue rebates.
     pub(crate) async fn clear_rebates(&self, member: &str) -> Result<()> {
         let request = ControlRequest::Rebates { settle: false, clear: Some(member.to_owned()) };
-        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
+        self.call::<IgnoredAny>(request, REQUEST_TIMEOUT).await.map(drop)
     }
 
     pub(crate) async fn group_status(&self) -> Result<GroupStatus> {
-        self.call(ControlRequest::GroupStatus { group: None }, READ_LIMIT).await
+        self.call(ControlRequest::GroupStatus { group: None }, REQUEST_TIMEOUT).await
     }
 
     pub(crate) async fn lone_status(&self) -> Result<LoneStatus> {
-        self.call(ControlRequest::Status, READ_LIMIT).await
+        self.call(ControlRequest::Status, REQUEST_TIMEOUT).await
     }
 
     /// The status as every view gets it.
     pub(crate) async fn shown_status(&self) -> Result<debal_liquidity::status::Status> {
-        self.call(ControlRequest::Status, READ_LIMIT).await
+        self.call(ControlRequest::Status, REQUEST_TIMEOUT).await
     }
 
     pub(crate) async fn explain(&self, channel: ChannelId) -> Result<Explanation> {
-        self.call(ControlRequest::Why { channel: channel.to_string() }, READ_LIMIT).await
+        self.call(ControlRequest::Why { channel: channel.to_string() }, REQUEST_TIMEOUT).await
     }
 
     pub(crate) async fn group_plan(&self) -> Result<EpochPlan> {
-        self.call(ControlRequest::GroupPlan { group: None }, READ_LIMIT).await
+        self.call(ControlRequest::GroupPlan { group: None }, REQUEST_TIMEOUT).await
     }
 
     /// The certificate of an epoch's leader, as `debal certificate` prints it.
@@ -312,7 +315,7 @@ impl Agent {
             file: String,
         }
         let request = ControlRequest::Certificate { group: None, epoch: Some(epoch) };
-        Ok(self.call::<Certificate>(request, READ_LIMIT).await?.file)
+        Ok(self.call::<Certificate>(request, REQUEST_TIMEOUT).await?.file)
     }
 
     pub(crate) async fn web_link(&self) -> Result<String> {
@@ -320,7 +323,7 @@ impl Agent {
         struct Login {
             link: String,
         }
-        Ok(self.call::<Login>(ControlRequest::WebLink { at: None }, READ_LIMIT).await?.link)
+        Ok(self.call::<Login>(ControlRequest::WebLink { at: None }, REQUEST_TIMEOUT).await?.link)
     }
 
     pub(crate) async fn group_cycles(&self) -> Result<Vec<CycleRow>> {
@@ -333,12 +336,12 @@ impl Agent {
             cycles: Vec<CycleRow>,
         }
         let request = ControlRequest::GroupCycles { last: Some(count) };
-        Ok(self.call::<Listed>(request, READ_LIMIT).await?.cycles)
+        Ok(self.call::<Listed>(request, REQUEST_TIMEOUT).await?.cycles)
     }
 
     /// The member's accounts. With `settle`, all its debts and claims fall due now.
     pub(crate) async fn rebates(&self, settle: bool) -> Result<Rebates> {
-        let limit = if settle { SETTLE_LIMIT } else { READ_LIMIT };
+        let limit = if settle { SETTLE_LIMIT } else { REQUEST_TIMEOUT };
         self.call(ControlRequest::Rebates { settle, clear: None }, limit).await
     }
 }

@@ -3,7 +3,7 @@
 use super::control::GroupStatus;
 use super::failed;
 use crate::error::ClusterError;
-use crate::launch::{Agent, READ_LIMIT};
+use crate::launch::{Agent, REQUEST_TIMEOUT};
 use debal_web::ControlRequest;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl Membership {
     }
 
     async fn command(&self, request: ControlRequest) -> Result<()> {
-        self.call::<IgnoredAny>(request, READ_LIMIT).await.map(drop)
+        self.call::<IgnoredAny>(request, REQUEST_TIMEOUT).await.map(drop)
     }
 
     pub(super) async fn create(&self, epoch_ms: u64) -> Result<()> {
@@ -69,6 +69,6 @@ impl Membership {
     }
 
     pub(crate) async fn status(&self) -> Result<GroupStatus> {
-        self.call(ControlRequest::GroupStatus { group: self.ring.clone() }, READ_LIMIT).await
+        self.call(ControlRequest::GroupStatus { group: self.ring.clone() }, REQUEST_TIMEOUT).await
     }
 }

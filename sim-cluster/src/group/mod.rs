@@ -125,7 +125,8 @@ impl<'a> Nominee<'a> {
         Ok(Self { member, key: member.status().await?.me, approved: BTreeSet::new() })
     }
 
-    /// It refuses while it has not learned of its own seat, and for a guest that has got one since.
+    /// An agent refuses while it has not learned of its own seat, and for a guest that has got one
+    /// since. The next call tries again.
     async fn vote_for(&mut self, guests: &[&str]) {
         for guest in guests {
             if !self.approved.contains(*guest) && self.member.promote(guest).await.is_ok() {
@@ -136,8 +137,8 @@ impl<'a> Nominee<'a> {
 }
 
 /// Makes all `members` voters: each votes for the others once it has a seat. The roster changes by
-/// one member at a time, so `patience` is the limit for each change.
-async fn promote(members: &[Membership], patience: Duration) -> Result<(), ClusterError> {
+/// one member at a time, so `timeout` is the limit for each change.
+async fn promote(members: &[Membership], timeout: Duration) -> Result<(), ClusterError> {
     let mut nominees = try_join_all(members.iter().map(Nominee::new)).await?;
     let keys: BTreeSet<String> = nominees.iter().map(|nominee| nominee.key.clone()).collect();
 
@@ -154,7 +155,7 @@ async fn promote(members: &[Membership], patience: Duration) -> Result<(), Clust
             if guests.len() < fewest_guests {
                 fewest_guests = guests.len();
                 last_change = Instant::now();
-            } else if last_change.elapsed() > patience {
+            } else if last_change.elapsed() > timeout {
                 return Err(ClusterError::Failed("some members did not become voters".to_owned()));
             }
 

@@ -54,7 +54,7 @@ impl Goal {
 #[derive(Clone, Debug)]
 pub(crate) struct AgentSettings {
     values: BTreeMap<String, String>,
-    /// The same with the inherited variables, as an agent could load them.
+    /// The checked values and the inherited variables, as an agent could load them.
     flags: Vec<String>,
     pub(crate) recorded: RecordedSettings,
 }

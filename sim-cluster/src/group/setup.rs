@@ -3,7 +3,7 @@
 use super::{Goal, Lists};
 use crate::chaos::Proxies;
 use crate::error::ClusterError;
-use crate::launch::{NodeSpec, free_ports, identify};
+use crate::launch::{NodeSpec, create_identities, free_ports};
 use crate::nodes::Nodes;
 use std::net::SocketAddrV4;
 use std::path::Path;
@@ -16,15 +16,15 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// For agents that connect over TCP.
+    /// Opens the proxies for agents that connect over TCP.
     pub(crate) async fn between_agents(members: usize) -> Result<Self, ClusterError> {
         let ports = free_ports(members)?;
-        Ok(Self { proxies: Proxies::before(&ports).await?, agent_ports: Some(ports) })
+        Ok(Self { proxies: Proxies::shared(&ports).await?, agent_ports: Some(ports) })
     }
 
-    /// For agents that use custom messages. `ports` are those of their nodes.
+    /// Opens the proxies for agents that use custom messages. `ports` are those of their nodes.
     pub(crate) async fn between_nodes(ports: &[u16]) -> Result<Self, ClusterError> {
-        Ok(Self { proxies: Proxies::before(ports).await?, agent_ports: None })
+        Ok(Self { proxies: Proxies::shared(ports).await?, agent_ports: None })
     }
 
     pub(crate) fn address(&self, position: usize) -> Result<SocketAddrV4, ClusterError> {
@@ -102,8 +102,8 @@ impl Tuning {
 pub(crate) enum Preset {
     /// The defaults, but with a goal that covers all channels, because a lone agent has no members.
     AllChannels,
-    /// Those of `debal ring keep --write`. Its list needs connections between all nodes, so the
-    /// launcher invites the members instead.
+    /// The keys of `debal ring keep --write`. A ring's list needs connections between all nodes, so
+    /// the launcher invites the members instead.
     Ring,
 }
 
@@ -126,7 +126,7 @@ impl Preset {
         }
     }
 
-    /// Its keys as `KEY=VALUE`.
+    /// The preset's keys as `KEY=VALUE`.
     pub(super) fn flags(self) -> Vec<String> {
         let mut flags = Vec::new();
         for (name, table) in [("rebalancing", self.rebalancing()), ("group", self.group())] {
@@ -161,7 +161,7 @@ impl Setup<'_> {
         network: &dyn Nodes,
         directory: &Path,
     ) -> Result<Vec<NodeSpec>, ClusterError> {
-        let (specs, _) = identify(self.nodes.iter().copied(), self.seed, directory)?;
+        let (specs, _) = create_identities(self.nodes.iter().copied(), self.seed, directory)?;
         for (position, spec) in specs.iter().enumerate() {
             let mut config = self.config(spec, network);
             config.extend(match self.lists {

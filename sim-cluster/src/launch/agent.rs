@@ -1,20 +1,18 @@
-//! Typed calls from the launcher to one agent, over its control socket.
+//! The launcher's client for one agent's control socket.
 //!
-//! An agent may be dead, stopped or cut off at any moment; every call returns within its limit.
+//! An agent may be killed or paused at any moment, so every call has a timeout.
 
-use crate::control::{EventPage, Status};
+use crate::control::EventPage;
 use debal_web::{ControlClient, ControlError, ControlRequest};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Limit of calls that only read.
-pub(crate) const READ_LIMIT: Duration = Duration::from_secs(30);
-/// Limit of an events call, which itself waits up to a second.
-const EVENTS_LIMIT: Duration = Duration::from_secs(30);
+/// The timeout of ordinary requests.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// One agent.
+/// A handle to one agent. It stays valid when the agent restarts.
 pub struct Agent {
     index: usize,
     node: String,
@@ -22,25 +20,25 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// The agent of node `index` behind `socket`; nothing is connected yet.
+    /// Creates the handle of node `index`, without connecting to `socket`.
     #[must_use]
     pub fn new(index: usize, node: String, socket: PathBuf) -> Self {
         Self { index, node, client: ControlClient::new(socket) }
     }
 
-    /// Node number in the graph.
+    /// The node's number in the graph.
     #[must_use]
     pub const fn index(&self) -> usize {
         self.index
     }
 
-    /// Identity in hex.
+    /// The agent's identity, in hex.
     #[must_use]
     pub fn node(&self) -> &str {
         &self.node
     }
 
-    /// Its control socket.
+    /// The path of the control socket.
     #[must_use]
     pub fn socket(&self) -> &std::path::Path {
         self.client.path()
@@ -54,35 +52,20 @@ impl Agent {
         self.client.call(&request, limit).await
     }
 
-    /// Asks for the agent's state.
-    ///
-    /// # Errors
-    /// [`ControlError`].
-    pub async fn status(&self) -> Result<Status, ControlError> {
-        self.call(ControlRequest::Status, READ_LIMIT).await
-    }
-
-    /// Switches taking part in rebalancing on or off.
-    ///
-    /// # Errors
-    /// [`ControlError`].
+    /// Resumes or pauses rebalancing.
     pub(crate) async fn set_rebalancing(&self, enabled: bool) -> Result<(), ControlError> {
-        self.call::<Value>(ControlRequest::SetRebalancing { enabled }, READ_LIMIT).await.map(drop)
+        self.call::<Value>(ControlRequest::SetRebalancing { enabled }, REQUEST_TIMEOUT)
+            .await
+            .map(drop)
     }
 
-    /// Events after `cursor`; waits up to about a second for the first.
-    ///
-    /// # Errors
-    /// [`ControlError`].
+    /// The events after `cursor`. The agent waits up to about a second for the first.
     pub(crate) async fn events(&self, cursor: u64) -> Result<EventPage, ControlError> {
-        self.call(ControlRequest::Events { after: cursor }, EVENTS_LIMIT).await
+        self.call(ControlRequest::Events { after: cursor }, REQUEST_TIMEOUT).await
     }
 
-    /// Asks the agent to leave.
-    ///
-    /// # Errors
-    /// [`ControlError`]; an agent may be gone before it answers.
+    /// Asks the agent to shut down. It may exit before it responds.
     pub(crate) async fn stop(&self) -> Result<(), ControlError> {
-        self.call::<Value>(ControlRequest::Stop, READ_LIMIT).await.map(drop)
+        self.call::<Value>(ControlRequest::Stop, REQUEST_TIMEOUT).await.map(drop)
     }
 }

@@ -1,7 +1,7 @@
 //! Ports, directories and identities for the agents of a cluster.
 //!
-//! Identities follow from the run's seed, so a run can be repeated; they must never be used for
-//! anything but such a run.
+//! Identities are derived from the run's seed, so that a run can be repeated. Their keys are
+//! therefore not secret, and must not be used outside a test.
 
 use super::NodeSpec;
 use crate::error::ClusterError;
@@ -11,20 +11,17 @@ use debal_crypto::Identity;
 use rand::RngCore;
 use std::path::Path;
 
-/// Longest path of a Unix socket the operating systems accept (104 on macOS, 108 on Linux).
+/// The longest portable path of a Unix socket: macOS has 104 bytes with the NUL, and Linux 108.
 const MAX_SOCKET_PATH: usize = 103;
 
 /// Reserves free TCP ports for as long as this process runs.
-///
-/// # Errors
-/// The system has none.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>, ClusterError> {
     debal_lightning::ports::reserve_many(count)
         .map_err(|error| ClusterError::Failed(error.to_string()))
 }
 
-/// Directories and identities for the agents of these nodes.
-pub(crate) fn identify(
+/// Creates a data directory and an identity for the agent of each of these nodes.
+pub(crate) fn create_identities(
     nodes: impl IntoIterator<Item = usize>,
     seed: u64,
     directory: &Path,
@@ -32,11 +29,12 @@ pub(crate) fn identify(
     std::fs::create_dir_all(directory).map_err(|e| ClusterError::io("create", directory, &e))?;
     let directory =
         directory.canonicalize().map_err(|e| ClusterError::io("resolve", directory, &e))?;
+
     let mut specs = Vec::new();
     let mut identities = Vec::new();
     for index in nodes {
-        let data = directory.join(format!("{index:02}"));
-        let socket = data.join("control.sock");
+        let data_directory = directory.join(format!("{index:02}"));
+        let socket = data_directory.join("control.sock");
         if socket.as_os_str().len() > MAX_SOCKET_PATH {
             let text = format!(
                 "{} is too long for a socket (at most {MAX_SOCKET_PATH} bytes); use a shorter \
@@ -45,19 +43,21 @@ pub(crate) fn identify(
             );
             return Err(ClusterError::Usage(text));
         }
-        let identity = identity(seed, index, &data)?;
-        let (config, log) = (data.join(CONFIG_NAME), data.join("agent.log"));
+
+        let identity = identity(seed, index, &data_directory)?;
+        let config = data_directory.join(CONFIG_NAME);
+        let log = data_directory.join("agent.log");
         let node = identity.node().to_string();
         identities.push(identity);
-        specs.push(NodeSpec { index, node, directory: data, config, log, socket });
+        specs.push(NodeSpec { index, node, directory: data_directory, config, log, socket });
     }
     Ok((specs, identities))
 }
 
-fn identity(seed: u64, index: usize, data: &Path) -> Result<Identity, ClusterError> {
+fn identity(seed: u64, index: usize, data_directory: &Path) -> Result<Identity, ClusterError> {
     let mut bytes = [0u8; 32];
     let number = u64::try_from(index).unwrap_or(u64::MAX);
     random::stream(seed, "identity", number).fill_bytes(&mut bytes);
-    debal::init::create(data, Some(&bytes), debal::init::STARTER_CONFIG)
+    debal::init::create(data_directory, Some(&bytes), debal::init::STARTER_CONFIG)
         .map_err(|e| ClusterError::Failed(format!("identity of agent {index}: {e}")))
 }

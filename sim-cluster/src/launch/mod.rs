@@ -1,8 +1,7 @@
-//! Starts a cluster: one directory, one identity and one agent per node, channels opened, all
-//! healthy, and everything ended again when the cluster is dropped.
+//! Starts, signals and stops the agents of a cluster. Start with [`Cluster`].
 //!
-//! The launcher must never leave an agent behind: agents run in their own process groups, are
-//! killed on drop, and end by themselves when the launcher dies.
+//! No agent outlives the launcher: each is killed when its [`Cluster`] is dropped, and on Linux
+//! also when the launcher itself is killed.
 
 mod agent;
 mod files;
@@ -10,12 +9,11 @@ pub(crate) mod lightning;
 mod process;
 
 pub use agent::Agent;
-pub(crate) use agent::READ_LIMIT;
-pub(crate) use files::{free_ports, identify};
+pub(crate) use agent::REQUEST_TIMEOUT;
+pub(crate) use files::{create_identities, free_ports};
 pub use lightning::Backend;
 pub(crate) use lightning::start_lightning;
-pub(crate) use process::ProcessStarter;
-pub(crate) use process::is_launcher_key;
+pub(crate) use process::{ProcessStarter, is_launcher_key};
 pub use process::{Running, Signal, Starter};
 
 use crate::error::ClusterError;
@@ -26,29 +24,27 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time an agent has to answer its first request.
-const READY_LIMIT: Duration = Duration::from_secs(60);
-/// Pause between two looks at an agent that is not ready.
-const READY_PAUSE: Duration = Duration::from_millis(50);
-/// Time an agent has to leave after `stop`.
-const STOP_LIMIT: Duration = Duration::from_secs(10);
-/// Lines of an agent's log shown when it failed.
+/// The time that an agent has to answer its first request.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of log lines that are shown for an agent that has failed.
 const LOG_LINES: usize = 8;
 
-/// Where one node lives and who it is.
+/// The identity and the files of one node's agent.
 #[derive(Clone, Debug)]
 pub struct NodeSpec {
-    /// Node number in the graph.
+    /// The node's number in the graph.
     pub index: usize,
-    /// Identity in hex.
+    /// The agent's identity, in hex.
     pub node: String,
-    /// Its data directory.
+    /// The data directory.
     pub directory: PathBuf,
-    /// Its configuration file.
+    /// The configuration file.
     pub config: PathBuf,
-    /// Where its output goes.
+    /// The file that receives the agent's output.
     pub log: PathBuf,
-    /// Its control socket.
+    /// The control socket.
     pub socket: PathBuf,
 }
 
@@ -58,25 +54,25 @@ struct Member {
     running: Option<Box<dyn Running>>,
 }
 
-/// An agent that has ended by itself.
+/// An agent that has exited by itself.
 pub(crate) struct Exit {
     pub(crate) node: usize,
     pub(crate) status: String,
-    /// The end of its log, to follow a sentence.
+    /// The result of [`log_tail`].
     pub(crate) log: String,
 }
 
-/// A running cluster.
+/// The agents of a run, and their processes.
 pub struct Cluster {
     members: Vec<Member>,
     starter: Arc<dyn Starter>,
 }
 
 impl Cluster {
-    /// Starts an agent for every spec and waits until each answers.
+    /// Starts an agent for every spec, and waits until each responds.
     ///
     /// # Errors
-    /// The first agent that cannot start, exits, or does not answer, with the end of its log.
+    /// An agent cannot start, exits or does not respond. The message has the end of its log.
     pub async fn start(
         specs: Vec<NodeSpec>,
         starter: Arc<dyn Starter>,
@@ -103,21 +99,17 @@ impl Cluster {
         Ok(())
     }
 
-    /// The agents in node order.
+    /// The agents in the order of their specs.
     #[must_use]
     pub(crate) fn agents(&self) -> Vec<Arc<Agent>> {
         self.members.iter().map(|member| Arc::clone(&member.agent)).collect()
     }
 
-    /// The files of one agent.
     pub(crate) fn spec(&mut self, index: usize) -> Result<NodeSpec, ClusterError> {
         Ok(self.member(index)?.spec.clone())
     }
 
-    /// Starts (again) the agent of one node; its directory is left as it is.
-    ///
-    /// # Errors
-    /// The program could not be started.
+    /// Starts or restarts an agent from its data directory.
     pub(crate) fn start_member(&mut self, index: usize) -> Result<(), ClusterError> {
         let starter = Arc::clone(&self.starter);
         let member = self.member(index)?;
@@ -140,46 +132,43 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until one agent answers.
-    ///
-    /// # Errors
-    /// It exited, or did not answer in time; with the end of its log.
+    /// Waits until an agent responds. If it exits or times out, the error has the end of its log.
     pub(crate) async fn wait_ready(&mut self, index: usize) -> Result<(), ClusterError> {
-        let deadline = Instant::now() + READY_LIMIT;
+        let deadline = Instant::now() + READY_TIMEOUT;
         loop {
             let member = self.member(index)?;
-            let status = member.agent.call::<IgnoredAny>(ControlRequest::Status, READ_LIMIT).await;
+            let status =
+                member.agent.call::<IgnoredAny>(ControlRequest::Status, REQUEST_TIMEOUT).await;
             let Err(error) = status else { return Ok(()) };
+
             let exited = member.running.as_mut().and_then(|running| running.exited());
             let problem = match exited {
-                Some(how) => format!("exited before it was ready ({how})"),
+                Some(status) => format!("exited before it was ready ({status})"),
                 None if Instant::now() < deadline => {
-                    tokio::time::sleep(READY_PAUSE).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 }
-                None => format!("not ready after {} s ({error})", READY_LIMIT.as_secs()),
+                None => format!("not ready after {} s ({error})", READY_TIMEOUT.as_secs()),
             };
             let log = log_tail(&member.spec);
             return Err(ClusterError::Failed(format!("agent {index} {problem}{log}")));
         }
     }
 
-    /// Names the first agent that ended by itself.
-    ///
-    /// # Errors
-    /// That agent, how it ended and the end of its log.
+    /// Fails if an agent has exited by itself, with its exit status and the end of its log.
     pub(crate) fn check_alive(&mut self) -> Result<(), ClusterError> {
         for member in &mut self.members {
-            if let Some(how) = member.running.as_mut().and_then(|running| running.exited()) {
+            if let Some(status) = member.running.as_mut().and_then(|running| running.exited()) {
                 let log = log_tail(&member.spec);
-                let text = format!("agent {} exited unexpectedly ({how}){log}", member.spec.index);
+                let text =
+                    format!("agent {} exited unexpectedly ({status}){log}", member.spec.index);
                 return Err(ClusterError::Failed(text));
             }
         }
         Ok(())
     }
 
-    /// Reaps the first such agent, which then counts as killed.
+    /// Reaps the first agent that has exited by itself. It then counts as killed.
     pub(crate) fn take_exited(&mut self) -> Option<Exit> {
         self.members.iter_mut().find_map(|member| {
             let status = member.running.as_mut()?.exited()?;
@@ -188,34 +177,33 @@ impl Cluster {
         })
     }
 
-    /// Asks every agent to stop and waits for them; what has not left in time is killed.
-    ///
-    /// # Errors
-    /// Names the agents that had to be killed.
+    /// Asks every agent to stop, and waits for them. Those that do not exit in time are killed, and
+    /// named in the error.
     pub(crate) async fn stop(mut self) -> Result<(), ClusterError> {
         for agent in self.agents() {
-            // An agent that cannot be asked is found by the wait below.
+            // The wait below finds an agent that has not received the request.
             drop(agent.stop().await);
         }
-        let deadline = Instant::now() + STOP_LIMIT;
-        let mut left = Vec::new();
+
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        let mut still_running = Vec::new();
         loop {
-            left.clear();
+            still_running.clear();
             for member in &mut self.members {
                 if let Some(running) = &mut member.running
                     && running.exited().is_none()
                 {
-                    left.push(member.spec.index);
+                    still_running.push(member.spec.index);
                 }
             }
-            if left.is_empty() {
+            if still_running.is_empty() {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                let text = format!("agents {left:?} did not stop in time and were killed");
+                let text = format!("agents {still_running:?} did not stop in time and were killed");
                 return Err(ClusterError::Failed(text));
             }
-            tokio::time::sleep(READY_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -225,7 +213,7 @@ impl Cluster {
     }
 }
 
-/// The last lines of an agent's log, set off by a line break, or nothing.
+/// The last lines of an agent's log, formatted to follow an error message. Empty without a log.
 fn log_tail(spec: &NodeSpec) -> String {
     let text = std::fs::read(&spec.log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);

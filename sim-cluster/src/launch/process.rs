@@ -1,7 +1,7 @@
-//! Agents as operating-system processes: start, signal, reap.
+//! Runs agents as child processes: starts, signals and reaps them.
 //!
-//! Each agent leads its own process group, so that Ctrl-C at the terminal reaches the launcher
-//! alone and the launcher ends the agents in order. A dropped process is killed and reaped.
+//! Each agent has its own process group, so that Ctrl-C reaches only the launcher, which then stops
+//! the agents in order. A dropped process is killed and reaped.
 
 use super::NodeSpec;
 use crate::error::ClusterError;
@@ -13,35 +13,35 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-/// What can be sent to an agent.
+/// A signal for an agent's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
-    /// End it at once, without a chance to write anything (SIGKILL).
+    /// SIGKILL, which leaves no chance to write anything.
     Kill,
-    /// Stop it where it is (SIGSTOP).
+    /// SIGSTOP.
     Pause,
-    /// Let it go on (SIGCONT).
+    /// SIGCONT.
     Resume,
 }
 
-/// A started agent. Dropping it ends it.
+/// An agent's process. Dropping it kills the agent.
 pub trait Running: Send {
-    /// Sends a signal; after [`Signal::Kill`] the agent is gone when this returns.
+    /// Sends a signal. For [`Signal::Kill`], it also waits until the agent has exited.
     ///
     /// # Errors
-    /// The system refused, or the agent is gone.
+    /// The agent has already exited, or the signal cannot be sent.
     fn signal(&mut self, signal: Signal) -> io::Result<()>;
 
-    /// How the agent ended, if it has.
+    /// The exit status as text, or `None` while the agent runs.
     fn exited(&mut self) -> Option<String>;
 }
 
 /// Starts the agent of one node.
 pub trait Starter: Send + Sync {
-    /// Starts it; it need not be ready when this returns.
+    /// Starts the agent, without waiting until it is ready.
     ///
     /// # Errors
-    /// [`ClusterError::Failed`] if it cannot be started.
+    /// [`ClusterError::Failed`] if the process cannot be started.
     fn start(&self, spec: &NodeSpec) -> Result<Box<dyn Running>, ClusterError>;
 }
 
@@ -53,10 +53,7 @@ pub(crate) struct ProcessStarter {
 }
 
 impl ProcessStarter {
-    /// Agents are this same executable, called as `debal agent`.
-    ///
-    /// # Errors
-    /// The system does not tell where this executable is.
+    /// Runs each agent as `debal agent` within this executable.
     pub(crate) fn this_executable() -> Result<Self, ClusterError> {
         Self::this_executable_as("debal")
     }
@@ -72,7 +69,7 @@ impl ProcessStarter {
         self
     }
 
-    /// Agents are `program` with `arguments` and then `--config FILE`.
+    /// Runs each agent as `program`, with `arguments` and then `--config FILE`.
     #[must_use]
     pub const fn new(program: PathBuf, arguments: Vec<String>) -> Self {
         Self { program, arguments }
@@ -95,7 +92,8 @@ impl Starter for ProcessStarter {
             .append(true)
             .open(&spec.log)
             .map_err(|e| failed("open the log", &spec.log, &e))?;
-        let errors = log.try_clone().map_err(|e| failed("open the log", &spec.log, &e))?;
+        let stderr = log.try_clone().map_err(|e| failed("open the log", &spec.log, &e))?;
+
         let mut command = Command::new(&self.program);
         // The user's variables may name a real node and its data.
         for knob in KNOBS.iter().filter(|knob| is_launcher_key(knob.key)) {
@@ -107,7 +105,7 @@ impl Starter for ProcessStarter {
             .arg(&spec.config)
             .stdin(Stdio::null())
             .stdout(log)
-            .stderr(errors)
+            .stderr(stderr)
             .process_group(0)
             .spawn()
             .map_err(|e| failed("start", &self.program, &e))?;
@@ -128,10 +126,11 @@ impl Process {
 
 impl Running for Process {
     fn signal(&mut self, signal: Signal) -> io::Result<()> {
-        // A reaped child's number may belong to someone else by now.
-        if let Some(how) = self.exited() {
-            return Err(io::Error::other(format!("it has exited ({how})")));
+        // The id of a reaped child may already belong to another process.
+        if let Some(status) = self.exited() {
+            return Err(io::Error::other(format!("it has exited ({status})")));
         }
+
         let number = match signal {
             Signal::Kill => rustix::process::Signal::KILL,
             Signal::Pause => rustix::process::Signal::STOP,
@@ -155,7 +154,7 @@ impl Running for Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Already gone is what is wanted.
+        // An error means that the process has exited already.
         drop(self.signal(Signal::Kill));
     }
 }
@@ -170,15 +169,21 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
+    fn spec(directory: &Path) -> NodeSpec {
+        NodeSpec {
+            index: 0,
+            node: String::new(),
+            directory: directory.join("data"),
+            config: directory.join("config"),
+            log: directory.join("log"),
+            socket: directory.join("control.sock"),
+        }
+    }
+
     fn sleeper(directory: &Path) -> Box<dyn Running> {
         let script = "echo $$; exec sleep 600".to_owned();
         let starter = ProcessStarter::new("/bin/sh".into(), vec!["-c".to_owned(), script]);
-        let at = |name: &str| directory.join(name);
-        let (index, node) = (0, String::new());
-        let (config, log, socket) = (at("config"), at("log"), at("control.sock"));
-        starter
-            .start(&NodeSpec { index, node, directory: at("data"), config, log, socket })
-            .unwrap()
+        starter.start(&spec(directory)).unwrap()
     }
 
     #[test]
@@ -211,11 +216,7 @@ mod tests {
     fn a_program_that_does_not_exist_is_named() {
         let directory = tempfile::tempdir().unwrap();
         let starter = ProcessStarter::new("/nonexistent/agent".into(), Vec::new());
-        let at = |name: &str| directory.path().join(name);
-        let (index, node) = (0, String::new());
-        let (config, log, socket) = (at("config"), at("log"), at("control.sock"));
-        let spec = NodeSpec { index, node, directory: at("data"), config, log, socket };
-        let refused = starter.start(&spec).err().unwrap().to_string();
+        let refused = starter.start(&spec(directory.path())).err().unwrap().to_string();
         assert!(refused.contains("/nonexistent/agent"), "{refused}");
     }
 }

@@ -1,7 +1,7 @@
 //! The embedded LDK nodes.
 
 use super::{
-    Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, PlannedHtlc, came_to_nothing,
+    Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAYMENT_TIMEOUT, PlannedHtlc, failed_payment,
     max_fee_msat, millis_since, pay_or_release, rss_bytes,
 };
 use crate::demand::Payment;
@@ -124,15 +124,15 @@ impl Nodes for LdkNetwork {
         graph: &Graph,
         limit: Duration,
     ) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
-        let found = self.settle(limit).await.map_err(failed)?;
+        let audit = self.settle(limit).await.map_err(failed)?;
         let figures = LightningFigures {
-            fees_msat: found.fees_msat,
-            chain_fees_sat: found.chain_fees_sat,
-            forced_closes: found.forced,
+            fees_msat: audit.fees_msat,
+            chain_fees_sat: audit.chain_fees_sat,
+            forced_closes: audit.forced,
             rss_bytes: self.pids().filter_map(rss_bytes).collect(),
             ..LightningFigures::default()
         };
-        Ok((audit_of_ldk(&found, graph), figures))
+        Ok((audit_of_ldk(&audit, graph), figures))
     }
 
     fn check_processes(&self) -> Result<(), ClusterError> {
@@ -204,19 +204,19 @@ impl Interceptor for SenderInterceptor<'_> {
     }
 }
 
-/// The network's own audit as that of a cluster.
-pub(crate) fn audit_of_ldk(found: &NetworkAudit, graph: &Graph) -> ClusterAudit {
+/// Converts the network's audit to the form that both backends share.
+pub(crate) fn audit_of_ldk(audit: &NetworkAudit, graph: &Graph) -> ClusterAudit {
     let channels = u64::try_from(graph.channels.len()).unwrap_or(u64::MAX);
     ClusterAudit {
-        lost_msat: found.lost_msat,
-        open_locks: found.open_htlcs,
-        invariants_checked: found.checked,
-        violations: found.violations.clone(),
-        channels_equal: if found.is_clean() { channels } else { 0 },
+        lost_msat: audit.lost_msat,
+        open_locks: audit.open_htlcs,
+        invariants_checked: audit.checked,
+        violations: audit.violations.clone(),
+        channels_equal: if audit.is_clean() { channels } else { 0 },
     }
 }
 
-/// Asks the payee's node for an invoice and the payer's to pay it.
+/// Creates an invoice on the recipient's node, and pays it from the payer's.
 pub(crate) async fn pay_over_ldk(
     payer: LdkNode,
     payee: LdkNode,
@@ -231,7 +231,8 @@ pub(crate) async fn pay_over_ldk(
                     drop(payee.cancel_invoice(hash).await);
                 }
             };
-            pay_or_release(payer.pay(invoice, PAY_LIMIT, max_fee_msat(&payment)), release).await
+            pay_or_release(payer.pay(invoice, PAYMENT_TIMEOUT, max_fee_msat(&payment)), release)
+                .await
         }
         Err(error) => Err(error),
     };
@@ -242,10 +243,10 @@ pub(crate) async fn pay_over_ldk(
             reason: paid.reason,
             fee_msat: paid.fee_msat,
             hops: paid.hops,
-            in_vain: paid.attempts.saturating_sub(paid.parts),
+            failed_attempts: paid.attempts.saturating_sub(paid.parts),
             chance_ppm: paid.chance_ppm,
             duration_ms: millis_since(started),
         },
-        Err(error) => came_to_nothing(payment, error.to_string(), started),
+        Err(error) => failed_payment(payment, error.to_string(), started),
     }
 }

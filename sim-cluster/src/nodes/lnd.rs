@@ -1,13 +1,13 @@
 //! Real lnd nodes, through their REST interfaces.
 
 use super::{
-    Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, PlannedHtlc, came_to_nothing,
+    Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAYMENT_TIMEOUT, PlannedHtlc, failed_payment,
     max_fee_msat, millis_since, pay_or_release, rss_bytes,
 };
 use crate::demand::Payment;
 use crate::error::ClusterError;
 use crate::group::Links;
-use crate::launch::lightning::closed_or;
+use crate::launch::lightning::base_fee_msat;
 use crate::run::{ClusterAudit, LightningFigures, PaymentResult, RunPlan};
 use async_trait::async_trait;
 use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
@@ -204,15 +204,15 @@ impl Nodes for LndNetwork {
         graph: &Graph,
         limit: Duration,
     ) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
-        let found = self.settle(limit).await.map_err(failed)?;
+        let audit = self.settle(limit).await.map_err(failed)?;
         let figures = LightningFigures {
-            fees_msat: found.fees_msat,
-            chain_fees_sat: found.chain_fees_sat,
-            forced_closes: found.forced,
+            fees_msat: audit.fees_msat,
+            chain_fees_sat: audit.chain_fees_sat,
+            forced_closes: audit.forced,
             rss_bytes: self.process_ids().into_iter().filter_map(rss_bytes).collect(),
             ..LightningFigures::default()
         };
-        Ok((audit(found, graph), figures))
+        Ok((audit_of_lnd(audit, graph), figures))
     }
 
     fn check_processes(&self) -> Result<(), ClusterError> {
@@ -308,7 +308,7 @@ pub(crate) fn place(network: &LndNetwork, number: usize) -> (PathBuf, String) {
     })
 }
 
-/// How a client reaches a node's gRPC.
+/// The settings with which a client reaches a node's gRPC.
 pub(crate) fn grpc_config(network: &LndNetwork, number: usize) -> Result<Config, ClusterError> {
     let (directory, grpc) = place(network, number);
     let access = LndConfig {
@@ -321,7 +321,7 @@ pub(crate) fn grpc_config(network: &LndNetwork, number: usize) -> Result<Config,
     access.config(Prefer::Grpc).map_err(failed)
 }
 
-/// Named, because otherwise a `debal.macaroon` in the working directory is taken: the user's own.
+/// Without this, a `debal.macaroon` of the user's in the working directory would be used.
 pub(crate) fn macaroon(directory: &Path) -> PathBuf {
     directory.join("data/chain/bitcoin").join(NETWORK).join("admin.macaroon")
 }
@@ -329,7 +329,7 @@ pub(crate) fn macaroon(directory: &Path) -> PathBuf {
 pub(crate) fn new_channel(channel: &Channel, first_msat: u64) -> NewChannel {
     let Channel { ends, capacity_sat, policies, .. } = channel;
     let policy = |policy: &Policy| debal_nodes::lnd::Policy {
-        base_msat: closed_or(policy),
+        base_msat: base_fee_msat(policy),
         ppm: policy.ppm,
         cltv: policy.cltv,
     };
@@ -341,19 +341,18 @@ pub(crate) fn new_channel(channel: &Channel, first_msat: u64) -> NewChannel {
     }
 }
 
-/// An error of the network as a run tells it.
 pub(crate) fn failed(error: impl std::fmt::Display) -> ClusterError {
     ClusterError::Failed(format!("lnd: {error}"))
 }
 
-fn audit(found: LndAudit, graph: &Graph) -> ClusterAudit {
+fn audit_of_lnd(audit: LndAudit, graph: &Graph) -> ClusterAudit {
     let channels = u64::try_from(graph.channels.len()).unwrap_or(u64::MAX);
     ClusterAudit {
-        lost_msat: found.lost_msat,
-        open_locks: found.open_htlcs,
-        invariants_checked: found.checked,
-        channels_equal: if found.is_clean() { channels } else { 0 },
-        violations: found.violations,
+        lost_msat: audit.lost_msat,
+        open_locks: audit.open_htlcs,
+        invariants_checked: audit.checked,
+        channels_equal: if audit.is_clean() { channels } else { 0 },
+        violations: audit.violations,
     }
 }
 
@@ -368,18 +367,20 @@ async fn is_abandoned(payer: &Rest, request: &str) -> bool {
     })
 }
 
-/// Asks the payee's node for an invoice and the payer's to pay it.
+/// Creates an invoice on the recipient's node, and pays it from the payer's.
 async fn pay(payer: Rest, payee: Rest, payment: Payment) -> PaymentResult {
     let started = Instant::now();
     let paid = match payee.invoice(payment.amount_msat).await {
         Ok(invoice) => {
             let release = || async {
-                if started.elapsed() > PAY_LIMIT || is_abandoned(&payer, &invoice.request).await {
+                if started.elapsed() > PAYMENT_TIMEOUT
+                    || is_abandoned(&payer, &invoice.request).await
+                {
                     // If lnd refuses, the payment has just arrived, and the payer reports that.
                     drop(payee.withdraw(&invoice).await);
                 }
             };
-            let paying = payer.pay(&invoice.request, PAY_LIMIT, max_fee_msat(&payment));
+            let paying = payer.pay(&invoice.request, PAYMENT_TIMEOUT, max_fee_msat(&payment));
             pay_or_release(paying, release).await
         }
         Err(error) => Err(error),
@@ -391,11 +392,11 @@ async fn pay(payer: Rest, payee: Rest, payment: Payment) -> PaymentResult {
             reason: paid.reason,
             fee_msat: paid.fee_msat,
             hops: u64::try_from(paid.hops).unwrap_or(u64::MAX),
-            in_vain: u64::try_from(paid.failed_parts).unwrap_or(u64::MAX),
-            // lnd keeps to itself how likely it takes its routes to be.
+            failed_attempts: u64::try_from(paid.failed_parts).unwrap_or(u64::MAX),
+            // lnd does not report its estimate of a route's probability.
             chance_ppm: 0,
             duration_ms: millis_since(started),
         },
-        Err(error) => came_to_nothing(payment, error.to_string(), started),
+        Err(error) => failed_payment(payment, error.to_string(), started),
     }
 }

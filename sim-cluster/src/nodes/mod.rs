@@ -18,14 +18,13 @@ use senders::{Attempt, PlannedHtlc};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Time a payer looks for new routes, as lnd does.
-const PAY_LIMIT: Duration = Duration::from_secs(60);
+/// The time for which a payer tries new routes. This is lnd's default.
+const PAYMENT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often a slow payment's sender is asked whether it has given up.
-const ABANDONED_POLL: Duration = Duration::from_millis(500);
-/// Most fee of a payment: a twentieth of its amount, and never less than ten satoshi. The agents'
-/// own payments have the same limit.
-const FEE_MAX_SHARE: u64 = 20;
-const FEE_MAX_FLOOR_MSAT: u64 = 10_000;
+const ABANDONED_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A payment's fee limit is its amount divided by this, and at least [`MIN_FEE_LIMIT_MSAT`].
+const FEE_LIMIT_DIVISOR: u64 = 20;
+const MIN_FEE_LIMIT_MSAT: u64 = 10_000;
 
 /// A network of nodes, numbered as in its graph.
 #[async_trait]
@@ -43,7 +42,7 @@ pub(crate) trait Nodes: Send + Sync {
     /// Has a node's router forget the results of its earlier payments.
     fn reset_router(&self, node: usize) -> BoxFuture<'static, Result<(), ClusterError>>;
 
-    /// Sends it once over exactly this route.
+    /// Sends a payment once, over exactly this route.
     fn pay_route(
         &self,
         payment: Payment,
@@ -57,7 +56,7 @@ pub(crate) trait Nodes: Send + Sync {
     /// The circular payments and rebates of each of these nodes.
     async fn histories(&self, members: &[usize]) -> Result<Vec<History>, ClusterError>;
 
-    /// Whether those include the failed payments.
+    /// Whether the histories include failed payments.
     fn keeps_failed_payments(&self) -> bool;
 
     /// Starts to hold HTLCs back, at least those of circular payments.
@@ -78,7 +77,7 @@ pub(crate) trait Nodes: Send + Sync {
 /// Holds a payment back at its first or second hop.
 #[async_trait]
 pub(crate) trait Interceptor: Send {
-    /// The HTLCs that wait. A failure only proceeds while this is polled.
+    /// The HTLCs that are held. A failure from `fail_at` proceeds only while this is polled.
     async fn poll(&mut self) -> Result<Vec<Htlc>, ClusterError>;
 
     async fn resume(&mut self, htlc: Htlc) -> Result<(), ClusterError>;
@@ -118,22 +117,22 @@ impl Balances {
         self.0.get(&(hop.from, hop.channel)).copied()
     }
 
-    /// The balance of end 0 of every channel, in graph order.
+    /// The balance of each channel's first end, in graph order.
     pub(crate) fn first_ends(&self, graph: &Graph) -> Vec<u64> {
         let ends = graph.channels.iter().map(|channel| (channel.ends[0], channel.id));
         ends.map(|end| self.0.get(&end).copied().unwrap_or(0)).collect()
     }
 }
 
-/// Audits once the last HTLC has ended, or none has moved for `patience`.
+/// Audits once the last HTLC has ended, or no balance has changed for `timeout`.
 pub(crate) async fn audit_at_rest(
     nodes: &dyn Nodes,
     graph: &Graph,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
     let mut before = nodes.balances().await?;
     loop {
-        let (audit, figures) = nodes.audit_within(graph, patience).await?;
+        let (audit, figures) = nodes.audit_within(graph, timeout).await?;
         let after = nodes.balances().await?;
         if audit.is_clean() || after == before {
             return Ok((audit, figures));
@@ -150,7 +149,7 @@ async fn pay_or_release<T, F: Future<Output = ()>>(
 ) -> T {
     let releasing = async {
         loop {
-            tokio::time::sleep(ABANDONED_POLL).await;
+            tokio::time::sleep(ABANDONED_POLL_INTERVAL).await;
             release().await;
         }
     };
@@ -160,20 +159,18 @@ async fn pay_or_release<T, F: Future<Output = ()>>(
     }
 }
 
-/// The most fee that a payer takes.
 fn max_fee_msat(payment: &Payment) -> u64 {
-    (payment.amount_msat / FEE_MAX_SHARE).max(FEE_MAX_FLOOR_MSAT)
+    (payment.amount_msat / FEE_LIMIT_DIVISOR).max(MIN_FEE_LIMIT_MSAT)
 }
 
-/// A payment that came to nothing.
-fn came_to_nothing(payment: Payment, why: String, started: Instant) -> PaymentResult {
+fn failed_payment(payment: Payment, reason: String, started: Instant) -> PaymentResult {
     PaymentResult {
         payment,
         succeeded: false,
-        reason: Some(why),
+        reason: Some(reason),
         fee_msat: 0,
         hops: 0,
-        in_vain: 0,
+        failed_attempts: 0,
         chance_ppm: 0,
         duration_ms: millis_since(started),
     }
@@ -183,7 +180,7 @@ fn millis_since(started: Instant) -> u64 {
     u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Resident memory of a process, where the system tells it.
+/// The resident memory of a process, or `None` on a system without `/proc`.
 fn rss_bytes(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

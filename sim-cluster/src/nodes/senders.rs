@@ -1,6 +1,6 @@
 //! How customers route their payments: by their node's own search, or on one fixed route.
 
-use super::{Hop, Nodes, came_to_nothing, max_fee_msat, millis_since};
+use super::{Hop, Nodes, failed_payment, max_fee_msat, millis_since};
 use crate::demand::Payment;
 use crate::run::PaymentResult;
 use clap::ValueEnum;
@@ -71,7 +71,7 @@ fn pay_as_new_customer(
     Some(Box::pin(async move {
         match resetting.await {
             Ok(()) => paying.await,
-            Err(error) => came_to_nothing(payment, error.to_string(), Instant::now()),
+            Err(error) => failed_payment(payment, error.to_string(), Instant::now()),
         }
     }))
 }
@@ -82,7 +82,7 @@ fn pay_on_fixed_route(
     payment: Payment,
 ) -> BoxFuture<'static, PaymentResult> {
     let Some(route) = fixed_route(graph, &payment) else {
-        let unsent = came_to_nothing(payment, "no_route".to_owned(), Instant::now());
+        let unsent = failed_payment(payment, "no_route".to_owned(), Instant::now());
         return std::future::ready(unsent).boxed();
     };
     let hops = route.len() as u64;
@@ -96,15 +96,15 @@ fn pay_on_fixed_route(
                 reason: None,
                 fee_msat,
                 hops,
-                in_vain: 0,
+                failed_attempts: 0,
                 chance_ppm: 0,
                 duration_ms: millis_since(started),
             },
             Ok(Attempt::Failed) => PaymentResult {
-                in_vain: 1,
-                ..came_to_nothing(payment, "hop_failed".to_owned(), started)
+                failed_attempts: 1,
+                ..failed_payment(payment, "hop_failed".to_owned(), started)
             },
-            Err(error) => came_to_nothing(payment, error.to_string(), started),
+            Err(error) => failed_payment(payment, error.to_string(), started),
         }
     };
     result.boxed()

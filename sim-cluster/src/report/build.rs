@@ -1,6 +1,5 @@
-//! Turns what a run gave into the report: counting, quantiles, nothing else.
-//!
-//! Each figure must come from one place in the outcome and be explained where it is declared.
+//! Computes the report's counts, ratios and quantiles from the measurements of a run. `data`
+//! explains each figure.
 
 use super::data::{
     ArmReport, Arms, AuditReport, ChannelDetail, CycleReport, Detail, ElectionReport, GainReport,
@@ -12,14 +11,13 @@ use crate::measure::{drained, quantile};
 use crate::run::{ArmOutcome, CycleOutcome, CycleSeen, Observations, RunOutcome, RunPlan};
 use std::collections::BTreeMap;
 
-/// Points of the success curve.
+/// The number of intervals into which a curve divides the run.
 const POINTS: u64 = 60;
-/// The success curve shows the payments of this fraction of the run around each point.
-const WINDOW_FRACTION: u64 = 5;
-/// Failed checks spelled out.
+/// Each point of the success curve averages over the run's duration divided by this.
+const WINDOW_DIVISOR: u64 = 5;
+/// The most failed checks that a report describes.
 const MAX_FINDINGS: usize = 100;
 
-/// Builds the report.
 pub(super) fn build(
     plan: &RunPlan,
     outcome: &RunOutcome,
@@ -78,7 +76,7 @@ fn gain(plan: &RunPlan, outcome: &RunOutcome, Arms { off, on, .. }: &Arms) -> Ga
     }
 }
 
-/// Rounded to six digits: more are noise, and a report must read back as it was written.
+/// Rounds to six decimals, so that a report reads back exactly as it was written.
 pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e6).round() / 1e6
 }
@@ -115,21 +113,25 @@ fn elections(seen: &Observations) -> ElectionReport {
 
 fn gossip(arm: &ArmOutcome, epochs: u64) -> GossipReport {
     #[allow(clippy::cast_precision_loss)]
-    let shares = arm.counters.len() as f64 * epochs as f64;
+    let node_epochs = arm.counters.len() as f64 * epochs as f64;
     let share = |name: &str| {
-        (shares > 0.0)
-            .then(|| rounded(named(arm, name).iter().fold(0.0, |sum, each| sum + each) / shares))
+        (node_epochs > 0.0).then(|| {
+            rounded(
+                counter_values(arm, name).iter().fold(0.0, |sum, each| sum + each) / node_epochs,
+            )
+        })
     };
     GossipReport { bytes_per_node_per_epoch: share("gossip_bytes_out") }
 }
 
-fn named(arm: &ArmOutcome, name: &str) -> Vec<f64> {
+fn counter_values(arm: &ArmOutcome, name: &str) -> Vec<f64> {
     arm.counters.iter().filter_map(|counters| counters.get(name).copied()).collect()
 }
 
-/// The Lightning nodes of both arms, if there were any.
+/// The figures of the Lightning nodes in the arms `off` and `on`, if both have run.
 fn lightning(outcome: &RunOutcome) -> Option<LightningReport> {
-    let (off, on) = (outcome.off.lightning.as_ref()?, outcome.on.lightning.as_ref()?);
+    let off = outcome.off.lightning.as_ref()?;
+    let on = outcome.on.lightning.as_ref()?;
     let rss_bytes = [off.rss_bytes.as_slice(), on.rss_bytes.as_slice()].concat();
     Some(LightningReport {
         opened_s: rounded(f64::midpoint(off.opened_s, on.opened_s)),
@@ -140,7 +142,7 @@ fn lightning(outcome: &RunOutcome) -> Option<LightningReport> {
     })
 }
 
-/// How often each reason was given; what gave none is `unnamed`.
+/// Counts each reason. A missing one counts as `unnamed`.
 fn by_reason<'a>(reasons: impl Iterator<Item = &'a Option<String>>) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     for reason in reasons {
@@ -168,24 +170,26 @@ fn cycles(seen: &Observations) -> CycleReport {
 
 pub(super) fn arm(plan: &RunPlan, outcome: &ArmOutcome) -> ArmReport {
     let succeeded = outcome.payments.iter().filter(|result| result.succeeded);
-    let (payments, delivered) = (count(outcome.payments.len()), count(succeeded.clone().count()));
-    let at_once = count(succeeded.clone().filter(|result| result.in_vain == 0).count());
+    let payments = count(outcome.payments.len());
+    let delivered = count(succeeded.clone().count());
+    let at_once = count(succeeded.clone().filter(|result| result.failed_attempts == 0).count());
     let failed = outcome.payments.iter().filter(|result| !result.succeeded);
     let failures = by_reason(failed.map(|result| &result.reason));
-    let amounts = |sum: u64, amount: u64| sum.saturating_add(amount);
-    let chances_ppm = outcome.payments.iter().map(|r| r.chance_ppm).fold(0, amounts);
+    let add = |sum: u64, amount: u64| sum.saturating_add(amount);
+    let chances_ppm = outcome.payments.iter().map(|result| result.chance_ppm).fold(0, add);
+
     ArmReport {
         payments,
         succeeded: delivered,
         success_ratio: ratio(delivered, payments),
         at_once_ratio: ratio(at_once, payments),
-        failed_attempts: outcome.payments.iter().map(|r| r.in_vain).fold(0, amounts),
+        failed_attempts: outcome.payments.iter().map(|result| result.failed_attempts).fold(0, add),
         expected_ratio: ratio(chances_ppm, payments.saturating_mul(1_000_000)),
-        volume_msat: succeeded.clone().map(|r| r.payment.amount_msat).fold(0, amounts),
-        imbalance_before: outcome.samples.first().map_or(0.0, |s| rounded(s.imbalance)),
-        imbalance_after: outcome.samples.last().map_or(0.0, |s| rounded(s.imbalance)),
-        demand_msat: outcome.payments.iter().map(|r| r.payment.amount_msat).fold(0, amounts),
-        fees_msat: succeeded.map(|r| r.fee_msat).fold(0, amounts),
+        volume_msat: succeeded.clone().map(|result| result.payment.amount_msat).fold(0, add),
+        imbalance_before: outcome.samples.first().map_or(0.0, |sample| rounded(sample.imbalance)),
+        imbalance_after: outcome.samples.last().map_or(0.0, |sample| rounded(sample.imbalance)),
+        demand_msat: outcome.payments.iter().map(|result| result.payment.amount_msat).fold(0, add),
+        fees_msat: succeeded.map(|result| result.fee_msat).fold(0, add),
         failures,
         success_over_time: success_over_time(plan.duration_ms, outcome),
         imbalance_over_time: outcome
@@ -196,14 +200,15 @@ pub(super) fn arm(plan: &RunPlan, outcome: &ArmOutcome) -> ArmReport {
     }
 }
 
-/// Share delivered in a window around each point; points without payments are left out.
+/// The share delivered in a window around each point. Points without payments are left out.
 fn success_over_time(duration_ms: u64, outcome: &ArmOutcome) -> Vec<(f64, f64)> {
-    let half = (duration_ms / WINDOW_FRACTION / 2).max(1);
+    let half = (duration_ms / WINDOW_DIVISOR / 2).max(1);
     let point = |number: u64| {
         let middle = duration_ms.saturating_mul(number) / POINTS;
-        let inside = outcome.payments.iter().filter(|r| r.payment.at_ms.abs_diff(middle) <= half);
+        let inside =
+            outcome.payments.iter().filter(|result| result.payment.at_ms.abs_diff(middle) <= half);
         let all = count(inside.clone().count());
-        let delivered = count(inside.filter(|r| r.succeeded).count());
+        let delivered = count(inside.filter(|result| result.succeeded).count());
         (all > 0).then(|| (seconds(middle), ratio(delivered, all)))
     };
     (0..=POINTS).filter_map(point).collect()
@@ -214,7 +219,7 @@ pub(super) fn failed_htlcs_over_time(duration_ms: u64, outcome: &ArmOutcome) -> 
     let point = |number: u64| {
         let at_ms = duration_ms.saturating_mul(number) / POINTS;
         let sent = outcome.payments.iter().filter(|result| result.payment.at_ms <= at_ms);
-        (seconds(at_ms), sent.map(|result| result.in_vain).sum())
+        (seconds(at_ms), sent.map(|result| result.failed_attempts).sum())
     };
     (0..=POINTS).map(point).collect()
 }
@@ -232,6 +237,7 @@ pub(super) fn audit(outcome: &RunOutcome) -> AuditReport {
     let all = arms.iter().flat_map(|(arm, audit)| {
         audit.violations.iter().map(move |text| format!("rebalancing {arm}: {text}"))
     });
+
     AuditReport {
         lost_msat: sum(|audit| audit.lost_msat.unsigned_abs()),
         open_locks: sum(|audit| audit.open_locks),
@@ -256,15 +262,15 @@ fn detail(plan: &RunPlan, outcome: &RunOutcome) -> Detail {
             node: outcome.on.nodes.get(index).cloned().unwrap_or_default(),
             capacity_sat,
         };
-    let at = |list: &[u64], index: usize| list.get(index).copied().unwrap_or(0);
+    let balance = |list: &[u64], index: usize| list.get(index).copied().unwrap_or(0);
     let channel = |(index, channel): (usize, &debal_plan::topology::Channel)| ChannelDetail {
         channel: channel.id.to_string(),
         ends: channel.ends,
         capacity_msat: channel.capacity_msat(),
-        before_msat: at(&plan.first_msat, index),
-        after_off_msat: at(&outcome.off.final_msat, index),
+        before_msat: balance(&plan.first_msat, index),
+        after_off_msat: balance(&outcome.off.final_msat, index),
         after_alone_msat: outcome.alone.final_msat.get(index).copied(),
-        after_on_msat: at(&outcome.on.final_msat, index),
+        after_on_msat: balance(&outcome.on.final_msat, index),
     };
     let channels = plan.graph.channels.iter().enumerate().map(channel).collect();
     Detail { nodes: nodes.map(node).collect(), channels }

@@ -23,7 +23,7 @@ pub(super) struct Row {
     pub(super) description: &'static str,
 }
 
-/// What happened in one arm, and why.
+/// An arm's result, and the reason for it.
 pub(super) struct Explanation {
     pub(super) arm: &'static str,
     pub(super) text: String,

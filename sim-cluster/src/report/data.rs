@@ -1,7 +1,7 @@
-//! The contract of `report.json`.
+//! The schema of `report.json`.
 //!
-//! Fields may be added; the ones here must never change their name, unit or meaning. A value that
-//! was not observed is null, never a made-up 0.
+//! Scripts depend on it: fields may be added, but existing ones keep their name, unit and meaning.
+//! A value that was not observed is null, and not 0.
 
 use super::group::{ExperimentSettings, Members, SharedCycles};
 use crate::balances::StartingBalances;
@@ -16,106 +16,107 @@ pub(super) fn null_as_default<'de, D: serde::Deserializer<'de>, T: Default + Des
     Ok(Option::deserialize(field)?.unwrap_or_default())
 }
 
-/// The whole report. Elections, gossip, cycles, leaders and memory are of the arm with rebalancing.
+/// The whole report. Elections, gossip, cycles, leaders and memory are those of the group's arm.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// The network.
     pub topology: TopologyReport,
-    /// Seed of identities, balances and demand.
+    /// The seed of identities, balances and payments.
     pub seed: u64,
-    /// Epochs that ended, with a leader or without.
+    /// The number of epochs that have ended, with or without a leader.
     #[serde(deserialize_with = "null_as_default")]
     pub epochs: u64,
-    /// Length of an epoch.
+    /// The length of an epoch.
     pub epoch_ms: u64,
-    /// Epochs led, by node identity.
+    /// The number of epochs that each node has led, by its key.
     pub leaders: BTreeMap<String, u64>,
-    /// Elections.
+    /// The statistics of the elections.
     #[serde(deserialize_with = "null_as_default")]
     pub elections: ElectionReport,
-    /// Gossip.
+    /// The statistics of the gossip.
     pub gossip: GossipReport,
-    /// Cycles.
+    /// The statistics of the cycles.
     #[serde(deserialize_with = "null_as_default")]
     pub cycles: CycleReport,
     /// The three arms.
     pub arms: Arms,
-    /// Where a gain can come from; reports of earlier versions lack it.
+    /// The possible and the actual gain in delivered payments. Earlier reports lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gain: Option<GainReport>,
-    /// The audits of both arms together.
+    /// The audits of all arms together.
     pub audit: AuditReport,
-    /// Mean resident memory of an agent at the end, MiB.
+    /// The mean resident memory of an agent at the end.
     #[serde(deserialize_with = "null_as_default")]
     pub memory_mib_per_agent: f64,
-    /// Wall time of the whole run, seconds.
+    /// The wall-clock time of the whole run.
     pub wall_s: f64,
-    /// What a run over Lightning nodes has more.
+    /// The figures of the Lightning nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lightning: Option<LightningReport>,
-    /// How the run was set up.
+    /// The run's settings.
     pub settings: SettingsReport,
     /// The members, and their figures in each arm.
     pub(crate) group: Members,
-    /// What the pictures are drawn from.
+    /// The nodes and channels, from which the network is drawn.
     pub detail: Detail,
 }
 
-/// The network.
+/// The size and origin of the network.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopologyReport {
-    /// File and how it was cut.
+    /// The topology's file, and how a subgraph was cut from it.
     pub source: String,
-    /// Nodes, one agent each.
+    /// The number of nodes.
     pub nodes: u64,
-    /// Channels.
+    /// The number of channels.
     pub channels: u64,
-    /// Sum of capacities.
+    /// The total capacity.
     pub capacity_msat: u64,
 }
 
-/// Elections; times run from the epoch's start to the certificate at each agent.
+/// The statistics of the elections. Times run from an epoch's start until an agent has the
+/// certificate.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElectionReport {
-    /// Epochs with a certified leader.
+    /// The number of epochs with a certified leader.
     pub certified: u64,
-    /// Epochs without.
+    /// The number of epochs without one.
     pub skipped: u64,
-    /// Median time to the certificate.
+    /// The median time to the certificate.
     pub p50_ms: Option<u64>,
-    /// 99th percentile.
+    /// The 99th percentile of that time.
     pub p99_ms: Option<u64>,
-    /// Epochs in which agents certified different leaders (two rounds): costs efficiency only.
+    /// The number of epochs in which agents certified different leaders. That risks no funds.
     #[serde(default)]
     pub split: u64,
 }
 
-/// Gossip.
+/// The statistics of the gossip.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GossipReport {
-    /// Bytes sent per node and epoch.
+    /// The mean number of bytes that an agent has sent in an epoch.
     pub bytes_per_node_per_epoch: Option<f64>,
 }
 
-/// Cycles.
+/// The statistics of the cycles.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleReport {
-    /// In published plans.
+    /// The number of cycles in published plans.
     pub planned: u64,
-    /// Settled on every hop.
+    /// The number of cycles that settled on every hop.
     pub committed: u64,
-    /// Begun and undone.
+    /// The number of cycles that were sent and failed back.
     pub rolled_back: u64,
-    /// Not begun: a party said no or stayed silent.
+    /// The number of cycles that were not sent, because a party refused or did not respond.
     pub refused: u64,
-    /// The same by reason, as parties name it.
+    /// The refused cycles, by the reason that the party gave.
     #[serde(default)]
     pub refusals: BTreeMap<String, u64>,
-    /// Median time from start to settled.
+    /// The median time from a cycle's start until it has settled.
     pub commit_p50_ms: Option<u64>,
-    /// 99th percentile.
+    /// The 99th percentile of that time.
     pub commit_p99_ms: Option<u64>,
-    /// Sum of the amounts of committed cycles (each counted once, not per hop).
+    /// The total amount of the committed cycles. Each counts once, and not once for each hop.
     pub moved_msat: u64,
     #[serde(flatten)]
     pub(crate) of_members: SharedCycles,
@@ -124,7 +125,7 @@ pub struct CycleReport {
 /// The three arms.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Arms {
-    /// Without rebalancing.
+    /// No member rebalances.
     #[serde(deserialize_with = "null_as_default")]
     pub off: ArmReport,
     /// Each member rebalances by itself.
@@ -135,152 +136,152 @@ pub struct Arms {
     pub on: ArmReport,
 }
 
-/// What knowing and what rebalancing add to the arm without rebalancing.
+/// How many more payments knowledge of the balances, or rebalancing, delivers than the arm `off`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GainReport {
-    /// Share that payers would deliver who knew every balance. It is computed, as maximum flows.
+    /// The share that payers would deliver if they knew every balance, computed as maximum flows.
     pub ideal_ratio: f64,
-    /// That less the share delivered without rebalancing, percentage points.
+    /// `ideal_ratio` less the share delivered without rebalancing, in percentage points.
     pub knowing_points: f64,
-    /// The share delivered with rebalancing less the share without, percentage points.
+    /// The share delivered with rebalancing less the share without, in percentage points.
     pub rebalancing_points: f64,
-    /// Channels in which one end has under a tenth at the end, without rebalancing.
+    /// The channels in which one end has less than a tenth at the end of the arm `off`.
     pub drained_off: u64,
-    /// The same with it.
+    /// The number of such channels at the end of the arm `on`.
     pub drained_on: u64,
 }
 
-/// One arm.
+/// The payments and the imbalance of one arm.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmReport {
-    /// Payments tried.
+    /// The number of payments.
     pub payments: u64,
-    /// Payments delivered.
+    /// The number of delivered payments.
     pub succeeded: u64,
-    /// Delivered / tried.
+    /// The share of payments that were delivered.
     pub success_ratio: f64,
-    /// Delivered without one failed attempt / tried.
+    /// The share of payments that were delivered without a failed attempt.
     #[serde(default)]
     pub at_once_ratio: f64,
-    /// Attempts that failed, over all payments.
+    /// The total number of failed routes and parts.
     #[serde(default)]
     pub failed_attempts: u64,
-    /// The same as payers expected it of the routes they chose.
+    /// The payers' mean estimate that their first route would succeed.
     #[serde(default)]
     pub expected_ratio: f64,
-    /// Sum of delivered amounts.
+    /// The total amount of the delivered payments.
     pub volume_msat: u64,
-    /// Mean Gini coefficient of outbound ratios when payments started.
+    /// The mean Gini coefficient of the nodes' outbound ratios when payments started.
     pub imbalance_before: f64,
-    /// The same after everything settled.
+    /// That coefficient after everything has settled.
     pub imbalance_after: f64,
-    /// Sum of amounts tried.
+    /// The total amount of all payments.
     pub demand_msat: u64,
-    /// Fees paid by payers.
+    /// The routing fees that payers have paid.
     pub fees_msat: u64,
-    /// Failed payments by reason.
+    /// The number of failed payments for each reason.
     pub failures: BTreeMap<String, u64>,
-    /// Seconds and share delivered of the payments around that moment.
+    /// Pairs of a time in seconds, and the share delivered of the payments around that time.
     pub success_over_time: Vec<(f64, f64)>,
-    /// Seconds and imbalance.
+    /// Pairs of a time in seconds, and the mean Gini coefficient.
     pub imbalance_over_time: Vec<(f64, f64)>,
 }
 
-/// Both arms' audits.
+/// The audits of all arms together.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditReport {
-    /// Initial total minus final total; the absolute values of both arms added.
+    /// The sum over the arms of the absolute difference between the initial and the final funds.
     pub lost_msat: u64,
-    /// Locks open after draining.
+    /// The number of HTLCs that were still pending at the end.
     pub open_locks: u64,
-    /// Checks made.
+    /// The number of checks.
     pub invariants_checked: u64,
-    /// Checks that failed.
+    /// The number of checks that failed.
     pub violations: u64,
-    /// Those checks in words, at most a hundred.
+    /// The descriptions of at most a hundred failed checks.
     pub findings: Vec<String>,
 }
 
-/// The Lightning nodes of both arms.
+/// The figures of the Lightning nodes in the arms `off` and `on`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct LightningReport {
-    /// Seconds from the first process to the last channel that every node knows, mean of the arms.
+    /// The mean time from starting the first process until all nodes know all channels.
     pub opened_s: f64,
-    /// Fees paid to the nodes between, as the nodes themselves count them.
+    /// The routing fees, as the nodes have recorded them.
     pub fees_msat: u64,
-    /// Fees paid to the miner.
+    /// The fees of on-chain transactions.
     pub chain_fees_sat: u64,
-    /// Channels closed by force.
+    /// The number of force-closed channels.
     pub forced_closes: u64,
-    /// Mean resident memory of a node at the end, MiB; null where the system does not tell.
+    /// The mean resident memory of a node at the end, or null if the system does not report it.
     pub memory_mib_per_node: Option<f64>,
 }
 
-/// How the run was set up.
+/// The run's settings.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct SettingsReport {
-    /// Channel backend.
+    /// The Lightning implementation.
     pub backend: String,
-    /// Distribution of starting balances.
+    /// The distribution of the initial balances.
     pub balances: StartingBalances,
-    /// Pattern of demand.
+    /// The pattern of payers and recipients.
     pub demand: Pattern,
-    /// Share of payments on pairs that never circulate.
+    /// The share of one-directional payments.
     pub dag_share: f64,
-    /// Where amounts come from.
+    /// The source of the amounts.
     pub amounts: String,
-    /// Factor on amounts.
+    /// The factor by which amounts were multiplied.
     pub load: f64,
-    /// Mean payments per second.
+    /// The mean rate of payments.
     pub payments_per_second: f64,
-    /// Seconds of payments per arm.
+    /// The duration of each arm's payments.
     pub duration_s: f64,
-    /// Routes a payment may try.
+    /// Always 1. The field remains for the scripts that read it.
     pub attempts: u32,
-    /// It is set once the arms have run.
+    /// `None` until the arms have run.
     #[serde(flatten)]
     pub(crate) experiment: Option<ExperimentSettings>,
 }
 
-/// What the pictures are drawn from.
+/// The nodes and channels, from which the network is drawn.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detail {
-    /// Nodes in graph order.
+    /// The nodes, in graph order.
     pub nodes: Vec<NodeDetail>,
-    /// Channels in graph order.
+    /// The channels, in graph order.
     pub channels: Vec<ChannelDetail>,
 }
 
 /// One node.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeDetail {
-    /// Announced name.
+    /// The node's alias.
     pub alias: String,
-    /// Public key in the graph.
+    /// The node's public key in the topology.
     pub pubkey: String,
-    /// Identity in this run.
+    /// The node's Lightning key in the group's arm.
     pub node: String,
-    /// Sum of its channels' capacities: its weight in elections.
+    /// The total capacity of its channels.
     pub capacity_sat: u64,
 }
 
 /// One channel.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelDetail {
-    /// Short channel id.
+    /// The short channel id.
     pub channel: String,
-    /// Node numbers of its ends.
+    /// The node numbers of its ends.
     pub ends: [usize; 2],
-    /// Capacity.
+    /// The channel's capacity.
     pub capacity_msat: u64,
-    /// What end 0 owned at the start.
+    /// The initial balance of its first end.
     pub before_msat: u64,
-    /// At the end without rebalancing.
+    /// That balance at the end of the arm `off`.
     #[serde(deserialize_with = "null_as_default")]
     pub after_off_msat: u64,
-    /// At the end of the arm `alone`.
+    /// That balance at the end of the arm `alone`.
     pub after_alone_msat: Option<u64>,
-    /// At the end with rebalancing.
+    /// That balance at the end of the arm `on`.
     #[serde(deserialize_with = "null_as_default")]
     pub after_on_msat: u64,
 }

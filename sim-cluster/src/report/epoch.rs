@@ -13,9 +13,9 @@ use std::fmt::Write as _;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct ExampleEpoch {
-    /// Its node number.
+    /// The leader's node number.
     leader: usize,
-    /// From the start of the epoch until the last member held the leader's certificate.
+    /// The time from the start of the epoch until the last member held the leader's certificate.
     election_ms: u64,
     planned_cycles: u64,
     largest_cycle: SettledCycle,

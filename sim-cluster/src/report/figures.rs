@@ -1,6 +1,5 @@
-//! The curves over time and the bars of leadership.
-//!
-//! Figures take their numbers from the report as they are; they never smooth or fill gaps.
+//! Draws the report's line charts over time. They show the report's numbers as they are, without
+//! smoothing.
 
 use super::data::{ArmReport, Report};
 use super::group::MemberFigures;
@@ -12,19 +11,18 @@ use plotters::prelude::{IntoDrawingArea, SVGBackend};
 use plotters::series::LineSeries;
 use plotters::style::{Color, IntoFont};
 
-/// Width of a curve, drawing units.
+/// The size of a chart, in SVG units.
 const WIDTH: u32 = 760;
-/// Height of a curve.
 const HEIGHT: u32 = 300;
 
-/// What a drawing failed with.
+/// An error of the plotting library.
 pub type DrawingError = Box<dyn std::error::Error + Send + Sync>;
 
-/// One curve chart: what it is called, its vertical axis, and the two arms' points.
+/// A line chart with one curve for each arm.
 struct Curves<'a> {
     label: &'a str,
     axis: &'a str,
-    top: f64,
+    y_max: f64,
     format: fn(&f64) -> String,
     off: &'a [(f64, f64)],
     /// Empty unless the run has such an arm.
@@ -49,7 +47,7 @@ pub(super) fn failed_htlcs_so_far(group: &Report) -> Result<String, DrawingError
     curves(&Curves {
         label: "Failed HTLCs so far, in each arm",
         axis: "failed HTLCs so far",
-        top: counts.fold(5.0, f64::max) * 1.1,
+        y_max: counts.fold(5.0, f64::max) * 1.1,
         format: |count| format!("{count:.0}"),
         off: &off,
         alone: &alone,
@@ -58,15 +56,12 @@ pub(super) fn failed_htlcs_so_far(group: &Report) -> Result<String, DrawingError
     })
 }
 
-/// Share of payments delivered over time, both arms.
-///
-/// # Errors
-/// The plotting library's.
+/// The share of payments delivered over time, in each arm.
 pub fn success(report: &Report, alone: Option<&ArmReport>) -> Result<String, DrawingError> {
     curves(&Curves {
         label: "Share of payments delivered over time, rebalancing off and on",
         axis: "payments delivered",
-        top: 1.0,
+        y_max: 1.0,
         format: as_percent,
         off: &report.arms.off.success_over_time,
         alone: alone.map_or(&[], |arm| &arm.success_over_time),
@@ -75,18 +70,16 @@ pub fn success(report: &Report, alone: Option<&ArmReport>) -> Result<String, Dra
     })
 }
 
-/// Imbalance over time, both arms.
-///
-/// # Errors
-/// The plotting library's.
+/// The Gini coefficient over time, in each arm.
 pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, DrawingError> {
-    let (off, on) = (&report.arms.off.imbalance_over_time, &report.arms.on.imbalance_over_time);
+    let off = &report.arms.off.imbalance_over_time;
+    let on = &report.arms.on.imbalance_over_time;
     let alone: &[_] = alone.map_or(&[], |arm| &arm.imbalance_over_time);
     let highest = off.iter().chain(on).chain(alone).map(|(_, value)| *value).fold(0.1, f64::max);
     curves(&Curves {
         label: "Imbalance over time, rebalancing off and on",
         axis: "imbalance (Gini)",
-        top: (highest * 1.15).min(1.0),
+        y_max: (highest * 1.15).min(1.0),
         format: |gini| format!("{gini:.2}"),
         off,
         alone,
@@ -109,7 +102,7 @@ pub(super) fn members_imbalance(group: &Report, floor_of: Arm) -> Result<String,
     curves(&Curves {
         label: "Imbalance of the members' channels over time, in each arm",
         axis: "imbalance",
-        top: 1.0,
+        y_max: 1.0,
         format: as_percent,
         off: &points(Arm::Off, Imbalance::ratio),
         alone: &points(Arm::Alone, Imbalance::ratio),
@@ -119,19 +112,18 @@ pub(super) fn members_imbalance(group: &Report, floor_of: Arm) -> Result<String,
 }
 
 fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
-    let end =
+    let x_max =
         chart.off.iter().chain(chart.alone).chain(chart.on).map(|(at, _)| *at).fold(1.0, f64::max);
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, (WIDTH, HEIGHT)).into_drawing_area();
-        let mut drawn = ChartBuilder::on(&area)
+        let mut plot = ChartBuilder::on(&area)
             .margin(8)
             .x_label_area_size(42)
             .y_label_area_size(64)
-            .build_cartesian_2d(0.0..end, 0.0..chart.top)?;
+            .build_cartesian_2d(0.0..x_max, 0.0..chart.y_max)?;
         let text = ("sans-serif", 14).into_font().color(&INK);
-        drawn
-            .configure_mesh()
+        plot.configure_mesh()
             .axis_style(INK.mix(0.5))
             .bold_line_style(INK.mix(0.14))
             .light_line_style(INK.mix(0.0))
@@ -145,13 +137,13 @@ fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
             .y_label_formatter(&chart.format)
             .draw()?;
         if !chart.floor.is_empty() {
-            drawn.draw_series(LineSeries::new(chart.floor.iter().copied(), INK.stroke_width(1)))?;
+            plot.draw_series(LineSeries::new(chart.floor.iter().copied(), INK.stroke_width(1)))?;
         }
         for (points, colour) in [(chart.off, OFF), (chart.alone, ALONE), (chart.on, ON)] {
             if points.is_empty() {
                 continue;
             }
-            drawn.draw_series(LineSeries::new(points.iter().copied(), colour.stroke_width(3)))?;
+            plot.draw_series(LineSeries::new(points.iter().copied(), colour.stroke_width(3)))?;
         }
         area.present()?;
     }

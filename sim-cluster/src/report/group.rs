@@ -34,7 +34,7 @@ pub(crate) struct ExperimentSettings {
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Members {
-    /// Their node numbers, the founder first.
+    /// The members' node numbers, the founder first.
     pub(super) members: Vec<usize>,
     #[serde(default)]
     pub(super) scenario: Scenario,
@@ -51,7 +51,7 @@ pub(crate) struct Members {
 /// All members in one arm.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct MemberFigures {
-    /// Their channels' shortfall below half their capacity, averaged over the run.
+    /// The shortfall of the members' channels below half their capacity, averaged over the run.
     shortfall_msat: u64,
     /// The share of their channels below a tenth of their capacity, averaged over the run.
     pub(super) depleted_ratio: Option<f64>,
@@ -63,17 +63,18 @@ pub(super) struct MemberFigures {
     /// Whether payments queued for the CPU.
     #[serde(default)]
     pub(super) was_overloaded: bool,
-    /// From before the first payment until everything had settled. Earlier reports lack it.
+    /// Samples from before the first payment until everything had settled. Earlier reports lack
+    /// them.
     #[serde(default)]
     pub(super) imbalance_over_time: Vec<Imbalance>,
-    /// Its mean while payments ran.
+    /// The mean imbalance while payments ran.
     pub(super) mean_imbalance_ratio: Option<f64>,
     /// The imbalance of only the channels between two members. Earlier reports lack it.
     #[serde(default)]
     pub(super) imbalance_between_members_over_time: Vec<Imbalance>,
     /// The mean over all customers' payments. Earlier reports lack it.
     pub(super) attempts_per_payment: Option<f64>,
-    /// Their routes and parts that failed, likewise.
+    /// The failed routes and parts for each payment. Earlier reports lack it.
     failed_htlcs_per_payment: Option<f64>,
     /// Seconds, and the failed HTLCs so far. Earlier reports lack them.
     #[serde(default)]
@@ -97,7 +98,7 @@ impl MemberFigures {
             mean_imbalance_ratio: Some(build::rounded(arm.mean_imbalance_ratio)),
             was_overloaded: arm.was_overloaded,
             attempts_per_payment: attempts_per_payment(&arm.outcome.payments),
-            failed_htlcs_per_payment: mean(&arm.outcome.payments, |result| result.in_vain),
+            failed_htlcs_per_payment: mean(&arm.outcome.payments, |result| result.failed_attempts),
             failed_htlcs_over_time: build::failed_htlcs_over_time(plan.duration_ms, &arm.outcome),
             failed_payments: Some(FailedPayments::new(plan, &arm.outcome.payments)),
             rebalancing: arm.rebalancing.clone(),
@@ -114,7 +115,7 @@ impl MemberFigures {
 /// Each failed route or part is an attempt, and so is the delivery. A payment that was never sent,
 /// for lack of a route, counts as one failed attempt.
 fn attempts_per_payment(payments: &[PaymentResult]) -> Option<f64> {
-    mean(payments, |result| result.in_vain.saturating_add(result.succeeded.into()).max(1))
+    mean(payments, |result| result.failed_attempts.saturating_add(result.succeeded.into()).max(1))
 }
 
 fn mean(payments: &[PaymentResult], count: fn(&PaymentResult) -> u64) -> Option<f64> {
@@ -253,7 +254,7 @@ mod tests {
 
     fn result(succeeded: bool, failed_attempts: u64) -> PaymentResult {
         let payment = Payment { at_ms: 0, from: 0, to: 1, amount_msat: 1_000 };
-        PaymentResult { succeeded, in_vain: failed_attempts, ..PaymentResult::delivered(payment) }
+        PaymentResult { succeeded, failed_attempts, ..PaymentResult::delivered(payment) }
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! The page for people: one file, no scripts, nothing fetched, readable in light and dark.
+//! Renders `report.html`: a single file without scripts or external resources.
 //!
-//! Every figure has a sentence that says what it shows and what would be good. All text that comes
-//! from outside (aliases, file names, reasons) is escaped.
+//! Every figure has a sentence that explains it. Aliases, file names and reasons come from outside,
+//! and are escaped.
 
 use super::comparison::{Explanation, Row};
 use super::contributions::Contribution;
@@ -19,13 +19,10 @@ use crate::scenario::Scenario;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// Failure reasons listed per arm.
+/// The number of failure reasons that are listed for each arm.
 const MAX_REASONS: usize = 6;
 
-/// Renders the whole page.
-///
-/// # Errors
-/// A drawing that failed.
+/// Renders the whole page. Fails if a figure cannot be drawn.
 pub(super) fn page(report: &Report) -> Result<String, DrawingError> {
     let mut page = String::new();
     let has_results = report.finished_arms().next().is_some();

@@ -1,7 +1,7 @@
-//! What payers would deliver who knew every balance, split without limit and paid no fees.
+//! Computes how many payments ideal senders would deliver: those that know every balance, split
+//! without limit and pay no fees.
 //!
-//! A cycle leaves every cut of the network as it was, so this figure is the same with any
-//! cycles. It shows how much there is to gain without swaps.
+//! A cycle changes no cut of the network, so this is an upper bound for any rebalancing by cycles.
 
 use crate::demand::Payment;
 use crate::run::PaymentResult;
@@ -93,7 +93,8 @@ mod tests {
         let mut graph = debal_plan::topology::embedded().unwrap();
         graph.channels.truncate(3);
         for (channel, ends) in graph.channels.iter_mut().zip([[0, 1], [1, 2], [2, 0]]) {
-            (channel.ends, channel.capacity_sat) = (ends, 100);
+            channel.ends = ends;
+            channel.capacity_sat = 100;
             channel.policies.iter_mut().for_each(|policy| policy.disabled = false);
         }
         let pay = |from, to, sat: u64| Payment { at_ms: 0, from, to, amount_msat: sat * 1_000 };

@@ -1,7 +1,7 @@
-//! The report of a run: `report.json` for programs, `report.html` and one table for people.
+//! The report of a run: `report.json` for programs, and `report.html` and a table for people.
 //!
-//! Everything people see is rendered from the JSON, so `sim-cluster report DIR` shows a run again
-//! exactly as it was. Rendering must never compute a figure that the JSON does not have.
+//! The page and the table are rendered only from the data in the JSON, so `sim-cluster report DIR`
+//! shows a run again exactly as it was. `data` is the schema, and `build` and `group` fill it.
 
 mod build;
 pub(crate) mod certificates;
@@ -27,11 +27,8 @@ use crate::error::{ClusterError, InputError};
 use debal_plan::topology::read_bounded;
 use std::path::{Path, PathBuf};
 
-/// Name of the file for programs.
 pub(crate) const JSON_NAME: &str = "report.json";
-/// Name of the file for people.
 pub(crate) const HTML_NAME: &str = "report.html";
-/// Largest report read back, in bytes.
 const MAX_REPORT_BYTES: u64 = 64 << 20;
 
 impl Report {
@@ -60,7 +57,7 @@ impl Report {
 /// Reads the report of an earlier run from its directory.
 ///
 /// # Errors
-/// [`InputError`] if there is none, or it is not one of ours.
+/// [`InputError`] if the file is missing, or is not such a report.
 pub fn read(directory: &Path) -> Result<Report, InputError> {
     let path = directory.join(JSON_NAME);
     let bytes = read_bounded(&path, MAX_REPORT_BYTES)?;

@@ -1,5 +1,4 @@
-//! The network as a picture: nodes placed by a force-directed layout, channels coloured by how
-//! evenly their money is split.
+//! Draws the network with a force-directed layout. A channel's colour shows how balanced it is.
 
 use super::data::Report;
 use super::figures::DrawingError;
@@ -16,9 +15,6 @@ use plotters::style::{Color, IntoFont};
 const MAX_NAMED: usize = 24;
 
 /// Draws the network with these balances of its channels' first ends.
-///
-/// # Errors
-/// The plotting library's.
 pub fn network(report: &Report, label: &str, first_msat: &[u64]) -> Result<String, DrawingError> {
     let detail = &report.detail;
     let ends: Vec<[usize; 2]> = detail.channels.iter().map(|channel| channel.ends).collect();

@@ -1,25 +1,24 @@
-//! What all drawings share: the palette and the way a drawing becomes inline SVG that follows the
-//! page's light or dark colours.
+//! The palette of the report's figures, and their conversion to inline SVG.
 //!
-//! Drawings must never bring a background or a fixed text colour.
+//! A figure has no background and no fixed text colour, so that it suits a light and a dark page.
 
 use plotters::style::RGBColor;
 
-/// Stands for the page's text colour while drawing; replaced in [`inline`].
+/// A placeholder for the page's text colour, which [`inline`] replaces.
 pub const INK: RGBColor = RGBColor(1, 2, 3);
-/// Rebalancing off.
+/// The arm without rebalancing.
 pub(crate) const OFF: RGBColor = RGBColor(0xd9, 0x7a, 0x2b);
-/// Rebalancing on.
+/// The arm in which the members are a group.
 pub(crate) const ON: RGBColor = RGBColor(0x2a, 0x8f, 0xc4);
-/// Each member rebalancing alone.
+/// The arm in which each member rebalances alone.
 pub(crate) const ALONE: RGBColor = RGBColor(0x9a, 0x6f, 0xd0);
-/// A channel whose two ends own the same.
+/// A channel whose ends have equal balances.
 pub(crate) const BALANCED: RGBColor = RGBColor(0x1f, 0xa0, 0x8a);
-/// A channel that one end owns alone.
+/// A channel whose funds are all at one end.
 pub(crate) const ONE_SIDED: RGBColor = RGBColor(0xe0, 0x4f, 0x5f);
 
-/// Makes a finished drawing inline: text and axes take the page's colour, the size follows the
-/// page's width, and `label` tells it to those who cannot see it.
+/// Converts a drawing to inline SVG, which takes the page's text colour and width. `label`
+/// describes it for screen readers.
 #[must_use]
 pub fn inline(svg: &str, label: &str) -> String {
     let start = svg.find("<svg").unwrap_or(0);
@@ -32,7 +31,7 @@ pub fn inline(svg: &str, label: &str) -> String {
     )
 }
 
-/// Text made safe for HTML, attribute values included.
+/// Escapes text for HTML, including attribute values.
 #[must_use]
 pub fn escape(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
@@ -55,7 +54,7 @@ pub(crate) fn css(colour: RGBColor) -> String {
     format!("#{:02x}{:02x}{:02x}", colour.0, colour.1, colour.2)
 }
 
-/// The colour between two, `share` of the way from the first to the second.
+/// Interpolates between two colours, with `share` from 0 to 1.
 #[must_use]
 pub fn between(from: RGBColor, to: RGBColor, share: f64) -> RGBColor {
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
@@ -70,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hostile_text_cannot_leave_its_place() {
+    fn markup_is_escaped() {
         let safe = escape("<script>\"'&</script>");
         assert_eq!(safe, "&lt;script&gt;&quot;&#39;&amp;&lt;/script&gt;");
     }

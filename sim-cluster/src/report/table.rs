@@ -1,6 +1,4 @@
-//! The formats of figures in tables.
-//!
-//! Units stand beside the names; a value that was not observed is a dash.
+//! Formats the numbers in the report's tables. A value that was not observed is a dash.
 
 use super::data::ArmReport;
 use crate::measure::ratio;
@@ -11,7 +9,7 @@ pub(super) fn failed_htlcs(arm: &ArmReport) -> String {
     format!("{:.2}", ratio(arm.failed_attempts, arm.payments))
 }
 
-/// What payers paid for a million delivered.
+/// The fees that payers have paid, in ppm of the delivered amount.
 #[must_use]
 pub fn ppm(arm: &ArmReport) -> String {
     rounded((arm.volume_msat > 0).then(|| ratio(arm.fees_msat, arm.volume_msat) * 1e6))
@@ -43,19 +41,19 @@ pub fn percent(fraction: f64) -> String {
     format!("{:.1} %", fraction * 100.0)
 }
 
-/// An imbalance.
+/// A Gini coefficient.
 #[must_use]
 pub(crate) fn gini(value: f64) -> String {
     format!("{value:.3}")
 }
 
-/// An integer that may not have been observed.
+/// An integer, or a dash for `None`.
 #[must_use]
 pub(crate) fn dash(value: Option<u64>) -> String {
     value.map_or_else(|| "-".to_owned(), number)
 }
 
-/// A measurement that may not have been made.
+/// A measurement, with one decimal below 100, or a dash for `None`.
 #[must_use]
 pub(crate) fn rounded(value: Option<f64>) -> String {
     value.map_or_else(

@@ -57,7 +57,7 @@ impl FailedPayments {
             from: result.payment.from,
             to: result.payment.to,
             amount_msat: result.payment.amount_msat,
-            failed_htlcs: result.in_vain,
+            failed_htlcs: result.failed_attempts,
             reason: result.reason.clone(),
             is_feasible,
         });

@@ -7,7 +7,7 @@ use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer}
 use super::payments::PaymentResult;
 use super::restored::{RestoredLiquidity, depleted_ratio, ends, shortfall_msat};
 use super::testbed::Testbed;
-use super::{ArmOutcome, ClusterAudit, LightningFigures, Live, Sample, follow};
+use super::{ArmOutcome, ClusterAudit, LightningFigures, Sample, Snapshot, follow};
 use crate::demand::Payment;
 use crate::error::ClusterError;
 use crate::fault::{FaultQueue, Injector};
@@ -41,7 +41,7 @@ pub(crate) struct GroupArm {
     pub(crate) restored_msat: Option<i64>,
     /// The change of the members' balances, less that from their own payments as customers.
     pub(crate) net_earnings_msat: i64,
-    /// From before the first payment until everything has settled.
+    /// Samples from before the first payment until everything has settled.
     pub(crate) imbalance: Vec<Imbalance>,
     /// The imbalance of the channels between two members, at the same times.
     pub(crate) imbalance_between_members: Vec<Imbalance>,
@@ -162,7 +162,7 @@ struct Sampler<'a> {
     imbalance_between_members: Vec<Imbalance>,
     shortfalls_msat: Vec<u64>,
     depleted_ratios: Vec<f64>,
-    /// It reads each node's whole history, which an endless arm cannot afford.
+    /// `None` in an endless arm, which cannot afford to read each node's whole history.
     restored: Option<RestoredLiquidity>,
     seen: Observations,
     counters: Vec<BTreeMap<String, f64>>,
@@ -307,7 +307,7 @@ impl<'a> Sampler<'a> {
         let newest = self.seen.newest_leader();
         let leader = newest.and_then(|(_, key)| testbed.node_of(key));
         let total_ms = (!experiment.is_endless).then_some(plan.duration_ms);
-        let live = Live {
+        let snapshot = Snapshot {
             arm: testbed.arm.name().to_owned(),
             elapsed_ms: sample.at_ms.min(total_ms.unwrap_or(u64::MAX)) / u64::from(*slowdown),
             total_ms: total_ms.unwrap_or(0) / u64::from(*slowdown),
@@ -319,13 +319,13 @@ impl<'a> Sampler<'a> {
             imbalance: sample.imbalance,
         };
         if let Some(page) = progress.page() {
-            page.show(&live, first_msat, &self.seen);
+            page.show(&snapshot, first_msat, &self.seen);
             page.show_results(testbed.arm, &testbed.customers.tally, &self.imbalance);
             page.show_group(&timeline.borrow(), &testbed.faults.borrow());
         }
         // The page's field stays the Gini coefficient, but the line matches the final table.
         let imbalance = self.imbalance.last().map_or(0.0, Imbalance::ratio);
-        progress.show_line(live.line_with(&format!("{:.1} %", 100.0 * imbalance)));
+        progress.show_line(snapshot.line(&format!("{:.1} %", 100.0 * imbalance)));
     }
 
     async fn finish(mut self, payments: Vec<PaymentResult>) -> Result<GroupArm, ClusterError> {

@@ -2,7 +2,7 @@
 
 use super::testbed::Testbed;
 use super::timeline::EpochRecord;
-use crate::launch::READ_LIMIT;
+use crate::launch::REQUEST_TIMEOUT;
 use crate::measure::ratio;
 use crate::scenario::{Scenario, economy};
 use debal_plan::topology::Channel;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// A channel between two non-members, at the time of an epoch's first plan.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct HiddenBalance {
-    /// Its position in the graph. All amounts are those of its first end.
+    /// The channel's position in the graph. All amounts are those of its first end.
     pub(crate) position: usize,
     pub(crate) true_sat: u64,
     /// The leader's quantiles of 10, 50 and 90 %.
@@ -143,7 +143,7 @@ fn leader_of(testbed: &Testbed<'_>, record: &EpochRecord) -> Option<usize> {
 async fn query(testbed: &Testbed<'_>, leader: usize) -> Option<LeaderEstimates> {
     let agent = testbed.running_agents().into_iter().find(|agent| agent.index() == leader)?;
     let request = ControlRequest::GroupPlan { group: None };
-    agent.call::<PlanResponse>(request, READ_LIMIT).await.ok()?.estimates
+    agent.call::<PlanResponse>(request, REQUEST_TIMEOUT).await.ok()?.estimates
 }
 
 #[cfg(test)]

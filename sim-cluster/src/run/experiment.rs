@@ -48,7 +48,7 @@ pub(crate) struct Experiment {
     /// A node that is prepared for an agent of the user's own.
     pub(crate) spare: Option<usize>,
     pub(crate) arms: Vec<Arm>,
-    /// For the arm `together`, in the order of their times.
+    /// The faults of the arm `together`, in the order of their times.
     pub(crate) faults: Vec<ScheduledFault>,
     pub(crate) agents: AgentSettings,
     pub(crate) senders: Senders,

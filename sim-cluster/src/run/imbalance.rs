@@ -22,7 +22,8 @@ pub(crate) struct Imbalance {
     pub(crate) at_ms: u64,
     /// The sum of their distances from half.
     msat: u64,
-    /// What the best circulation would leave of it, if there were no fees, reserves or hop limits.
+    /// The part that the best circulation would leave, if there were no fees, reserves or hop
+    /// limits.
     irreducible_msat: u64,
     /// The sum if all were one-sided.
     max_msat: u64,

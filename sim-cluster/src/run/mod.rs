@@ -1,7 +1,8 @@
-//! One comparison: the same network, balances and payments with rebalancing off and on. A version
-//! 1 network has these two arms; an `experiment` on a group has a third.
+//! Runs one comparison in three arms: without rebalancing, with each member rebalancing alone, and
+//! with the members as a group.
 //!
-//! The arms must never differ in anything but whether DEBAL is used.
+//! All arms get the same network, balances and payments from a [`RunPlan`]. `experiment` runs the
+//! arms in turn, `testbed` owns the processes of one, and `arm` sends its payments and measures it.
 
 pub(crate) mod arm;
 pub(crate) mod estimates;
@@ -22,43 +23,42 @@ pub(crate) use crate::nodes::ldk::pay_over_ldk;
 pub(crate) use observe::{CycleOutcome, CycleSeen, Observations};
 pub(crate) use outcome::{ArmOutcome, ClusterAudit, LightningFigures, Sample};
 pub use page::Page;
-pub(crate) use payments::drive_by;
-pub(crate) use payments::{PaymentResult, Tally};
-pub use progress::{Live, Progress};
+pub(crate) use payments::{PaymentResult, Tally, send_all};
+pub use progress::{Progress, Snapshot};
 
 use crate::demand::Payment;
 use crate::launch::Backend;
 use debal_plan::topology::Graph;
 use std::path::PathBuf;
 
-/// Everything both arms share.
+/// The inputs that all arms share.
 #[derive(Clone, Debug)]
 pub struct RunPlan {
     /// The network.
     pub graph: Graph,
-    /// What moves the money.
+    /// The Lightning implementation.
     pub backend: Backend,
-    /// Seed of identities, balances and demand.
+    /// The seed of identities, balances and payments.
     pub seed: u64,
-    /// Length of an epoch.
+    /// The length of an epoch.
     pub epoch_ms: u64,
-    /// Length of the payments of one arm.
+    /// The duration of each arm's payments.
     pub duration_ms: u64,
-    /// What end 0 of every channel owns at the start.
+    /// The initial balance of each channel's first end.
     pub first_msat: Vec<u64>,
-    /// The payments.
+    /// The payments, in the order of their times.
     pub payments: Vec<Payment>,
-    /// Where the agents' directories are made; must not exist yet.
+    /// The parent of the agents' directories. It must not exist yet.
     pub directory: PathBuf,
 }
 
-/// What both arms gave.
+/// The measurements of all arms.
 #[derive(Debug)]
 pub(crate) struct RunOutcome {
-    /// Rebalancing off.
+    /// No member rebalances.
     pub off: ArmOutcome,
     /// Each member rebalances by itself.
     pub alone: ArmOutcome,
-    /// Rebalancing on.
+    /// The members rebalance as a group.
     pub on: ArmOutcome,
 }

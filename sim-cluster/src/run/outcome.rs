@@ -6,69 +6,64 @@ use std::collections::BTreeMap;
 /// The imbalance at one moment.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Sample {
-    /// Milliseconds after payments started.
+    /// The time since payments started.
     pub at_ms: u64,
-    /// Mean Gini coefficient.
+    /// The mean Gini coefficient of the nodes' outbound ratios.
     pub imbalance: f64,
 }
 
-/// What one arm gave.
+/// The raw measurements of one arm.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ArmOutcome {
-    /// Identities in node order.
+    /// Each node's Lightning key.
     pub nodes: Vec<String>,
-    /// One result per payment.
     pub payments: Vec<PaymentResult>,
-    /// Imbalance over time; the first is from before, the last from after everything settled.
+    /// The first is from before the payments, and the last from after everything has settled.
     pub samples: Vec<Sample>,
-    /// What end 0 of every channel owns at the end, in graph order.
+    /// The final balance of each channel's first end, in graph order.
     pub final_msat: Vec<u64>,
-    /// Epochs and cycles.
     pub observations: Observations,
-    /// Counters of every agent at the end.
+    /// Each agent's counters at the end.
     pub counters: Vec<BTreeMap<String, f64>>,
-    /// Resident memory of every agent at the end, bytes.
+    /// Each agent's resident memory at the end.
     pub rss_bytes: Vec<u64>,
-    /// The audit.
     pub audit: ClusterAudit,
-    /// What only an arm over Lightning has.
     pub lightning: Option<LightningFigures>,
 }
 
-/// What the audit of a whole cluster found.
+/// The result of auditing a whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClusterAudit {
-    /// Capacity of all channels minus all balances and locks; negative if money appeared.
+    /// The capacity of all channels less the funds in them. It is negative if funds have appeared.
     pub lost_msat: i64,
-    /// Locks still open, over all agents.
+    /// The number of HTLCs that are still pending.
     pub open_locks: u64,
-    /// Checks made, the agents' own and the comparisons of ends.
+    /// The number of checks.
     pub invariants_checked: u64,
-    /// What was found broken.
+    /// A description of each check that failed.
     pub violations: Vec<String>,
-    /// Channels whose two ends hold the same state.
+    /// The number of channels if the nodes' audit was clean, and otherwise 0.
     pub channels_equal: u64,
 }
 
 impl ClusterAudit {
-    /// Nothing lost, nothing open, nothing broken.
+    /// Whether no funds are lost, no HTLC is pending and no check has failed.
     #[must_use]
     pub(crate) fn is_clean(&self) -> bool {
         self.lost_msat == 0 && self.open_locks == 0 && self.violations.is_empty()
     }
 }
 
-/// What only an arm over Lightning has.
+/// The figures of an arm's Lightning nodes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct LightningFigures {
-    /// Seconds from the first process to the last channel that everybody knows.
+    /// The time from starting the first process until all nodes know all channels.
     pub opened_s: f64,
-    /// Fees that payers paid to the nodes between, as the nodes themselves count them.
+    /// The routing fees, as the nodes have recorded them.
     pub fees_msat: u64,
-    /// Fees of transactions on the chain.
+    /// The fees of on-chain transactions.
     pub chain_fees_sat: u64,
-    /// Channels closed by force.
     pub forced_closes: u64,
-    /// Resident memory of every node at the end, bytes.
+    /// Each node's resident memory at the end.
     pub rss_bytes: Vec<u64>,
 }

@@ -11,7 +11,7 @@ pub(crate) const MAX_SLOWDOWN: u32 = 64;
 /// The CPU time of one payment over LDK nodes, and of one node in an epoch, in a debug build.
 const PAYMENT_CPU_S: f64 = 0.08;
 const NODE_EPOCH_CPU_S: f64 = 0.12;
-/// The same for a payment over lnd nodes.
+/// The CPU time of one payment over lnd nodes.
 const LND_PAYMENT_CPU_S: f64 = 0.25;
 const PROBE: Duration = Duration::from_millis(500);
 /// A longer gap between two readings of the clock means that the thread did not run.
@@ -63,7 +63,7 @@ pub(super) fn slowdown_for(needed_cores: f64, available_cores: f64) -> u32 {
     ((needed_cores / available_cores).ceil() as u32).clamp(1, MAX_SLOWDOWN)
 }
 
-/// The same payments in the same epochs, over a longer time.
+/// Stretches a plan, so that the same payments fall into the same epochs over a longer time.
 pub(super) fn slowed(plan: &RunPlan, slowdown: u32) -> RunPlan {
     let factor = u64::from(slowdown);
     let mut slowed = plan.clone();

@@ -1,12 +1,12 @@
-//! A run as a page in the browser: the whole network, and each agent as its operator would see it.
+//! The data behind a run's live page: the whole network, and each agent's own dashboard.
 //!
-//! It injects faults, which the report records, but gives the agents no orders: those would spoil
-//! the comparison of the arms unnoticed.
+//! The page can inject faults, which the report records. It refuses commands to the agents, because
+//! those would distort the comparison of the arms without a trace.
 
 use super::experiment::{Arm, Experiment};
 use super::imbalance::Imbalance;
 use super::observe::{CycleOutcome, Observations};
-use super::progress::Live;
+use super::progress::Snapshot;
 use super::testbed::FaultState;
 use super::timeline::Timeline;
 use super::{RunPlan, Tally};
@@ -21,43 +21,43 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Cycles that the page lists.
 const CYCLES_SHOWN: usize = 5;
-/// Epochs, and faults, in its timeline.
+/// The number of epochs, and of faults, in the page's timeline.
 const EPOCHS_SHOWN: usize = 12;
-/// About the most points of an arm's curve.
+/// An arm's curve is thinned to about this many points.
 const POINTS_SHOWN: usize = 100;
-/// An open window asks at least this often.
-const WINDOW_ASKS: Duration = Duration::from_secs(4);
+/// An open browser tab polls at least this often.
+const BROWSER_POLL_INTERVAL: Duration = Duration::from_secs(4);
 
-/// What the page shows. Clones share it.
+/// The state of the live page. Clones share it.
 #[derive(Clone)]
 pub struct Page(Arc<Mutex<State>>);
 
 struct State {
     graph: Graph,
-    /// As `page/cluster.js` of `debal-web` describes it.
+    /// The JSON that `page/cluster.js` of `debal-web` renders.
     cluster: Value,
-    /// The arm that runs, what it calls each node, and its agents.
+    /// The position of the running arm.
     arm: usize,
-    names: Vec<String>,
+    /// Each node's key in that arm.
+    keys: Vec<String>,
     agents: Vec<Arc<Agent>>,
     faults: FaultHandle,
-    asked: Option<Instant>,
+    last_request: Option<Instant>,
 }
 
 impl State {
     fn number(&self, node: &str) -> Option<usize> {
-        self.names.iter().position(|name| name == node)
+        self.keys.iter().position(|name| name == node)
     }
 
     fn arm_mut(&mut self, arm: Arm) -> Option<&mut Value> {
         entries(&mut self.cluster, "arms").find(|shown| shown["name"] == arm.name())
     }
 
-    /// Agents know each other by keys; the topology has the names.
-    fn name(&self, entry: &mut Value, key: &str) {
-        let number = entry[key].as_str().and_then(|node| self.number(node));
+    /// Adds the topology's alias of the node whose key is in `entry[field]`.
+    fn add_alias(&self, entry: &mut Value, field: &str) {
+        let number = entry[field].as_str().and_then(|node| self.number(node));
         if let Some(node) = number.and_then(|number| self.graph.nodes.get(number)) {
             entry["alias"] = json!(node.alias);
         }
@@ -65,12 +65,6 @@ impl State {
 }
 
 impl Page {
-    /// The network before anything has started.
-    #[must_use]
-    pub fn new(plan: &RunPlan) -> Self {
-        Self::with_arms(plan, &["off", "on"])
-    }
-
     pub(crate) fn of_group(plan: &RunPlan, experiment: &Experiment, faults: FaultHandle) -> Self {
         let arms: Vec<&str> = experiment.arms.iter().map(|arm| arm.name()).collect();
         let page = Self::with_arms(plan, &arms);
@@ -102,18 +96,18 @@ impl Page {
         });
         let arm = |name| json!({ "name": name, "elapsed_ms": 0, "total_ms": plan.duration_ms });
         let cluster = json!({
-            "stage": "starting", "side": SIDE, "cycles": [], "arms": arms.iter().map(arm).collect::<Value>(),
+            "stage": "starting", "side": SIDE, "cycles": [],
+            "arms": arms.iter().map(arm).collect::<Value>(),
             "nodes": nodes.collect::<Value>(), "channels": channels.collect::<Value>(),
         });
-        let (names, agents) = Default::default();
         let state = State {
             graph,
             cluster,
             arm: 0,
-            names,
-            agents,
+            keys: Vec::new(),
+            agents: Vec::new(),
             faults: FaultHandle::default(),
-            asked: None,
+            last_request: None,
         };
         Self(Arc::new(Mutex::new(state)))
     }
@@ -135,13 +129,15 @@ impl Page {
         }
     }
 
-    pub(super) fn begin_arm(&self, arm: usize, names: Vec<String>, agents: &[Arc<Agent>]) {
+    pub(super) fn begin_arm(&self, arm: usize, keys: Vec<String>, agents: &[Arc<Agent>]) {
         let mut state = self.state();
-        (state.arm, state.names, state.agents) = (arm, names, agents.to_vec());
+        state.arm = arm;
+        state.keys = keys;
+        state.agents = agents.to_vec();
     }
 
-    /// `first_msat` is what end 0 of every channel owns now.
-    pub(crate) fn show(&self, live: &Live, first_msat: &[u64], seen: &Observations) {
+    /// `first_msat` has the current balance of each channel's first end.
+    pub(crate) fn show(&self, snapshot: &Snapshot, first_msat: &[u64], seen: &Observations) {
         let mut state = self.state();
         let newest = seen.paths.iter().skip(seen.paths.len().saturating_sub(CYCLES_SHOWN));
         let cycles = newest.map(|(id, path)| {
@@ -151,20 +147,23 @@ impl Page {
         });
         let cycles: Value = cycles.collect();
         let leader = seen.newest_leader().and_then(|(_, node)| state.number(node));
+
         let State { graph, cluster, arm, .. } = &mut *state;
         cluster["arms"][*arm] = json!({
             "name": cluster["arms"][*arm]["name"],
-            "elapsed_ms": live.elapsed_ms, "total_ms": live.total_ms,
-            "payments": live.payments, "succeeded": live.succeeded, "imbalance": live.imbalance,
+            "elapsed_ms": snapshot.elapsed_ms, "total_ms": snapshot.total_ms,
+            "payments": snapshot.payments, "succeeded": snapshot.succeeded,
+            "imbalance": snapshot.imbalance,
             "drained": measure::drained(graph, first_msat),
-            "cycles": live.cycles, "moved_msat": moved_msat(seen),
+            "cycles": snapshot.cycles, "moved_msat": moved_msat(seen),
         });
         for (channel, msat) in entries(cluster, "channels").zip(first_msat) {
             channel["first_msat"] = json!(msat);
         }
-        cluster["stage"] = json!(format!("sending payments, {}", live.arm));
+
+        cluster["stage"] = json!(format!("sending payments, {}", snapshot.arm));
         cluster["leader"] = json!(leader);
-        cluster["epoch"] = json!(live.epoch);
+        cluster["epoch"] = json!(snapshot.epoch);
         cluster["cycles"] = cycles;
     }
 
@@ -205,12 +204,12 @@ impl Page {
         }
     }
 
-    /// Says how the run ended, and leaves an open window the time to hear it.
+    /// Shows how the run has ended, and gives an open browser tab the time to fetch that.
     pub async fn finish(&self, text: &str) {
         self.stage(text);
         self.state().cluster["done"] = json!(true);
-        if self.state().asked.is_some_and(|at| at.elapsed() < WINDOW_ASKS) {
-            tokio::time::sleep(WINDOW_ASKS).await;
+        if self.state().last_request.is_some_and(|at| at.elapsed() < BROWSER_POLL_INTERVAL) {
+            tokio::time::sleep(BROWSER_POLL_INTERVAL).await;
         }
     }
 }
@@ -231,7 +230,7 @@ impl Source for Page {
             return Err(Refusal::absent());
         }
         let mut state = self.state();
-        state.asked = Some(Instant::now());
+        state.last_request = Some(Instant::now());
         state.cluster["takes_faults"] = json!(state.faults.is_open());
         let alias = format!("{} nodes on this machine", state.graph.nodes.len());
         Ok(json!({ "alias": alias, "read_only": true, "channels": [], "cluster": state.cluster }))
@@ -277,13 +276,13 @@ impl Member {
 impl Source for Member {
     async fn ask(&self, ask: ControlRequest) -> Answer {
         let answer = self.socket(ask.is_order())?.ask(ask.clone()).await;
-        let mut answer =
-            answer.map_err(|no| if no.kind == "no_agent" { not_running() } else { no })?;
+        let mut answer = answer
+            .map_err(|refusal| if refusal.kind == "no_agent" { not_running() } else { refusal })?;
         let state = self.page.state();
         if ask == ControlRequest::Status {
             answer["read_only"] = json!(true);
-            state.name(&mut answer, "node");
-            entries(&mut answer, "channels").for_each(|channel| state.name(channel, "peer"));
+            state.add_alias(&mut answer, "node");
+            entries(&mut answer, "channels").for_each(|channel| state.add_alias(channel, "peer"));
         }
         Ok(answer)
     }

@@ -1,8 +1,7 @@
-//! Sends the scheduled payments at their times and records what became of each.
+//! Sends the scheduled payments at their times, and records their results.
 //!
-//! The schedule is kept whatever the network does: a slow payment must never delay the next one,
-//! except when very many are under way at once. A pause shifts all later payments, so that every
-//! arm gets them at the same intervals.
+//! A slow payment does not delay the next one, unless [`MAX_IN_FLIGHT`] is reached. A pause shifts
+//! all later payments, so that every arm gets them at the same intervals.
 
 use crate::demand::Payment;
 use std::collections::VecDeque;
@@ -14,33 +13,27 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Payments under way at one time.
-const AT_ONCE: usize = 512;
-/// The payments by which the machine's speed is judged.
+const MAX_IN_FLIGHT: usize = 512;
+/// The number of recent payments by which the machine's speed is judged.
 const LATENCY_WINDOW: usize = 31;
 
-/// What became of one payment.
+/// The result of one payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PaymentResult {
-    /// The payment.
     pub payment: Payment,
-    /// Whether the recipient got the amount.
     pub succeeded: bool,
-    /// Why it failed.
+    /// The reason of a failure.
     pub reason: Option<String>,
-    /// Fee paid.
     pub fee_msat: u64,
-    /// Channels crossed.
     pub hops: u64,
-    /// Routes or parts that were tried in vain.
-    pub in_vain: u64,
-    /// How likely the payer took the route to be, millionths; 0 if it found none.
+    /// The routes or parts that have failed.
+    pub failed_attempts: u64,
+    /// The payer's estimate that its route would succeed, or 0 if it found none.
     pub chance_ppm: u64,
-    /// From call to outcome.
     pub duration_ms: u64,
 }
 
-/// Counts that progress can read while payments run.
+/// Counters that can be read while payments run.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     ended: AtomicU64,
@@ -48,12 +41,12 @@ pub(crate) struct Tally {
     succeeded_at_once: AtomicU64,
     failed_htlcs: AtomicU64,
     started: AtomicU64,
-    /// Of the last payments that needed one attempt, and so waited only for the machine.
+    /// The durations of the last payments that needed one attempt, and so waited only for the CPU.
     latencies_ms: Mutex<VecDeque<u64>>,
 }
 
 impl Tally {
-    /// Payments ended, and those of them that succeeded.
+    /// The numbers of finished and of delivered payments.
     #[must_use]
     pub fn read(&self) -> (u64, u64) {
         (self.ended.load(Ordering::Relaxed), self.succeeded.load(Ordering::Relaxed))
@@ -81,8 +74,8 @@ impl Tally {
     fn count(&self, result: &PaymentResult) {
         self.ended.fetch_add(1, Ordering::Relaxed);
         self.succeeded.fetch_add(u64::from(result.succeeded), Ordering::Relaxed);
-        self.failed_htlcs.fetch_add(result.in_vain, Ordering::Relaxed);
-        if result.succeeded && result.in_vain == 0 {
+        self.failed_htlcs.fetch_add(result.failed_attempts, Ordering::Relaxed);
+        if result.succeeded && result.failed_attempts == 0 {
             self.succeeded_at_once.fetch_add(1, Ordering::Relaxed);
             let mut latencies_ms = self.latencies_ms.lock().unwrap_or_else(PoisonError::into_inner);
             latencies_ms.push_front(result.duration_ms);
@@ -91,9 +84,9 @@ impl Tally {
     }
 }
 
-/// Sends all payments from now on and returns their results in the order of the schedule. A payment
-/// that nobody can make is left out.
-pub(crate) async fn drive_by<F: Future<Output = PaymentResult> + Send + 'static>(
+/// Sends the payments on schedule from now on, and returns their results in that order. A payment
+/// for which `pay` returns `None` is left out.
+pub(crate) async fn send_all<F: Future<Output = PaymentResult> + Send + 'static>(
     payments: &[Payment],
     tally: &Arc<Tally>,
     pay: impl Fn(Payment) -> Option<F>,
@@ -158,7 +151,7 @@ impl Customers {
         }
     }
 
-    /// As [`drive_by`], but starts no payment after `stop`.
+    /// As [`send_all`], but starts no payment after `stop`.
     pub(crate) async fn pay<F: Future<Output = PaymentResult> + Send + 'static>(
         &self,
         payments: impl Iterator<Item = Payment>,
@@ -166,29 +159,32 @@ impl Customers {
         stop: impl Future<Output = ()>,
     ) -> Vec<PaymentResult> {
         let start = Instant::now();
-        let slots = Arc::new(Semaphore::new(AT_ONCE));
-        let mut under_way = JoinSet::new();
+        let slots = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
+        let mut in_flight = JoinSet::new();
         let mut results = Vec::new();
         let mut stop = std::pin::pin!(stop);
+
         for (number, payment) in payments.enumerate() {
             let Some(paying) = pay(payment) else { continue };
             tokio::select! {
                 () = self.wait_until(start, Duration::from_millis(payment.at_ms)) => {}
                 () = &mut stop => break,
             }
-            results.extend(std::iter::from_fn(|| under_way.try_join_next()).flatten());
+
+            results.extend(std::iter::from_fn(|| in_flight.try_join_next()).flatten());
             // The semaphore is never closed, so a missing permit cannot happen.
             let slot = Arc::clone(&slots).acquire_owned().await.ok();
             let tally = Arc::clone(&self.tally);
             tally.started.fetch_add(1, Ordering::Relaxed);
-            under_way.spawn(async move {
+            in_flight.spawn(async move {
                 let result = paying.await;
                 tally.count(&result);
                 drop(slot);
                 (number, result)
             });
         }
-        while let Some(joined) = under_way.join_next().await {
+
+        while let Some(joined) = in_flight.join_next().await {
             results.extend(joined.ok());
         }
         results.sort_by_key(|(number, _)| *number);
@@ -205,7 +201,7 @@ impl PaymentResult {
             reason: None,
             fee_msat: 0,
             hops: 1,
-            in_vain: 0,
+            failed_attempts: 0,
             chance_ppm: 0,
             duration_ms: 0,
         }
@@ -249,10 +245,10 @@ mod tests {
     #[test]
     fn only_lasting_delays_of_first_attempts_mean_a_slow_machine() {
         let tally = Tally::default();
-        let is_slow_after = |payments, in_vain, duration_ms| {
+        let is_slow_after = |payments, failed_attempts, duration_ms| {
             let payment = Payment { at_ms: 0, from: 0, to: 1, amount_msat: 1 };
             let result =
-                PaymentResult { in_vain, duration_ms, ..PaymentResult::delivered(payment) };
+                PaymentResult { failed_attempts, duration_ms, ..PaymentResult::delivered(payment) };
             (0..payments).for_each(|_| tally.count(&result));
             tally.is_slower_than(1_000)
         };

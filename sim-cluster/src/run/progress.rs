@@ -1,5 +1,5 @@
-//! Progress on the terminal: one live line where there is a terminal, a plain line every few
-//! seconds where there is none. All of it goes to standard error; standard output is for results.
+//! Shows a run's progress on standard error: one live line on a terminal, and otherwise a plain
+//! line every few seconds. Standard output is left for the results.
 
 use super::page::Page;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -7,41 +7,34 @@ use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Pause between two plain lines.
-const LINE_PAUSE: Duration = Duration::from_secs(5);
+const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// State of a run at one moment.
+/// The state of a run at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Live {
-    /// Which arm: `rebalancing off` or `rebalancing on`.
+pub struct Snapshot {
+    /// The name of the running arm.
     pub arm: String,
-    /// Time since payments started.
+    /// The time since payments started.
     pub elapsed_ms: u64,
-    /// Time payments take; 0 if they do not end.
+    /// The duration of the payments, or 0 if they do not end.
     pub total_ms: u64,
-    /// Newest epoch with a leader.
+    /// The newest epoch with a leader.
     pub epoch: Option<u64>,
     /// That leader's alias.
     pub leader: Option<String>,
-    /// Cycles committed.
+    /// The number of committed cycles.
     pub cycles: u64,
-    /// Payments ended.
+    /// The number of finished payments.
     pub payments: u64,
-    /// Payments that succeeded.
+    /// The number of delivered payments.
     pub succeeded: u64,
-    /// Imbalance now.
+    /// The mean Gini coefficient of the nodes' outbound ratios.
     pub imbalance: f64,
 }
 
-impl Live {
-    /// The line shown.
-    #[must_use]
-    pub fn line(&self) -> String {
-        self.line_with(&format!("{:.3}", self.imbalance))
-    }
-
-    /// The same with another measure of the imbalance.
-    pub(super) fn line_with(&self, imbalance: &str) -> String {
+impl Snapshot {
+    /// The progress line. `imbalance` is the text to show for the imbalance.
+    pub(super) fn line(&self, imbalance: &str) -> String {
         let epoch = self.epoch.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
         let leader: String = self.leader.as_deref().unwrap_or("-").chars().take(16).collect();
         let percent = match self.payments {
@@ -62,20 +55,21 @@ impl Live {
 }
 
 enum Mode {
+    /// Without a terminal. It has the time of the last line.
     Lines(Mutex<Option<Instant>>),
     Terminal(ProgressBar),
 }
 
-/// Where progress goes.
+/// Reports progress to standard error, and optionally to the live page.
 pub struct Progress {
     mode: Mode,
     page: Option<Page>,
 }
 
 impl Progress {
-    /// Standard error, live if it is a terminal.
+    /// Reports to standard error.
     #[must_use]
-    pub(crate) fn standard() -> Self {
+    pub(crate) fn stderr() -> Self {
         if !std::io::stderr().is_terminal() {
             return Self { mode: Mode::Lines(Mutex::new(None)), page: None };
         }
@@ -87,7 +81,7 @@ impl Progress {
         Self { mode: Mode::Terminal(bar), page: None }
     }
 
-    /// To a page as well.
+    /// Also reports to the live page.
     #[must_use]
     pub(crate) fn with_page(self, page: Page) -> Self {
         Self { page: Some(page), ..self }
@@ -97,7 +91,7 @@ impl Progress {
         self.page.as_ref()
     }
 
-    /// Says that a new stage begins.
+    /// Reports that a new stage begins.
     pub(crate) fn stage(&self, text: &str) {
         if let Some(page) = &self.page {
             page.stage(text);
@@ -128,17 +122,12 @@ impl Progress {
         }
     }
 
-    /// Shows the state of the run.
-    pub fn show(&self, live: &Live) {
-        self.show_line(live.line());
-    }
-
     pub(super) fn show_line(&self, line: String) {
         match &self.mode {
             Mode::Terminal(bar) => bar.set_message(line),
             Mode::Lines(last) => {
                 let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-                if last.is_none_or(|shown| shown.elapsed() >= LINE_PAUSE) {
+                if last.is_none_or(|shown| shown.elapsed() >= LINE_INTERVAL) {
                     *last = Some(Instant::now());
                     eprintln!("{line}");
                 }
@@ -160,7 +149,7 @@ mod tests {
 
     #[test]
     fn the_line_says_where_the_run_is() {
-        let live = Live {
+        let snapshot = Snapshot {
             arm: "rebalancing on".to_owned(),
             elapsed_ms: 12_345,
             total_ms: 75_000,
@@ -171,12 +160,12 @@ mod tests {
             succeeded: 81,
             imbalance: 0.25,
         };
-        let line = live.line();
+        let line = snapshot.line("0.250");
         assert_eq!(
             line,
             "rebalancing on   12/75 s  epoch 4 leader Copper  cycles 7  payments 100 ok 81.0 %  \
              imbalance 0.250"
         );
-        assert!(Live::default().line().contains("payments 0 ok -"));
+        assert!(Snapshot::default().line("0").contains("payments 0 ok -"));
     }
 }

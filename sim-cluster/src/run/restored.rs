@@ -35,7 +35,8 @@ pub(super) struct RestoredLiquidity {
     pub(super) msat: i64,
     /// The last sample of the balances, with the payments since then.
     first_msat: Vec<u64>,
-    /// By sender: the routes of the payments that are counted. A node lists them in no fixed order.
+    /// Keyed by sender: the routes of the payments that are counted. A node lists them in no fixed
+    /// order.
     counted: BTreeMap<usize, Vec<Vec<RouteHtlc>>>,
 }
 
@@ -53,13 +54,14 @@ impl RestoredLiquidity {
     ) {
         let mut counted = self.counted.insert(sender, routes.to_vec()).unwrap_or_default();
         let is_new = |route: &&Vec<RouteHtlc>| {
-            let known = counted.iter().position(|it| it == *route);
+            let known = counted.iter().position(|known| known == *route);
             known.map(|at| counted.swap_remove(at)).is_none()
         };
         let before_msat = shortfall_msat(graph, members, &self.first_msat);
         for htlc in routes.iter().filter(is_new).flatten() {
             let mut channels = graph.channels.iter().zip(&mut self.first_msat);
-            let Some((channel, first)) = channels.find(|(it, _)| it.id == htlc.channel) else {
+            let Some((channel, first)) = channels.find(|(channel, _)| channel.id == htlc.channel)
+            else {
                 continue;
             };
             *first = if keys[channel.ends[0]] == htlc.to {
@@ -82,10 +84,12 @@ mod tests {
     fn a_payment_counts_once_and_only_up_to_half_the_capacity() {
         let graph = debal_plan::topology::embedded().unwrap();
         let keys: Vec<_> = (0..12).map(|node| NodeKey([node; 33])).collect();
-        let (channel, mut restored) = (&graph.channels[0], RestoredLiquidity::default());
-        let (member, half_msat) = (channel.ends[0], channel.capacity_msat() / 2);
+        let channel = &graph.channels[0];
+        let mut restored = RestoredLiquidity::default();
+        let member = channel.ends[0];
+        let half_msat = channel.capacity_msat() / 2;
         let mut first_msat: Vec<_> =
-            graph.channels.iter().map(|it| it.capacity_msat() / 2).collect();
+            graph.channels.iter().map(|channel| channel.capacity_msat() / 2).collect();
         first_msat[0] -= 30_000;
         restored.set_balances(&first_msat);
         let htlc = |to: usize, amount_msat| {

@@ -62,7 +62,7 @@ pub(crate) struct Testbed<'a> {
     pub(crate) arm: Arm,
     cluster: Mutex<Cluster>,
     pub(crate) nodes: Box<dyn Nodes>,
-    /// With the channels' ids on this chain.
+    /// The graph, with the channels' ids on this chain.
     pub(crate) graph: Graph,
     /// Each node's Lightning key.
     pub(crate) keys: Vec<String>,

@@ -86,7 +86,7 @@ pub(crate) struct RequestRecord {
     pub(crate) node: usize,
     /// The other end of the channel; `None` for the whole node.
     pub(crate) peer: Option<usize>,
-    /// As in the agent's status.
+    /// The cause, as the agent's status names it.
     pub(crate) cause: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) learned_need: Option<LearnedNeed>,
@@ -123,9 +123,9 @@ pub(crate) struct CycleRecord {
 /// The two probabilities whose product is a cycle's.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ScoreFactors {
-    /// That every hop has the balance. Only this one is the estimator's.
+    /// The probability that every hop has the balance. Only this factor is the estimator's.
     pub(crate) liquidity_ppm: u32,
-    /// That every non-member is online: a fixed allowance.
+    /// The probability that every non-member is online: a fixed allowance.
     pub(crate) online_ppm: u32,
 }
 
@@ -147,7 +147,7 @@ pub(crate) struct HopRecord {
     pub(crate) probability_ppm: Option<u32>,
     /// The sender's balance before the cycle.
     pub(crate) before_msat: Option<u64>,
-    /// The same after a rollback.
+    /// The sender's balance after a rollback.
     pub(crate) after_msat: Option<u64>,
 }
 

@@ -28,11 +28,11 @@ const LEGS: [[usize; 2]; 3] = [[EXCHANGE, WALLET], [WALLET, SHOP], [SUPPLIER, EX
 
 const MEMBER_CAPACITY_SAT: u64 = 5_000_000;
 const HUB_CAPACITY_SAT: u64 = 50_000_000;
-/// Of each channel on the fourth leg: the most common capacity in the shipped graph of 200 nodes,
-/// and the median between those with ten channels or more.
+/// The capacity of each channel on the fourth leg. It is the most common one in the shipped graph
+/// of 200 nodes, and the median between those with ten channels or more.
 const RELAY_CAPACITY_SAT: u64 = 10_000_000;
-/// The same in a cluster that stays up. Bounds fade in real time, so its leader would soon take a
-/// usual channel for exhausted by its own cycles.
+/// That capacity in a cluster that stays up. Bounds fade in real time, so its leader would soon
+/// take a usual channel for exhausted by its own cycles.
 const LASTING_RELAY_CAPACITY_SAT: u64 = 500_000_000;
 /// A member's rate towards the recipient.
 pub(crate) const MEMBER_PPM: u32 = 600;

@@ -17,7 +17,7 @@ pub(crate) const MEMBERS: Range<usize> = 0..6;
 const CUSTOMERS: Range<usize> = MEMBERS.end..ALIASES.len();
 
 const CAPACITIES_SAT: [u64; 4] = [2_000_000, 3_000_000, 5_000_000, 8_000_000];
-/// Of a customer's only channel.
+/// The capacity of a customer's only channel.
 const CUSTOMER_CAPACITY_SAT: u64 = 40_000_000;
 /// A node has one of these on all its channels.
 const RATES_PPM: [u32; 5] = [10, 50, 100, 200, 400];
@@ -31,7 +31,8 @@ pub(crate) const MEDIAN_SAT: u64 = 100_000;
 const LARGEST_SAT: f64 = 900_000.0;
 /// The share of the amounts that are paid once instead of three times: a fifth of the payments.
 const ONE_WAY_SHARE: f64 = 3.0 / 7.0;
-/// So many payments are shuffled, so that the legs of one amount do not follow each other.
+/// Payments are shuffled in batches of this size, so that the legs of one amount do not follow each
+/// other.
 const SHUFFLED_PAYMENTS: usize = 12;
 pub(crate) const PAYMENTS_PER_SECOND: u32 = 3;
 pub(crate) const DURATION_S: f64 = 40.0;

@@ -37,7 +37,7 @@ impl Cluster {
         Self::start_in(tempfile::tempdir().unwrap(), arguments, ready)
     }
 
-    /// The same in a directory that has its input files.
+    /// Like [`Self::start`], in a directory that has the input files.
     pub fn start_in(directory: TempDir, arguments: &[&str], ready: &str) -> Self {
         let log = File::create(directory.path().join("log")).unwrap();
         let launcher = debal_test_support::command(PROGRAM, directory.path())

@@ -6,7 +6,7 @@ use rand::Rng;
 use rand::seq::SliceRandom as _;
 
 const TRAFFIC_PROBABILITY: f64 = 0.75;
-/// Of the days with traffic.
+/// The probability of outages on a day with traffic.
 const OUTAGE_PROBABILITY: f64 = 0.3;
 /// The undisturbed time between two operators' faults is this part of the run.
 const GAPS_PER_RUN: usize = 25;
@@ -38,7 +38,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// Its name in the report, if it is a fault.
+    /// The step's name in the report, if it is a fault.
     pub(super) const fn fault_name(self) -> Option<&'static str> {
         match self {
             Self::Restore(_) => Some("restore"),
@@ -61,7 +61,7 @@ impl Step {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Agenda {
-    /// They are taken in the morning, in this order.
+    /// The steps that are taken in the morning, in this order.
     pub(super) steps: Vec<Step>,
     pub(super) has_traffic: bool,
     /// Whether processes are killed, paused and cut off while they rebalance.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// The search for cycles ends after this many routes, which only a large network has.
 const SEARCHED_ROUTES: usize = 20_000;
 
-/// From one node to its peer, over all channels between them.
+/// The direction from one node to its peer, over all channels between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Direction {
     pub(super) from: usize,

@@ -54,7 +54,7 @@ const REST_EPOCHS: usize = 3;
 const OWN_PAYMENT_EPOCHS: usize = 5;
 /// The idle epochs after which a removable shortage is a finding.
 const PATIENCE_EPOCHS: usize = 20;
-/// The same once the run has such a finding, since the fault tends to last for days.
+/// The shorter wait once the run has such a finding, since the fault tends to last for days.
 const SHORT_PATIENCE_EPOCHS: usize = 8;
 /// A ring's agent makes no own payment for this long after its start, or a change of its trusted
 /// members (G33). It counts on the monotonic clock, so a night does not end the wait.
@@ -375,7 +375,7 @@ impl Soak<'_> {
 
         let violations = audit.findings.iter().map(ToString::to_string).collect();
         let all = ClusterAudit { invariants_checked: audit.checks, violations, ..self.funds };
-        let mut report = report(group.chaos, &faults.struck, &self.measured, all);
+        let mut report = report(group.chaos, &faults.injected, &self.measured, all);
         report.minutes = (elapsed.as_secs_f64() / 6.0).round() / 10.0;
 
         let mut operator_faults = BTreeMap::new();

@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(super) struct Operators<'a> {
     group: GroupPlan<'a>,
     agents: Vec<Arc<Agent>>,
-    /// By group.
+    /// Indexed by group.
     memberships: Vec<Vec<Membership>>,
     /// Each node's Lightning key.
     keys: Vec<String>,

@@ -100,9 +100,9 @@ pub(super) enum Ending {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Day {
-    /// From 1.
+    /// Days are numbered from 1.
     pub(super) number: usize,
-    /// Its start, counted from that of the run.
+    /// The day's start, counted from that of the run.
     pub(super) began: Duration,
     /// The hourly budgets that a member can have used.
     pub(super) hours: u64,
@@ -119,7 +119,7 @@ pub(super) struct Day {
     pub(super) sales: Vec<Sale>,
     /// The rebates that all members paid, with their routing fees.
     pub(super) rebates_msat: u64,
-    /// By member, the routing fees of the rebates that it paid.
+    /// Keyed by member, the routing fees of the rebates that it paid.
     pub(super) rebate_fees_msat: BTreeMap<usize, u64>,
     pub(super) cycles_rolled_back: usize,
 }
@@ -127,11 +127,11 @@ pub(super) struct Day {
 /// The nodes' records up to one moment.
 #[derive(Default)]
 pub(super) struct Mark {
-    /// By node.
+    /// Keyed by node.
     histories: BTreeMap<usize, History>,
-    /// By node, the settlement time of its last forward.
+    /// Keyed by node, the settlement time of its last forward.
     forwarded_us: BTreeMap<usize, u64>,
-    /// By the id of each group, the epoch of its newest cycle.
+    /// Keyed by the id of each group, the epoch of its newest cycle.
     epochs: BTreeMap<Option<String>, u64>,
 }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Trust {
     rosters: Vec<Roster>,
-    /// By member, the others that its operator trusts in each group that has both.
+    /// Keyed by member, the others that its operator trusts in each group that has both.
     trusted: BTreeMap<usize, BTreeSet<usize>>,
 }
 

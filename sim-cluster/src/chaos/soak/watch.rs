@@ -26,7 +26,7 @@ pub(super) struct Watch {
 #[derive(Clone, Default)]
 pub(super) struct WatchedGroup {
     pub(super) id: String,
-    /// By epoch.
+    /// Keyed by epoch.
     pub(super) leaders: BTreeMap<u64, usize>,
     /// The epoch of the last movement in any group, or else the first.
     moved_epoch: Option<u64>,

@@ -43,7 +43,7 @@ pub(super) struct Workload {
     pub(super) payments: Vec<Payment>,
     pub(super) duration_ms: u64,
     pub(super) payments_per_second: f64,
-    /// For the report.
+    /// The origin of the payments, as the report names it.
     pub(super) source: String,
 }
 

@@ -6,7 +6,7 @@ use debal_text::{
 };
 use std::cell::OnceCell;
 
-/// These names need a unit.
+/// Column names that need a unit.
 const STEMS: [&str; 4] = ["amount", "amt", "value", "payment_amount"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Unit {
     }
 }
 
-/// These take precedence, in this order.
+/// Column names that take precedence, in this order.
 const PREFERRED: [(&str, Unit); 5] = [
     ("out_msat", Unit::Msat),
     ("in_msat", Unit::Msat),

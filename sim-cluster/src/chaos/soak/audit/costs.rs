@@ -13,7 +13,7 @@ const BUDGET_DAY_MSAT: u64 = 5_000_000;
 const PAYBACK_NODE_MSAT: u64 = 1_500_000;
 /// The payback limit of one peer is this part of the node's.
 const PEERS_PER_LIMIT: u64 = 3;
-/// For routing the rebates of 30 days.
+/// The limit on the routing fees of 30 days' rebates.
 const REBATE_FEES_MSAT: u64 = 1_500_000;
 /// Each period is a day short, because a record is dated only by the start of its day.
 const PAYBACK_PERIOD: Duration = DAY.saturating_mul(44);
@@ -43,7 +43,7 @@ impl Account {
         day.sales.iter().filter(|sale| self.covers(sale.direction)).map(|sale| sale.fee_msat).sum()
     }
 
-    /// Its part of the node's limit.
+    /// The account's part of the node's limit.
     fn limit_msat(self, node_msat: u64) -> u64 {
         if self.peer.is_some() { node_msat / PEERS_PER_LIMIT } else { node_msat }
     }

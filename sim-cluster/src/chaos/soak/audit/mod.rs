@@ -65,11 +65,11 @@ pub(crate) struct Tested {
     pub(crate) own_payments: u64,
     /// Days that began with a removable shortage.
     pub(crate) days_with_shortage: u64,
-    /// Those of them that ended without one.
+    /// Days that began with a removable shortage and ended without one.
     pub(crate) shortages_removed: u64,
     /// Days without traffic that began without any shortage.
     pub(crate) quiet_days: u64,
-    /// Those of them on which nothing moved.
+    /// Days without traffic or shortage on which nothing moved.
     pub(crate) days_at_rest: u64,
 }
 

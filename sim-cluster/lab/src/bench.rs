@@ -1,12 +1,11 @@
-//! `debal-lab bench`, which `sim-cluster bench` starts: the open benchmark, one experiment a call.
+//! `debal-lab bench`, which `sim-cluster bench` starts: runs one experiment and writes its results.
 //!
-//! Results go to standard output and the files asked for; what is being done goes to standard
-//! error.
+//! The results go to standard output and to the requested files, and progress to standard error.
 
 use crate::alone::{forecasts, month, small, sparse};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::experiment::Watch;
-use crate::benchmarks::report::{Column, Report, csv, json, jsons, page, plots, table};
+use crate::benchmarks::report::{Column, Report, csv, json, json_array, page, plots, table};
 use crate::train::experiment::Experiment;
 use crate::train::{b11, b12};
 use clap::{ArgMatches, FromArgMatches as _, ValueEnum as _};
@@ -25,19 +24,20 @@ pub struct Extras<'a> {
     pub b9: Option<&'a ArgMatches>,
 }
 
-/// Runs one experiment and writes what was asked for.
-///
-/// # Errors
-/// A graph that is none, a method that fails, a file that cannot be written.
+/// Runs B7 or B9, and writes the requested output.
 pub fn run(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError> {
     match command {
         AloneCommand::B7 { seeds, output } => {
-            let mut parts: Vec<Part<'_>> = Vec::new();
+            let mut sections: Vec<Section<'_>> = Vec::new();
             for report in small::measured()? {
-                parts.push((report, &small::CASE, &[]));
+                sections.push((report, &small::CASE, &[]));
             }
-            parts.push((watched(|watch| small::many(*seeds, watch))?, &small::MANY, &small::PLOTS));
-            write(output, &parts)
+            sections.push((
+                with_spinner(|watch| small::many(*seeds, watch))?,
+                &small::MANY,
+                &small::PLOTS,
+            ));
+            write(output, &sections)
         }
         AloneCommand::B9(options) => month_of_one_node(options, extras),
     }
@@ -57,6 +57,7 @@ fn month_of_one_node(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterEr
         experiment: &Experiment::from_arg_matches(given)
             .map_err(|error| usage(error.to_string()))?,
     };
+
     if is_sparse && *drawn {
         return Err(usage("--node sparse always draws its network; omit --drawn".to_owned()));
     }
@@ -66,6 +67,7 @@ fn month_of_one_node(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterEr
     if !is_sparse && options.experiment.no_rebalancing {
         return Err(usage("--no-rebalancing needs --node sparse".to_owned()));
     }
+
     let only = match b9.node {
         Some(B9Node::Sparse) => return sparse_node(&b9.variants, &options, output),
         Some(B9Node::OneWay) => Some("one way"),
@@ -73,10 +75,10 @@ fn month_of_one_node(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterEr
         Some(B9Node::Quiet) => Some("quiet"),
         None => None,
     };
-    let report = watched(|watch| month::run(only, *drawn, &options, watch))?;
+    let report = with_spinner(|watch| month::run(only, *drawn, &options, watch))?;
     write(output, &[(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
     if !output.json {
-        say_forecasts(report);
+        print_forecasts(report);
     }
     Ok(())
 }
@@ -87,29 +89,30 @@ fn sparse_node(
     output: &OutputOptions,
 ) -> Result<(), ClusterError> {
     let variants = if variants.is_empty() { SparseVariant::value_variants() } else { variants };
-    let report = watched(|watch| sparse::run(variants, options, watch))?;
+    let report = with_spinner(|watch| sparse::run(variants, options, watch))?;
     write(output, &[(report.clone(), &sparse::COLUMNS, &sparse::PLOTS)])?;
     if output.json {
         return Ok(());
     }
-    say("Net earnings are relative to off, which keeps its fees and does not rebalance.");
+
+    print_line("Net earnings are relative to off, which keeps its fees and does not rebalance.");
     let rivals = table(&report, &sparse::RIVAL_COLUMNS);
-    say(&format!(
+    print_line(&format!(
         "\nA start at market rates and models of other tools, relative to off:\n{rivals}"
     ));
     let statistics = sparse::beside_real_node(&report);
-    say_forecasts(report);
+    print_forecasts(report);
     if let Some(statistics) = statistics {
         let table = table(&statistics, &sparse::STATISTICS_COLUMNS);
-        say(&format!("\nThe base variant beside a real node:\n{table}"));
+        print_line(&format!("\nThe base variant beside a real node:\n{table}"));
     }
     Ok(())
 }
 
-fn say_forecasts(mut report: Report) {
+fn print_forecasts(mut report: Report) {
     report.rows.retain(|row| row.figure("demand_error").is_some());
     if !report.rows.is_empty() {
-        say(&format!(
+        print_line(&format!(
             "\nForecasts for a week: the error of demand over that of zero; depletions that came\n\
              true by their median time; Brier scores of the forecast and of the balance alone\n{}",
             table(&report, &forecasts::COLUMNS)
@@ -127,21 +130,22 @@ fn need_model(file: Option<&Path>) -> Result<NeedModel, ClusterError> {
 /// B11, whose rows are group sizes.
 pub fn earnings(options: &b11::Options, needs_model: Option<&Path>) -> Result<(), ClusterError> {
     let model = need_model(needs_model)?;
-    let report = counted(|watch| b11::run(options, &model, watch))?;
+    let report = with_run_counter(|watch| b11::run(options, &model, watch))?;
     print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
 }
 
 /// B12, whose rows are methods on pieces of a graph.
 pub fn balancing(options: &b12::Options) -> Result<(), ClusterError> {
-    let report = counted(|watch| b12::run(options, &crate::benchmarks::b12::RIVALS, watch))?;
+    let report =
+        with_run_counter(|watch| b12::run(options, &crate::benchmarks::b12::RIVALS, watch))?;
     print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
 }
 
-/// Shows how many of its runs `work` has done.
-fn counted<T>(
+/// Runs `work` with a spinner that shows how many of its runs are done.
+fn with_run_counter<T>(
     work: impl FnOnce(&mut crate::train::Watch<'_>) -> Result<T, crate::train::Error>,
 ) -> Result<T, ClusterError> {
-    watched(|watch| {
+    with_spinner(|watch| {
         let mut show = |progress: &crate::train::Progress| {
             watch(&format!("run {} of {}: {}", progress.done + 1, progress.total, progress.note));
             true
@@ -155,15 +159,15 @@ fn print(
     json: Option<serde_json::Result<String>>,
 ) -> Result<(), ClusterError> {
     let json = json.transpose().map_err(|error| BenchError::Write(error.to_string()))?;
-    say(json.unwrap_or_else(|| tables.to_string()).trim_end());
+    print_line(json.unwrap_or_else(|| tables.to_string()).trim_end());
     Ok(())
 }
 
-/// A table: what was found, its columns, its plots.
-type Part<'a> = (Report, &'a [Column], &'a [(&'a str, &'a str)]);
+/// A report, its table's columns, and the metric and title of each of its plots.
+type Section<'a> = (Report, &'a [Column], &'a [(&'a str, &'a str)]);
 
-/// Shows what `work` says it is doing.
-fn watched<T>(
+/// Runs `work` with a spinner that shows its progress messages.
+fn with_spinner<T>(
     work: impl FnOnce(&mut Watch<'_>) -> Result<T, BenchError>,
 ) -> Result<T, ClusterError> {
     let bar = ProgressBar::new_spinner();
@@ -176,16 +180,17 @@ fn watched<T>(
     Ok(report)
 }
 
-fn write(output: &OutputOptions, parts: &[Part<'_>]) -> Result<(), ClusterError> {
-    let reports: Vec<Report> = parts.iter().map(|(report, _, _)| report.clone()).collect();
-    let mut pages = Vec::with_capacity(parts.len());
+fn write(output: &OutputOptions, sections: &[Section<'_>]) -> Result<(), ClusterError> {
+    let reports: Vec<Report> = sections.iter().map(|(report, _, _)| report.clone()).collect();
+    let mut pages = Vec::with_capacity(sections.len());
     let mut columns: Vec<Column> = Vec::new();
-    for (report, of, drawn) in parts {
-        pages.push((report.clone(), plots(report, drawn)?));
+    for (report, own_columns, plotted) in sections {
+        pages.push((report.clone(), plots(report, plotted)?));
         let known = |column: &&Column| columns.iter().all(|known| known.metric != column.metric);
-        let new: Vec<Column> = of.iter().filter(known).copied().collect();
+        let new: Vec<Column> = own_columns.iter().filter(known).copied().collect();
         columns.extend(new);
     }
+
     if let Some(path) = &output.csv {
         save(path, &csv(&reports))?;
     }
@@ -201,16 +206,18 @@ fn write(output: &OutputOptions, parts: &[Part<'_>]) -> Result<(), ClusterError>
         let command = format!("sim-cluster {}", command.join(" "));
         save(path, &page(&pages, &columns, &command))?;
     }
+
     if output.json {
-        say(&match reports.as_slice() {
+        print_line(&match reports.as_slice() {
             [one] => json(one)?,
-            all => jsons(all)?,
+            all => json_array(all)?,
         });
         return Ok(());
     }
-    for (report, columns, _) in parts {
+
+    for (report, columns, _) in sections {
         let Report { experiment, graph, state, seeds, .. } = report;
-        say(&format!(
+        print_line(&format!(
             "{experiment}: {graph}, {state} state, {seeds} seeds; ± half of the 95 % interval\n{}",
             table(report, columns)
         ));
@@ -218,8 +225,8 @@ fn write(output: &OutputOptions, parts: &[Part<'_>]) -> Result<(), ClusterError>
     Ok(())
 }
 
-/// A reader that closed its end has seen enough.
-fn say(text: &str) {
+/// Ignores errors, because the reader may have closed the pipe (`| head`).
+fn print_line(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 

@@ -1,7 +1,11 @@
-//! `debal-lab`: what `debal learn` and `sim-cluster bench` start.
+//! `debal-lab`: model training for `debal learn`, and the benchmarks of `sim-cluster bench`.
 //!
-//! A program of its own, because training needs a tensor library and benchmarks many peers'
-//! methods: neither the agent nor a cluster should be built with them.
+//! It is a separate program, so that neither the agent nor a cluster has to be built with the
+//! tensor library and the models of other tools.
+//!
+//! `bench` runs an experiment and writes its results. [`alone`] has the experiments on one node
+//! (B7 and B9), and [`train`] those on groups (B11 and B12) and all training. [`benchmarks`] has
+//! the rival methods and the output formats, and [`tools`] the remaining commands.
 
 mod alone;
 mod bench;
@@ -15,14 +19,15 @@ use sim_cluster::cli::AloneCommand;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Tensors come and go by megabytes: the system's allocator would map and unmap each.
+/// Training allocates and frees megabytes of tensors, which the system's allocator would map and
+/// unmap each time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Benchmarks and model training for DEBAL.
 #[derive(Debug, Parser)]
 #[command(name = "debal-lab", version, max_term_width = 100)]
-struct Line {
+struct Arguments {
     #[command(subcommand)]
     command: Command,
 }
@@ -72,9 +77,9 @@ impl Experiment {
 fn main() -> ExitCode {
     let add_options =
         |bench: clap::Command| bench.mut_subcommand("b9", experiment::Experiment::augment_args);
-    let matches = Line::command().mut_subcommand("bench", add_options).get_matches();
-    let line = Line::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    match line.command {
+    let matches = Arguments::command().mut_subcommand("bench", add_options).get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    match arguments.command {
         Command::Tool(tool) => tool.run(),
         Command::Learn { words } => {
             crate::train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()

@@ -44,11 +44,11 @@ struct Depletion {
     place: usize,
     at_s: u64,
     spendable_sat: u64,
-    /// Of a depletion within a week.
+    /// The probability of a depletion within a week.
     probability: f64,
-    /// Absent beyond a week.
+    /// The median time until then, or `None` beyond a week.
     median_s: Option<u64>,
-    /// Absent if the channel lasted the week.
+    /// `None` if the channel lasted the week.
     depleted_after_s: Option<u64>,
 }
 

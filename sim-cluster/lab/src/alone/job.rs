@@ -1,6 +1,7 @@
-//! One wish on one network, and what a method made of it, read from the network's balances.
+//! Runs one rebalancing request with a given method, and measures the result from the network's
+//! balances.
 //!
-//! Every method begins with the same balances and knows nothing of an earlier one.
+//! Every method starts from the same balances, and knows nothing of an earlier one.
 
 use super::broken;
 use crate::benchmarks::BenchError;
@@ -12,31 +13,43 @@ use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::session::{Session, Start, Try};
 use debal_rebalance::search::targets::{Aim, NamedRequest, Read, Role};
 
-/// Any time will do: nothing fades within a run.
+/// An arbitrary time. No estimate decays within a run.
 pub const NOW_S: u64 = 1_800_000_000;
 
-/// Channels that are to come to half. Directions are those that leave our node.
+/// A request to bring our channels to half their capacity. All arcs are those that leave our node.
 pub struct Job<'a> {
     pub network: &'a Network,
-    pub ask: NamedRequest,
+    pub request: NamedRequest,
+    /// The sources.
     pub full: Vec<u32>,
+    /// The targets.
     pub drained: Vec<u32>,
 }
 
-/// What a method reached. What overshoots half does not count.
+/// The measurements of one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Reached {
-    pub wished_sat: f64,
+pub struct Measurement {
+    /// The total by which the targets were below half at the start.
+    pub requested_sat: f64,
+    /// The part of that which has been refilled. Any excess over half does not count.
     pub sat: f64,
     pub fee_msat: f64,
     pub htlcs: f64,
     pub payments: f64,
-    /// All that its payments carried.
+    /// The total amount of the payments.
     pub paid_sat: f64,
     pub seconds: f64,
 }
 
-/// What `debal rebalance` reads of a node.
+/// The totals whose change a run is measured by.
+struct Snapshot {
+    need_sat: f64,
+    sendable_msat: f64,
+    htlcs: f64,
+    busy_s: f64,
+}
+
+/// Reads the node as `debal rebalance` does.
 pub async fn read(network: &Network) -> Result<Read, BenchError> {
     let all = tokio::try_join!(network.info(), network.channels(), network.graph());
     let (info, channels, graph) = all.map_err(broken)?;
@@ -44,18 +57,22 @@ pub async fn read(network: &Network) -> Result<Read, BenchError> {
 }
 
 impl<'a> Job<'a> {
-    /// `--to-half`, for the channels in `to`, or for all drained ones.
+    /// The request of `--to-half` for the channels in `to`, or for all drained ones if that is
+    /// empty.
     pub fn new(
         network: &'a Network,
         read: &Read,
         to: Vec<String>,
         max_ppm: u64,
     ) -> Result<Self, BenchError> {
-        let ask = NamedRequest { from: vec![], to, avoid: vec![], aim: Aim::Share(50), max_ppm };
-        let places = read.places(&ask).map_err(|failure| broken(failure.message))?;
-        let arcs = |role| places.iter().filter(move |it| it.role == role).filter_map(|it| it.arc);
+        let request =
+            NamedRequest { from: vec![], to, avoid: vec![], aim: Aim::Share(50), max_ppm };
+        let places = read.places(&request).map_err(|failure| broken(failure.message))?;
+        let arcs = |role| {
+            places.iter().filter(move |place| place.role == role).filter_map(|place| place.arc)
+        };
         let drained = arcs(Role::To).map(|arc| arc ^ 1).collect();
-        Ok(Self { network, ask, full: arcs(Role::From).collect(), drained })
+        Ok(Self { network, request, full: arcs(Role::From).collect(), drained })
     }
 
     pub fn ours(&self) -> impl Iterator<Item = u32> {
@@ -75,7 +92,7 @@ impl<'a> Job<'a> {
         self.network.balances(|all| all.get(arc as usize).copied().unwrap_or(0))
     }
 
-    /// With the reserve, sat.
+    /// The local balance in sat, including the reserve of 1 %.
     pub fn local(&self, arc: u32) -> u64 {
         self.sendable_msat(arc) / 1_000 + self.capacity(arc) / 100
     }
@@ -88,55 +105,63 @@ impl<'a> Job<'a> {
         self.local(arc).saturating_sub(self.capacity(arc) / 2)
     }
 
-    /// Lets a method work, which answers with the amounts it paid, and restores the balances.
+    /// Measures a method, which returns the amounts that it has paid, and then restores the
+    /// balances.
     pub async fn measure(
         &self,
         method: impl Future<Output = Result<Vec<u64>, BenchError>>,
-    ) -> Result<Reached, BenchError> {
-        let now = || {
-            [
-                self.drained.iter().map(|arc| self.need(*arc)).sum::<u64>() as f64,
-                self.ours().map(|arc| self.sendable_msat(arc)).sum::<u64>() as f64,
-                self.network.attempts() as f64,
-                self.network.busy().as_secs_f64(),
-            ]
-        };
-        let (balances, [wished_sat, had, htlcs_before, began]) = (self.network.sendable(), now());
+    ) -> Result<Measurement, BenchError> {
+        let balances = self.network.sendable();
+        let before = self.snapshot();
         let paid = method.await?;
-        let [left, has, htlcs, ended] = now();
+        let after = self.snapshot();
         self.network.balances(|all| all.copy_from_slice(&balances));
-        Ok(Reached {
-            wished_sat,
-            sat: wished_sat - left,
-            fee_msat: had - has,
-            htlcs: htlcs - htlcs_before,
+
+        Ok(Measurement {
+            requested_sat: before.need_sat,
+            sat: before.need_sat - after.need_sat,
+            fee_msat: before.sendable_msat - after.sendable_msat,
+            htlcs: after.htlcs - before.htlcs,
             payments: paid.len() as f64,
             paid_sat: paid.iter().sum::<u64>() as f64,
-            seconds: ended - began,
+            seconds: after.busy_s - before.busy_s,
         })
     }
 
-    /// `debal rebalance`, after it has read the node; the map is only borrowed from `read`.
-    pub async fn debal(&self, read: &mut Read) -> Result<Reached, BenchError> {
-        let places = read.places(&self.ask).map_err(|failure| broken(failure.message))?;
-        let (wish, height) = (read.wish(&self.ask, &places), read.info.height);
+    fn snapshot(&self) -> Snapshot {
+        Snapshot {
+            need_sat: self.drained.iter().map(|arc| self.need(*arc)).sum::<u64>() as f64,
+            sendable_msat: self.ours().map(|arc| self.sendable_msat(arc)).sum::<u64>() as f64,
+            htlcs: self.network.attempts() as f64,
+            busy_s: self.network.busy().as_secs_f64(),
+        }
+    }
+
+    /// Runs `debal rebalance`. It takes the graph from `read`, and puts it back afterwards.
+    pub async fn debal(&self, read: &mut Read) -> Result<Measurement, BenchError> {
+        let places = read.places(&self.request).map_err(|failure| broken(failure.message))?;
+        let wish = read.wish(&self.request, &places);
+        let height = read.info.height;
         let map = std::mem::take(&mut read.map);
         let beliefs = read.beliefs.clone();
         let start = Start { map, beliefs, wish, now_s: NOW_S, height, ..Start::default() };
+
         let work = async {
-            let (mut journal, mut tell) =
-                (PaymentJournal::default(), |_: &RoutingGraph, _: &Try| {});
+            let mut journal = PaymentJournal::default();
+            let mut on_attempt = |_: &RoutingGraph, _: &Try| {};
             let mut session = Session::on(
                 Some(debal_rebalance::search::RunNode::new(self.network)),
                 &mut journal,
-                &mut tell,
+                &mut on_attempt,
                 start,
             );
+
             session.run().await.map_err(broken)?;
-            let (now, tries, _) = session.finish();
+            let (now, attempts, _) = session.finish();
             read.map = now.map;
-            let paid = tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
-            Ok(paid.map(|one| one.sat).collect())
+            let paid =
+                attempts.iter().filter(|attempt| matches!(attempt.outcome, Outcome::Paid(_)));
+            Ok(paid.map(|attempt| attempt.sat).collect())
         };
         self.measure(work).await
     }

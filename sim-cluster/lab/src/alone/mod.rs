@@ -1,7 +1,7 @@
-//! Experiments on one node that rebalances alone, by circular payments: B7 on small networks
-//! beside the optimum, and B9 over a month.
+//! Experiments on one node that rebalances alone, by circular payments. B7 compares one command
+//! with the optimum on small networks, and B9 measures a month of earnings.
 //!
-//! DEBAL's rows must always come from the product's own code, which sees no balance but its own.
+//! DEBAL's rows come from the product's own code, which sees no balance but its own.
 
 pub mod forecasts;
 mod job;
@@ -40,29 +40,31 @@ const fn exactly(mean: f64) -> Figure {
     Figure { mean, ci95: 0.0 }
 }
 
-fn mean<T>(all: &[T], of: impl Fn(&T) -> f64) -> Figure {
-    Figure::of(&all.iter().map(of).collect::<Vec<_>>())
+fn mean<T>(all: &[T], value: impl Fn(&T) -> f64) -> Figure {
+    Figure::of(&all.iter().map(value).collect::<Vec<_>>())
 }
 
-/// One sum over another, with its interval by the delta method; zero over nothing.
-fn ratio<T>(all: &[T], over: impl Fn(&T) -> f64, under: impl Fn(&T) -> f64) -> Figure {
-    let below = mean(all, &under).mean;
-    if below <= 0.0 {
+/// The ratio of two sums, with its interval by the delta method. It is zero unless the denominator
+/// is positive.
+fn ratio<T>(all: &[T], numerator: impl Fn(&T) -> f64, denominator: impl Fn(&T) -> f64) -> Figure {
+    let denominator_mean = mean(all, &denominator).mean;
+    if denominator_mean <= 0.0 {
         return exactly(0.0);
     }
-    let ratio = mean(all, &over).mean / below;
-    Figure { mean: ratio, ci95: mean(all, |one| over(one) - ratio * under(one)).ci95 / below }
+    let ratio = mean(all, &numerator).mean / denominator_mean;
+    let residuals = mean(all, |sample| numerator(sample) - ratio * denominator(sample));
+    Figure { mean: ratio, ci95: residuals.ci95 / denominator_mean }
 }
 
 fn broken(rule: impl ToString) -> BenchError {
     BenchError::Broken { method: "debal".to_owned(), rule: rule.to_string() }
 }
 
-/// Drives an experiment on one thread, on which the simulated network is repeatable.
+/// Runs an experiment on one thread, which makes the simulated network deterministic.
 fn drive<T>(work: impl Future<Output = Result<T, BenchError>>) -> Result<T, BenchError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(broken)?.block_on(async {
-        // A rebalance takes Ctrl-C for itself and would only end early, with a wrong figure.
+        // A rebalance handles Ctrl-C itself, and would end early with a wrong figure.
         tokio::select! {
             biased;
             _ = tokio::signal::ctrl_c() => Err(BenchError::Usage("interrupted".to_owned())),

@@ -26,7 +26,7 @@ pub const COLUMNS: [Column; 7] = [
     column("worst_percent", "worst", 1),
 ];
 
-/// What is drawn: metric and title.
+/// The metric and the title of each plot.
 pub const PLOTS: [(&str, &str); 1] = [("gain_percent", "Net earnings over no rebalancing, %")];
 
 /// The options of every kind of node.

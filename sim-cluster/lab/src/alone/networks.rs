@@ -1,4 +1,4 @@
-//! Networks of 13 nodes: copies of those on which real tools were measured, and more like them.
+//! The 13-node networks of B7: those on which the real tools were measured, and random variants.
 
 use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{Line, read};
@@ -6,12 +6,12 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::stream;
 
-/// Pieces of the public graph, by name. Our node is the first end of its channels.
+/// Subgraphs of the public graph, by name. Our node is the first end of its channels.
 pub fn shipped() -> Vec<(String, Vec<Line>)> {
     read(include_str!("../../../../agent/rebalance/tests/networks.txt"))
 }
 
-/// The channels of a shipped network, with other fees and other people's balances drawn anew.
+/// A shipped network in which all balances and policies but our own are drawn anew.
 pub fn drawn(seed: u64) -> Result<Vec<Line>, BenchError> {
     let mut rng = stream(seed, "small network", 0);
     let lines = shipped().choose(&mut rng).map(|(_, lines)| lines.clone());
@@ -32,7 +32,7 @@ pub fn drawn(seed: u64) -> Result<Vec<Line>, BenchError> {
     Ok(lines)
 }
 
-/// What one end holds: half of all channels are drained to one side.
+/// Draws one end's share of a channel. Half of all channels are drained to one side.
 pub fn share(rng: &mut impl Rng) -> f64 {
     match rng.random_range(0..4) {
         0 => rng.random_range(0.02..0.06),

@@ -42,7 +42,7 @@ pub struct Htlc {
     pub max_ppm: u64,
     /// How often it is sent if the node lacks the balance.
     pub attempts: usize,
-    /// Otherwise it fails further on, as a probe does.
+    /// If false, the HTLC fails further on, as a probe does.
     pub can_settle: bool,
 }
 
@@ -58,7 +58,7 @@ pub struct RoutingNode {
     decided_fees: FeePolicies,
     history: FeeHistory,
     pub fee_manager: FeeManager,
-    /// That of the last state.
+    /// The demand that was estimated for the last state.
     demand: Arc<NodeDemand>,
     rules: Arc<Rules>,
     /// Without channels or forwards.
@@ -120,12 +120,12 @@ impl RoutingNode {
         self.network.balances(|all| all[channel.arc ^ 1])
     }
 
-    /// With the reserve of 1 %.
+    /// The local balance, including the reserve of 1 %.
     pub fn local_sat(&self, channel: &OwnChannel) -> u64 {
         self.spendable_msat(channel) / 1_000 + channel.state.funds.capacity.unsigned_abs() / 100
     }
 
-    /// What the node can send over all its channels.
+    /// The total that the node can send over all its channels.
     pub fn funds_msat(&self) -> u64 {
         self.channels.iter().map(|channel| self.spendable_msat(channel)).sum()
     }

@@ -1,7 +1,7 @@
 //! One arm of B9: a node, its customers, and perhaps an agent in `act` mode.
 //!
-//! The liquidity manager is the agent's. What it spends is read from the network's balances, never
-//! from its own book. Liquidity that is unsold at the end counts for nothing.
+//! The liquidity manager is the agent's own. Its spending is read from the network's balances, and
+//! not from its records. Liquidity that is unsold at the end has no value.
 
 use super::forecasts::ForecastLog;
 use super::job::NOW_S;
@@ -22,14 +22,15 @@ use sim_cluster::random::stream;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The agent observes the end of the history.
+/// The agent observes this many hours at the end of the history.
 const OBSERVED_H: u64 = 7 * 24;
-/// The share of rebalances in which a kill is due, and within how many turns of the scheduler.
+/// The share of rebalances in which the agent is killed.
 const KILL_SHARE: f64 = 0.1;
-const KILL_TURNS: u32 = 80;
+/// A kill comes within this many yields to the scheduler.
+const MAX_YIELDS_BEFORE_KILL: u32 = 80;
 
-/// The demand for a node. It must never depend on what the node does: all arms of a seed get the
-/// same.
+/// The demand for a node. It must not depend on the node's actions, so that all arms of a seed get
+/// the same.
 pub trait Customers {
     /// Runs the hour that ends at `now_s`.
     fn hour(&mut self, node: &mut RoutingNode, now_s: u64);
@@ -37,7 +38,7 @@ pub trait Customers {
 
 #[derive(Clone, Copy)]
 pub struct Schedule {
-    /// At least a week.
+    /// The length of the history, which is at least a week.
     pub history_days: u64,
     pub days: u64,
     /// The interval between the agent's rounds.
@@ -104,7 +105,7 @@ impl Run {
         self.node.fees_since_msat(self.start_s) as f64 / 1e3 - self.spent_sat()
     }
 
-    fn note_circular(&mut self, peer: &str, msat: u64, now_s: u64) -> Result<(), BenchError> {
+    fn record_circular(&mut self, peer: &str, msat: u64, now_s: u64) -> Result<(), BenchError> {
         self.circular.push(Cost { at_s: now_s, peer: peer.to_owned(), msat });
         let Terms { hour_msat, day_msat, peer_msat, .. } = TERMS;
         check_budget(self.circular.iter(), HOUR_S, hour_msat, now_s)?;
@@ -113,7 +114,7 @@ impl Run {
     }
 }
 
-async fn turns(count: u32) {
+async fn yield_times(count: u32) {
     for _ in 0..count {
         tokio::task::yield_now().await;
     }
@@ -124,30 +125,31 @@ struct Manager<'a> {
     agent: Agent<'a>,
     network: &'a Network,
     directory: &'a Path,
-    keeper: LiquidityManager<'a>,
+    liquidity: LiquidityManager<'a>,
     kills: Option<ChaCha8Rng>,
     fees: Fees,
     fees_decided_s: u64,
 }
 
-/// A keeper that knows nothing but its files.
+/// Starts a liquidity manager from its files alone, as after a crash.
 async fn start<'a>(
     agent: Agent<'_>,
     node: &'a Network,
     directory: &Path,
 ) -> Result<LiquidityManager<'a>, BenchError> {
-    let book = match agent.kill_seed {
+    let spending = match agent.kill_seed {
         Some(_) => SpendingFile::open(directory).map_err(broken)?,
         None => SpendingFile::default(),
     };
-    let queue = Arc::new(ApprovalQueue::new(TERMS, book));
+    let queue = Arc::new(ApprovalQueue::new(TERMS, spending));
     if let Some(model) = agent.model {
         queue.set_advisor(Advisor::deciding(model.clone()));
     }
     let policy = agent.policy.clone();
     queue.set_policy(policy);
+
     let state = Some(directory.to_owned());
-    let mut keeper = LiquidityManager {
+    let mut liquidity = LiquidityManager {
         approvals: queue,
         node,
         state,
@@ -155,10 +157,11 @@ async fn start<'a>(
         graph_s: 0,
         last: Last::default(),
     };
-    keeper.end_open().await.map_err(broken)?;
+
+    liquidity.end_open().await.map_err(broken)?;
     // The HTLCs that it has cancelled are still on their way back.
-    turns(200).await;
-    Ok(keeper)
+    yield_times(200).await;
+    Ok(liquidity)
 }
 
 /// One round of an agent.
@@ -182,7 +185,7 @@ impl Round for AgentRound<'_, '_> {
         if run.node.are_fees_due {
             manager.fees_decided_s = *now_s;
         }
-        let proposals = manager.keeper.plan(&mut run.node, *now_s).await.map_err(broken)?;
+        let proposals = manager.liquidity.plan(&mut run.node, *now_s).await.map_err(broken)?;
         run.node.set_decided_fees(*now_s);
         Ok(proposals)
     }
@@ -191,22 +194,22 @@ impl Round for AgentRound<'_, '_> {
         let Self { manager, run, now_s } = self;
         let kill_after = manager.kills.as_mut().and_then(|rng| {
             let is_due = rng.random_bool(KILL_SHARE);
-            Some(rng.random_range(0..KILL_TURNS)).filter(|_| is_due)
+            Some(rng.random_range(0..MAX_YIELDS_BEFORE_KILL)).filter(|_| is_due)
         });
         let before_msat = run.node.funds_msat();
         let is_killed = tokio::select! {
             biased;
-            done = manager.keeper.pay_circular(proposal, *now_s) => {
+            done = manager.liquidity.pay_circular(proposal, *now_s) => {
                 done.map(|_| false).map_err(broken)?
             }
-            () = turns(kill_after.unwrap_or(0)), if kill_after.is_some() => true,
+            () = yield_times(kill_after.unwrap_or(0)), if kill_after.is_some() => true,
         };
         if is_killed {
             run.kills += 1;
-            manager.keeper = start(manager.agent, manager.network, manager.directory).await?;
+            manager.liquidity = start(manager.agent, manager.network, manager.directory).await?;
         }
         let cost_msat = before_msat.saturating_sub(run.node.funds_msat());
-        run.note_circular(&proposal.need.peer, cost_msat, *now_s)?;
+        run.record_circular(&proposal.need.peer, cost_msat, *now_s)?;
         Ok(true)
     }
 }
@@ -224,12 +227,13 @@ pub async fn simulate(
     let directory = directory.path();
     let mut manager = None;
     if let Some(agent) = agent {
-        let keeper = start(agent, network, directory).await?;
+        let liquidity = start(agent, network, directory).await?;
         let kills = agent.kill_seed.map(|seed| stream(seed, "kills", 0));
         let fees = schedule.fees;
         manager =
-            Some(Manager { agent, network, directory, keeper, kills, fees, fees_decided_s: 0 });
+            Some(Manager { agent, network, directory, liquidity, kills, fees, fees_decided_s: 0 });
     }
+
     let first_h = schedule.history_days * 24;
     let end_h = first_h + schedule.days * 24;
     let mut run = Run {
@@ -239,6 +243,7 @@ pub async fn simulate(
         kills: 0,
         forecasts: ForecastLog::default(),
     };
+
     let is_unmanaged = agent.is_none() && schedule.fees != Fees::TwiceDaily;
     let mut fees_due_s = 0;
     for hour in 0..end_h {
@@ -268,6 +273,7 @@ pub async fn simulate(
         }
         customers.hour(&mut run.node, now_s + HOUR_S);
     }
+
     if let Some(fault) = &run.node.fee_manager.fault {
         return Err(broken(fault));
     }

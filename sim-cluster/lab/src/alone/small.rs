@@ -1,7 +1,7 @@
-//! Experiment B7: how near does one command come to the optimum that knows every balance, on
-//! networks of 13 nodes, and how near do today's tools?
+//! Experiment B7: how close do `debal rebalance` and other tools come to the optimum, which knows
+//! every balance? The networks have 13 nodes.
 
-use super::job::{Job, Reached, read};
+use super::job::{Job, Measurement, read};
 use super::networks::{drawn, shipped};
 use super::tools::Tool;
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
@@ -10,8 +10,8 @@ use crate::benchmarks::experiment::Watch;
 use crate::benchmarks::report::{Column, Report, Row};
 use debal_rebalance::engine::simulated::{Best, Line, Network, Sender, best};
 
-/// Network, fee limit, and the HTLCs that the real tools sent there on lnd 0.20.1, one run each, in
-/// the order of [`Tool::ALL`].
+/// The network, the fee limit in ppm, and the HTLCs that each real tool sent in one run on lnd
+/// 0.20.1, in the order of [`Tool::ALL`].
 const MEASURED: [(&str, u64, [u32; 4]); 6] = [
     ("12", 300, [3, 3, 1, 3]),
     ("7", 300, [29, 25, 9, 9]),
@@ -20,10 +20,10 @@ const MEASURED: [(&str, u64, [u32; 4]); 6] = [
     ("7", 1_000, [34, 53, 34, 24]),
     ("6", 1_000, [17, 7, 17, 23]),
 ];
-/// Runs of a tool on such a network: the order of its pairs is random.
+/// A tool is run this often on such a network, because it tries its pairs in a random order.
 const RUNS: u64 = 20;
-/// Where the optimum moves less, shares of it say nothing, sat.
-const LITTLE: f64 = 100_000.0;
+/// A case in which the optimum moves less is left out, since a share of so little means nothing.
+const MIN_OPTIMUM_SAT: f64 = 100_000.0;
 
 /// The columns of one case.
 pub const CASE: [Column; 6] = [
@@ -45,11 +45,11 @@ pub const MANY: [Column; 6] = [
     column("htlcs_per_million", "per M sat", 1),
 ];
 
-/// What is drawn of those: metric and title.
+/// The metric and the title of each plot of the drawn cases.
 pub const PLOTS: [(&str, &str); 1] = [("of_optimum", "Amount moved, % of the optimum")];
 
-/// By method, ours first: its runs, each beside the optimum.
-type Runs = Vec<Vec<(Reached, Best)>>;
+/// For each method, DEBAL first: the measurement of each run, and the optimum of its case.
+type Runs = Vec<Vec<(Measurement, Best)>>;
 
 async fn case(
     lines: &[Line],
@@ -61,13 +61,14 @@ async fn case(
     let job = Job::new(&network, &read, Vec::new(), max_ppm)?;
     let from: Vec<_> = job.full.iter().map(|arc| (*arc, job.spare(*arc))).collect();
     let to: Vec<_> = job.drained.iter().map(|arc| (arc ^ 1, job.need(*arc))).collect();
-    let most = best(&network, &from, &to, max_ppm);
-    let mut all = vec![vec![(job.debal(&mut read).await?, most)]];
+    let optimum = best(&network, &from, &to, max_ppm);
+
+    let mut all = vec![vec![(job.debal(&mut read).await?, optimum)]];
     let mut lnd = Sender::new(&network);
     for tool in Tool::ALL {
         let mut runs = Vec::new();
         for seed in seeds.clone() {
-            runs.push((tool.run(&job, &mut lnd, seed).await?, most));
+            runs.push((tool.run(&job, &mut lnd, seed).await?, optimum));
         }
         all.push(runs);
     }
@@ -77,24 +78,27 @@ async fn case(
 fn rows(all: &Runs) -> Vec<Row> {
     let names = std::iter::once("debal").chain(Tool::ALL.map(Tool::name));
     let each = names.zip(all).map(|(name, runs)| {
-        let at = |share: f64| mean(runs, |(it, most)| f64::from(it.sat >= share * most.sat));
-        let cheap = |(it, most): &(Reached, Best)| {
-            f64::from(it.sat > 0.0 && it.fee_msat * 1e3 <= 1.2 * most.ppm * it.paid_sat)
+        let reaches =
+            |share: f64| mean(runs, |(run, optimum)| f64::from(run.sat >= share * optimum.sat));
+        let is_cheap = |(run, optimum): &(Measurement, Best)| {
+            f64::from(run.sat > 0.0 && run.fee_msat * 1e3 <= 1.2 * optimum.ppm * run.paid_sat)
         };
+
         let metrics = [
-            ("of_wish", mean(runs, |(it, _)| 100.0 * it.sat / it.wished_sat)),
-            ("of_optimum", mean(runs, |(it, most)| 100.0 * it.sat / most.sat)),
-            ("at_95", at(0.95)),
-            ("at_85", at(0.85)),
-            ("ppm", ratio(runs, |(it, _)| it.fee_msat * 1e3, |(it, _)| it.paid_sat)),
-            ("fee_within", mean(runs, cheap)),
-            ("payments", mean(runs, |(it, _)| it.payments)),
-            ("htlcs", mean(runs, |(it, _)| it.htlcs)),
-            ("htlcs_per_million", ratio(runs, |(it, _)| it.htlcs, |(it, _)| it.sat / 1e6)),
+            ("of_wish", mean(runs, |(run, _)| 100.0 * run.sat / run.requested_sat)),
+            ("of_optimum", mean(runs, |(run, optimum)| 100.0 * run.sat / optimum.sat)),
+            ("at_95", reaches(0.95)),
+            ("at_85", reaches(0.85)),
+            ("ppm", ratio(runs, |(run, _)| run.fee_msat * 1e3, |(run, _)| run.paid_sat)),
+            ("fee_within", mean(runs, is_cheap)),
+            ("payments", mean(runs, |(run, _)| run.payments)),
+            ("htlcs", mean(runs, |(run, _)| run.htlcs)),
+            ("htlcs_per_million", ratio(runs, |(run, _)| run.htlcs, |(run, _)| run.sat / 1e6)),
         ];
         let mut row = row(name, metrics);
+
         // The other tools' HTLCs take no simulated time.
-        let seconds = Some(mean(runs, |(it, _)| it.seconds)).filter(|time| time.mean > 0.0);
+        let seconds = Some(mean(runs, |(run, _)| run.seconds)).filter(|time| time.mean > 0.0);
         row.metrics.extend(seconds.map(|seconds| ("seconds".to_owned(), seconds)));
         row
     });
@@ -115,9 +119,9 @@ pub fn measured() -> Result<Vec<Report>, BenchError> {
             for (row, real) in rows.iter_mut().skip(1).zip(real) {
                 row.metrics.push(("real_htlcs".to_owned(), exactly(f64::from(*real))));
             }
-            if let Some((it, most)) = all.iter().flatten().next() {
-                let share = exactly(100.0 * most.sat / it.wished_sat);
-                rows.insert(0, row("optimum", [("of_wish", share), ("ppm", exactly(most.ppm))]));
+            if let Some((run, optimum)) = all.iter().flatten().next() {
+                let share = exactly(100.0 * optimum.sat / run.requested_sat);
+                rows.insert(0, row("optimum", [("of_wish", share), ("ppm", exactly(optimum.ppm))]));
             }
             reports.push(report(format!("net {name} at {max_ppm} ppm"), RUNS, rows));
         }
@@ -125,7 +129,7 @@ pub fn measured() -> Result<Vec<Report>, BenchError> {
     Ok(reports)
 }
 
-/// So many drawn networks, each at both limits.
+/// Runs `seeds` drawn networks, each at both fee limits.
 pub fn many(seeds: u64, watch: &mut Watch<'_>) -> Result<Report, BenchError> {
     let mut all: Runs = vec![Vec::new(); Tool::ALL.len() + 1];
     drive(async {
@@ -134,7 +138,9 @@ pub fn many(seeds: u64, watch: &mut Watch<'_>) -> Result<Report, BenchError> {
             for max_ppm in [300, 1_000] {
                 let runs = case(&drawn(seed)?, max_ppm, seed..seed + 1).await?;
                 for (all, runs) in all.iter_mut().zip(runs) {
-                    all.extend(runs.into_iter().filter(|(_, most)| most.sat > LITTLE));
+                    all.extend(
+                        runs.into_iter().filter(|(_, optimum)| optimum.sat > MIN_OPTIMUM_SAT),
+                    );
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! What the pages of B7 and B9 claim, at a size that takes seconds.
+//! Checks the documented results of B7 and B9, at a size that takes seconds.
 
 #![allow(clippy::unwrap_used)]
 
@@ -12,27 +12,28 @@ fn figure(report: &Report, method: &str, metric: &str) -> f64 {
     report.rows.iter().find(|row| row.method == method).unwrap().figure(metric).unwrap().mean
 }
 
-fn narrow(table: &str) {
+fn assert_fits_80_columns(table: &str) {
     assert!(table.lines().all(|line| line.chars().count() <= 80), "{table}");
 }
 
 #[test]
 fn debal_comes_near_the_optimum_and_the_other_tools_near_their_real_htlcs() {
     let cases = small::measured().unwrap();
-    let at = |share| cases.iter().filter(|it| figure(it, "debal", "of_optimum") >= share).count();
+    let at =
+        |share| cases.iter().filter(|case| figure(case, "debal", "of_optimum") >= share).count();
     assert!(at(95.0) >= 5 && at(85.0) == 6, "{cases:?}");
     for case in &cases {
         assert!(figure(case, "debal", "ppm") <= 1.2 * figure(case, "optimum", "ppm"), "{case:?}");
     }
     for tool in super::tools::Tool::ALL {
-        let sum = |metric| cases.iter().map(|it| figure(it, tool.name(), metric)).sum::<f64>();
+        let sum = |metric| cases.iter().map(|case| figure(case, tool.name(), metric)).sum::<f64>();
         assert!((sum("htlcs") / sum("real_htlcs") - 1.0).abs() <= 0.25, "{tool:?}");
     }
-    narrow(&table(&cases[0], &small::CASE));
+    assert_fits_80_columns(&table(&cases[0], &small::CASE));
 }
 
 #[test]
-fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
+fn a_node_whose_payments_flow_one_way_earns_more_with_rebalancing() {
     let model = NeedModel::read(needs::MODEL).unwrap();
     let options = month::Options {
         seeds: 1..=2,
@@ -46,7 +47,7 @@ fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
     for arm in ["one way", "one way, learned"] {
         assert!(figure(&report, arm, "gain_percent") > 0.0, "{arm}: {report:?}");
     }
-    narrow(&table(&report, &month::COLUMNS));
+    assert_fits_80_columns(&table(&report, &month::COLUMNS));
     assert!(figure(&report, "router", "depletion_brier") > 0.0, "{report:?}");
 }
 
@@ -76,8 +77,11 @@ fn the_sparse_node_has_paired_arms_and_scored_forecasts() {
     assert!(base("proportional_over_off") < 0.0, "{report:?}");
     assert_eq!(base("fees_over_proportional"), 0.0);
     assert!(base("demand_error") > 0.0, "{report:?}");
-    narrow(&table(&report, &sparse::COLUMNS));
-    narrow(&table(&report, &sparse::RIVAL_COLUMNS));
-    narrow(&table(&report, &forecasts::COLUMNS));
-    narrow(&table(&sparse::beside_real_node(&report).unwrap(), &sparse::STATISTICS_COLUMNS));
+    assert_fits_80_columns(&table(&report, &sparse::COLUMNS));
+    assert_fits_80_columns(&table(&report, &sparse::RIVAL_COLUMNS));
+    assert_fits_80_columns(&table(&report, &forecasts::COLUMNS));
+    assert_fits_80_columns(&table(
+        &sparse::beside_real_node(&report).unwrap(),
+        &sparse::STATISTICS_COLUMNS,
+    ));
 }

@@ -1,28 +1,28 @@
-//! How today's rebalancers choose pairs and amounts, each inside the loop that an operator needs
-//! around it. All take their routes from lnd.
+//! Models of how other rebalancers choose pairs of channels and amounts. Each runs in the loop that
+//! an operator would put around it, and takes its routes from a model of lnd.
 //!
-//! They must never be made worse than the real tools: B7 holds each against its measured row.
+//! The models must not be worse than the real tools, so B7 shows their measured HTLCs beside them.
 
-use super::job::{Job, Reached};
+use super::job::{Job, Measurement};
 use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{Request, Sender, Sent};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use sim_cluster::random::stream;
 
-/// None of the loops sends less, sat.
-const LEAST: u64 = 10_000;
-/// The loops end after five minutes, which on real nodes are about so many HTLCs.
-const HTLCS: usize = 500;
+const MIN_AMOUNT_SAT: u64 = 10_000;
+/// The real loops end after five minutes, which is about this many HTLCs.
+const MAX_HTLCS: usize = 500;
 
 /// A rebalancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tool {
-    /// Draws a pair and tries all that fits; probes where the last hop but one fails.
+    /// Draws a pair and tries the largest amount. It probes if the last hop but one fails.
     Regolancer,
-    /// `--reckless` with both ends named: the cheapest route, for all, a half, a quarter, a tenth.
+    /// `--reckless` with both channels named: takes the cheapest route, for the whole amount and
+    /// then for a half, a quarter and a tenth.
     RebalanceLnd,
-    /// Draws a source, probes for a route and then for its largest amount; high fees avoided.
+    /// Draws a source, probes for a route, and then for its largest amount. It avoids high fees.
     Bos,
     /// lnd's own sender with the last hop pinned, 5 % of the capacity at a time.
     Lndg,
@@ -45,7 +45,7 @@ impl Tool {
         job: &Job<'a>,
         lnd: &mut Sender<'a>,
         seed: u64,
-    ) -> Result<Reached, BenchError> {
+    ) -> Result<Measurement, BenchError> {
         lnd.forget();
         let mut rng = stream(seed, self.name(), 0);
         let mut run = Run { job, lnd, paid: Vec::new(), htlcs: 0 };
@@ -53,9 +53,9 @@ impl Tool {
             match self {
                 Self::Regolancer => while run.regolancer(&mut rng) {},
                 Self::RebalanceLnd => run.rebalance_lnd(&mut rng),
-                Self::Bos => run.in_turns(3, |run, to| run.bos(to, &mut rng)),
-                // Asking again would get the same answer.
-                Self::Lndg => run.in_turns(1, Run::lndg),
+                Self::Bos => run.round_robin(3, |run, to| run.bos(to, &mut rng)),
+                // A second attempt would get the same routes.
+                Self::Lndg => run.round_robin(1, Run::lndg),
             }
             Ok(run.paid)
         };
@@ -72,10 +72,16 @@ struct Run<'r, 'a> {
 
 impl Run<'_, '_> {
     fn route(&self, from: &[u32], to: u32, sat: u64, time_pref: f64) -> Option<Vec<u32>> {
-        if sat < LEAST || self.htlcs >= HTLCS {
+        if sat < MIN_AMOUNT_SAT || self.htlcs >= MAX_HTLCS {
             return None;
         }
-        self.lnd.query(&Request { from, to: to ^ 1, sat, max_ppm: self.job.ask.max_ppm, time_pref })
+        self.lnd.query(&Request {
+            from,
+            to: to ^ 1,
+            sat,
+            max_ppm: self.job.request.max_ppm,
+            time_pref,
+        })
     }
 
     fn send(&mut self, route: &[u32], sat: u64, settle: bool) -> Sent {
@@ -87,12 +93,12 @@ impl Run<'_, '_> {
 
     fn affordable(&self, route: &[u32], sat: u64) -> bool {
         let hops = self.job.network.map().price(route, sat * 1_000, 0, false).unwrap_or_default();
-        let most = sat * 1_000 + sat * self.job.ask.max_ppm / 1_000;
-        hops.first().is_some_and(|hop| hop.amount_msat <= most)
+        let max_msat = sat * 1_000 + sat * self.job.request.max_ppm / 1_000;
+        hops.first().is_some_and(|hop| hop.amount_msat <= max_msat)
     }
 
-    /// Route after route, until one carries the amount or lnd knows none.
-    fn insist(
+    /// Tries routes until one carries the amount, and returns it. `None` if lnd finds no more.
+    fn try_routes(
         &mut self,
         from: &[u32],
         to: u32,
@@ -111,13 +117,14 @@ impl Run<'_, '_> {
         None
     }
 
-    /// Calls for each drained channel in turn, until each has failed so often in a row.
-    fn in_turns(&mut self, patience: u8, mut call: impl FnMut(&mut Self, u32) -> bool) {
+    /// Calls the tool for each drained channel in turn, until each has failed `max_failures` times
+    /// in a row.
+    fn round_robin(&mut self, max_failures: u8, mut call: impl FnMut(&mut Self, u32) -> bool) {
         let mut open: Vec<(u32, u8)> = self.job.drained.iter().map(|to| (*to, 0)).collect();
         while !open.is_empty() {
             open.retain_mut(|(to, failed)| {
                 *failed = if call(self, *to) { 0 } else { *failed + 1 };
-                *failed < patience
+                *failed < max_failures
             });
         }
     }
@@ -128,7 +135,7 @@ impl Run<'_, '_> {
         all.filter(|(from, to)| job.peer(*from) != job.peer(*to)).collect()
     }
 
-    /// One call, which ends at its first payment.
+    /// One call of regolancer, which ends with its first payment.
     fn regolancer(&mut self, rng: &mut impl Rng) -> bool {
         let mut pairs = self.pairs();
         while let Some((from, to)) = pairs.choose(rng).copied() {
@@ -138,8 +145,8 @@ impl Run<'_, '_> {
             match sent {
                 Sent::Arrived => return true,
                 Sent::Failed(at) if at + 2 == route.len() => {
-                    let less = self.five_probes(&route, sat);
-                    if less.is_some_and(|sat| self.send(&route, sat, true) == Sent::Arrived) {
+                    let smaller = self.probe_amount(&route, sat);
+                    if smaller.is_some_and(|sat| self.send(&route, sat, true) == Sent::Arrived) {
                         return true;
                     }
                 }
@@ -150,14 +157,20 @@ impl Run<'_, '_> {
         false
     }
 
-    /// The least amount first, then bisection.
-    fn five_probes(&mut self, route: &[u32], mut high: u64) -> Option<u64> {
-        let (mut low, mut sat, mut good, mut probes) = (LEAST, LEAST, None, 0);
+    /// Probes for the largest amount below `high`: first the minimum, and then by bisection.
+    fn probe_amount(&mut self, route: &[u32], mut high: u64) -> Option<u64> {
+        let mut low = MIN_AMOUNT_SAT;
+        let mut sat = MIN_AMOUNT_SAT;
+        let mut largest = None;
+        let mut probes = 0;
         while probes < 5 && high - low > high / 1_000 {
             if self.affordable(route, sat) {
                 probes += 1;
                 match self.send(route, sat, false) {
-                    Sent::Arrived => (low, good) = (sat, Some(sat)),
+                    Sent::Arrived => {
+                        low = sat;
+                        largest = Some(sat);
+                    }
                     _ => high = sat,
                 }
             } else {
@@ -165,46 +178,55 @@ impl Run<'_, '_> {
             }
             sat = low.midpoint(high);
         }
-        good
+        largest
     }
 
     fn rebalance_lnd(&mut self, rng: &mut impl Rng) {
         // lnd lists channels by their peers' keys, which are random.
-        let (job, mut pairs) = (self.job, self.pairs());
+        let job = self.job;
+        let mut pairs = self.pairs();
         let mut listed: Vec<u32> = job.ours().collect();
         listed.shuffle(rng);
-        pairs
-            .sort_by_key(|(from, to)| [to, from].map(|arc| listed.iter().position(|it| it == arc)));
+        pairs.sort_by_key(|(from, to)| {
+            [to, from].map(|arc| listed.iter().position(|listed_arc| listed_arc == arc))
+        });
+
         for percent in [100, 50, 25, 10] {
             for (from, to) in pairs.iter().copied() {
                 let sat = || job.spare(from).min(job.need(to)) * percent / 100;
-                while self.insist(&[from], to, sat(), -1.0, true).is_some() {}
+                while self.try_routes(&[from], to, sat(), -1.0, true).is_some() {}
             }
         }
     }
 
-    /// One call. It thinks in peers, and lets any other pay that has little inbound.
+    /// One call of bos. It adds up the channels of each peer, and takes any other peer with little
+    /// inbound liquidity as a source.
     fn bos(&mut self, to: u32, rng: &mut impl Rng) -> bool {
-        const STEP: u64 = 50_000;
-        const LITTLE_INBOUND: u64 = 4_294_967;
+        const STEP_SAT: u64 = 50_000;
+        const MAX_INBOUND_SAT: u64 = 4_294_967;
         let job = self.job;
-        let with = |arc: u32| job.ours().filter(move |other| job.peer(*other) == job.peer(arc));
-        let half = with(to).map(|arc| job.capacity(arc) / 2).sum::<u64>();
-        let need = half.saturating_sub(with(to).map(|arc| job.local(arc)).sum());
+        let channels_with_peer =
+            |arc: u32| job.ours().filter(move |other| job.peer(*other) == job.peer(arc));
+        let half = channels_with_peer(to).map(|arc| job.capacity(arc) / 2).sum::<u64>();
+        let need = half.saturating_sub(channels_with_peer(to).map(|arc| job.local(arc)).sum());
         let probe = rng.random_range(200_000..400_000).min(need);
-        let lends = |from: &u32| {
-            let inbound: u64 = with(*from).map(|arc| job.local(arc ^ 1)).sum();
-            let has = job.sendable_msat(*from) / 1_000;
-            job.peer(*from) != job.peer(to) && has > probe && inbound < LITTLE_INBOUND
+
+        let is_source = |from: &u32| {
+            let inbound: u64 = channels_with_peer(*from).map(|arc| job.local(arc ^ 1)).sum();
+            let sendable_sat = job.sendable_msat(*from) / 1_000;
+            job.peer(*from) != job.peer(to) && sendable_sat > probe && inbound < MAX_INBOUND_SAT
         };
-        let sources: Vec<u32> = job.ours().filter(lends).collect();
-        let Some(from) = sources.choose(rng).filter(|_| need >= STEP) else { return false };
-        let Some(route) = self.insist(&[*from], to, probe, 0.0, false) else { return false };
-        let (mut low, mut high) = (0, need);
-        while high - low > STEP {
+        let sources: Vec<u32> = job.ours().filter(is_source).collect();
+        let Some(from) = sources.choose(rng).filter(|_| need >= STEP_SAT) else { return false };
+
+        let Some(route) = self.try_routes(&[*from], to, probe, 0.0, false) else { return false };
+        let mut low = 0;
+        let mut high = need;
+        while high - low > STEP_SAT {
             let sat = low.midpoint(high);
             if self.send(&route, sat, false) == Sent::Arrived { low = sat } else { high = sat }
         }
+
         let sat = low.max(probe);
         self.affordable(&route, sat) && self.send(&route, sat, true) == Sent::Arrived
     }
@@ -218,6 +240,6 @@ impl Run<'_, '_> {
             .copied()
             .filter(|from| job.spare(*from) > sat && job.peer(*from) != job.peer(to))
             .collect();
-        self.insist(&from, to, sat, 0.0, true).is_some()
+        self.try_routes(&from, to, sat, 0.0, true).is_some()
     }
 }

@@ -44,7 +44,7 @@ pub const KINDS: [Kind; 3] = [
 pub struct Steady {
     kind: Kind,
     seed: u64,
-    /// By the channel's place.
+    /// Indexed by the channel's place.
     is_sink: Vec<bool>,
 }
 

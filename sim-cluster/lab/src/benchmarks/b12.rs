@@ -3,16 +3,12 @@
 use crate::benchmarks::method::{Method, check};
 use crate::benchmarks::methods::local::Local;
 use crate::benchmarks::methods::revive::Revive;
-use crate::benchmarks::states::State;
 use crate::train::Error;
 use crate::train::b12::{Rival, RivalResult};
+use crate::train::world::State;
 
-/// Revive has one leader for the whole network.
 pub const RIVALS: [Rival; 2] = [
-    Rival {
-        name: "Revive, model",
-        rebalance: |state, seed| rebalance(&Revive { group: usize::MAX }, state, seed),
-    },
+    Rival { name: "Revive, model", rebalance: |state, seed| rebalance(&Revive, state, seed) },
     Rival {
         name: "Pickhardt-Nowostawski",
         rebalance: |state, seed| rebalance(&Local, state, seed),
@@ -21,12 +17,12 @@ pub const RIVALS: [Rival; 2] = [
 
 fn rebalance(method: &dyn Method, state: &State, seed: u64) -> Result<RivalResult, Error> {
     let failure = |error: crate::benchmarks::BenchError| Error::Usage(error.to_string());
-    let outcome = method.settle(state, seed).map_err(failure)?;
+    let outcome = method.rebalance(state, seed).map_err(failure)?;
     check(method, state, &outcome).map_err(failure)?;
 
     Ok(RivalResult {
         held_msat: outcome.held_msat,
-        cycles: outcome.cycles.len() as u64,
-        htlcs: outcome.cycles.iter().map(|(hops, _)| u64::from(*hops)).sum(),
+        cycles: outcome.cycle_hops.len() as u64,
+        htlcs: outcome.cycle_hops.iter().sum::<usize>() as u64,
     })
 }

@@ -1,4 +1,4 @@
 //! Progress of a benchmark.
 
-/// Is told what is being done, by any thread.
+/// A callback for progress messages. Any thread may call it.
 pub type Watch<'a> = dyn FnMut(&str) + Send + 'a;

@@ -1,7 +1,7 @@
-//! The rivals of DEBAL in the benchmarks, and the tables, plots and pages of their results.
+//! The rival methods of B12, and the output formats of B7 and B9.
 //!
-//! [`b12`] lists the rivals, which are the [`methods`]. Each gets the same [`states`], and
-//! [`report`] shows every figure as the mean over seeds with its 95 % interval.
+//! [`b12`] lists the rivals. They implement [`method::Method`], and are in [`methods`]. [`report`]
+//! shows every figure as the mean over seeds with its 95 % interval.
 
 pub mod b12;
 pub mod error;
@@ -9,7 +9,6 @@ pub mod experiment;
 pub mod method;
 pub mod methods;
 pub mod report;
-pub mod states;
 
 pub use debal_simulator::figures;
 pub use error::BenchError;

@@ -1,49 +1,48 @@
-//! The only source of chance of this crate: ChaCha8 by seed and stream.
+//! A random number generator for training: ChaCha8, selected by a seed and a stream number.
 //!
-//! It must never be seeded by a clock or by the machine: the same two numbers give the same draws
-//! on every machine and in every release.
+//! The distributions are implemented here, so that the same two numbers give the same draws on
+//! every machine and with every release of `rand`.
 
 use rand::{RngCore, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// A stream of draws.
 #[derive(Debug, Clone)]
 pub(crate) struct Draw {
     generator: ChaCha8Rng,
-    /// The second normal of a pair, not yet handed out.
+    /// The polar method yields two normal values at a time. This is the unused one.
     spare: Option<f64>,
 }
 
 impl Draw {
-    /// The stream `stream` of `seed`.
     pub fn new(seed: u64, stream: u64) -> Self {
         let mut generator = ChaCha8Rng::seed_from_u64(seed);
         generator.set_stream(stream);
         Self { generator, spare: None }
     }
 
-    /// Uniform in [0, 1).
+    /// A uniform value in [0, 1).
     pub fn uniform(&mut self) -> f64 {
         (self.generator.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    /// Uniform in [low, high).
+    /// A uniform value in [low, high).
     pub(crate) fn between(&mut self, low: f64, high: f64) -> f64 {
         low + (high - low) * self.uniform()
     }
 
-    /// Uniform among `0..count`; `count` must not be 0.
+    /// A uniform index in `0..count`. `count` must not be 0.
     pub fn below(&mut self, count: usize) -> usize {
         ((self.uniform() * count as f64) as usize).min(count.saturating_sub(1))
     }
 
-    /// Standard normal (polar method).
+    /// A standard normal value, by the polar method.
     pub fn normal(&mut self) -> f64 {
         if let Some(spare) = self.spare.take() {
             return spare;
         }
         loop {
-            let (x, y) = (2.0 * self.uniform() - 1.0, 2.0 * self.uniform() - 1.0);
+            let x = 2.0 * self.uniform() - 1.0;
+            let y = 2.0 * self.uniform() - 1.0;
             let square = x * x + y * y;
             if square > 0.0 && square < 1.0 {
                 let scale = (-2.0 * square.ln() / square).sqrt();
@@ -53,7 +52,7 @@ impl Draw {
         }
     }
 
-    /// Exponential with the mean given.
+    /// An exponentially distributed value with this mean.
     pub fn exponential(&mut self, mean: f64) -> f64 {
         -mean * (1.0 - self.uniform()).ln()
     }
@@ -72,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_those_of_the_laws() {
+    fn the_distributions_have_the_expected_moments() {
         let mut draw = Draw::new(7, 0);
         let normals: Vec<f64> = (0..100_000).map(|_| draw.normal()).collect();
         let mean = normals.iter().sum::<f64>() / 1e5;

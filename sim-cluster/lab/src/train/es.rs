@@ -1,50 +1,49 @@
-//! Evolution strategies: mirrored perturbations, ranks, Adam.
+//! Evolution strategies, with mirrored perturbations, rank-based fitness and Adam.
 //!
-//! It must never give another result on another number of threads, or after a stop and a resume:
-//! generation g draws from the stream g alone, and a checkpoint is the whole state.
+//! The result depends neither on the number of threads nor on a stop and a resume: each generation
+//! has its own random stream, and a checkpoint holds the whole state.
 
 use crate::train::draw::Draw;
 use crate::train::pool;
 use crate::train::{Error, Progress, Watch};
 use serde::{Deserialize, Serialize};
 
-/// How to search.
+/// The hyperparameters of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Settings {
-    /// Mirrored pairs a generation.
+    /// The number of mirrored pairs in a generation.
     pub pairs: usize,
-    /// Most generations.
+    /// The maximum number of generations.
     pub generations: usize,
-    /// Standard deviation of a perturbation.
+    /// The standard deviation of a perturbation.
     pub sigma: f64,
-    /// Step of Adam at the start; it falls linearly to a tenth.
+    /// Adam's initial learning rate. It falls linearly to a tenth.
     pub step: f64,
-    /// Stop after this many checks without a better one.
+    /// The search stops after this many validations without an improvement.
     pub patience: usize,
-    /// Check the mean every so many generations.
+    /// The number of generations between two validations.
     pub check_every: usize,
 }
 
-/// The whole state after some generations.
+/// The state of a search. Checkpoints store it under these field names.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct State {
-    /// Seed of all draws.
     pub seed: u64,
-    /// Generations done.
+    /// The number of finished generations.
     pub generation: usize,
-    /// The mean of the search.
+    /// The current parameters, around which perturbations are drawn.
     pub mean: Vec<f32>,
-    /// First moments of Adam.
+    /// Adam's first moments.
     first: Vec<f32>,
-    /// Second moments of Adam.
+    /// Adam's second moments.
     second: Vec<f32>,
-    /// Checked score before the first generation.
+    /// The validation score before the first generation.
     pub first_score: Option<f64>,
-    /// Best checked score so far.
+    /// The best validation score so far.
     pub best_score: Option<f64>,
-    /// The mean that had it.
+    /// The parameters that had the best score.
     pub best: Vec<f32>,
-    /// Checks since then.
+    /// The number of validations since the best.
     pub stale: usize,
 }
 
@@ -64,25 +63,24 @@ impl State {
             stale: 0,
         }
     }
-}
 
-impl State {
-    /// Whether all parts are of one size, as they must be after a file was read.
-    pub(crate) fn is_whole(&self) -> bool {
+    /// Whether all vectors have the same length, which a damaged checkpoint may violate.
+    pub(crate) fn is_consistent(&self) -> bool {
         let width = self.mean.len();
         [&self.first, &self.second, &self.best].iter().all(|part| part.len() == width)
     }
 }
 
-/// What is searched for: higher is better. Both must be functions of their arguments alone.
+/// The objective of a search. Higher scores are better, and both functions must be deterministic.
 pub trait Task: Sync {
-    /// Score of `values` in `generation` (all members of a generation meet the same chance).
+    /// The training score of `values`. All candidates of a generation get the same random cases.
     fn score(&self, values: &[f32], generation: usize) -> f64;
-    /// Score of the mean on what no generation trains on; decides which mean is kept.
+    /// The score on validation cases, which decides which parameters are kept.
     fn check(&self, values: &[f32]) -> f64;
 }
 
-/// Runs until the generations are done, or nothing gets better, or the watcher says stop.
+/// Searches until the last generation, until the score stops improving, or until `watch` returns
+/// `false`. Calls `save` after each validation.
 pub fn search(
     task: &dyn Task,
     settings: &Settings,
@@ -94,8 +92,9 @@ pub fn search(
         state.first_score = Some(task.check(&state.mean));
         state.best_score = state.first_score;
     }
+
     while state.generation < settings.generations && state.stale < settings.patience {
-        generation(task, settings, &mut state);
+        run_generation(task, settings, &mut state);
         let last = state.generation == settings.generations;
         if state.generation.is_multiple_of(settings.check_every.max(1)) || last {
             let score = task.check(&state.mean);
@@ -106,15 +105,16 @@ pub fn search(
             } else {
                 state.stale += 1;
             }
+
             save(&state)?;
             let best = state.best_score.unwrap_or(score);
-            let go_on = watch(&Progress {
+            let should_continue = watch(&Progress {
                 stage: "search",
                 done: state.generation,
                 total: settings.generations,
                 note: format!("score {score:.2}, best {best:.2}"),
             });
-            if !go_on {
+            if !should_continue {
                 break;
             }
         }
@@ -122,32 +122,36 @@ pub fn search(
     Ok(state)
 }
 
-/// One generation: perturb, score, step.
-fn generation(task: &dyn Task, settings: &Settings, state: &mut State) {
+/// Runs one generation: scores perturbations of the mean, and moves it along the estimated
+/// gradient.
+fn run_generation(task: &dyn Task, settings: &Settings, state: &mut State) {
     let index = state.generation;
     let width = state.mean.len();
     let noise: Vec<f32> = {
         let mut draw = Draw::new(state.seed, index as u64);
         (0..settings.pairs * width).map(|_| draw.normal() as f32).collect()
     };
+
     let mean = &state.mean;
     let sigma = settings.sigma as f32;
-    let scores = pool::map(2 * settings.pairs, pool::threads(), |member| {
-        let sign = if member % 2 == 0 { sigma } else { -sigma };
-        let noise = &noise[member / 2 * width..(member / 2 + 1) * width];
+    let scores = pool::map(2 * settings.pairs, pool::threads(), |candidate| {
+        let sign = if candidate % 2 == 0 { sigma } else { -sigma };
+        let noise = &noise[candidate / 2 * width..(candidate / 2 + 1) * width];
         let values: Vec<f32> = mean.iter().zip(noise).map(|(m, n)| m + sign * n).collect();
         task.score(&values, index)
     });
+
     let ranks = centred_ranks(&scores);
-    let mut slope = vec![0.0_f32; width];
+    let mut gradient = vec![0.0_f32; width];
     for (pair, noise) in noise.chunks_exact(width).enumerate() {
         let weight = (ranks[2 * pair] - ranks[2 * pair + 1]) as f32;
-        for (s, n) in slope.iter_mut().zip(noise) {
-            *s += weight * n;
+        for (sum, noise) in gradient.iter_mut().zip(noise) {
+            *sum += weight * noise;
         }
     }
+
     let scale = 1.0 / settings.pairs as f32;
-    adam(settings, state, &slope, scale);
+    adam(settings, state, &gradient, scale);
     state.generation += 1;
 }
 
@@ -157,23 +161,25 @@ fn centred_ranks(scores: &[f64]) -> Vec<f64> {
     order.sort_by(|a, b| scores[*a].total_cmp(&scores[*b]));
     let mut ranks = vec![0.0; scores.len()];
     let top = (scores.len().max(2) - 1) as f64;
-    for (rank, member) in order.into_iter().enumerate() {
-        ranks[member] = rank as f64 / top - 0.5;
+    for (rank, candidate) in order.into_iter().enumerate() {
+        ranks[candidate] = rank as f64 / top - 0.5;
     }
     ranks
 }
 
-fn adam(settings: &Settings, state: &mut State, slope: &[f32], scale: f32) {
-    const KEEP_FIRST: f32 = 0.9;
-    const KEEP_SECOND: f32 = 0.99;
+fn adam(settings: &Settings, state: &mut State, gradient: &[f32], scale: f32) {
+    const BETA_1: f32 = 0.9;
+    const BETA_2: f32 = 0.99;
     let done = state.generation as f32 / settings.generations.max(1) as f32;
     let step = settings.step as f32 * (1.0 - 0.9 * done);
     let time = state.generation as i32 + 1;
-    let (bias_first, bias_second) = (1.0 - KEEP_FIRST.powi(time), 1.0 - KEEP_SECOND.powi(time));
-    for (index, slope) in slope.iter().enumerate() {
-        let slope = slope * scale;
-        let first = KEEP_FIRST * state.first[index] + (1.0 - KEEP_FIRST) * slope;
-        let second = KEEP_SECOND * state.second[index] + (1.0 - KEEP_SECOND) * slope * slope;
+    let bias_first = 1.0 - BETA_1.powi(time);
+    let bias_second = 1.0 - BETA_2.powi(time);
+
+    for (index, gradient) in gradient.iter().enumerate() {
+        let gradient = gradient * scale;
+        let first = BETA_1 * state.first[index] + (1.0 - BETA_1) * gradient;
+        let second = BETA_2 * state.second[index] + (1.0 - BETA_2) * gradient * gradient;
         state.first[index] = first;
         state.second[index] = second;
         state.mean[index] += step * (first / bias_first) / ((second / bias_second).sqrt() + 1e-8);
@@ -184,7 +190,7 @@ fn adam(settings: &Settings, state: &mut State, slope: &[f32], scale: f32) {
 mod tests {
     use super::*;
 
-    /// A bowl whose lowest point is (1, -2, 3).
+    /// A quadratic objective whose optimum is (1, -2, 3).
     struct Bowl;
 
     impl Task for Bowl {
@@ -219,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn it_finds_the_bottom_of_a_bowl() {
+    fn the_optimum_of_a_quadratic_is_found() {
         let found = run(State::new(5, vec![0.0; 3]), 300);
         assert!(found.best_score.unwrap() > -0.01, "{found:?}");
     }

@@ -30,11 +30,11 @@ pub fn compile(text: &str) -> Result<Rules, Fault> {
     Rules::compile(text, "the benchmark's rules", &mut no_files, Options::default())
 }
 
-/// What a node and its agent have recorded, apart from failed forwards.
+/// The records of a node and its agent, apart from failed forwards.
 #[derive(Clone, Debug, Default)]
 pub struct FeeHistory {
     records: RecordedHistory,
-    /// By channel. The others are as old as the node's first forward.
+    /// Keyed by channel. The others are as old as the node's first forward.
     opened_s: BTreeMap<u64, i64>,
     first_forward_s: Option<i64>,
     /// When the agent was installed.
@@ -110,7 +110,7 @@ impl History for WithFailures<'_> {
     }
 }
 
-/// What an agent's fee manager keeps from pass to pass.
+/// The state that an agent's fee manager keeps from pass to pass.
 #[derive(Clone, Debug, Default)]
 pub struct FeeManager {
     /// The learner's constants.

@@ -110,12 +110,13 @@ pub(crate) trait Arcs {
 /// One sender at each node, all with the same graph.
 pub struct Senders {
     channels: Vec<PublicChannel>,
-    /// By node, as are the next two.
+    /// Indexed by node, as are the next two.
     leaving: Vec<Vec<usize>>,
     keys: Vec<PublicKey>,
     scorers: Vec<ProbabilisticScorer<Arc<Graph>, &'static Quiet>>,
     graph: Arc<Graph>,
-    /// Of the last update. LDK takes only those within the two weeks before the real time.
+    /// The time of the last update. LDK accepts only times within the two weeks before the real
+    /// time.
     timestamp: u32,
 }
 

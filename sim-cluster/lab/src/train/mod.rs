@@ -1,7 +1,7 @@
-//! Simulators and training behind `debal learn`, and the benchmarks B11 and B12.
+//! Model training for `debal learn`, the benchmarks B11 and B12, and their simulators.
 //!
-//! Deterministic by seed on any number of threads. It must never be needed for a decision of a
-//! running node: what it makes are model files, and a node without them has its rule.
+//! Results depend only on the seed, and not on the number of threads. No running node needs this
+//! code: training only writes model files.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -25,48 +25,35 @@ pub mod world;
 
 pub use stats::Row;
 
-/// How far something long has come.
+/// The progress of a long computation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
-    /// What is being done.
+    /// The name of the current stage.
     pub stage: &'static str,
-    /// Parts done.
+    /// The number of finished steps.
     pub done: usize,
-    /// Parts in all.
+    /// The total number of steps.
     pub total: usize,
-    /// What there is to say.
+    /// Details for the user, such as the current score.
     pub note: String,
 }
 
-/// Who is told of progress; answers whether to go on.
+/// A callback for progress. It returns whether the computation should continue.
 pub type Watch<'a> = dyn FnMut(&Progress) -> bool + 'a;
 
-/// Why training or evaluation did not happen.
+/// An error of training or evaluation.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file could not be read or written.
     #[error("{path}: {source}")]
-    File {
-        /// The file.
-        path: String,
-        /// What the system said.
-        source: std::io::Error,
-    },
-    /// A file is not what it should be.
-    #[error("{path}: {why}")]
-    Content {
-        /// The file.
-        path: String,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// A network to be paid over cannot be had.
-    #[error("{0}")]
-    World(#[from] world::WorldError),
-    /// What tensors refuse.
+    File { path: String, source: std::io::Error },
+    /// A file's content is invalid.
+    #[error("{path}: {reason}")]
+    Content { path: String, reason: String },
+    /// An error of the tensor library.
     #[error("training: {0}")]
     Tensor(#[from] candle_core::Error),
-    /// What was asked for cannot be done.
+    /// The options are invalid, or cannot be carried out.
     #[error("{0}")]
     Usage(String),
 }

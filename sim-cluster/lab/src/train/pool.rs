@@ -1,21 +1,21 @@
-//! The same work on several threads, with the same result on any number of them.
-//!
-//! It must never let an answer depend on which thread gave it or when.
+//! A parallel map whose result does not depend on the number of threads.
 
-/// `work` of every index in `0..count`, in order. `threads` of 0 counts as 1.
+/// Calls `work` for every index in `0..count`, and returns the results in order. With 0 threads, it
+/// uses one.
 pub fn map<T: Send>(count: usize, threads: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     let threads = threads.clamp(1, count.max(1));
     if threads == 1 {
         return (0..count).map(work).collect();
     }
+
     let mut slots: Vec<Option<T>> = (0..count).map(|_| None).collect();
-    let share = count.div_ceil(threads);
+    let chunk_size = count.div_ceil(threads);
     std::thread::scope(|scope| {
-        for (part, slots) in slots.chunks_mut(share).enumerate() {
+        for (chunk, slots) in slots.chunks_mut(chunk_size).enumerate() {
             let work = &work;
             scope.spawn(move || {
                 for (offset, slot) in slots.iter_mut().enumerate() {
-                    *slot = Some(work(part * share + offset));
+                    *slot = Some(work(chunk * chunk_size + offset));
                 }
             });
         }
@@ -23,7 +23,7 @@ pub fn map<T: Send>(count: usize, threads: usize, work: impl Fn(usize) -> T + Sy
     slots.into_iter().flatten().collect()
 }
 
-/// Two threads where the machine has them: documented times are for two cores.
+/// At most two threads, because the documented run times are for two cores.
 pub fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from).min(2)
 }

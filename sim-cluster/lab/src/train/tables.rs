@@ -6,7 +6,7 @@ use comfy_table::{CellAlignment, Table};
 use std::fmt;
 
 pub(crate) fn word(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
+    value.to_possible_value().map(|possible| possible.get_name().to_owned()).unwrap_or_default()
 }
 
 pub(crate) fn number(value: f64, digits: usize) -> String {

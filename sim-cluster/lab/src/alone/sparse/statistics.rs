@@ -60,7 +60,7 @@ struct Channel {
     capacity_sat: f64,
     /// Over its whole life, more than 80 % of its volume has gone out.
     is_one_way: bool,
-    /// In the measured days.
+    /// The sales of the measured days.
     sales: Vec<Transfer>,
     receipts: Vec<Transfer>,
 }

@@ -1,18 +1,14 @@
-//! The exact optimum, proven: the yardstick, and a leader that is told every balance.
-//!
-//! An answer without a valid certificate must never become a row.
+//! The optimal circulation, verified by its certificate so that a solver bug cannot become a
+//! result.
 
 use crate::benchmarks::BenchError;
 use debal_plan::solver::circulation::{Circulation, ResidualArc, certify, solve};
 use debal_plan::solver::score::Score;
 
-/// The optimum of `arcs` with its certificate checked.
-///
-/// # Errors
-/// What the solver refuses; a certificate that does not hold.
+/// Solves for the circulation of the highest value over `arcs`, and checks its certificate.
 pub fn optimum(nodes: u32, arcs: &[ResidualArc]) -> Result<Circulation, BenchError> {
-    let free = vec![Score::ZERO; arcs.len()];
-    let best = solve(nodes, arcs, &free)?;
-    certify(nodes, arcs, &free, &best.flows_msat, &best.potentials)?;
+    let no_penalties = vec![Score::ZERO; arcs.len()];
+    let best = solve(nodes, arcs, &no_penalties)?;
+    certify(nodes, arcs, &no_penalties, &best.flows_msat, &best.potentials)?;
     Ok(best)
 }

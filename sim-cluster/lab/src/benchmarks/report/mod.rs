@@ -1,8 +1,5 @@
-//! What an experiment found, and the ways to show it: JSON and CSV for programs, a table of at
-//! most 80 columns, plots, and one page for people. Every experiment uses these and none has its
-//! own.
-//!
-//! Rendering must never compute a figure that the report does not have.
+//! The results of B7 and B9, and their output formats: JSON, CSV, a text table, plots and HTML. All
+//! formats show the figures of a [`Report`] as they are.
 
 mod page;
 mod plot;
@@ -12,48 +9,45 @@ mod text;
 pub use page::page;
 pub use plot::plots;
 pub use table::{Column, table};
-pub use text::{csv, json, jsons};
+pub use text::{csv, json, json_array};
 
 use crate::benchmarks::figures::Figure;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
-/// One experiment on one graph from one kind of state.
+/// The results of one experiment on one network.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Report {
-    /// `b1` to `b5`.
+    /// The experiment's name, such as `b7`.
     pub experiment: String,
-    /// The graph's name.
+    /// A description of the network.
     pub graph: String,
-    /// How many seeds, from 1 on.
+    /// The number of seeds.
     pub seeds: u64,
-    /// How states are drawn.
+    /// A description of the initial balances.
     pub state: String,
-    /// A row per method.
     pub rows: Vec<Row>,
 }
 
-/// What one method reached.
+/// The results of one method.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Row {
-    /// The method.
     pub method: String,
-    /// Its figures, in the experiment's order.
+    /// The figure of each metric, in the experiment's order.
     #[serde(serialize_with = "in_order")]
     pub metrics: Vec<(String, Figure)>,
 }
 
 impl Row {
-    /// The figure of a metric.
     #[must_use]
     pub fn figure(&self, name: &str) -> Option<Figure> {
         self.metrics.iter().find(|(known, _)| known == name).map(|(_, figure)| *figure)
     }
 }
 
-/// A list of pairs as an object that keeps their order.
-fn in_order<S: Serializer>(pairs: &[(String, Figure)], to: S) -> Result<S::Ok, S::Error> {
-    let mut map = to.serialize_map(Some(pairs.len()))?;
+/// Serialises the pairs as an object, in their order.
+fn in_order<S: Serializer>(pairs: &[(String, Figure)], serializer: S) -> Result<S::Ok, S::Error> {
+    let mut map = serializer.serialize_map(Some(pairs.len()))?;
     for (name, figure) in pairs {
         map.serialize_entry(name, figure)?;
     }

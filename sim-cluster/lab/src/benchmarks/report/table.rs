@@ -1,28 +1,23 @@
-//! The report as a table for a terminal, at most 80 columns wide.
-//!
-//! A mean stands with its interval where there is room; nothing is rounded to look better than it
-//! is.
+//! Renders a report as a text table.
 
 use super::Report;
 use crate::benchmarks::figures::Figure;
 use comfy_table::presets::ASCII_MARKDOWN;
 use comfy_table::{CellAlignment, Table};
 
-/// A column: the metric, its heading, and how many digits after the point.
+/// One column of a table.
 #[derive(Debug, Clone, Copy)]
 pub struct Column {
-    /// The metric.
     pub metric: &'static str,
-    /// What stands above it.
     pub heading: &'static str,
-    /// Digits after the point.
+    /// The number of decimals.
     pub digits: usize,
     /// Whether the interval is printed.
     pub interval: bool,
 }
 
 impl Column {
-    /// The figure as text; a dash where there is none.
+    /// The figure as text, or a dash if there is none.
     #[must_use]
     pub fn cell(&self, figure: Option<Figure>) -> String {
         let Some(Figure { mean, ci95 }) = figure else { return "-".to_owned() };
@@ -34,7 +29,6 @@ impl Column {
     }
 }
 
-/// Renders the report.
 #[must_use]
 pub fn table(report: &Report, columns: &[Column]) -> String {
     let mut table = Table::new();

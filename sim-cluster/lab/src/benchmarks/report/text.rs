@@ -1,24 +1,16 @@
-//! The report for programs: JSON and CSV.
-//!
-//! A field must never be left out: programs count on all of them.
+//! Renders reports as JSON and CSV. Scripts depend on their fields, so none may be removed.
 
 use super::Report;
 use crate::benchmarks::BenchError;
 use debal_text::csv::Field;
 
 /// `{"experiment","graph","seeds","state","rows":[{"method","metrics":{name:{"mean","ci95"}}}]}`.
-///
-/// # Errors
-/// A report that JSON cannot carry (none exists).
 pub fn json(report: &Report) -> Result<String, BenchError> {
     serde_json::to_string_pretty(report).map_err(|e| BenchError::Write(e.to_string()))
 }
 
-/// A list of reports, each as [`json`] has it.
-///
-/// # Errors
-/// As [`json`].
-pub fn jsons(reports: &[Report]) -> Result<String, BenchError> {
+/// An array of reports, each in the format of [`json`].
+pub fn json_array(reports: &[Report]) -> Result<String, BenchError> {
     serde_json::to_string_pretty(reports).map_err(|e| BenchError::Write(e.to_string()))
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct LogLoss {
 
 /// A channel that is enabled both ways and has no parallel one.
 struct Single {
-    /// Its position among the routable channels.
+    /// The channel's position among the routable ones.
     position: usize,
     ends: [usize; 2],
     /// Each end's `max_htlc` as a share of the capacity.

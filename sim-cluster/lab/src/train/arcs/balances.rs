@@ -4,7 +4,7 @@
 //! Most laws are near the aggregate figures of mainnet; the others teach the model to follow known
 //! channels that disagree. It never sees a real graph.
 
-use super::module::{Inputs, Module, fresh};
+use super::module::{Inputs, Module, initial_weights};
 use super::optimizer::{Effort, State, adam};
 use crate::train::{Error, Progress, Watch, failure};
 use candle_core::{D, Device, Tensor};
@@ -255,7 +255,7 @@ fn knowledge(
             let bucket = (seen * 20.0).floor().min(19.0) / 20.0;
             if rng.random_bool(0.7) { (bucket, bucket + 0.05) } else { (seen, seen) }
         } else if rng.random_bool(tried) {
-            let [own, other] = channel.fees.map(|fee| fee.map(|it| it.ppm));
+            let [own, other] = channel.fees.map(|fee| fee.map(|policy| policy.ppm));
             let amount = log_uniform(rng, 0.005, 0.6);
             let at = if (own < other) == rng.random_bool(0.8) { amount } else { 1.0 - amount };
             if seen < at { (0.0, at) } else { (at, 1.0) }
@@ -315,7 +315,8 @@ fn loss(module: &Module, Batch { inputs, shares }: &Batch) -> Result<Tensor, Err
     let count = shares.len();
     // Adds the outputs of a channel's second arc, reversed, to those of its first.
     let fold = (0..2 * BINS * BINS).map(|at| {
-        let (row, column) = (at / BINS, at % BINS);
+        let row = at / BINS;
+        let column = at % BINS;
         f32::from(row == column || row + column == 2 * BINS - 1)
     });
     let fold = Tensor::from_vec(fold.collect(), (2 * BINS, BINS), &Device::Cpu)?;
@@ -340,9 +341,9 @@ fn mean_loss(module: &Module, seed: u64, checks: u64) -> Result<f64, Error> {
 
 /// Trains for `effort.steps` steps at `effort.rate`, each on new networks.
 pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State, Error> {
-    let mut values = fresh(LAYERS, seed);
+    let mut values = initial_weights(LAYERS, seed);
     values.iter_mut().rev().take(BINS).for_each(|bias| *bias = 0.0);
-    let mut state = State::with_values(seed, values);
+    let mut state = State::with_values(values);
     let module = Module::new(LAYERS, &state.values)?;
     let checks = CHECKS.min(effort.steps as u64 / 10 + 1);
     state.first_loss = Some(mean_loss(&module, seed, checks)?);
@@ -350,11 +351,11 @@ pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result
         let loss = loss(&module, &batch(seed, "balances", state.step as u64)?)?;
         adam(&mut state, module.gradient_of(&loss)?, effort);
         module.set(&state.values)?;
-        let (done, total) = (state.step, effort.steps);
+        let done = state.step;
+        let total = effort.steps;
         watch(&Progress { stage: "steps", done, total, note: String::new() });
     }
-    state.best_loss = Some(mean_loss(&module, seed, checks)?);
-    state.best.clone_from(&state.values);
+    state.final_loss = Some(mean_loss(&module, seed, checks)?);
     Ok(state)
 }
 

@@ -4,7 +4,7 @@
 //! step draws rough counts from those shares, for a history of a random length.
 
 use super::balances::{LAYERS, log_uniform, sometimes};
-use super::module::{Inputs, Module, fresh};
+use super::module::{Inputs, Module, initial_weights};
 use super::optimizer::{Effort, State, adam};
 use crate::train::group::routes::{Preference, Routes};
 use crate::train::group::world::{Arc, Network};
@@ -224,7 +224,7 @@ pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result
     let cases = (0..=effort.steps / STEPS_PER_CASE).map(|_| Case::draw(rng));
     let cases = cases.collect::<Result<Vec<Case>, Error>>()?;
 
-    let mut state = State::with_values(seed, fresh(LAYERS, seed));
+    let mut state = State::with_values(initial_weights(LAYERS, seed));
     let module = Module::new(LAYERS, &state.values)?;
     state.first_loss = Some(mean_loss(&module, seed)?);
 
@@ -235,8 +235,7 @@ pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result
         watch(&Progress { stage: "steps", done: state.step, total: effort.steps, note });
     }
 
-    state.best_loss = Some(mean_loss(&module, seed)?);
-    state.best.clone_from(&state.values);
+    state.final_loss = Some(mean_loss(&module, seed)?);
     Ok(state)
 }
 

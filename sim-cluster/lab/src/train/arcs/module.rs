@@ -1,7 +1,7 @@
-//! The same network as `debal_learn::gnn`, in tensors that know their gradients.
+//! The network of `debal_learn::gnn` in candle's tensors, which can compute its gradient.
 //!
-//! It must never use `scatter` or `scatter_add`, whose gradients are wrong in candle 0.11:
-//! `index_select` and `index_add` do it.
+//! It uses `index_select` and `index_add`, because the gradients of `scatter` and `scatter_add` are
+//! wrong in candle 0.11.
 
 use crate::train::Error;
 use crate::train::draw::Draw;
@@ -9,60 +9,63 @@ use candle_core::{Device, Tensor, Var};
 use debal_learn::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES, OUTPUTS, shapes};
 use debal_learn::model;
 
-/// Stream of first weights; steps of a training use the streams from 0.
-const FIRST_WEIGHTS: u64 = 1 << 40;
-/// Tensors of one layer.
-const PER_LAYER: usize = 9;
-/// The largest of the readout's first biases, as log-odds.
-const FIRST_ODDS: f64 = 5.0;
+/// The random stream of the initial weights. Training steps use the streams from 0 on.
+const INITIAL_WEIGHTS_STREAM: u64 = 1 << 40;
+const TENSORS_PER_LAYER: usize = 9;
+/// The bound on the readout's initial biases, as log-odds.
+const MAX_INITIAL_LOG_ODDS: f64 = 5.0;
 /// The shares of a capacity from which those biases are derived.
 const KNOTS: [f32; OUTPUTS] =
     [0.0, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.4, 0.45, 0.5, 0.55, 0.6, 0.7, 0.8, 0.9, 1.0];
 
-/// One graph at one moment, as tensors.
+/// A graph and its features, as tensors.
 #[derive(Debug)]
 pub(crate) struct Inputs {
     arcs: Tensor,
     nodes: Tensor,
+    /// For each arc, the node that it leaves.
     tail: Tensor,
     head: Tensor,
-    back: Tensor,
-    share: Tensor,
+    /// For each arc, the opposite direction of its channel.
+    reverse: Tensor,
+    /// One over each node's degree, which turns a sum over its arcs into a mean.
+    inverse_degree: Tensor,
 }
 
 impl Inputs {
-    /// Of a graph and what is known of it.
     pub fn new(graph: &Graph, features: &Features) -> Result<Self, Error> {
-        let (arcs, nodes) = (graph.arcs(), graph.nodes());
+        let arcs = graph.arcs();
+        let nodes = graph.nodes();
         let numbers =
             |all: Vec<f32>, shape: (usize, usize)| Tensor::from_vec(all, shape, &Device::Cpu);
         let ends = |of: &dyn Fn(usize) -> usize| {
             let all: Vec<u32> = (0..arcs).map(|arc| of(arc) as u32).collect();
             Tensor::from_vec(all, arcs, &Device::Cpu)
         };
+
         let share = (0..nodes).map(|node| 1.0 / graph.leaving(node).len().max(1) as f32);
         Ok(Self {
             arcs: numbers(features.arcs.as_flattened().to_vec(), (arcs, ARC_FEATURES))?,
             nodes: numbers(features.nodes.as_flattened().to_vec(), (nodes, NODE_FEATURES))?,
             tail: ends(&|arc| graph.tail(arc))?,
             head: ends(&|arc| graph.head(arc))?,
-            back: ends(&|arc| arc ^ 1)?,
-            share: numbers(share.collect(), (nodes, 1))?,
+            reverse: ends(&|arc| arc ^ 1)?,
+            inverse_degree: numbers(share.collect(), (nodes, 1))?,
         })
     }
 }
 
-/// The network as variables.
+/// The network's trainable weights.
 #[derive(Debug)]
 pub(crate) struct Module {
     variables: Vec<Var>,
     layers: usize,
 }
 
-/// First weights, in the order of `debal_learn::gnn::shapes`: normal, so that what goes through
-/// keeps its scale.
-pub(crate) fn fresh(layers: usize, seed: u64) -> Vec<f32> {
-    let mut draw = Draw::new(seed, FIRST_WEIGHTS);
+/// Draws the initial weights, in the order of `debal_learn::gnn::shapes`. They are normal, and
+/// scaled to preserve the variance of activations.
+pub(crate) fn initial_weights(layers: usize, seed: u64) -> Vec<f32> {
+    let mut draw = Draw::new(seed, INITIAL_WEIGHTS_STREAM);
     let mut values = Vec::new();
     let all = shapes(layers);
     let last = all.len() - 2;
@@ -82,10 +85,12 @@ pub(crate) fn fresh(layers: usize, seed: u64) -> Vec<f32> {
     values
 }
 
-/// The readout's first biases. The shipped models can be trained again only from these.
+/// The readout's initial biases. The shipped models can be reproduced only from these.
 fn prior() -> [f32; OUTPUTS] {
-    let odds = |share: f64| ((1.0 - share) / share).ln().clamp(-FIRST_ODDS, FIRST_ODDS);
-    let mut out = [FIRST_ODDS as f32; OUTPUTS];
+    let odds = |share: f64| {
+        ((1.0 - share) / share).ln().clamp(-MAX_INITIAL_LOG_ODDS, MAX_INITIAL_LOG_ODDS)
+    };
+    let mut out = [MAX_INITIAL_LOG_ODDS as f32; OUTPUTS];
     for (slot, pair) in out[1..].iter_mut().zip(KNOTS.windows(2)) {
         let step = odds(f64::from(pair[0])) - odds(f64::from(pair[1]));
         // The inverse of (x + sqrt(x^2 + 4)) / 2.
@@ -96,57 +101,63 @@ fn prior() -> [f32; OUTPUTS] {
 }
 
 impl Module {
-    /// With `values` in the order of `debal_learn::gnn::shapes`.
+    /// `values` are in the order of `debal_learn::gnn::shapes`.
     pub fn new(layers: usize, values: &[f32]) -> Result<Self, Error> {
         let mut variables = Vec::new();
-        let mut at = 0;
+        let mut offset = 0;
         for (rows, columns) in shapes(layers) {
-            let part = values.get(at..at + rows * columns).unwrap_or_default();
+            let part = values.get(offset..offset + rows * columns).unwrap_or_default();
             let tensor = Tensor::from_slice(part, (rows, columns), &Device::Cpu)?;
             variables.push(Var::from_tensor(&tensor)?);
-            at += rows * columns;
+            offset += rows * columns;
         }
         Ok(Self { variables, layers })
     }
 
-    /// Other values.
+    /// Replaces all weights.
     pub(crate) fn set(&self, values: &[f32]) -> Result<(), Error> {
-        let mut at = 0;
+        let mut offset = 0;
         for variable in &self.variables {
             let count = variable.elem_count();
-            let part = values.get(at..at + count).unwrap_or_default();
+            let part = values.get(offset..offset + count).unwrap_or_default();
             variable.set(&Tensor::from_slice(part, variable.dims(), &Device::Cpu)?)?;
-            at += count;
+            offset += count;
         }
         Ok(())
     }
 
-    /// What comes out per arc.
+    /// The forward pass. Returns each arc's outputs.
     pub(crate) fn raw(&self, inputs: &Inputs) -> Result<Tensor, Error> {
         let weights = |index: usize| self.variables[index].as_tensor();
         let affine = |x: &Tensor, index: usize| -> Result<Tensor, Error> {
             Ok(x.matmul(weights(index))?.broadcast_add(weights(index + 1))?)
         };
+
         let mut arcs = affine(&inputs.arcs, 0)?.relu()?;
         let mut nodes = affine(&inputs.nodes, 2)?.relu()?;
         for layer in 0..self.layers {
-            let first = 4 + layer * PER_LAYER;
+            let first = 4 + layer * TENSORS_PER_LAYER;
+            // Update each node from the means of its outgoing and incoming arcs.
             let mut sum = nodes.matmul(weights(first))?;
             let zeros = nodes.zeros_like()?;
-            let out = zeros.index_add(&inputs.tail, &arcs, 0)?.broadcast_mul(&inputs.share)?;
-            let back = zeros.index_add(&inputs.head, &arcs, 0)?.broadcast_mul(&inputs.share)?;
-            sum = (sum + out.matmul(weights(first + 1))?)?;
-            sum = (sum + back.matmul(weights(first + 2))?)?;
+            let outgoing =
+                zeros.index_add(&inputs.tail, &arcs, 0)?.broadcast_mul(&inputs.inverse_degree)?;
+            let incoming =
+                zeros.index_add(&inputs.head, &arcs, 0)?.broadcast_mul(&inputs.inverse_degree)?;
+            sum = (sum + outgoing.matmul(weights(first + 1))?)?;
+            sum = (sum + incoming.matmul(weights(first + 2))?)?;
             nodes = (nodes + sum.broadcast_add(weights(first + 3))?.relu()?)?;
-            let other = arcs.index_select(&inputs.back, 0)?;
+
+            // Update each arc from its opposite direction and its two nodes.
+            let reverse = arcs.index_select(&inputs.reverse, 0)?;
             let mut sum = arcs.matmul(weights(first + 4))?;
-            sum = (sum + other.matmul(weights(first + 5))?)?;
+            sum = (sum + reverse.matmul(weights(first + 5))?)?;
             let tail = nodes.matmul(weights(first + 6))?.index_select(&inputs.tail, 0)?;
             let head = nodes.matmul(weights(first + 7))?.index_select(&inputs.head, 0)?;
             sum = ((sum + tail)? + head)?;
             arcs = (arcs + sum.broadcast_add(weights(first + 8))?.relu()?)?;
         }
-        affine(&arcs, 4 + self.layers * PER_LAYER)
+        affine(&arcs, 4 + self.layers * TENSORS_PER_LAYER)
     }
 
     pub(super) fn gradient_of(&self, loss: &Tensor) -> Result<Vec<f32>, Error> {
@@ -162,12 +173,12 @@ impl Module {
     }
 }
 
-/// The values as a model's tensors.
+/// Splits the weights into the tensors of a model file.
 pub(crate) fn tensors(layers: usize, values: &[f32]) -> Vec<model::Tensor> {
-    let mut at = 0;
+    let mut offset = 0;
     let tensor = |(rows, columns): (usize, usize)| {
-        let values = values.get(at..at + rows * columns).unwrap_or_default().to_vec();
-        at += rows * columns;
+        let values = values.get(offset..offset + rows * columns).unwrap_or_default().to_vec();
+        offset += rows * columns;
         model::Tensor { rows, columns, values }
     };
     shapes(layers).into_iter().map(tensor).collect()
@@ -201,7 +212,7 @@ mod tests {
         let shipped = ModelFile::read(demand::MODEL).unwrap().tensors;
         let trained: Vec<f32> = shipped.into_iter().flat_map(|tensor| tensor.values).collect();
 
-        for values in [fresh(LAYERS, 7), trained] {
+        for values in [initial_weights(LAYERS, 7), trained] {
             let expected = Module::new(LAYERS, &values).unwrap().raw(&inputs).unwrap();
             let expected: Vec<Vec<f32>> = expected.to_vec2().unwrap();
             let network = Network::from_tensors(&tensors(LAYERS, &values)).unwrap();
@@ -219,7 +230,7 @@ mod tests {
         const STEP: f64 = 2e-3;
         let (graph, features) = sample();
         let inputs = Inputs::new(&graph, &features).unwrap();
-        let values = fresh(LAYERS, 3);
+        let values = initial_weights(LAYERS, 3);
         let module = Module::new(LAYERS, &values).unwrap();
         let loss = || module.raw(&inputs).unwrap().tanh().unwrap().mean_all().unwrap();
 

@@ -64,7 +64,7 @@ pub(super) struct Month {
     pub(super) members: Vec<Earnings>,
     pub(super) customers: Totals,
     pub(super) circular: Rebalances,
-    /// Their failed HTLCs include those of rebates.
+    /// The cycles' totals, whose failed HTLCs include those of rebates.
     pub(super) cycles: Rebalances,
     /// The cycles that a member refused.
     pub(super) refused: f64,
@@ -84,14 +84,14 @@ struct Simulation<'a> {
     job: Job<'a>,
     advisor: Advisor,
     traffic: Traffic,
-    /// By place in the group: whether the hourly budget has held the member up.
+    /// Indexed by place in the group: whether the hourly budget has held the member up.
     is_waiting: Vec<bool>,
-    /// By place in the group; empty in the arms that rebalance only in rounds.
+    /// Indexed by place in the group; empty in the arms that rebalance only in rounds.
     watches: Vec<NodeWatch>,
     circular: Tally,
-    /// By node: the fees from members' circular payments.
+    /// Indexed by node: the fees from members' circular payments.
     forwarded_msat: Vec<u64>,
-    /// By place in the group: its funds when the measured days began.
+    /// Indexed by place in the group: its funds when the measured days began.
     start_funds_msat: Vec<u64>,
 }
 

@@ -35,7 +35,7 @@ struct Competitor {
 #[derive(Default)]
 pub(super) struct Competitors {
     nodes: Vec<Competitor>,
-    /// By arc: its rate in the graph file.
+    /// Indexed by arc: its rate in the graph file.
     listed_ppm: Vec<u64>,
 }
 

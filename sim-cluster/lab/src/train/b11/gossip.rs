@@ -30,7 +30,7 @@ struct Update {
 #[derive(Clone)]
 struct KnownLimits {
     gossip: LateGossip,
-    /// By arc.
+    /// Keyed by arc.
     limits_sat: BTreeMap<usize, f32>,
 }
 
@@ -38,11 +38,11 @@ struct KnownLimits {
 pub(super) struct Gossip {
     /// The rates by arc in each of the last steps, newest first.
     rates: VecDeque<Vec<f32>>,
-    /// By node: the age of its graph, in steps.
+    /// Indexed by node: the age of its graph, in steps.
     delays: Vec<usize>,
-    /// By node.
+    /// Indexed by node.
     updates: Vec<Vec<Update>>,
-    /// By age in steps.
+    /// Indexed by age in steps.
     limits: Vec<KnownLimits>,
 }
 

@@ -85,7 +85,7 @@ impl Arm {
         }
     }
 
-    /// The same arm, except that its small members keep their rates.
+    /// The control arm, which differs only in that its small members keep their rates.
     const fn abstaining(self) -> Option<Self> {
         match self {
             Self::Fees => Some(Self::LargeFees),

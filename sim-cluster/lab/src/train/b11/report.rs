@@ -81,7 +81,7 @@ struct Figures {
     /// The geometric mean of the small members' own ratios.
     small_over_off: f64,
     small_over_off_ci95: f64,
-    /// The same, over keeping their rates while the large members learn theirs.
+    /// That mean, relative to keeping their rates while the large members learn theirs.
     small_over_abstaining: f64,
     small_over_abstaining_ci95: f64,
     /// The shares of all members and of the small ones that earn less than in `off`.
@@ -89,7 +89,7 @@ struct Figures {
     small_below_off: f64,
     /// The share of the members that earn a tenth less than alone.
     tenth_less: f64,
-    /// The same, if a paired t-test over the months of a seed confirms a loss.
+    /// The share of the members for which a paired t-test over a seed's months confirms that loss.
     clearly_less: f64,
     /// The fees from customers.
     income_sat: Figure,
@@ -178,7 +178,7 @@ fn geometric_ratio(seeds: &[Vec<Paired>]) -> (f64, f64) {
 struct Comparison<'a> {
     own: &'a [Month],
     off: &'a [Month],
-    /// These three are empty if they did not run.
+    /// This and the next two are empty if their arm did not run.
     alone: &'a [Month],
     abstaining: &'a [Month],
     proportional: &'a [Month],

@@ -20,7 +20,7 @@ pub type FeeRates = BTreeMap<u64, u64>;
 /// A node that runs another tool instead of DEBAL.
 pub struct RivalNode {
     rival: Rival,
-    /// Otherwise it only sets fees.
+    /// If false, the tool only sets fees.
     pub rebalances: bool,
 }
 

@@ -39,7 +39,7 @@ struct Label {
     fee_sat: f32,
     penalty_sat: f32,
     probability: f32,
-    /// Its last arc.
+    /// The route's last arc.
     arc: u32,
 }
 
@@ -56,9 +56,9 @@ pub(super) struct Query<'a> {
     pub(super) scorer: &'a Scorer,
     /// The weight of the scorer's penalties against fees.
     pub(super) caution: f32,
-    /// By arc, as far as the sender knows them.
+    /// Indexed by arc, as far as the sender knows them.
     pub(super) rates: &'a [f32],
-    /// By arc: the smallest amount that it is known not to carry.
+    /// Indexed by arc: the smallest amount that it is known not to carry.
     pub(super) limits_sat: &'a [f32],
     pub(super) now_s: u64,
 }
@@ -101,16 +101,16 @@ impl Query<'_> {
 
 #[derive(Clone)]
 pub(super) struct Router {
-    /// By arc.
+    /// Indexed by arc.
     pub(super) links: Vec<Link>,
-    /// By node.
+    /// Indexed by node.
     leaving: Vec<Vec<Link>>,
-    /// By destination, then by origin.
+    /// Indexed by destination, then by origin.
     distances: Vec<Vec<Distance>>,
-    /// By arc: the rates behind the distances.
+    /// Indexed by arc: the rates behind the distances.
     least_rates: Vec<f32>,
     labels: Vec<Label>,
-    /// By node: the cost of its label, or less than zero once it is final.
+    /// Indexed by node: the cost of its label, or less than zero once it is final.
     costs_sat: Vec<f32>,
     /// The bits of a positive float sort as its value does.
     open: BinaryHeap<Reverse<(u32, u32)>>,

@@ -162,9 +162,9 @@ impl Liquidity {
 /// One customer's knowledge. The lists grow as it learns.
 #[derive(Clone)]
 pub(super) enum Scorer {
-    /// By channel.
+    /// Indexed by channel.
     Ldk(Vec<Option<Box<Liquidity>>>),
-    /// By arc.
+    /// Indexed by arc.
     Lnd(Vec<Results>),
 }
 

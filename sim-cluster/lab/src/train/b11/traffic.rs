@@ -35,7 +35,7 @@ pub(super) type Hops = Vec<(usize, u64)>;
 #[derive(Clone, Copy)]
 struct Failure {
     hop: usize,
-    /// Otherwise the channel lacks the balance, or its limit is lower.
+    /// If false, the channel lacks the balance, or its limit is lower.
     is_underpaid: bool,
 }
 
@@ -43,20 +43,20 @@ struct Failure {
 pub(super) struct Traffic {
     pub(super) histories: Histories,
     pub(super) totals: Totals,
-    /// By node: the fees that customers and competitors have paid it.
+    /// Indexed by node: the fees that customers and competitors have paid it.
     pub(super) income_msat: Vec<u64>,
     pub(super) limits: AnnouncedLimits,
     router: Router,
-    /// By node.
+    /// Indexed by node.
     scorers: Vec<Scorer>,
-    /// By node: the weight of its scorer's penalties against fees.
+    /// Indexed by node: the weight of its scorer's penalties against fees.
     cautions: Vec<f32>,
     gossip: Gossip,
-    /// By arc: the rates that the current payment's sender knows.
+    /// Indexed by arc: the rates that the current payment's sender knows.
     known_rates: Vec<f32>,
-    /// By relation: its latest route.
+    /// Indexed by relation: its latest route.
     routes: Vec<Vec<usize>>,
-    /// By arc. Between payments, these are the capacities.
+    /// Indexed by arc. Between payments, these are the capacities.
     limits_sat: Vec<f32>,
     /// The arcs whose limit the current payment has lowered.
     limited: Vec<usize>,

@@ -159,7 +159,7 @@ pub(super) struct Scenario<'a> {
     pub(super) seed: u64,
     pub(super) scale: Scale,
     pub(super) events: Events,
-    /// Its members are all candidates.
+    /// A world in which every candidate is a member.
     pub(super) world: World<'a>,
     pub(super) traffic: Traffic,
 }

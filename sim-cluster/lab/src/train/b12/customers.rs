@@ -51,7 +51,7 @@ pub(super) struct Workload {
     /// The most routes that a payment tries, or the most searches of LDK.
     pub(super) routes: u8,
     pub(super) senders: Senders,
-    /// For each node.
+    /// The payments of each node in a day.
     pub(super) payments_per_day: u16,
     pub(super) gossip_minutes: u16,
 }
@@ -128,10 +128,10 @@ impl Arcs for Nodes<'_> {
 /// Payments at equal intervals.
 pub(super) struct Customers {
     payments: Vec<Payment>,
-    /// Of all nodes.
+    /// The payments of all nodes in a day.
     per_day: u64,
     workload: Workload,
-    /// By sender and arc.
+    /// Indexed by sender and arc.
     failures: Vec<BTreeMap<usize, Failure>>,
     /// `None` for our own models of senders.
     ldk: Option<ldk::Senders>,
@@ -329,7 +329,7 @@ mod tests {
         world::piece(&world::shipped_graph().unwrap(), Cut::Hubs, 12).unwrap()
     }
 
-    /// The same payment once in each epoch.
+    /// Customers that send one payment once in each epoch.
     fn repeating(payment: Payment, routes: u8, senders: Senders) -> Customers {
         let workload = Workload {
             demand: Demand::None,

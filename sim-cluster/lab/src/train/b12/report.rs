@@ -26,7 +26,7 @@ pub struct Report {
     epochs: u16,
     start: Start,
     members: Members,
-    /// At rest.
+    /// The results without traffic.
     pieces: Vec<Piece>,
     traffic: Vec<Traffic>,
 }
@@ -37,9 +37,9 @@ struct Piece {
     channels: usize,
     /// The optimum's share of the imbalance at the start.
     removable: Figure,
-    /// With every node as a member.
+    /// The results with every node as a member.
     methods: Vec<Method>,
-    /// With a third of the nodes as members.
+    /// The results with a third of the nodes as members.
     priors: Vec<PriorRow>,
 }
 
@@ -54,7 +54,7 @@ struct Figure {
 struct Method {
     name: &'static str,
     removed_of_optimum: Figure,
-    /// The same over the exact solution of the lenders' objective.
+    /// The removed imbalance, relative to the exact solution of the lenders' objective.
     removed_of_objective: Figure,
     below_theta: Figure,
     /// The difference on the same seeds.
@@ -107,7 +107,7 @@ struct Costs {
     rounds: f64,
     refreshes: f64,
     refused_cycles: f64,
-    /// The same by reason.
+    /// The refused cycles, by reason.
     refusals: BTreeMap<String, f64>,
     failed_cycles: f64,
     paid_rebates: f64,

@@ -17,7 +17,7 @@ const TRUE_DEMAND_EPOCHS: u16 = 288;
 #[derive(Clone, Copy)]
 struct Totals {
     payments: PaymentTotals,
-    /// Those of rebalancing; `None` for an exact solution, which is not cut into cycles.
+    /// The HTLCs of rebalancing; `None` for an exact solution, which is not cut into cycles.
     htlcs: Option<u64>,
     /// The rebates' part of those; `None` for all methods but DEBAL.
     rebate_htlcs: Option<u64>,

@@ -42,7 +42,7 @@ fn hubs(graph: &Graph, nodes: usize) -> Graph {
     graph.induced(&joined)
 }
 
-/// The same piece for every seed. Each end of a channel keeps a reserve of 1 %.
+/// Cuts a piece, which does not depend on the seed. Each end of a channel keeps a reserve of 1 %.
 pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Error> {
     let available = graph.nodes.len();
     if available < nodes {

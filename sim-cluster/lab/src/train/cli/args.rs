@@ -1,6 +1,4 @@
-//! The command line of `debal learn` as it is typed.
-//!
-//! Only words: it must never do anything.
+//! The arguments of `debal learn`.
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
@@ -12,7 +10,7 @@ pub(super) const DEFAULT_SEEDS: usize = 10;
 #[derive(Debug, Parser)]
 #[command(name = "debal learn", version, max_term_width = 100)]
 #[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
-pub struct Line {
+pub struct Arguments {
     /// Print JSON.
     #[arg(long, global = true)]
     pub json: bool,
@@ -39,7 +37,7 @@ pub enum Command {
     },
 }
 
-/// What is learned.
+/// The model that a command concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum What {
     /// Balances of the channels of a Lightning graph.
@@ -59,7 +57,7 @@ pub enum Profile {
     Ci,
 }
 
-/// Words of `train`.
+/// The arguments of `train`.
 #[derive(Debug, Args)]
 pub struct Train {
     /// The model to train.
@@ -85,7 +83,7 @@ pub struct Train {
     pub resume: bool,
 }
 
-/// Words of `evaluate`.
+/// The arguments of `evaluate`.
 #[derive(Debug, Args)]
 pub struct Evaluate {
     /// The model to evaluate.

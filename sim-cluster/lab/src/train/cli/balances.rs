@@ -1,8 +1,8 @@
 //! `debal learn ... --what balances`: the GNN for Lightning graphs.
 
 use super::args::{Evaluate, Profile, Train, What};
-use super::files::{self, Made};
-use super::{Shown, show, teller};
+use super::files::{self, TrainingRecord};
+use super::{Output, progress_printer, show};
 use crate::train::arcs::announced;
 use crate::train::arcs::balances::{self, LAYERS, STEPS};
 use crate::train::arcs::module;
@@ -21,8 +21,9 @@ pub(crate) struct Recipe {
     pub name: &'static str,
     pub steps: usize,
     pub fit: fn(u64, &Effort, &mut Watch<'_>) -> Result<State, Error>,
-    /// For the model's record: the training data, and the value that the loss is of.
+    /// A description of the training data, for the model's record.
     pub data: &'static str,
+    /// The quantity that the model predicts, likewise.
     pub label: &'static str,
 }
 
@@ -37,58 +38,63 @@ pub(crate) const BALANCES: Recipe = Recipe {
 impl Recipe {
     pub(crate) fn train(
         &self,
-        given: &Train,
+        args: &Train,
         command: &str,
         err: &mut dyn Write,
-    ) -> Result<Shown, Error> {
+    ) -> Result<Output, Error> {
         let Self { name, data, label, .. } = *self;
-        if given.checkpoint.is_some() {
+        if args.checkpoint.is_some() {
             return Err(Error::Usage(format!("--what {name} takes no --checkpoint")));
         }
-        let effort = match given.profile {
+        let effort = match args.profile {
             Profile::Full => Effort { steps: self.steps, ..FULL },
             Profile::Ci => CI,
         };
-        let seed = given.seed;
-        let steps = given.generations.unwrap_or(effort.steps);
-        let begun = Instant::now();
-        let found = (self.fit)(seed, &Effort { steps, ..effort }, &mut teller(err))?;
-        let seconds = begun.elapsed().as_secs_f64();
-        let tensors = module::tensors(LAYERS, &found.best);
+        let seed = args.seed;
+        let steps = args.generations.unwrap_or(effort.steps);
+        let started = Instant::now();
+        let state = (self.fit)(seed, &Effort { steps, ..effort }, &mut progress_printer(err))?;
+        let seconds = started.elapsed().as_secs_f64();
+        let tensors = module::tensors(LAYERS, &state.values);
         let file =
             ModelFile { kind: Kind::Arcs, name: format!("{name}-{seed}"), version: 1, tensors };
-        let (first, best) =
-            (found.first_loss.unwrap_or(f64::NAN), found.best_loss.unwrap_or(f64::NAN));
+        let first = state.first_loss.unwrap_or(f64::NAN);
+        let last = state.final_loss.unwrap_or(f64::NAN);
         let figures = format!(
             "steps = {steps}\nloss_first = {first:.5} # cross-entropy of {label}, on \
-             networks not trained on\nloss_best = {best:.5}\n"
+             networks not trained on\nloss_best = {last:.5}\n"
         );
-        files::write_made(&given.out, &file, &Made { command, seed, data, seconds }, &figures)?;
-        let out = given.out.display().to_string();
+        files::write_with_record(
+            &args.out,
+            &file,
+            &TrainingRecord { command, seed, data, seconds },
+            &figures,
+        )?;
+        let out = args.out.display().to_string();
         let text = format!(
-            "{name}: {steps} steps, loss {first:.4} -> {best:.4}, {seconds:.0} s\n\
+            "{name}: {steps} steps, loss {first:.4} -> {last:.4}, {seconds:.0} s\n\
              written to {out}\n"
         );
         let json = json!({
-            "kind": name, "seed": seed, "steps": steps, "loss_first": first, "loss_best": best,
-            "seconds": seconds, "out": out, "learned": best < first,
+            "kind": name, "seed": seed, "steps": steps, "loss_first": first, "loss_best": last,
+            "seconds": seconds, "out": out, "learned": last < first,
         });
-        Ok(Shown { json, text })
+        Ok(Output { json, text })
     }
 }
 
-fn model(given: &Evaluate) -> Result<BalanceModel, Error> {
-    let path = given.model.as_deref();
+fn model(args: &Evaluate) -> Result<BalanceModel, Error> {
+    let path = args.model.as_deref();
     BalanceModel::new(&files::read_model(path, MODEL)?)
-        .map_err(|refused| files::content(path, &refused))
+        .map_err(|refused| files::invalid_model(path, &refused))
 }
 
-pub(crate) fn evaluate_announced(given: &Evaluate) -> Result<Shown, Error> {
-    let path = given.graph.as_ref().filter(|_| given.what == What::Balances);
+pub(crate) fn evaluate_announced(args: &Evaluate) -> Result<Output, Error> {
+    let path = args.graph.as_ref().filter(|_| args.what == What::Balances);
     let path = path.ok_or_else(|| Error::Usage("--announced needs --what balances".to_owned()))?;
     let graph =
         debal_plan::topology::load(path).map_err(|error| Error::Usage(error.to_string()))?;
-    let scores = announced::evaluate(&model(given)?, &graph)?;
+    let scores = announced::evaluate(&model(args)?, &graph)?;
     let losses = &scores.log_loss;
     let mut text = format!(
         "{} nodes reveal the balances of {} channels. Log loss; lower is better:\n",
@@ -102,26 +108,26 @@ pub(crate) fn evaluate_announced(given: &Evaluate) -> Result<Shown, Error> {
     ] {
         text += &format!("{loss:.3}  {name}\n");
     }
-    Ok(Shown { json: json!(scores), text })
+    Ok(Output { json: json!(scores), text })
 }
 
-pub(crate) fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
-    let model = model(given)?;
+pub(crate) fn evaluate(args: &Evaluate) -> Result<Output, Error> {
+    let model = model(args)?;
     let mut rows = vec![Row::new("learned"), Row::new("best fixed histogram")];
-    for seed in 0..given.seeds as u64 {
+    for seed in 0..args.seeds as u64 {
         for (row, loss) in rows.iter_mut().zip(balances::evaluate(&model, seed)?) {
             row.push("log_loss", loss);
         }
     }
     let mut text = show::table(&rows, &["log_loss"]);
 
-    if let Some(path) = &given.graph {
+    if let Some(path) = &args.graph {
         let graph =
             debal_plan::topology::load(path).map_err(|error| Error::Usage(error.to_string()))?;
-        let pieces = pieces::evaluate(&model, &graph, given.seeds as u64)?;
+        let pieces = pieces::evaluate(&model, &graph, args.seeds as u64)?;
         text += "\nPieces of the graph with drawn balances. Log loss; lower is better:\n";
         text += &show::table(&pieces, &Law::ALL.map(Law::metric));
         rows.extend(pieces);
     }
-    Ok(Shown { json: show::json(NAME, given.seeds, &rows), text })
+    Ok(Output { json: show::json(NAME, args.seeds, &rows), text })
 }

@@ -2,7 +2,7 @@
 
 use super::args::Evaluate;
 use super::balances::Recipe;
-use super::{Shown, files, show};
+use super::{Output, files, show};
 use crate::train::Error;
 use crate::train::arcs::demand::{self, Divergences, STEPS};
 use crate::train::stats::Row;
@@ -19,13 +19,13 @@ pub(crate) const DEMAND: Recipe = Recipe {
     label: "a forward's arc",
 };
 
-pub(crate) fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
-    let path = given.model.as_deref();
+pub(crate) fn evaluate(args: &Evaluate) -> Result<Output, Error> {
+    let path = args.model.as_deref();
     let model = DemandGnn::new(&files::read_model(path, MODEL)?)
-        .map_err(|refused| files::content(path, &refused))?;
+        .map_err(|refused| files::invalid_model(path, &refused))?;
 
     let mut rows = ["learned", "counts alone", "no forecast"].map(Row::new);
-    for seed in 0..given.seeds as u64 {
+    for seed in 0..args.seeds as u64 {
         for (metric, history) in HISTORIES {
             let Divergences { gnn, counts, uniform } = demand::evaluate(&model, history, seed)?;
             for (row, divergence) in rows.iter_mut().zip([gnn, counts, uniform]) {
@@ -36,5 +36,5 @@ pub(crate) fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
 
     let table = show::table(&rows, &HISTORIES.map(|(metric, _)| metric));
     let text = format!("Divergence from the true demand, in nats; lower is better:\n{table}");
-    Ok(Shown { json: show::json(NAME, given.seeds, &rows), text })
+    Ok(Output { json: show::json(NAME, args.seeds, &rows), text })
 }

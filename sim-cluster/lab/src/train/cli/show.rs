@@ -1,12 +1,10 @@
-//! Rows as tables for people and as JSON.
-//!
-//! It must never round what goes into JSON.
+//! Formats the rows of an evaluation as a table, or as JSON with unrounded numbers.
 
 use crate::train::stats::{Row, interval};
 use comfy_table::{Table, presets};
 use serde_json::{Value, json};
 
-/// The rows in the benchmark's form.
+/// The rows in the JSON format of the benchmarks.
 pub fn json(experiment: &str, seeds: usize, rows: &[Row]) -> Value {
     let row = |row: &Row| {
         let metrics = row.metrics.iter().map(|(name, samples)| {
@@ -24,7 +22,7 @@ fn finite(number: f64) -> Option<f64> {
     number.is_finite().then_some(number)
 }
 
-/// The rows as a table, the metrics in the order given.
+/// The rows as a table, with a column for each of `metrics`.
 pub fn table(rows: &[Row], metrics: &[&str]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);

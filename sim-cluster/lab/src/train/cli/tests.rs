@@ -5,7 +5,8 @@ use debal_learn::model::ModelFile;
 
 fn learn(words: &str) -> (u8, String, String) {
     let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let code = run(&words, &mut out, &mut err);
     (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
@@ -15,7 +16,8 @@ fn a_stopped_training_resumed_is_the_same_training() {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name).display().to_string();
     let base = "--json train --what needs --profile ci --seed 3";
-    let (whole, kept) = (at("whole.model"), at("kept.json"));
+    let whole = at("whole.model");
+    let kept = at("kept.json");
     assert_eq!(learn(&format!("{base} --generations 4 --out {whole}")).0, 0);
     let half = format!("{base} --generations 4 --out {} --checkpoint {kept}", at("half.model"));
     assert_eq!(learn(&half).0, 0);
@@ -48,7 +50,9 @@ fn the_policy_of_needs_learns_repeatably_and_the_shipped_one_earns_more_than_nev
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name).display().to_string();
     let json = |words: &str| serde_json::from_str::<Value>(&learn(words).1).unwrap();
-    let (out, again, kept) = (at("a.model"), at("b.model"), at("kept.json"));
+    let out = at("a.model");
+    let again = at("b.model");
+    let kept = at("kept.json");
     let said = json(&format!("--json train --what needs --profile ci --out {out}"));
     assert_eq!(said["learned"], true, "{said}");
     learn(&format!("train --what needs --profile ci --out {again} --checkpoint {kept}"));

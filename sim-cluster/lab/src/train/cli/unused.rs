@@ -7,14 +7,14 @@ use super::args::{Command, DEFAULT_SEED, DEFAULT_SEEDS, Evaluate, What};
 use crate::train::Error;
 
 /// Refuses a file that the evaluation would not read.
-pub(super) fn check_files(given: &Evaluate) -> Result<(), Error> {
-    let reads_graph = matches!(given.what, What::Balances);
-    let has_no_samples = given.seeds == 0 && !given.announced;
+pub(super) fn check_files(args: &Evaluate) -> Result<(), Error> {
+    let reads_graph = matches!(args.what, What::Balances);
+    let has_no_samples = args.seeds == 0 && !args.announced;
 
-    let problem = if given.graph.is_some() && !reads_graph {
+    let problem = if args.graph.is_some() && !reads_graph {
         "only --what balances reads --graph; remove it to evaluate on generated \
          networks"
-    } else if has_no_samples && (given.model.is_some() || given.graph.is_some()) {
+    } else if has_no_samples && (args.model.is_some() || args.graph.is_some()) {
         "--seeds 0 takes no sample, so --model and --graph would not be evaluated"
     } else {
         return Ok(());
@@ -25,12 +25,12 @@ pub(super) fn check_files(given: &Evaluate) -> Result<(), Error> {
 /// A sentence for each other option that has no effect.
 pub(super) fn warnings(command: &Command) -> Vec<&'static str> {
     let cases = match command {
-        Command::Train(given) => vec![(
-            given.seed != DEFAULT_SEED && given.resume,
+        Command::Train(args) => vec![(
+            args.seed != DEFAULT_SEED && args.resume,
             "--seed has no effect with --resume, which uses the checkpoint's seed",
         )],
-        Command::Evaluate(given) => vec![(
-            given.seeds != DEFAULT_SEEDS && given.announced,
+        Command::Evaluate(args) => vec![(
+            args.seeds != DEFAULT_SEEDS && args.announced,
             "--seeds has no effect with --announced",
         )],
         Command::Export { .. } => Vec::new(),

@@ -28,7 +28,7 @@ struct EclairStep {
 /// How members choose their limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum LimitRule {
-    /// They keep the operator's own.
+    /// The members keep their operators' own limits.
     #[default]
     Fixed,
     /// The agent's rule, on a node that enforces its limit, as lnd and Core Lightning do. A router
@@ -58,7 +58,7 @@ struct Direction {
 #[derive(Clone, Default)]
 pub(crate) struct AnnouncedLimits {
     rule: LimitRule,
-    /// By arc; empty under [`LimitRule::Fixed`].
+    /// Indexed by arc; empty under [`LimitRule::Fixed`].
     directions: Vec<Direction>,
     /// Oldest first.
     pub(crate) updates: Vec<LimitUpdate>,

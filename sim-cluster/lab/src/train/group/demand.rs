@@ -96,10 +96,10 @@ pub(crate) struct Demand {
 /// The nodes from which relations are drawn.
 struct Customers {
     kind: WorldKind,
-    /// By node.
+    /// Indexed by node.
     capacities_sat: Vec<f64>,
     by_popularity: Weighted,
-    /// By node. All pairs point up this ranking, so their payments never return.
+    /// Indexed by node. All pairs point up this ranking, so their payments never return.
     ranks: Vec<usize>,
     sinks: Vec<usize>,
 }
@@ -194,7 +194,7 @@ impl Day {
 }
 
 impl Demand {
-    /// At least five connected nodes are no candidates.
+    /// Requires at least five connected nodes that are no candidates.
     pub(crate) fn new(
         network: &Network,
         kind: WorldKind,

@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 pub(crate) struct History {
     pub(crate) forwards: Vec<Forward>,
     pub(crate) failed: Vec<FailedForward>,
-    /// Its forwards are also from before the recording: an agent reads its node's last 90 days.
+    /// Includes forwards from before the recording, since an agent reads its node's last 90 days.
     pub(crate) fees: FeeHistory,
-    /// By day, likewise.
+    /// Keyed by day, likewise.
     fees_msat: BTreeMap<u64, u64>,
 }
 
@@ -49,11 +49,11 @@ pub(crate) struct Volume {
 
 #[derive(Clone)]
 pub(crate) struct Histories {
-    /// By node.
+    /// Indexed by node.
     pub(crate) nodes: Vec<History>,
-    /// By arc.
+    /// Indexed by arc.
     pub(crate) volumes: Vec<Volume>,
-    /// By node.
+    /// Indexed by node.
     is_recording: Vec<bool>,
 }
 

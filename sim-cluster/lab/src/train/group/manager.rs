@@ -120,7 +120,7 @@ pub(crate) struct SimulatedAgent {
     pub(crate) trusted_band_ppm: u32,
     /// The most that one pass offers in each direction of a peer.
     pub(crate) exposure_sat: u64,
-    /// By peer: the forwards that it has counted before the run.
+    /// Keyed by peer: the forwards that it has counted before the run.
     pub(crate) earlier_forwards: BTreeMap<NodeKey, u32>,
     queue: ApprovalQueue,
     memory: Memory,

@@ -1,4 +1,5 @@
-//! A node's own router, which pays the rebates: short and cheap routes, without seeing balances.
+//! A model of a node's own router, which pays the rebates over short and cheap routes without
+//! seeing balances.
 
 use super::tally::Tally;
 use super::world::World;
@@ -9,9 +10,18 @@ use std::collections::{BTreeMap, BinaryHeap};
 const HOP_MSAT: u64 = 2_000;
 const ATTEMPTS: usize = 10;
 
-/// By payer and arc: the amount that failed there.
+/// The cheapest known route from the payer to a node.
+#[derive(Clone, Copy)]
+struct Label {
+    /// The fees, and [`HOP_MSAT`] for each hop.
+    cost_msat: u64,
+    fee_msat: u64,
+    last_arc: Option<usize>,
+}
+
 #[derive(Default)]
 pub(super) struct Router {
+    /// The last amount that has failed, keyed by payer and arc.
     failures: BTreeMap<(usize, usize), u64>,
 }
 
@@ -32,6 +42,7 @@ impl Router {
             if paid_msat > max_fee_msat {
                 return None;
             }
+
             let Some(failed) = world.send(&hops) else {
                 tally.htlcs += hops.len() as u64;
                 tally.rebate_htlcs += hops.len() as u64;
@@ -39,15 +50,17 @@ impl Router {
                 tally.rebate_fees_msat += paid_msat;
                 return Some(paid_msat);
             };
+
             tally.htlcs += failed as u64;
             tally.rebate_htlcs += failed as u64;
             self.failures.insert((ends[0], hops[failed].0), msat);
-            (tally.failed, tally.failed_rebates) = (tally.failed + 1.0, tally.failed_rebates + 1.0);
+            tally.failed += 1.0;
+            tally.failed_rebates += 1.0;
         }
         None
     }
 
-    /// The arcs from the payee back to the payer.
+    /// Dijkstra's search. Returns the arcs from the payee back to the payer.
     fn route(
         &self,
         world: &World<'_>,
@@ -55,50 +68,56 @@ impl Router {
         (msat, max_fee_msat): (u64, u64),
     ) -> Option<Vec<usize>> {
         let network = &*world.network;
-        let toll = |number: usize| {
+        let usable_fee = |number: usize| {
             let arc = &network.arcs[number];
             if arc.from == payer {
                 return (world.spendable_msat(number) >= msat + max_fee_msat).then_some(0);
             }
             let fits =
                 !arc.policy.disabled && (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
-            let failed = || self.failures.get(&(payer, number)).is_some_and(|it| *it <= msat);
+            let failed = || {
+                self.failures.get(&(payer, number)).is_some_and(|failed_msat| *failed_msat <= msat)
+            };
             Some(arc.fee_msat(msat)).filter(|fee| fits && *fee <= max_fee_msat && !failed())
         };
-        // By node: the cost and the fee up to it, and the arc that reaches it.
-        let mut reached = vec![(u64::MAX, 0, usize::MAX); network.leaving.len()];
+
+        let unreached = Label { cost_msat: u64::MAX, fee_msat: 0, last_arc: None };
+        let mut labels = vec![unreached; network.leaving.len()];
+        labels[payer].cost_msat = 0;
         let into_payee: BTreeMap<usize, usize> =
             network.leaving[payee].iter().map(|arc| (network.arcs[*arc].to, arc ^ 1)).collect();
         let mut heap = BinaryHeap::from([Reverse((0, payer))]);
-        reached[payer].0 = 0;
+
         // A node next to the payee is joined to it at once, so the search ends two hops early.
-        while let Some(Reverse((cost, node))) =
-            heap.pop().filter(|it| it.0.0 + 2 * HOP_MSAT < reached[payee].0)
-        {
-            for first in network.leaving[node]
-                .iter()
-                .copied()
-                .filter(|_| cost == reached[node].0)
-                .collect::<Vec<_>>()
-            {
-                for number in
-                    std::iter::once(first).chain(into_payee.get(&network.arcs[first].to).copied())
-                {
-                    let (from, to) = (network.arcs[number].from, network.arcs[number].to);
-                    let (before, paid, _) = reached[from];
-                    let Some(fee) = toll(number).filter(|fee| paid + fee <= max_fee_msat) else {
-                        break;
+        while let Some(Reverse((cost_msat, node))) = heap.pop() {
+            if cost_msat + 2 * HOP_MSAT >= labels[payee].cost_msat {
+                break;
+            }
+            if cost_msat != labels[node].cost_msat {
+                continue;
+            }
+
+            for &first in &network.leaving[node] {
+                let last = into_payee.get(&network.arcs[first].to).copied();
+                for number in std::iter::once(first).chain(last) {
+                    let Some(fee_msat) = usable_fee(number) else { break };
+                    let arc = &network.arcs[number];
+                    let label = Label {
+                        cost_msat: labels[arc.from].cost_msat + fee_msat + HOP_MSAT,
+                        fee_msat: labels[arc.from].fee_msat + fee_msat,
+                        last_arc: Some(number),
                     };
-                    if before + fee + HOP_MSAT >= reached[to].0 {
+                    if label.fee_msat > max_fee_msat || label.cost_msat >= labels[arc.to].cost_msat
+                    {
                         break;
                     }
-                    reached[to] = (before + fee + HOP_MSAT, paid + fee, number);
-                    heap.push(Reverse((reached[to].0, to)));
+                    labels[arc.to] = label;
+                    heap.push(Reverse((label.cost_msat, arc.to)));
                 }
             }
         }
-        let arc_into = |node: usize| Some(reached[node].2).filter(|arc| *arc != usize::MAX);
-        let first = arc_into(payee)?;
-        Some(std::iter::successors(Some(first), |arc| arc_into(network.arcs[*arc].from)).collect())
+
+        let previous = |arc: &usize| labels[network.arcs[*arc].from].last_arc;
+        Some(std::iter::successors(Some(labels[payee].last_arc?), previous).collect())
     }
 }

@@ -25,7 +25,7 @@ struct Candidate {
 /// The best routes from one sender for one amount.
 pub(crate) struct Routes<'a> {
     network: &'a Network,
-    /// By node.
+    /// Indexed by node.
     last_arcs: Vec<Option<usize>>,
 }
 

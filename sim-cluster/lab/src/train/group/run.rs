@@ -122,7 +122,7 @@ pub(crate) struct Run<'a, M> {
     /// The inputs of the last epoch's first plan.
     pub(crate) first_request: PlanRequest,
     planned: BTreeMap<CycleId, Cycle>,
-    /// By hash: the creditor and the amount.
+    /// Keyed by hash: the creditor and the amount.
     invoices: BTreeMap<PaymentHash, (usize, u64)>,
     hashes: u64,
     router: Router,

@@ -1,4 +1,4 @@
-//! What a simulated group has moved, paid and planned.
+//! The totals of a simulated group's payments, cycles and plans.
 
 use debal_protocol::cycles::{Cycle, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,13 +9,13 @@ pub(crate) struct Tally {
     /// The amounts of committed cycles and circular payments.
     pub(crate) moved_sat: f64,
     pub(crate) committed: f64,
-    /// Those with two members or more.
+    /// The cycles with two members or more.
     pub(crate) shared: f64,
     pub(crate) failed: f64,
-    /// Those of rebate payments.
+    /// The failed HTLCs of rebate payments.
     pub(crate) failed_rebates: f64,
     pub(crate) refused: f64,
-    /// The same by reason.
+    /// The refused cycles, by reason.
     pub(crate) refusals: BTreeMap<String, u64>,
     pub(crate) unpaid_sat: f64,
     pub(crate) slowest_plan_s: f64,
@@ -32,7 +32,7 @@ pub(crate) struct Tally {
     /// The payments of rebates that have arrived, and those that have not.
     pub(crate) paid_rebates: u64,
     pub(crate) undelivered_rebates: u64,
-    /// Their routing fees.
+    /// The routing fees of the rebates.
     pub(crate) rebate_fees_msat: u64,
     /// The channels of each cycle in the leader's first plan.
     pub(crate) first_routes: BTreeSet<BTreeSet<u64>>,

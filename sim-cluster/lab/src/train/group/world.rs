@@ -17,7 +17,8 @@ use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-const PEERS: std::ops::RangeInclusive<usize> = 5..=100;
+/// A node with this many peers counts as a router, and can be a member.
+const ROUTER_PEERS: std::ops::RangeInclusive<usize> = 5..=100;
 
 /// The distribution of hidden balances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
@@ -31,6 +32,27 @@ pub(crate) enum Balances {
     Worn,
     /// Half of the channels have 2 to 6 % on one side, the others 25 to 75 %; not in training
     HalfDrained,
+}
+
+impl Balances {
+    /// Draws the share of a channel's first end, given the fee rates of both ends.
+    fn draw_first_share(self, rates_ppm: [u64; 2], rng: &mut impl Rng) -> f64 {
+        let (share, is_mirrored) = match self {
+            Self::Bimodal => (beta(rng, 0.25), false),
+            Self::Realistic => {
+                let share = beta(rng, 0.25);
+                (share.min(1.0 - share), !first_end_is_emptier(rates_ppm, rng))
+            }
+            Self::Worn => {
+                let share = beta(rng, 0.25);
+                let is_cheaper = rates_ppm[0] < rates_ppm[1];
+                (share.min(1.0 - share), is_cheaper != rng.random_bool(0.8))
+            }
+            Self::HalfDrained if rng.random() => (rng.random_range(0.02..0.06), rng.random()),
+            Self::HalfDrained => (rng.random_range(0.25..0.75), false),
+        };
+        if is_mirrored { 1.0 - share } else { share }
+    }
 }
 
 /// The selection of members.
@@ -89,13 +111,14 @@ fn first_end_is_emptier([first_ppm, second_ppm]: [u64; 2], rng: &mut impl Rng) -
 /// A graph for a clone without data.
 pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Error> {
     let graph = Generator::BarabasiAlbert.graph(nodes, 1);
-    let (mut graph, rng) =
-        (graph.map_err(|it| Error::Usage(it.to_string()))?, &mut stream(1, "b10 fees", 0));
+    let mut graph = graph.map_err(|error| Error::Usage(error.to_string()))?;
+    let rng = &mut stream(1, "b10 fees", 0);
     for channel in &mut graph.channels {
         channel.capacity_sat = (15.0 + normal(rng)).exp() as u64;
         for policy in &mut channel.policies {
             policy.ppm = (4.3 + 1.8 * normal(rng)).exp() as u32;
-            (policy.max_msat, policy.cltv) = (channel.capacity_sat * 990, 80);
+            policy.max_msat = channel.capacity_sat * 990;
+            policy.cltv = 80;
         }
     }
     Ok(graph)
@@ -104,17 +127,17 @@ pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Err
 impl Network {
     /// Channels below `smallest_sat` are left out.
     pub(crate) fn with_smallest(graph: &debal_plan::topology::Graph, smallest_sat: u64) -> Self {
-        let mut widest = BTreeMap::new();
-        let usable = graph.channels.iter().filter(|it| it.enabled_both_ways());
+        let mut largest = BTreeMap::new();
+        let usable = graph.channels.iter().filter(|channel| channel.enabled_both_ways());
         for channel in usable.filter(|channel| channel.capacity_sat >= smallest_sat) {
             let [one, other] = channel.ends;
-            let kept = widest.entry((one.min(other), one.max(other))).or_insert(channel);
-            let size = |it: &debal_plan::topology::Channel| {
-                (it.capacity_sat, it.policies.map(|it| it.ppm))
+            let kept = largest.entry((one.min(other), one.max(other))).or_insert(channel);
+            let size = |channel: &debal_plan::topology::Channel| {
+                (channel.capacity_sat, channel.policies.map(|policy| policy.ppm))
             };
             *kept = if size(channel) > size(kept) { channel } else { kept };
         }
-        Self::of_channels(graph.nodes.len(), widest.into_values())
+        Self::of_channels(graph.nodes.len(), largest.into_values())
     }
 
     /// No two of the channels join the same nodes.
@@ -122,8 +145,10 @@ impl Network {
         nodes: usize,
         channels: impl Iterator<Item = &'a debal_plan::topology::Channel>,
     ) -> Self {
-        let (mut arcs, mut edges) = (Vec::new(), Vec::new());
+        let mut arcs = Vec::new();
+        let mut edges = Vec::new();
         let mut leaving = vec![Vec::new(); nodes];
+
         for (id, channel) in (0..).zip(channels) {
             let policies = channel.policies.map(|policy| Policy {
                 base_msat: policy.base_msat.into(),
@@ -133,7 +158,8 @@ impl Network {
                 max_msat: policy.max_msat,
                 ..Policy::default()
             });
-            let (ends, capacity_sat) = (channel.ends, channel.capacity_sat);
+            let ends = channel.ends;
+            let capacity_sat = channel.capacity_sat;
             for end in 0..2 {
                 leaving[ends[end]].push(arcs.len());
                 arcs.push(Arc {
@@ -147,6 +173,7 @@ impl Network {
             let ends = ends.map(key);
             edges.push(Edge { id, capacity_sat, ends, policies: policies.map(Some) });
         }
+
         let name = format!("{nodes} nodes, {} usable channels", edges.len());
         Self { name, arcs, leaving, graph: PublicGraph { edges, names: Vec::new() } }
     }
@@ -163,7 +190,9 @@ impl Network {
     }
 
     pub(crate) fn routers(&self) -> Vec<usize> {
-        (0..self.leaving.len()).filter(|node| PEERS.contains(&self.leaving[*node].len())).collect()
+        (0..self.leaving.len())
+            .filter(|node| ROUTER_PEERS.contains(&self.leaving[*node].len()))
+            .collect()
     }
 }
 
@@ -188,37 +217,26 @@ impl<'a> World<'a> {
         let rng = &mut stream(seed, "b10 balances", 0);
         let mut local_msat = Vec::new();
         for [there, back] in network.arcs.as_chunks::<2>().0 {
-            let (share, flip) = match balances {
-                Balances::Bimodal => (beta(rng, 0.25), false),
-                Balances::Realistic => {
-                    let share = beta(rng, 0.25);
-                    let rates = [there.policy.ppm, back.policy.ppm];
-                    (share.min(1.0 - share), !first_end_is_emptier(rates, rng))
-                }
-                Balances::Worn => {
-                    let (share, cheaper) = (beta(rng, 0.25), there.policy.ppm < back.policy.ppm);
-                    (share.min(1.0 - share), cheaper != rng.random_bool(0.8))
-                }
-                Balances::HalfDrained if rng.random() => {
-                    (rng.random_range(0.02..0.06), rng.random())
-                }
-                Balances::HalfDrained => (rng.random_range(0.25..0.75), false),
-            };
-            let sat = (there.capacity_sat as f64 * if flip { 1.0 - share } else { share }) as u64;
+            let share = balances.draw_first_share([there.policy.ppm, back.policy.ppm], rng);
+            let sat = (there.capacity_sat as f64 * share) as u64;
             local_msat.extend([sat * 1_000, (there.capacity_sat - sat) * 1_000]);
         }
-        let (rng, mut members) = (&mut stream(seed, "b10 members", 0), Vec::<usize>::new());
-        let mut free = network.routers();
+
+        let rng = &mut stream(seed, "b10 members", 0);
+        let mut members = Vec::<usize>::new();
+        let mut candidates = network.routers();
         while members.len() < size {
             let peers = members
                 .iter()
-                .flat_map(|it| &network.leaving[*it])
+                .flat_map(|node| &network.leaving[*node])
                 .map(|arc| network.arcs[*arc].to);
             let invitable =
-                |node: &usize| group == Group::Invited && free.binary_search(node).is_ok();
+                |node: &usize| group == Group::Invited && candidates.binary_search(node).is_ok();
             let near: Vec<usize> = peers.filter(invitable).collect();
-            let Some(next) = near.choose(rng).or_else(|| free.choose(rng)).copied() else { break };
-            free.retain(|node| *node != next);
+            let Some(next) = near.choose(rng).or_else(|| candidates.choose(rng)).copied() else {
+                break;
+            };
+            candidates.retain(|node| *node != next);
             members.push(next);
         }
         Self { network: Cow::Borrowed(network), members, local_msat }

@@ -17,7 +17,7 @@ const ROUTES: usize = 8;
 const BURST_CONTINUES: f64 = 0.6;
 const BURST_SIGMA: f64 = 1.4;
 
-/// What sets a channel's rate.
+/// The policy that sets a channel's rate.
 #[derive(Clone, Copy)]
 pub(super) enum Fees {
     Fixed {
@@ -62,7 +62,7 @@ pub(super) struct Step {
 
 pub(super) struct Case {
     pub channels: Vec<Channel>,
-    /// The same number for each channel in turn, cheapest first.
+    /// The routes of each channel in turn, cheapest first. All channels have equally many.
     pub routes: Vec<Route>,
     /// The mean amount of a payment.
     pub payment_sat: f64,
@@ -108,7 +108,8 @@ fn channel(draw: &mut Draw, scale: f64, sink: bool, fees: usize) -> Channel {
 fn routes_into(draw: &mut Draw, target: usize, count: usize) -> Vec<(Route, usize)> {
     let last_ppm = hop_ppm(draw);
     let route = |_| {
-        let (source, hops) = ((target + 1 + draw.below(count - 1)) % count, 1 + draw.below(3));
+        let source = (target + 1 + draw.below(count - 1)) % count;
+        let hops = 1 + draw.below(3);
         let ppm = (0..hops).map(|_| hop_ppm(draw).min(hop_ppm(draw))).sum::<f64>();
         (Route { source, ppm: last_ppm + ppm }, hops)
     };
@@ -129,7 +130,8 @@ struct Demand {
 
 impl Demand {
     fn payments(&self, draw: &mut Draw, sinks: &[bool]) -> Vec<Payment> {
-        let (mut payments, mut at) = (Vec::new(), draw.exponential(1.0));
+        let mut payments = Vec::new();
+        let mut at = draw.exponential(1.0);
         while at < self.per_step {
             at += draw.exponential(1.0);
             let one_way = draw.uniform() < self.one_way;
@@ -140,7 +142,8 @@ impl Demand {
             let probe = draw.uniform() < self.probes;
             let sigma = if self.is_bursty { BURST_SIGMA } else { 1.2 };
             let size = (sigma * draw.normal()).exp().min(66.0) * if probe { 4.0 } else { 1.0 };
-            let (sat, max_ppm) = ((self.median_sat * size).round(), draw.exponential(2_000.0));
+            let sat = (self.median_sat * size).round();
+            let max_ppm = draw.exponential(2_000.0);
             if let [Some(from), Some(to)] = ends
                 && from != to
             {
@@ -158,7 +161,8 @@ impl Demand {
 impl Case {
     pub fn new(seed: u64, index: u64) -> Self {
         let draw = &mut Draw::new(seed, index);
-        let (count, scale) = (5 + draw.below(4), log_uniform(draw, 0.5, 15.0));
+        let count = 5 + draw.below(4);
+        let scale = log_uniform(draw, 0.5, 15.0);
         let fees = draw.below(5);
         let is_quiet = draw.uniform() < 0.4;
         let daily =

@@ -7,7 +7,7 @@ mod case;
 mod month;
 
 use crate::train::es::{self, State, Task};
-use crate::train::nets::fresh;
+use crate::train::nets::initial_weights;
 use crate::train::{Error, Row, Watch};
 use case::Case;
 use debal_learn::needs::{INPUTS, NeedModel, OUTPUTS};
@@ -108,7 +108,7 @@ impl Task for Months {
 
 /// The untrained policy.
 pub(crate) fn start(seed: u64) -> State {
-    State::new(seed, fresh(&SIZES, &[], seed))
+    State::new(seed, initial_weights(&SIZES, &[], seed))
 }
 
 /// Searches on from `state`; the best network is `State::best`.
@@ -132,7 +132,7 @@ pub(crate) fn evaluate(model: &NeedModel, seeds: u64) -> Vec<Row> {
     let mut rows = vec![Row::new("learned"), Row::new("never")];
     for seed in 0..seeds {
         let cases: Vec<Case> =
-            (0..TEST_MONTHS).map(|it| Case::new(seed, TEST_CASES + it)).collect();
+            (0..TEST_MONTHS).map(|month| Case::new(seed, TEST_CASES + month)).collect();
         for (row, model) in rows.iter_mut().zip([Some(model), None]) {
             let months: Vec<_> = cases.iter().map(|case| month::run(case, model)).collect();
             let mean = |of: fn(&month::Income) -> f64| {

@@ -9,21 +9,23 @@ use debal_fees::learn::pricing::RateCurve;
 use debal_learn::needs::{ExpectedFlow, Flow, NeedModel, Observation, RECENT_DAYS};
 
 /// The target balance, and the floor of a source.
-const TARGET: f64 = 0.5;
+const TARGET_SHARE: f64 = 0.5;
 const BAND: f64 = 0.05;
 const MARGIN: f64 = 0.2;
 const FEE_MAX_PPM: f64 = 1_000.0;
 const DAY_BUDGET_SAT: f64 = 5_000.0;
 const MIN_PAYMENT_SAT: f64 = 50_000.0;
-/// The valuation's limit on demand that consists of failed forwards, and its least value.
+/// Credible demand is at most this many times the settled amount, whatever has failed.
 const DEMAND_PER_SETTLED: f64 = 10.0;
-const LEAST_SHARE: f64 = 0.15;
-/// Requests of one channel in a pass.
-const REQUESTS_MAX: usize = 3;
+/// Liquidity is worth at least this share of its channel's rate.
+const MIN_VALUE_SHARE: f64 = 0.15;
+/// The most requests of one channel in a pass.
+const MAX_REQUESTS: usize = 3;
 
-/// A mean fades by this share a day, and by that for each payment.
-const DAILY_FADING: f64 = 0.023;
-const PAYMENT_FADING: f64 = 0.02;
+/// The share by which a mean decays each day.
+const DAILY_DECAY: f64 = 0.023;
+/// The share by which a mean decays with each payment.
+const PAYMENT_DECAY: f64 = 0.02;
 /// The days without payments that a mean begins with.
 const PRIOR_DAYS: f64 = 1.5;
 
@@ -35,18 +37,18 @@ struct DailyMean {
 }
 
 impl DailyMean {
-    fn fade(&mut self, share: f64) {
+    fn decay(&mut self, share: f64) {
         self.sat *= 1.0 - share;
         self.days *= 1.0 - share;
     }
 
     fn add(&mut self, sat: f64) {
-        self.fade(PAYMENT_FADING);
+        self.decay(PAYMENT_DECAY);
         self.sat += sat;
     }
 
     fn wait(&mut self, days: f64, stock_sat: f64, payment_sat: f64) {
-        self.fade(DAILY_FADING * days);
+        self.decay(DAILY_DECAY * days);
         self.days += days * stock_sat.max(0.0) / (stock_sat.max(0.0) + 0.6 * payment_sat);
     }
 
@@ -123,6 +125,7 @@ impl Node<'_> {
             self.local_sat[from] += sat;
             let fee_sat = sat * self.fee_ppm[to] / 1e6;
             self.income.earned_sat += fee_sat;
+
             self.estimates[from].incoming.add(sat);
             let estimate = &mut self.estimates[to];
             estimate.outgoing.add(sat);
@@ -134,15 +137,19 @@ impl Node<'_> {
 
     fn observe(&self, channel: usize) -> Option<Observation> {
         let capacity = self.case.channels[channel].capacity_sat;
-        let (local, target) = (self.local_sat[channel], TARGET * capacity);
+        let local = self.local_sat[channel];
+        let target = TARGET_SHARE * capacity;
         if target - local < MIN_PAYMENT_SAT.max(BAND * capacity) {
             return None;
         }
+
         let mut seen = Observation::default();
-        (seen.capacity_sat, seen.local_sat) = (capacity as u64, local as u64);
-        (seen.deficit_sat, seen.min_payment_sat) =
-            ((target - local) as u64, MIN_PAYMENT_SAT as u64);
+        seen.capacity_sat = capacity as u64;
+        seen.local_sat = local as u64;
+        seen.deficit_sat = (target - local) as u64;
+        seen.min_payment_sat = MIN_PAYMENT_SAT as u64;
         seen.fee_ppm = [local, target].map(|sat| self.fee_at(channel, sat) as u64);
+
         let Estimate { outgoing, incoming, .. } = self.estimates[channel];
         seen.expect(&ExpectedFlow {
             seen: self.flows[channel],
@@ -159,7 +166,7 @@ impl Node<'_> {
         let Estimate { outgoing, incoming, .. } = self.estimates[source];
         let outflow_sat = 7.0 * (outgoing.sat_per_day() - incoming.sat_per_day());
         let unsold_sat = (outflow_sat - (local_sat - sat)).clamp(0.0, sat);
-        self.fee_at(source, local_sat) * (unsold_sat / sat).max(LEAST_SHARE)
+        self.fee_at(source, local_sat) * (unsold_sat / sat).max(MIN_VALUE_SHARE)
     }
 
     /// The mean value of `sat` more, where only the least value counts beyond the credible demand.
@@ -168,7 +175,7 @@ impl Node<'_> {
         let local_sat = self.local_sat[channel];
         let credible_sat = DEMAND_PER_SETTLED * (flow.out_sat - flow.failed_sat) - local_sat;
         let credible = (credible_sat / sat).clamp(0.0, 1.0);
-        let least_ppm = asked_ppm.min(LEAST_SHARE * self.fee_at(channel, local_sat));
+        let least_ppm = asked_ppm.min(MIN_VALUE_SHARE * self.fee_at(channel, local_sat));
         let Estimate { paid_sat, paid_fees_sat, .. } = self.estimates[channel];
         let proven_ppm = asked_ppm.min(1e6 * paid_fees_sat / paid_sat.max(1.0));
         credible * proven_ppm + (1.0 - credible) * least_ppm
@@ -185,15 +192,18 @@ impl Node<'_> {
         incoming.wait(days, 0.99 * capacity_sat - local_sat, self.case.payment_sat);
     }
 
-    /// Buys up to `wanted` over the cheapest routes; whether anything moved.
+    /// Buys up to `wanted` sat over the cheapest routes, and returns whether anything has moved.
     fn rebalance(&mut self, target: usize, wanted: f64, value_ppm: f64) -> bool {
         let mut left = wanted;
         for index in Case::routes_into(target) {
-            let (source, ppm) = (self.case.routes[index].source, self.case.routes[index].ppm);
+            let source = self.case.routes[index].source;
+            let ppm = self.case.routes[index].ppm;
             if ppm > FEE_MAX_PPM.min((1.0 - MARGIN) * value_ppm) {
                 break;
             }
-            let spare = self.local_sat[source] - TARGET * self.case.channels[source].capacity_sat;
+
+            let spare =
+                self.local_sat[source] - TARGET_SHARE * self.case.channels[source].capacity_sat;
             let sat = left.min(spare).min(self.liquidity_sat[index]);
             let sat = sat.min(self.budget_sat * 1e6 / ppm);
             if sat < MIN_PAYMENT_SAT
@@ -201,6 +211,7 @@ impl Node<'_> {
             {
                 continue;
             }
+
             left -= sat;
             self.liquidity_sat[index] -= sat;
             self.local_sat[source] -= sat;
@@ -218,8 +229,10 @@ impl Node<'_> {
             if cheapest_ppm > (1.0 - MARGIN) * self.fee_at(channel, self.local_sat[channel]) {
                 continue;
             }
-            for _ in 0..REQUESTS_MAX {
-                let Some(asked) = self.observe(channel).and_then(|it| model.decide(&it)) else {
+            for _ in 0..MAX_REQUESTS {
+                let Some(asked) =
+                    self.observe(channel).and_then(|observation| model.decide(&observation))
+                else {
                     break;
                 };
                 let sat = asked.amount_sat as f64;
@@ -233,7 +246,7 @@ impl Node<'_> {
     }
 }
 
-/// Plays a case; without a model nothing is rebalanced.
+/// Simulates a case. Without a model, nothing is rebalanced.
 pub(super) fn run(case: &Case, model: Option<&NeedModel>) -> Income {
     let count = case.channels.len();
     let mut node = Node {
@@ -247,6 +260,7 @@ pub(super) fn run(case: &Case, model: Option<&NeedModel>) -> Income {
         budget_sat: 0.0,
         income: Income::default(),
     };
+
     let first = HISTORY_DAYS * case.steps_per_day;
     for (index, step) in case.steps.iter().enumerate() {
         if index == first {

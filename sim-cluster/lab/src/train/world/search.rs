@@ -1,19 +1,21 @@
-//! The shortest way from one node to another over arcs that may be used now.
-//!
-//! It must never remember between searches which arcs could be used.
+//! Bidirectional breadth-first search for a shortest path over the arcs that are currently usable.
 
-/// Arcs by tail and by head, with the marks of the present search.
+/// The adjacency lists of a graph, and scratch space that searches reuse.
 #[derive(Debug)]
 pub struct Search {
+    /// For each node, its outgoing arcs with their heads.
     leaving: Vec<Vec<(u32, u32)>>,
+    /// For each node, its incoming arcs with their tails.
     entering: Vec<Vec<(u32, u32)>>,
-    /// Per side and node: the search that reached it, and the arc it was reached by.
+    /// For the forward and the backward side and each node: the number of the last search that has
+    /// reached it, and the arc by which it did (`u32::MAX` for the start).
     reached: [Vec<(u32, u32)>; 2],
-    turn: u32,
+    /// Counts the searches, so that `reached` never has to be cleared.
+    search_number: u32,
 }
 
 impl Search {
-    /// Over arcs given as tail and head.
+    /// Indexes arcs that are given as `(tail, head)`.
     #[must_use]
     pub fn new(nodes: u32, arcs: &[(u32, u32)]) -> Self {
         let mut leaving = vec![Vec::new(); nodes as usize];
@@ -23,50 +25,52 @@ impl Search {
             entering[head as usize].push((index, tail));
         }
         let unseen = vec![(0, 0); nodes as usize];
-        Self { leaving, entering, reached: [unseen.clone(), unseen], turn: 0 }
+        Self { leaving, entering, reached: [unseen.clone(), unseen], search_number: 0 }
     }
 
-    /// The arcs of a shortest way of at most `longest` arcs over what `usable` admits. Two waves,
-    /// the narrower one moves.
+    /// The arcs of a shortest path with at most `max_hops` arcs, all of them `usable`. `ends` are
+    /// the arcs given to [`Self::new`]. Each step expands the smaller of the two frontiers.
     pub fn path(
         &mut self,
         from: u32,
         to: u32,
-        longest: u32,
+        max_hops: u32,
         ends: &[(u32, u32)],
         usable: impl Fn(u32) -> bool,
     ) -> Option<Vec<u32>> {
-        self.turn += 1;
-        let mut fronts = [vec![from], vec![to]];
+        self.search_number += 1;
+        let mut frontiers = [vec![from], vec![to]];
         for (side, start) in [from, to].into_iter().enumerate() {
-            self.reached[side][start as usize] = (self.turn, u32::MAX);
+            self.reached[side][start as usize] = (self.search_number, u32::MAX);
         }
-        for _ in 0..longest {
-            let side = usize::from(fronts[1].len() < fronts[0].len());
+
+        for _ in 0..max_hops {
+            let side = usize::from(frontiers[1].len() < frontiers[0].len());
             let lists = if side == 0 { &self.leaving } else { &self.entering };
             let mut next = Vec::new();
-            for &node in &fronts[side] {
+            for &node in &frontiers[side] {
                 for &(arc, other) in &lists[node as usize] {
-                    if self.reached[side][other as usize].0 == self.turn || !usable(arc) {
+                    if self.reached[side][other as usize].0 == self.search_number || !usable(arc) {
                         continue;
                     }
-                    self.reached[side][other as usize] = (self.turn, arc);
-                    if self.reached[1 - side][other as usize].0 == self.turn {
-                        return Some(self.joined(other, ends));
+                    self.reached[side][other as usize] = (self.search_number, arc);
+                    if self.reached[1 - side][other as usize].0 == self.search_number {
+                        return Some(self.path_through(other, ends));
                     }
                     next.push(other);
                 }
             }
+
             if next.is_empty() {
                 return None;
             }
-            fronts[side] = next;
+            frontiers[side] = next;
         }
         None
     }
 
-    /// The way over the node at which the waves met.
-    fn joined(&self, meeting: u32, ends: &[(u32, u32)]) -> Vec<u32> {
+    /// The path through the node at which the two sides have met.
+    fn path_through(&self, meeting: u32, ends: &[(u32, u32)]) -> Vec<u32> {
         let mut path = Vec::new();
         let mut node = meeting;
         while let (_, arc) = self.reached[0][node as usize]
@@ -76,6 +80,7 @@ impl Search {
             node = ends[arc as usize].0;
         }
         path.reverse();
+
         node = meeting;
         while let (_, arc) = self.reached[1][node as usize]
             && arc != u32::MAX
@@ -92,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shortest_usable_way_is_found_and_a_longer_one_refused() {
+    fn the_shortest_usable_path_within_the_hop_limit_is_found() {
         let ends = [(0, 1), (1, 2), (2, 3), (0, 3), (3, 0)];
         let mut search = Search::new(4, &ends);
         assert_eq!(search.path(0, 3, 5, &ends, |_| true), Some(vec![3]));

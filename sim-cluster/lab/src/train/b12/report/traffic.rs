@@ -57,7 +57,7 @@ struct Compared {
     value: Option<Figure>,
     /// The difference on the same seeds, if the default arm was run.
     less_debal: Option<Figure>,
-    /// The same from no rebalancing.
+    /// The difference from no rebalancing, on the same seeds.
     less_nothing: Option<Figure>,
     by_seed: Vec<f64>,
 }

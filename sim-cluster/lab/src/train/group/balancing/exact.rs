@@ -16,7 +16,7 @@ pub(crate) enum Objective {
     Worth,
     /// The least sum of distances from half, by any circulation.
     Distance,
-    /// The same if no channel moves away from half or past it, as in Revive.
+    /// The least sum of distances if no channel moves away from half or past it, as in Revive.
     TowardsHalf,
 }
 

@@ -47,8 +47,8 @@ pub(crate) struct Settings {
 }
 
 impl Default for Settings {
-    /// Those of `debal init` with the goal `balance` and shared counts. A network of members has
-    /// no balance to estimate.
+    /// The settings of `debal init` with the goal `balance` and shared counts. A network of members
+    /// has no balance to estimate.
     fn default() -> Self {
         let mut policy = Terms::default_policy();
         policy.goal = Goal::Balance;
@@ -126,7 +126,7 @@ impl<'a> Lenders<'a> {
         self.step_with(|_, _| Ok(Vec::new()))
     }
 
-    /// The same while `customers` send the payments that are due at each time.
+    /// Runs the next epoch while `customers` send the payments that are due at each time.
     pub(crate) fn step_with(
         &mut self,
         mut customers: impl FnMut(&mut World<'a>, u64) -> Result<Vec<PaymentAttempt>, Error>,

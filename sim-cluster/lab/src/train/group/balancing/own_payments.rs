@@ -30,7 +30,7 @@ fn permitted_graph(world: &World<'_>, payer: usize) -> PublicGraph {
 }
 
 impl Lenders<'_> {
-    /// It follows a pass.
+    /// Must be called after a pass.
     pub(super) fn send_own_payments(&mut self) -> Result<(), Error> {
         let run = &mut self.run;
         let mut attempts = Vec::new();

@@ -25,7 +25,7 @@ impl Inputs<'_> {
         self.request.lending.insert(member, lending);
     }
 
-    /// As a higher threshold would.
+    /// Opens requests as a higher threshold would.
     fn open_requests(&mut self) {
         for member in self.request.lending.clone().into_keys() {
             self.change_lending(member, |loan| loan);

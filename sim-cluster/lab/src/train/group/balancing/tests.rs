@@ -41,7 +41,7 @@ fn remainder_sat(world: &World<'_>) -> u64 {
 /// The networks of a run, by how they have ended.
 #[derive(Debug, Default)]
 struct Endings {
-    /// Those with 0.9 of the exact solution's gain.
+    /// The networks that have reached 0.9 of the exact solution's gain.
     reached: usize,
     /// The others, by the kind of a limit that they name and whose removal lets a cycle through.
     limited: BTreeMap<&'static str, usize>,
@@ -89,7 +89,7 @@ fn a_network_comes_to_rest_near_the_exact_solution_or_names_its_limits() {
     assert!(endings.reached >= 11 && endings.unexplained == 0);
 }
 
-/// It takes two minutes. The bounds are for any seed; 2000 gives 440 and 4.
+/// This test takes two minutes. The bounds are for any seed; 2000 gives 440 and 4.
 #[debal_test_support::needs(DEBAL_ALL_NETWORKS)]
 #[test]
 fn five_hundred_networks_come_to_rest() {

@@ -38,7 +38,7 @@ pub(super) struct Timeline {
     due: Vec<DueRefresh>,
     /// The number of those being published that have asked the circle.
     askers: usize,
-    /// By place: the time of the member's last refresh.
+    /// Keyed by place: the time of the member's last refresh.
     refreshed_s: BTreeMap<usize, u64>,
     /// The last time at which a round ended, or a member refreshed or had a cause to.
     active_s: u64,

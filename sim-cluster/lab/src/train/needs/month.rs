@@ -143,12 +143,14 @@ impl Node<'_> {
             return None;
         }
 
-        let mut seen = Observation::default();
-        seen.capacity_sat = capacity as u64;
-        seen.local_sat = local as u64;
-        seen.deficit_sat = (target - local) as u64;
-        seen.min_payment_sat = MIN_PAYMENT_SAT as u64;
-        seen.fee_ppm = [local, target].map(|sat| self.fee_at(channel, sat) as u64);
+        let mut seen = Observation {
+            capacity_sat: capacity as u64,
+            local_sat: local as u64,
+            deficit_sat: (target - local) as u64,
+            min_payment_sat: MIN_PAYMENT_SAT as u64,
+            fee_ppm: [local, target].map(|sat| self.fee_at(channel, sat) as u64),
+            ..Observation::default()
+        };
 
         let Estimate { outgoing, incoming, .. } = self.estimates[channel];
         seen.expect(&ExpectedFlow {

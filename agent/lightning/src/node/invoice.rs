@@ -1,43 +1,69 @@
-//! Finds the payee of a BOLT 11 invoice, without a call to the node or a permission for one.
+//! Reads fields of a BOLT 11 invoice, without a call to the node or a permission for one.
+//!
+//! Only the checksum and the syntax are checked here. The node that pays an invoice decides whether
+//! it is valid.
 
-use bitcoin::bech32::{Fe32, Fe32IterExt};
-use bitcoin::hashes::{Hash, sha256};
-use bitcoin::secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
-use bitcoin::secp256k1::{Message, Secp256k1};
 use debal_types::NodeKey;
+use lightning_invoice::{DEFAULT_MIN_FINAL_CLTV_EXPIRY_DELTA, SignedRawBolt11Invoice};
 
-const CHECKSUM_CHARS: usize = 6;
-const SIGNATURE_CHARS: usize = 104;
-
-/// Pads the last byte with zero bits.
-fn bytes(groups: &[Fe32]) -> Vec<u8> {
-    let padded = groups.iter().copied().chain([Fe32::Q; 2]);
-    padded.fes_to_bytes().take((groups.len() * 5).div_ceil(8)).collect()
+/// The values that an invoice requires in the last hop of an explicit route.
+#[derive(PartialEq, Eq)]
+#[cfg_attr(test, derive(Debug))]
+pub struct FinalHop {
+    /// The payment secret.
+    pub secret: [u8; 32],
+    /// The minimum CLTV delta, in blocks.
+    pub cltv_delta: u32,
 }
 
-/// The key that has signed an invoice. It does not validate the invoice.
+/// Recovers the key that signed an invoice. `None` if the invoice is malformed.
 #[must_use]
 pub fn payee(invoice: &str) -> Option<NodeKey> {
-    let (prefix, data) = invoice.rsplit_once('1')?;
-    let groups: Vec<Fe32> = data.chars().map(Fe32::from_char).collect::<Result<_, _>>().ok()?;
-    let (groups, _) = groups.split_last_chunk::<CHECKSUM_CHARS>()?;
-    let (fields, signature) = groups.split_last_chunk::<SIGNATURE_CHARS>()?;
+    let signed: SignedRawBolt11Invoice = invoice.parse().ok()?;
+    Some(NodeKey(signed.recover_payee_pub_key().ok()?.serialize()))
+}
 
-    let signature = bytes(signature);
-    let (recovery_id, compact) = signature.split_last()?;
-    let recovery_id = RecoveryId::from_i32((*recovery_id).into()).ok()?;
-    let signature = RecoverableSignature::from_compact(compact, recovery_id).ok()?;
+/// Reads the requirements on the last hop. `None` if the invoice is malformed or has no payment
+/// secret.
+#[must_use]
+pub fn final_hop(invoice: &str) -> Option<FinalHop> {
+    let signed: SignedRawBolt11Invoice = invoice.parse().ok()?;
+    let cltv_delta = signed
+        .min_final_cltv_expiry_delta()
+        .map_or(DEFAULT_MIN_FINAL_CLTV_EXPIRY_DELTA, |delta| delta.0);
 
-    let signed = [prefix.to_ascii_lowercase().into_bytes(), bytes(fields)].concat();
-    let message = Message::from_digest(sha256::Hash::hash(&signed).to_byte_array());
-    Some(NodeKey(
-        Secp256k1::verification_only().recover_ecdsa(&message, &signature).ok()?.serialize(),
-    ))
+    Some(FinalHop {
+        secret: signed.payment_secret()?.0,
+        cltv_delta: u32::try_from(cltv_delta).unwrap_or(u32::MAX),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bitcoin::bech32::{Bech32, Fe32, Fe32IterExt as _, Hrp};
+
+    /// An invoice with these tagged fields and a valid checksum. Its timestamp and its signature
+    /// are zero.
+    fn with_fields(fields: &str) -> String {
+        let data = format!("{}{fields}{}", "q".repeat(7), "q".repeat(104));
+        let prefix = Hrp::parse("lnbcrt10n").unwrap();
+        let digits = data.chars().map(|letter| Fe32::from_char(letter).unwrap());
+        digits.with_checksum::<Bech32>(&prefix).chars().collect()
+    }
+
+    #[test]
+    fn the_secret_and_the_delta_are_read_among_other_fields() {
+        // 32 bytes of 0x11, as in the examples of BOLT 11.
+        let secret = format!("sp5{}zygs", "zyg3".repeat(12));
+        let read = |fields: &str| final_hop(&with_fields(fields));
+
+        let expected = |cltv_delta| Some(FinalHop { secret: [0x11; 32], cltv_delta });
+        assert_eq!(read(&format!("dqzqq{secret}cqzzs")), expected(80));
+        assert_eq!(read(&secret), expected(18));
+        assert_eq!(read(&format!("{secret}cqgllllllll")), expected(u32::MAX));
+        assert_eq!([read("cqzzs"), read("sp5zyg3"), final_hop("lnbc1qq")], [None, None, None]);
+    }
 
     #[test]
     fn the_example_of_bolt_11_has_its_payee_in_either_case() {
@@ -50,6 +76,7 @@ mod tests {
         for text in [invoice, &invoice.to_uppercase()] {
             assert_eq!(NodeKey(payee(text).unwrap().0).to_string(), key);
         }
+        assert_eq!(payee(&invoice.replace("2500u", "2501u")), None, "the checksum is wrong");
         assert_eq!(["", "lnbc1qq", "lnbc1\u{e9}"].map(payee), [None; 3]);
     }
 }

@@ -4,7 +4,6 @@
 //! Unlike [`crate::engine::Payer`], this can pay other nodes. The node never pays one hash twice,
 //! but it cannot detect two invoices for the same debt: the caller must check that.
 
-mod bolt11;
 mod cln;
 mod lnd;
 
@@ -136,7 +135,8 @@ fn complete_route(
     terms: &DecodedInvoice,
     hops: &[Hop],
 ) -> Result<([u8; 32], Vec<Hop>)> {
-    let last = bolt11::FinalHop::of(invoice)?;
+    let last = debal_lightning::node::invoice::final_hop(invoice)
+        .ok_or_else(|| Error::Refused("the invoice has no payment secret".to_owned()))?;
     let blocks = last.cltv_delta.saturating_add(PADDING_BLOCKS);
     let hops: Vec<Hop> =
         hops.iter().map(|hop| Hop { delta: hop.delta.saturating_add(blocks), ..*hop }).collect();

@@ -12,6 +12,7 @@
 pub mod access;
 pub mod breaker;
 pub mod cln;
+mod grpc;
 pub mod ldk;
 pub mod lnd;
 pub mod node;

@@ -1,43 +1,50 @@
-//! The four calls, and what they carry.
+//! The four calls to the circuit breaker, and their types.
 //!
-//! It must never take an answer it cannot read for an empty one.
+//! A response that cannot be decoded is an error, and is never treated as an empty list.
 
 use crate::breaker::proto::{
     ClearLimitsRequest, ClearLimitsResponse, GetInfoRequest, GetInfoResponse, ListLimitsRequest,
     ListLimitsResponse, UpdateLimitsRequest, UpdateLimitsResponse,
 };
-use crate::breaker::transport::{Failure, call};
-use crate::breaker::{Error, proto};
+use crate::breaker::{Error, proto, transport};
+use crate::grpc;
 use prost::Message;
 use std::collections::BTreeMap;
 
-/// Most peers of a list.
-const PEERS_MAX: usize = 200_000;
+/// The maximum number of peers in a list of limits.
+const MAX_PEERS: usize = 200_000;
 
-/// What a peer may do.
+/// The limits on one peer's HTLCs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limit {
     /// HTLCs per hour; 0 is no limit.
     pub max_hourly_rate: i64,
-    /// HTLCs under way; 0 is no limit.
+    /// Pending HTLCs; 0 is no limit.
     pub max_pending: i64,
-    /// 0 fail, 1 queue, 2 queue what the peer started, 3 block.
+    /// The action at the limit: 0 fails, 1 queues, 2 queues only on channels that the peer opened,
+    /// and 3 blocks the peer.
     pub mode: i32,
 }
 
-/// Every limit there is.
+/// All limits of the service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Of peers without their own.
+    /// The limit for peers without their own.
     pub default: Limit,
-    /// By peer.
+    /// The peers' own limits, by public key.
     pub own: BTreeMap<String, Limit>,
 }
 
-/// A client; nothing is dialled until something is asked.
+/// A client of the circuit breaker. It connects for each call.
 #[derive(Clone, Debug)]
 pub struct Breaker {
     address: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CallKind {
+    Read,
+    Write,
 }
 
 impl From<proto::Limit> for Limit {
@@ -51,17 +58,19 @@ impl Breaker {
     /// A client of the service at `host:port`.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if that is no address.
+    /// [`Error::Invalid`] if the address has another form.
     pub fn new(address: &str) -> Result<Self, Error> {
         let invalid =
             || Error::Invalid(format!("{address:?} is not an address; expected host:port"));
         let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
-        let plain = |c: char| c.is_ascii_alphanumeric() || "-_.:[]".contains(c);
-        let sound = !host.is_empty() && host.chars().all(plain) && port.parse::<u16>().is_ok();
-        sound.then(|| Self { address: address.to_owned() }).ok_or_else(invalid)
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:[]".contains(c);
+        let is_valid =
+            !host.is_empty() && host.chars().all(is_allowed) && port.parse::<u16>().is_ok();
+        is_valid.then(|| Self { address: address.to_owned() }).ok_or_else(invalid)
     }
 
-    /// Whether it is on this machine. Elsewhere everybody on the way can read and write limits.
+    /// Whether the service is on this machine. If not, anyone on the network path can read and
+    /// change its limits.
     #[must_use]
     pub fn is_local(&self) -> bool {
         let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
@@ -70,23 +79,33 @@ impl Breaker {
         host == "localhost" || host.parse().is_ok_and(loopback)
     }
 
-    async fn ask<Q: Message, A: Message + Default>(
+    async fn call<Q: Message, A: Message + Default>(
         &self,
         method: &str,
         request: Q,
-        write: bool,
+        kind: CallKind,
     ) -> Result<A, Error> {
-        let answer = call(&self.address, method, &request.encode_to_vec()).await;
-        let unreadable = |_| Failure::Malformed("the message cannot be decoded");
-        let answer = answer.and_then(|bytes| A::decode(bytes.as_slice()).map_err(unreadable));
-        answer.map_err(|failure| match failure {
-            Failure::NotSent(reason) => self.unavailable(reason),
-            Failure::Lost(reason) if write => Error::Ambiguous { reason },
-            Failure::Lost(reason) => self.unavailable(reason),
-            Failure::Malformed(what) if write => Error::Ambiguous { reason: what.to_owned() },
-            Failure::Malformed(what) => Error::Protocol(what.to_owned()),
-            Failure::Answered(code, reason) => Error::Refused { code, reason },
-        })
+        let response = transport::call(&self.address, method, &request.encode_to_vec()).await;
+        let undecodable = |_| grpc::Error::Malformed("the message cannot be decoded");
+        response
+            .and_then(|bytes| A::decode(bytes.as_slice()).map_err(undecodable))
+            .map_err(|error| self.convert_error(error, kind))
+    }
+
+    /// A write without a valid response may have taken effect, and so is ambiguous.
+    fn convert_error(&self, error: grpc::Error, kind: CallKind) -> Error {
+        let invalid_response = |reason: &str| match kind {
+            CallKind::Write => Error::Ambiguous { reason: reason.to_owned() },
+            CallKind::Read => Error::Protocol(reason.to_owned()),
+        };
+
+        match error {
+            grpc::Error::Lost(reason) if kind == CallKind::Write => Error::Ambiguous { reason },
+            grpc::Error::NotSent(reason) | grpc::Error::Lost(reason) => self.unavailable(reason),
+            grpc::Error::Malformed(reason) => invalid_response(reason),
+            grpc::Error::TooLarge => invalid_response("the message is too large"),
+            grpc::Error::Status { code, message } => Error::Refused { code, reason: message },
+        }
     }
 
     fn unavailable(&self, mut reason: String) -> Error {
@@ -96,25 +115,20 @@ impl Breaker {
         Error::Unavailable { address: self.address.clone(), reason }
     }
 
-    /// The key of the node it guards.
-    ///
-    /// # Errors
-    /// [`Error`]; reads change nothing.
+    /// The public key of the node that the service protects.
     pub async fn guarded_node(&self) -> Result<String, Error> {
-        let info: GetInfoResponse = self.ask("GetInfo", GetInfoRequest {}, false).await?;
+        let info: GetInfoResponse = self.call("GetInfo", GetInfoRequest {}, CallKind::Read).await?;
         Ok(info.node_key.chars().filter(char::is_ascii_alphanumeric).take(66).collect())
     }
 
-    /// Every limit. Peers that it only counts have none of their own.
-    ///
-    /// # Errors
-    /// [`Error`]; reads change nothing.
+    /// Lists the limits. Peers for which the service only has counters are left out.
     pub async fn list_limits(&self) -> Result<Limits, Error> {
         let listed: ListLimitsResponse =
-            self.ask("ListLimits", ListLimitsRequest {}, false).await?;
-        if listed.limits.len() > PEERS_MAX {
+            self.call("ListLimits", ListLimitsRequest {}, CallKind::Read).await?;
+        if listed.limits.len() > MAX_PEERS {
             return Err(Error::Protocol("too many peers".to_owned()));
         }
+
         let default = listed.default_limit;
         let default = default.ok_or_else(|| Error::Protocol("no default limit".to_owned()))?;
         let own =
@@ -125,7 +139,8 @@ impl Breaker {
     /// Gives a peer a limit of its own.
     ///
     /// # Errors
-    /// [`Error::Ambiguous`]: list the limits; else nothing changed.
+    /// After [`Error::Ambiguous`], list the limits to find the result. After any other error,
+    /// nothing has changed.
     pub async fn update_limit(&self, peer: &str, limit: Limit) -> Result<(), Error> {
         let Limit { max_hourly_rate, max_pending, mode } = limit;
         if max_hourly_rate < 0 || max_pending < 0 || !(0..=3).contains(&mode) {
@@ -135,19 +150,20 @@ impl Breaker {
             );
             return Err(Error::Invalid(message));
         }
+
         let limit = proto::Limit { max_hourly_rate, max_pending, mode };
         let request = UpdateLimitsRequest { limits: [(peer.to_owned(), limit)].into() };
-        let _: UpdateLimitsResponse = self.ask("UpdateLimits", request, true).await?;
+        let _: UpdateLimitsResponse = self.call("UpdateLimits", request, CallKind::Write).await?;
         Ok(())
     }
 
-    /// Takes a peer's own limit away: the default holds.
+    /// Removes a peer's own limit, so that the default applies.
     ///
     /// # Errors
-    /// [`Error::Ambiguous`]: list the limits; else nothing changed.
+    /// The same as for [`Self::update_limit`].
     pub async fn clear_limit(&self, peer: &str) -> Result<(), Error> {
         let request = ClearLimitsRequest { nodes: vec![peer.to_owned()] };
-        let _: ClearLimitsResponse = self.ask("ClearLimits", request, true).await?;
+        let _: ClearLimitsResponse = self.call("ClearLimits", request, CallKind::Write).await?;
         Ok(())
     }
 }
@@ -157,11 +173,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_names_the_web_pages_port_is_told_the_other() {
-        let told = |address: &str| {
+    fn the_error_for_the_web_port_names_the_grpc_port() {
+        let message = |address: &str| {
             Breaker::new(address).unwrap().unavailable("http2 error".to_owned()).to_string()
         };
-        assert!(told("127.0.0.1:9235").contains("gRPC is on port 9234"));
-        assert!(!told("127.0.0.1:9234").contains("web UI"));
+        assert!(message("127.0.0.1:9235").contains("gRPC is on port 9234"));
+        assert!(!message("127.0.0.1:9234").contains("web UI"));
     }
 }

@@ -1,8 +1,9 @@
-//! gRPC over one HTTP/2 connection: framing, status, limits.
+//! The gRPC transport to lnd. Unary calls share one HTTP/2 connection, and each stream has its own.
 //!
-//! It must never send a request twice unless it is certain that the first one stayed here, and
-//! never without finding the method in the allow-list.
+//! A method must be on the allow-list. A request is sent again only if hyper has returned it
+//! unsent.
 
+use crate::grpc;
 use crate::lnd::body::{self, Source};
 use crate::lnd::error::Error;
 use crate::lnd::failure::{Failure, code};
@@ -12,23 +13,31 @@ use crate::lnd::tls::Dial;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http2::{self, SendRequest};
-use hyper::header::{HeaderMap, HeaderValue};
+use hyper::header::HeaderValue;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use percent_encoding::percent_decode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// A frame starts with a compression flag and four bytes of length.
-const PREFIX: usize = 5;
-/// How often an otherwise silent stream is checked for life.
-const PING_EVERY: Duration = Duration::from_secs(30);
-/// Before 0.17 LND closes a connection that pings oftener than every five minutes.
-const PING_SELDOM: Duration = Duration::from_secs(310);
+/// The interval of keep-alive pings, which detect a dead connection under an idle stream.
+const PING_INTERVAL: Duration = Duration::from_secs(30);
+/// Before 0.17, lnd closes a connection that pings more often than every five minutes.
+const SLOW_PING_INTERVAL: Duration = Duration::from_secs(310);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// Largest header list of an answer.
 const MAX_HEADER_BYTES: u32 = 64 << 10;
+
+impl From<grpc::Error> for Failure {
+    fn from(error: grpc::Error) -> Self {
+        match error {
+            grpc::Error::NotSent(reason) => Self::NotSent(reason),
+            grpc::Error::Lost(reason) => Self::Lost(reason),
+            grpc::Error::Malformed(reason) => Self::Malformed(reason.to_owned()),
+            grpc::Error::TooLarge => Self::TooLarge,
+            grpc::Error::Status { code, message } => Self::Answered { code, message },
+        }
+    }
+}
 
 /// The gRPC transport.
 pub(crate) struct Grpc {
@@ -36,30 +45,35 @@ pub(crate) struct Grpc {
     deadline: Duration,
     connection: Mutex<Option<SendRequest<Full<Bytes>>>>,
     list: AllowList,
-    pings_seldom: AtomicBool,
+    uses_slow_pings: AtomicBool,
 }
 
 impl Grpc {
     pub(crate) fn new(dial: Dial, deadline: Duration) -> Self {
-        let (pings_seldom, list) = (AtomicBool::new(false), permission::FEES);
-        Self { dial, deadline, connection: Mutex::new(None), pings_seldom, list }
+        Self {
+            dial,
+            deadline,
+            connection: Mutex::new(None),
+            list: permission::FEES,
+            uses_slow_pings: AtomicBool::new(false),
+        }
     }
 
-    /// Calls the methods of this list instead.
+    /// Replaces the allow-list.
     pub(crate) fn calling(self, list: AllowList) -> Self {
         Self { list, ..self }
     }
 
-    /// From now on: the node does not like frequent pings.
+    /// Switches to [`SLOW_PING_INTERVAL`], and drops the connection that has the shorter interval.
     pub(crate) fn ping_seldom(&self) {
-        if !self.pings_seldom.swap(true, Ordering::Relaxed)
-            && let Ok(mut held) = self.connection.try_lock()
+        if !self.uses_slow_pings.swap(true, Ordering::Relaxed)
+            && let Ok(mut shared) = self.connection.try_lock()
         {
-            *held = None;
+            *shared = None;
         }
     }
 
-    /// One request, one answer.
+    /// Makes a unary call.
     pub(crate) async fn unary(
         &self,
         name: &str,
@@ -68,11 +82,12 @@ impl Grpc {
     ) -> Result<Vec<u8>, Failure> {
         let method = self.list.find(name)?;
         let deadline = self.deadline * method.patience;
-        let answer = async {
+        let exchange = async {
             let response = self.send(method, macaroon, request).await?;
-            read_unary(response, method.limit_bytes).await
+            Ok(grpc::read_unary(response, method.limit_bytes).await?)
         };
-        let result = match tokio::time::timeout(deadline, answer).await {
+
+        let result = match tokio::time::timeout(deadline, exchange).await {
             Ok(result) => result,
             Err(_) => Err(Failure::Lost(format!("no response within {} ms", deadline.as_millis()))),
         };
@@ -83,7 +98,7 @@ impl Grpc {
     }
 
     fn needs_new_connection(&self, failure: &Failure, method: &'static Method) -> bool {
-        // The second address may be another node's, and ours may be back at the first.
+        // The fallback address may belong to another node, and ours may be back at the first one.
         let may_be_other_node = self.dial.has_fallback()
             && matches!(
                 failure.clone().into_error(method),
@@ -92,7 +107,8 @@ impl Grpc {
         may_be_other_node || matches!(failure, Failure::Lost(_))
     }
 
-    /// One request, a stream of answers, on a connection of its own.
+    /// Opens a server stream on a connection of its own. If no headers arrive within the timeout,
+    /// the stream is returned anyway; see [`Source`].
     pub(crate) async fn stream(
         &self,
         name: &str,
@@ -102,13 +118,16 @@ impl Grpc {
         let method = self.list.find(name)?;
         let request = self.request(method, macaroon, request)?;
         let mut connection = self.dial().await?;
+
         let sending = connection.try_send_request(request);
         let opening = async move {
             let response =
                 sending.await.map_err(|failed| Failure::Lost(failed.into_error().to_string()))?;
-            let response = checked(response)?;
-            status(response.headers()).map_or(Ok(response), Err)
+            let response = require_grpc(response)?;
+            grpc::check_status(response.headers())?;
+            Ok(response)
         };
+
         let source = Source::Opening(Box::pin(opening));
         let limit_bytes = method.limit_bytes;
         let mut stream =
@@ -119,7 +138,7 @@ impl Grpc {
         }
     }
 
-    /// Sends a request and waits for the head of the answer.
+    /// Sends a request and waits for the response's headers.
     async fn send(
         &self,
         method: &'static Method,
@@ -129,22 +148,17 @@ impl Grpc {
         let request = self.request(method, macaroon, message)?;
         let mut connection = self.connection().await?;
         let unsent = match connection.try_send_request(request).await {
-            Ok(response) => return checked(response),
+            Ok(response) => return require_grpc(response),
             Err(mut failed) => match failed.take_message() {
                 Some(request) => request,
                 None => return Err(Failure::Lost(failed.error().to_string())),
             },
         };
-        // The connection had died while idle and the request came back unsent: once more, anew.
+
+        // The idle connection had closed and the request was not sent, so a retry is safe.
         *self.connection.lock().await = None;
         let mut connection = self.connection().await?;
-        match connection.try_send_request(unsent).await {
-            Ok(response) => checked(response),
-            Err(mut failed) => Err(match failed.take_message() {
-                Some(_) => Failure::NotSent(failed.error().to_string()),
-                None => Failure::Lost(failed.error().to_string()),
-            }),
-        }
+        require_grpc(connection.try_send_request(unsent).await.map_err(grpc::Error::from)?)
     }
 
     fn request(
@@ -153,43 +167,36 @@ impl Grpc {
         macaroon: &Macaroon,
         message: &[u8],
     ) -> Result<Request<Full<Bytes>>, Failure> {
-        let length = u32::try_from(message.len())
-            .map_err(|_| Failure::NotSent("the request is too large".into()))?;
-        let mut frame = Vec::with_capacity(PREFIX + message.len());
-        frame.push(0);
-        frame.extend(length.to_be_bytes());
-        frame.extend_from_slice(message);
-        let mut request = Request::post(self.dial.origin() + method.name)
-            .header("content-type", "application/grpc")
-            .header("te", "trailers");
+        let mut request = grpc::request(&(self.dial.origin() + method.name), message)?;
         if method.permission != permission::Permission::None {
-            request = request.header("macaroon", body::secret(macaroon)?);
+            request.headers_mut().insert("macaroon", body::secret(macaroon)?);
         }
-        let request = request.body(Full::new(Bytes::from(frame)));
-        request.map_err(|error| Failure::NotSent(error.to_string()))
+        Ok(request)
     }
 
-    /// The live connection, or a new one.
+    /// Returns the shared connection, and opens a new one if it has closed.
     async fn connection(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
-        let mut held = self.connection.lock().await;
-        if let Some(sender) = held.as_ref().filter(|sender| !sender.is_closed()) {
+        let mut shared = self.connection.lock().await;
+        if let Some(sender) = shared.as_ref().filter(|sender| !sender.is_closed()) {
             return Ok(sender.clone());
         }
+
         let sender = self.dial().await?;
-        *held = Some(sender.clone());
+        *shared = Some(sender.clone());
         Ok(sender)
     }
 
     async fn dial(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
         let stream = self.dial.open().await?;
-        // Every gRPC server agrees on HTTP/2; LND's REST port agrees on nothing.
+        // Every gRPC server negotiates HTTP/2, but lnd's REST port negotiates no protocol.
         if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
             return Err(Failure::NotSent(self.dial.speaks_no("gRPC")));
         }
-        let seldom = self.pings_seldom.load(Ordering::Relaxed);
+
+        let is_slow = self.uses_slow_pings.load(Ordering::Relaxed);
         let handshake = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
-            .keep_alive_interval(if seldom { PING_SELDOM } else { PING_EVERY })
+            .keep_alive_interval(if is_slow { SLOW_PING_INTERVAL } else { PING_INTERVAL })
             .keep_alive_timeout(PING_TIMEOUT)
             .max_header_list_size(MAX_HEADER_BYTES)
             .handshake(TokioIo::new(stream))
@@ -197,18 +204,20 @@ impl Grpc {
         let (sender, driver) = handshake.map_err(|error| {
             Failure::NotSent(format!("{} does not speak HTTP/2: {error}", self.dial.authority()))
         })?;
-        // The driver ends with the connection; its error reaches the request that waits on it.
+
+        // The driver ends with the connection, and the pending request receives its error.
         tokio::spawn(driver);
         Ok(sender)
     }
 }
 
-/// Refuses answers that are not gRPC.
-fn checked(response: Response<Incoming>) -> Result<Response<Incoming>, Failure> {
+/// Refuses a response that is not gRPC, such as a proxy's error page.
+fn require_grpc(response: Response<Incoming>) -> Result<Response<Incoming>, Failure> {
     let kind = response.headers().get("content-type").map(HeaderValue::as_bytes);
     if response.status() == 200 && kind.is_some_and(|kind| kind.starts_with(b"application/grpc")) {
         return Ok(response);
     }
+
     Err(match response.status().as_u16() {
         404 => Failure::answered(
             code::UNIMPLEMENTED,
@@ -218,77 +227,17 @@ fn checked(response: Response<Incoming>) -> Result<Response<Incoming>, Failure> 
     })
 }
 
-/// The status in headers or trailers: `None` if absent or fine.
-fn status(headers: &HeaderMap) -> Option<Failure> {
-    let status = headers.get("grpc-status")?;
-    let number: Option<u32> = status.to_str().ok().and_then(|text| text.parse().ok());
-    let message = headers.get("grpc-message").map_or(&b""[..], HeaderValue::as_bytes);
-    match number {
-        Some(0) => None,
-        Some(number) => {
-            Some(Failure::answered(number, &percent_decode(message).decode_utf8_lossy()))
-        }
-        None => Some(Failure::Malformed("the gRPC status is not a number".into())),
-    }
-}
-
-/// The length a frame declares, if its prefix is there.
-fn declared(buffer: &[u8], limit_bytes: usize) -> Result<Option<usize>, Failure> {
-    let Some([flag, length @ ..]) = buffer.first_chunk::<PREFIX>() else { return Ok(None) };
-    if *flag != 0 {
-        return Err(Failure::Malformed("unexpected compressed frame".into()));
-    }
-    let length = u32::from_be_bytes(*length) as usize;
-    if length > limit_bytes {
-        return Err(Failure::TooLarge);
-    }
-    Ok(Some(length))
-}
-
-/// Reads a whole answer; the trailers decide whether it counts.
-async fn read_unary(response: Response<Incoming>, limit: usize) -> Result<Vec<u8>, Failure> {
-    // An error without a message comes with its status in the head.
-    if let Some(failure) = status(response.headers()) {
-        return Err(failure);
-    }
-    let (mut body, mut buffer, mut trailers) = (response.into_body(), Vec::new(), None);
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Failure::Lost(error.to_string()))?;
-        match frame.into_data() {
-            Ok(data) => {
-                buffer.extend_from_slice(&data);
-                declared(&buffer, limit)?;
-                if buffer.len() > limit + PREFIX {
-                    return Err(Failure::TooLarge);
-                }
-            }
-            Err(frame) => trailers = frame.into_trailers().ok(),
-        }
-    }
-    let trailers = trailers.ok_or_else(|| Failure::Lost("the response was truncated".into()))?;
-    if let Some(failure) = status(&trailers) {
-        return Err(failure);
-    }
-    if !trailers.contains_key("grpc-status") {
-        return Err(Failure::Lost("the response ended without a status".into()));
-    }
-    match declared(&buffer, limit)? {
-        Some(length) if buffer.len() == PREFIX + length => Ok(buffer.split_off(PREFIX)),
-        _ => Err(Failure::Malformed("expected exactly one message".into())),
-    }
-}
-
-/// A stream of messages.
+/// A server stream.
 pub(crate) struct GrpcStream {
     source: Source,
-    /// Dropping it would close the connection.
+    /// Dropping this would close the connection.
     _connection: SendRequest<Full<Bytes>>,
     buffer: Vec<u8>,
     limit_bytes: usize,
 }
 
 impl GrpcStream {
-    /// The next message; `None` when the node ended the stream in order.
+    /// The next message; `None` once the node has ended the stream normally.
     pub(crate) async fn next(&mut self) -> Option<Result<Vec<u8>, Failure>> {
         let result = self.advance().await.transpose()?;
         if result.is_err() {
@@ -299,13 +248,10 @@ impl GrpcStream {
 
     async fn advance(&mut self) -> Result<Option<Vec<u8>>, Failure> {
         loop {
-            if let Some(length) = declared(&self.buffer, self.limit_bytes)?
-                && self.buffer.len() >= PREFIX + length
-            {
-                let rest = self.buffer.split_off(PREFIX + length);
-                let mut message = std::mem::replace(&mut self.buffer, rest);
-                return Ok(Some(message.split_off(PREFIX)));
+            if let Some(message) = grpc::take_message(&mut self.buffer, self.limit_bytes)? {
+                return Ok(Some(message));
             }
+
             let Some(body) = self.source.body().await? else { return Ok(None) };
             match body.frame().await {
                 Some(Ok(frame)) => match frame.into_data() {
@@ -313,25 +259,13 @@ impl GrpcStream {
                     Err(frame) => {
                         self.source = Source::Ended;
                         let trailers = frame.into_trailers().unwrap_or_default();
-                        return status(&trailers).map_or(Ok(None), Err);
+                        grpc::check_status(&trailers)?;
+                        return Ok(None);
                     }
                 },
                 Some(Err(error)) => return Err(Failure::Lost(error.to_string())),
                 None => return Err(Failure::Lost("the stream was interrupted".into())),
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_frame_over_the_limit_is_refused_by_its_prefix_alone() {
-        assert!(matches!(declared(&[0, 0, 0, 1, 0], 255), Err(Failure::TooLarge)));
-        assert!(matches!(declared(&[1, 0, 0, 0, 1], 255), Err(Failure::Malformed(_))));
-        assert!(matches!(declared(&[0, 0, 0, 0], 255), Ok(None)));
-        assert!(matches!(declared(&[0, 0, 0, 0, 9], 255), Ok(Some(9))));
     }
 }

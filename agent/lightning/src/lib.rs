@@ -6,8 +6,8 @@
 //! nodes of a test cluster, on the addresses that [`ports`] reserves, and [`breaker`] reads and
 //! sets the limits of the circuit breaker.
 //!
-//! No client retries a write. An error says whether the request may have left this machine, and
-//! the caller decides what that means for its funds.
+//! No client repeats a write that the node may have executed. An error says whether the request may
+//! have left this machine, and the caller decides what that means for its funds.
 
 pub mod access;
 pub mod breaker;

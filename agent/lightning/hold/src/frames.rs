@@ -16,32 +16,37 @@ const DIGITS_MAX: usize = 12 << 20;
 #[derive(Default)]
 pub(crate) struct Frames {
     queue: Vec<(String, String)>,
+    /// The hex digits that are queued for each peer.
     digits: BTreeMap<String, usize>,
     total: usize,
-    /// The agent's request that waits for a frame.
+    /// The id of the agent's poll, while it waits for a frame.
     waiting: Option<Value>,
 }
 
 impl Frames {
-    /// Takes lightningd's `custommsg` notification; returns a request and its answer.
+    /// Queues the frame of a `custommsg` notification. If a poll was waiting, returns its id and
+    /// its result.
     pub(crate) fn receive(&mut self, params: &Value) -> Option<(Value, Value)> {
         let message = params.get("custommsg").unwrap_or(params);
         let text = |name: &str| message.get(name).and_then(Value::as_str);
-        let (peer, payload) = (text("peer_id")?, text("payload")?);
+        let peer = text("peer_id")?;
+        let payload = text("payload")?;
+
         let size = peer.len().saturating_add(payload.len());
         let of_peer = self.digits.get(peer).copied().unwrap_or(0).saturating_add(size);
         let total = self.total.saturating_add(size);
         if !payload.starts_with(TYPE) || of_peer > PEER_DIGITS_MAX || total > DIGITS_MAX {
             return None;
         }
+
         self.digits.insert(peer.to_owned(), of_peer);
         self.total = total;
         self.queue.push((peer.to_owned(), payload.to_owned()));
         self.waiting.take().map(|request| (request, self.take()))
     }
 
-    /// Takes the agent's request, and answers it if frames are queued. An earlier one that still
-    /// waits has timed out at the agent, and is answered with nothing.
+    /// Handles the agent's poll, and returns its id and result if frames are queued. Otherwise the
+    /// poll waits. An earlier poll has then timed out at the agent, and gets an empty result.
     pub(crate) fn request(&mut self, request: Value) -> Option<(Value, Value)> {
         let answered =
             if self.queue.is_empty() { self.waiting.replace(request) } else { Some(request) };
@@ -49,7 +54,8 @@ impl Frames {
     }
 
     fn take(&mut self) -> Value {
-        (self.digits, self.total) = Default::default();
+        self.digits.clear();
+        self.total = 0;
         json!({"frames": std::mem::take(&mut self.queue)})
     }
 }
@@ -77,7 +83,8 @@ mod tests {
 
     #[test]
     fn a_flooding_peer_leaves_room_for_the_others() {
-        let (mut frames, large) = (Frames::default(), format!("debd{}", "00".repeat(60_000)));
+        let mut frames = Frames::default();
+        let large = format!("debd{}", "00".repeat(60_000));
         (0..100).for_each(|_| drop(frames.receive(&message("flood", &large))));
         frames.receive(&message("member", "debd01"));
         let peers: Vec<&str> = frames.queue.iter().map(|(peer, _)| peer.as_str()).collect();

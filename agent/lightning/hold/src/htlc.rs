@@ -1,25 +1,25 @@
-//! An HTLC as lightningd's hook tells it, and what was agreed about it.
+//! Parses an HTLC from the `htlc_accepted` hook, and compares it with the agreed terms.
 //!
-//! Everything is compared here, because lightningd compares nothing once a plugin claims.
+//! lightningd makes none of its own checks on an HTLC that a plugin settles, so all are made here.
 
 use crate::GIVES_BACK_BEFORE;
 use serde_json::{Map, Value, json};
 
-/// Most other channels of one leg.
-const OTHER_CHANNELS: usize = 64;
+/// The maximum number of alternative channels for one leg.
+const MAX_OTHER_CHANNELS: usize = 64;
 
-/// What was agreed about a leg.
+/// The agreed terms of a leg.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Terms {
-    /// It comes by this channel.
+    /// The channel over which the HTLC must arrive.
     pub(crate) channel: String,
-    /// Or by one of these: the peer may forward over any of its parallel channels.
+    /// The alternatives, because the peer may forward over any of its parallel channels.
     pub(crate) other_channels: Vec<String>,
-    /// Exactly so much.
+    /// The exact amount.
     pub(crate) amount_msat: u64,
-    /// It does not expire before this height.
+    /// The minimum expiry height.
     pub(crate) expiry: u32,
-    /// What its payer has to show, in hex. Never logged.
+    /// The payment secret that the onion must have, in hex. It is never logged.
     pub(crate) payment_secret: String,
 }
 
@@ -42,13 +42,17 @@ pub(crate) fn is_hash(text: &str) -> bool {
 }
 
 impl Terms {
-    /// From the parameters of a call, or from disk.
+    /// Parses the parameters of a `hold` call, or a leg in the stored file.
     pub(crate) fn read(from: &Map<String, Value>) -> Option<Self> {
         let text = |name: &str| from.get(name)?.as_str().map(str::to_owned);
         let payment_secret = text("payment_secret").filter(|secret| is_hash(secret))?;
-        let others = from.get("other_channels").map_or(Some(&[][..]), |list| {
-            list.as_array().map(Vec::as_slice).filter(|list| list.len() <= OTHER_CHANNELS)
-        })?;
+        let others = match from.get("other_channels") {
+            Some(list) => {
+                list.as_array().filter(|list| list.len() <= MAX_OTHER_CHANNELS)?.as_slice()
+            }
+            None => &[],
+        };
+
         Some(Self {
             channel: channel(from.get("channel")?)?,
             other_channels: others.iter().map(channel).collect::<Option<_>>()?,
@@ -58,8 +62,8 @@ impl Terms {
         })
     }
 
-    /// The same leg, whatever its payment secret.
-    pub(crate) fn agrees(&self, other: &Self) -> bool {
+    /// Whether both have the same terms, apart from the payment secret.
+    pub(crate) fn has_same_terms(&self, other: &Self) -> bool {
         *self == Self { payment_secret: self.payment_secret.clone(), ..other.clone() }
     }
 
@@ -83,15 +87,13 @@ impl Terms {
 /// An HTLC that reached this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Htlc {
-    /// Its channel.
     pub(crate) channel: String,
-    /// Its number there.
+    /// The HTLC's id within its channel.
     pub(crate) id: u64,
     pub(crate) amount_msat: u64,
     pub(crate) expiry: u32,
-    /// Blocks left when lightningd asked.
-    left: u32,
-    /// What its payer's onion says.
+    /// The blocks until expiry at the time of the hook's call.
+    blocks_left: u32,
     onion: Onion,
 }
 
@@ -104,18 +106,18 @@ struct Onion {
 }
 
 impl Htlc {
-    /// The hash and the HTLC of a call of the hook; `None` if it is not for this node, or does not
-    /// look like one.
+    /// Parses the hook's parameters into a payment hash and an HTLC. `None` if the HTLC is a
+    /// forward, or lacks a required field.
     pub(crate) fn read(params: &Value) -> Option<(String, Self)> {
-        let (htlc, onion) = (params.get("htlc")?, params.get("onion")?);
-        // Somebody else's payment that only passes through.
-        if [onion.get("short_channel_id"), onion.get("next_node_id"), params.get("forward_to")]
-            .into_iter()
-            .flatten()
-            .any(|next| !next.is_null())
-        {
+        let htlc = params.get("htlc")?;
+        let onion = params.get("onion")?;
+        let next_hop =
+            [onion.get("short_channel_id"), onion.get("next_node_id"), params.get("forward_to")];
+        let is_forward = next_hop.into_iter().flatten().any(|field| !field.is_null());
+        if is_forward {
             return None;
         }
+
         let hash = htlc.get("payment_hash")?.as_str()?.to_owned();
         let amount = |name: &str| onion.get(name).and_then(msat);
         let read = Self {
@@ -123,7 +125,7 @@ impl Htlc {
             id: htlc.get("id")?.as_u64()?,
             amount_msat: msat(htlc.get("amount_msat").or_else(|| htlc.get("amount"))?)?,
             expiry: height(htlc.get("cltv_expiry")?)?,
-            left: height(htlc.get("cltv_expiry_relative")?).unwrap_or(0),
+            blocks_left: height(htlc.get("cltv_expiry_relative")?).unwrap_or(0),
             onion: Onion {
                 payment_secret: onion.get("payment_secret")?.as_str().map(str::to_owned),
                 forward_msat: amount("forward_msat").or_else(|| amount("forward_amount")),
@@ -134,21 +136,21 @@ impl Htlc {
         Some((hash, read))
     }
 
-    /// Whether it is meant for this leg at all.
+    /// Whether the onion has the leg's payment secret, and so is meant for this leg.
     pub(crate) fn knows_secret(&self, terms: &Terms) -> bool {
         self.onion.payment_secret.as_ref() == Some(&terms.payment_secret)
     }
 
-    /// Why it is not what was agreed.
-    pub(crate) fn misfit(&self, terms: &Terms) -> Option<&'static str> {
+    /// The reason why the HTLC does not meet the terms; `None` if it does.
+    pub(crate) fn mismatch(&self, terms: &Terms) -> Option<&'static str> {
         let other_channel =
             (self.channel != terms.channel_of(self)).then_some("it arrived on another channel");
-        self.misfit_on_any_channel(terms).or(other_channel)
+        self.mismatch_ignoring_channel(terms).or(other_channel)
     }
 
-    /// The same for an HTLC that lightningd replays after a restart. It names the channel by its
-    /// current id, and a splice changes that.
-    pub(crate) fn misfit_on_any_channel(&self, terms: &Terms) -> Option<&'static str> {
+    /// Like [`Self::mismatch`], but ignores the channel. lightningd replays an HTLC after a restart
+    /// with the channel's current id, which a splice may have changed.
+    pub(crate) fn mismatch_ignoring_channel(&self, terms: &Terms) -> Option<&'static str> {
         let onion = &self.onion;
         let amount = Some(terms.amount_msat);
         if self.amount_msat != terms.amount_msat || onion.forward_msat != amount {
@@ -163,8 +165,8 @@ impl Htlc {
         (self.expiry < terms.expiry).then_some("it expires too soon")
     }
 
-    /// Why there is no time left to decide about it. A claimed one is claimed all the same.
-    pub(crate) fn late(&self) -> Option<&'static str> {
-        (self.left <= GIVES_BACK_BEFORE).then_some("it is about to expire")
+    /// The reason to refuse the HTLC if it is too close to its expiry to be held.
+    pub(crate) fn expiry_problem(&self) -> Option<&'static str> {
+        (self.blocks_left <= GIVES_BACK_BEFORE).then_some("it is about to expire")
     }
 }

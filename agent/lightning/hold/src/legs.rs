@@ -1,27 +1,26 @@
-//! The legs this node may be paid by, and what the agent decided about each.
+//! The registered legs with the decision on each, and their stored JSON form.
 //!
-//! Only data: what follows from a decision is `program`'s.
+//! `program` acts on the decisions.
 
 use crate::htlc::{Terms, is_hash};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Most legs at a time.
-const MOST: usize = 10_000;
-/// Blocks after a leg's expiry until it is forgotten: longer than any HTLC lasts.
-const KEPT: u32 = 2_016;
-/// Most failed legs remembered. The whole file is rewritten at each change while lightningd waits,
-/// and forgetting one is safe: lightningd fails an HTLC whose hash nobody knows.
-const FAILED_KEPT: usize = 256;
+const MAX_LEGS: usize = 10_000;
+/// The blocks after its expiry for which a leg is kept, unless it has failed. No HTLC lasts longer.
+const RETENTION_BLOCKS: u32 = 2_016;
+/// The number of failed legs that are kept. The whole file is rewritten at each change while
+/// lightningd waits. Forgetting one is safe, because lightningd fails an HTLC with an unknown hash.
+const MAX_FAILED_LEGS: usize = 256;
 
-/// What was decided about a leg.
+/// The decision on a leg.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// Nothing yet: hold it.
+    /// No decision yet, so the HTLC is held.
     None,
-    /// Claim it with this preimage; only this HTLC, if it is known which.
+    /// Settle with this preimage. If the HTLC's channel and id are known, settle no other HTLC.
     Claim { preimage: String, htlc: Option<(String, u64)> },
-    /// Refuse it, for ever.
+    /// Fail back every HTLC for this leg.
     GiveBack,
 }
 
@@ -29,10 +28,10 @@ pub(crate) enum Decision {
 pub(crate) struct Leg {
     pub(crate) terms: Terms,
     pub(crate) decision: Decision,
-    /// The preimage, once this node's own leg under the hash was paid for it.
-    pub(crate) bought: Option<String>,
-    /// Its HTLC was accepted, here or by the other plugin, so this node may have paid on.
-    pub(crate) taken: bool,
+    /// The preimage, once this node's outgoing payment with the same hash has succeeded.
+    pub(crate) paid_preimage: Option<String>,
+    /// Whether either plugin has accepted the HTLC, so that this node may have paid onward.
+    pub(crate) is_accepted: bool,
 }
 
 /// All legs by payment hash.
@@ -48,13 +47,16 @@ impl Legs {
         self.0.keys()
     }
 
-    /// A new leg; `false` if there is no room.
+    /// Adds a leg; `false` if there are too many.
     pub(crate) fn add(&mut self, hash: String, terms: Terms) -> bool {
         self.forget_oldest_failed();
-        if self.0.len() >= MOST {
+        if self.0.len() >= MAX_LEGS {
             return false;
         }
-        self.0.insert(hash, Leg { terms, decision: Decision::None, bought: None, taken: false });
+        self.0.insert(
+            hash,
+            Leg { terms, decision: Decision::None, paid_preimage: None, is_accepted: false },
+        );
         true
     }
 
@@ -63,14 +65,14 @@ impl Legs {
         let mut failed: Vec<_> =
             failed.map(|(hash, leg)| (leg.terms.expiry, hash.clone())).collect();
         failed.sort_unstable();
-        for (_, hash) in failed.iter().rev().skip(FAILED_KEPT) {
+        for (_, hash) in failed.iter().rev().skip(MAX_FAILED_LEGS) {
             self.0.remove(hash);
         }
     }
 
     /// Marks a leg as accepted; `false` if that changes nothing.
-    pub(crate) fn take(&mut self, hash: &str) -> bool {
-        self.0.get_mut(hash).is_some_and(|leg| !std::mem::replace(&mut leg.taken, true))
+    pub(crate) fn mark_accepted(&mut self, hash: &str) -> bool {
+        self.0.get_mut(hash).is_some_and(|leg| !std::mem::replace(&mut leg.is_accepted, true))
     }
 
     pub(crate) fn remove(&mut self, hash: &str) {
@@ -83,19 +85,23 @@ impl Legs {
         }
     }
 
-    /// Our own leg under this hash was paid; `false` if nothing comes of it here.
-    pub(crate) fn bought(&mut self, hash: &str, preimage: &str) -> bool {
-        let waits = |leg: &&mut Leg| leg.decision == Decision::None && leg.bought.is_none();
-        let leg = self.0.get_mut(hash).filter(waits);
-        leg.map(|leg| leg.bought = Some(preimage.to_owned())).is_some()
+    /// Records the preimage of our outgoing payment; `false` unless an undecided leg lacked it.
+    pub(crate) fn record_preimage(&mut self, hash: &str, preimage: &str) -> bool {
+        match self.0.get_mut(hash) {
+            Some(leg) if leg.decision == Decision::None && leg.paid_preimage.is_none() => {
+                leg.paid_preimage = Some(preimage.to_owned());
+                true
+            }
+            _ => false,
+        }
     }
 
-    /// Forgets what can no more come; whether there was anything.
-    pub(crate) fn forget(&mut self, height: u32) -> bool {
+    /// Removes the legs for which no HTLC can arrive any more; `false` if there were none.
+    pub(crate) fn remove_expired(&mut self, height: u32) -> bool {
         let before = self.0.len();
         self.0.retain(|_, leg| {
-            // A claimed leg stays: an agent that was offline takes an unknown one for lost.
-            let kept = if leg.decision == Decision::GiveBack { 0 } else { KEPT };
+            // A settled leg stays, because an agent that was offline treats an unknown one as lost.
+            let kept = if leg.decision == Decision::GiveBack { 0 } else { RETENTION_BLOCKS };
             leg.terms.expiry.saturating_add(kept) > height
         });
         self.0.len() != before
@@ -105,10 +111,13 @@ impl Legs {
         let mut legs = BTreeMap::new();
         for (hash, leg) in value.get("legs")?.as_object()? {
             let leg = leg.as_object().filter(|_| is_hash(hash))?;
-            let decision = decision(leg)?;
-            let bought = leg.get("bought").and_then(Value::as_str).map(str::to_owned);
-            let taken = leg.contains_key("taken");
-            legs.insert(hash.clone(), Leg { terms: Terms::read(leg)?, decision, bought, taken });
+            let parsed = Leg {
+                terms: Terms::read(leg)?,
+                decision: decision(leg)?,
+                paid_preimage: leg.get("bought").and_then(Value::as_str).map(str::to_owned),
+                is_accepted: leg.contains_key("taken"),
+            };
+            legs.insert(hash.clone(), parsed);
         }
         Some(Self(legs))
     }
@@ -126,10 +135,10 @@ impl Legs {
                 }
                 Decision::GiveBack => written["give_back"] = true.into(),
             }
-            if let Some(preimage) = &leg.bought {
+            if let Some(preimage) = &leg.paid_preimage {
                 written["bought"] = preimage.clone().into();
             }
-            if leg.taken {
+            if leg.is_accepted {
                 written["taken"] = true.into();
             }
             (hash.clone(), written)

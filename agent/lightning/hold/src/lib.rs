@@ -1,17 +1,22 @@
-//! Holds HTLCs for an agent of DEBAL inside Core Lightning, until it is told what becomes of them.
+//! A Core Lightning plugin that holds incoming HTLCs until DEBAL's agent settles or fails them.
 //!
-//! lightningd gives an HTLC back at once when the plugin that holds it ends; if the node's own leg
-//! is out by then, the amount is lost. So this program is small, apart from the agent, and runs
-//! twice under two names: the second one takes over what the first one held. What it must never do:
+//! lightningd fails an HTLC back as soon as the plugin that holds it exits. If the node has already
+//! paid onward, the amount is then lost. The plugin is therefore small and separate from the agent,
+//! and runs twice under two names, so that the second instance takes over the first one's HTLCs.
 //!
-//! * hold or claim an HTLC that differs from what was agreed: lightningd makes none of its own
-//!   checks of amount and timelock on what a plugin claims;
-//! * say yes before it is on disk;
-//! * keep an HTLC until it expires: the payer's node would close the channel;
-//! * fail an HTLC back when this node has paid for its preimage: it claims it at once instead,
-//!   whether or not the agent is online.
+//! Start with [`Program`], which maps each message from lightningd to the messages to send back.
+//! `main.rs` connects it to standard input and output. A *leg* is an expected HTLC that the agent
+//! has registered. `htlc` compares an HTLC with a leg's terms, `legs` has the decisions, and
+//! `store` persists them. `frames` queues the peers' custom messages for the agent.
 //!
-//! [`Program`] is the whole of it but for the pipes: messages in, messages out.
+//! # Guarantees
+//!
+//! * An HTLC is held or settled only if it meets the agreed terms. lightningd checks neither the
+//!   amount nor the expiry of an HTLC that a plugin settles.
+//! * A leg is on disk before its registration is confirmed.
+//! * An HTLC is failed back before it expires, because the peer would otherwise close the channel.
+//! * If this node has paid for the preimage, the HTLC is settled at once and never failed back,
+//!   even while the agent is offline.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -23,6 +28,6 @@ mod store;
 
 pub use program::{Fatal, Program};
 
-/// An HTLC that nobody decided about goes back this many blocks before it expires. lightningd
-/// itself takes a claimed one on chain 17 blocks before.
+/// An undecided HTLC is failed back this many blocks before it expires. lightningd itself goes on
+/// chain for a settled one 17 blocks before.
 pub const GIVES_BACK_BEFORE: u32 = 20;

@@ -1,18 +1,19 @@
-//! `debal-hold-1` and `debal-hold-2`: the plugin that holds legs, between lightningd's pipes.
+//! The executable `debal-hold-1` and `debal-hold-2`, which connects [`Program`] to lightningd's
+//! pipes.
 //!
-//! It must never write anything but messages to standard output, and never end by itself while
-//! lightningd runs.
+//! Standard output carries only JSON-RPC messages. The process runs until lightningd closes the
+//! pipes, unless its stored legs cannot be read or written at startup.
 
 use debal_hold::{Fatal, Program};
 use serde_json::Value;
 use std::io::{BufRead, ErrorKind, Write};
 use std::process::ExitCode;
 
-/// Longest message; lightningd's longest is an HTLC with its onion, some 10 kB.
+/// The size limit of a message. lightningd's longest is an HTLC with its onion, of about 10 kB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The number at the end of the file's name.
-fn number() -> Option<u8> {
+/// The instance's number, which is the last character of the executable's name.
+fn instance_number() -> Option<u8> {
     let path = std::env::args_os().next()?;
     let name = std::path::Path::new(&path).file_stem()?.to_string_lossy().into_owned();
     match name.chars().last() {
@@ -23,7 +24,7 @@ fn number() -> Option<u8> {
 }
 
 fn main() -> ExitCode {
-    let Some(number) = number() else {
+    let Some(number) = instance_number() else {
         eprintln!(
             "This is a Core Lightning plugin. Install it twice, as debal-hold-1 and debal-hold-2, \
              and load both with important-plugin in lightningd's configuration."
@@ -40,15 +41,16 @@ fn main() -> ExitCode {
     }
 }
 
-/// Until lightningd closes its end.
+/// Handles messages until lightningd closes the pipes.
 fn serve(program: &mut Program, from: &mut impl BufRead, to: &mut impl Write) -> Result<(), Fatal> {
     let mut message = Vec::new();
-    while let Some(whole) = next(from, &mut message) {
-        if !whole {
+    while let Some(is_complete) = read_message(from, &mut message) {
+        if !is_complete {
             eprintln!("a message over {MAX_BYTES} bytes was dropped");
             continue;
         }
         let Ok(value) = serde_json::from_slice::<Value>(&message) else { continue };
+
         for answer in program.handle(&value)? {
             if to.write_all(format!("{answer}\n\n").as_bytes()).is_err() {
                 return Ok(());
@@ -61,10 +63,11 @@ fn serve(program: &mut Program, from: &mut impl BufRead, to: &mut impl Write) ->
     Ok(())
 }
 
-/// Reads up to the empty line that ends a message; `false` if it was too long, `None` at the end.
-fn next(from: &mut impl BufRead, message: &mut Vec<u8>) -> Option<bool> {
+/// Reads up to the empty line that ends a message. Returns `false` if the message was too long, and
+/// `None` at the end of the input.
+fn read_message(from: &mut impl BufRead, message: &mut Vec<u8>) -> Option<bool> {
     message.clear();
-    let mut whole = true;
+    let mut is_complete = true;
     loop {
         let buffer = match from.fill_buf() {
             Ok([]) => return None,
@@ -72,20 +75,23 @@ fn next(from: &mut impl BufRead, message: &mut Vec<u8>) -> Option<bool> {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Err(_) => return None,
         };
+
         let line = buffer.iter().position(|byte| *byte == b'\n').map_or(buffer.len(), |at| at + 1);
         let part = buffer.get(..line).unwrap_or_default();
         let ended = part == b"\n" && message.last().is_none_or(|last| *last == b'\n');
         message.extend_from_slice(part);
         from.consume(line);
+
         if message.len() > MAX_BYTES {
-            // The end is still looked for.
-            whole = false;
+            // Discard the message, but keep its last byte to recognise its end.
+            is_complete = false;
             let tail = message.split_off(message.len() - 1);
             *message = tail;
         }
+
         let blank = message.iter().all(u8::is_ascii_whitespace);
-        if ended && (!blank || !whole) {
-            return Some(whole);
+        if ended && (!blank || !is_complete) {
+            return Some(is_complete);
         }
     }
 }

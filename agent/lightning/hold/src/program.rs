@@ -1,7 +1,7 @@
-//! The program between its pipes: one message of lightningd in, the messages it causes out.
+//! The plugin's state machine, which maps each message from lightningd to the messages to send.
 //!
-//! A held HTLC is a request of lightningd that is not answered yet. It must be answered once, and
-//! only after the decision is on disk.
+//! An HTLC is held by leaving its `htlc_accepted` request unanswered. Each request gets exactly one
+//! response, after the decision has been written to disk.
 
 use crate::GIVES_BACK_BEFORE;
 use crate::frames::Frames;
@@ -13,60 +13,61 @@ use sha2::Digest as _;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 
-/// JSON-RPC: wrong parameters.
+// JSON-RPC's error codes.
 const WRONG_PARAMETERS: i64 = -32_602;
-/// JSON-RPC: no such method.
 const NO_METHOD: i64 = -32_601;
-/// Ours: the hash was used for something else.
-const USED: i64 = 1;
-/// Ours: it went back.
-const WENT_BACK: i64 = 2;
-/// Ours: it is claimed.
-const CLAIMED: i64 = 3;
-/// Ours: there is no such leg.
-const UNKNOWN: i64 = 4;
-/// Ours: it cannot be kept.
-const NOT_KEPT: i64 = 5;
-/// Ours: giving it back would lose its amount.
-const BOUGHT: i64 = 6;
-/// BOLT 4's `temporary_node_failure`: nothing is wrong with the payer's channel.
-const FAILURE: &str = "2002";
-/// Changes remembered for who asks what changed.
-const CHANGES: usize = 1_000;
-/// Most calls that wait for a change; the longest waiting is answered first.
-const WAITING: usize = 8;
 
-/// Why the program cannot go on. lightningd must not run without it.
+// The plugin's own error codes, which the agent's client also knows.
+const HASH_USED: i64 = 1;
+const ALREADY_FAILED: i64 = 2;
+const ALREADY_SETTLED: i64 = 3;
+const UNKNOWN_LEG: i64 = 4;
+const NOT_STORED: i64 = 5;
+/// The outgoing leg was paid, so failing this one back would lose its amount.
+const PREIMAGE_PAID: i64 = 6;
+
+/// BOLT 4's `temporary_node_failure`: nothing is wrong with the payer's channel.
+const FAILURE_MESSAGE: &str = "2002";
+/// The number of changes that are kept for `changes` calls.
+const MAX_CHANGES: usize = 1_000;
+/// The maximum number of waiting `changes` calls. Beyond it, the oldest one gets its response.
+const MAX_WAITING_CALLS: usize = 8;
+
+/// An error after which the plugin must exit, and lightningd with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fatal(pub String);
 
 /// An HTLC that waits for a decision.
 struct Held {
+    /// The id of the unanswered `htlc_accepted` request.
     request: Value,
     htlc: Htlc,
 }
 
-/// One of the two programs.
+/// One instance of the plugin.
 pub struct Program {
     number: u8,
     legs: Legs,
     store: Option<Store>,
     held: BTreeMap<String, Held>,
-    /// Hashes that changed, the newest last, and the number of the newest.
+    /// The hashes of the latest changes, oldest first.
     changes: VecDeque<String>,
+    /// The sequence number of the newest change.
     newest: u64,
+    /// The waiting `changes` calls, each with its id and the last sequence number that it has seen.
     waiting: VecDeque<(Value, u64)>,
     frames: Frames,
 }
 
-type Answer = Result<Value, (i64, String)>;
+/// A method's result, or an error code with its message.
+type RpcResult = Result<Value, (i64, String)>;
 
-fn error(code: i64, message: &str) -> Answer {
+fn error(code: i64, message: &str) -> RpcResult {
     Err((code, message.to_owned()))
 }
 
-fn reply(id: &Value, answer: Answer) -> Value {
-    match answer {
+fn reply(id: &Value, outcome: RpcResult) -> Value {
+    match outcome {
         Ok(result) => json!({"jsonrpc": "2.0", "id": id, "result": result}),
         Err((code, message)) => {
             json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}})
@@ -78,27 +79,27 @@ fn replies(answered: Option<(Value, Value)>) -> Vec<Value> {
     answered.into_iter().map(|(id, result)| reply(&id, Ok(result))).collect()
 }
 
-fn note(message: &str) -> Value {
+fn log(message: &str) -> Value {
     let params = json!({"level": "unusual", "message": message});
     json!({"jsonrpc": "2.0", "method": "log", "params": params})
 }
 
-fn failed(request: &Value) -> Value {
-    reply(request, Ok(json!({"result": "fail", "failure_message": FAILURE})))
+fn fail_reply(request: &Value) -> Value {
+    reply(request, Ok(json!({"result": "fail", "failure_message": FAILURE_MESSAGE})))
 }
 
-fn claimed(request: &Value, preimage: &str) -> Value {
+fn settle_reply(request: &Value, preimage: &str) -> Value {
     reply(request, Ok(json!({"result": "resolve", "payment_key": preimage})))
 }
 
-/// SHA-256 of 32 bytes in hex, in hex.
+/// The payment hash of a preimage, both in hex.
 fn hash_of(preimage: &str) -> Option<String> {
     let bytes = hex::decode(preimage.get(..64)?).ok()?;
     Some(hex::encode(sha2::Sha256::digest(bytes)))
 }
 
 impl Program {
-    /// The first or the second program; it begins with `init`.
+    /// Creates instance 1 or 2. It loads its legs when it receives `init`.
     #[must_use]
     pub fn new(number: u8) -> Self {
         Self {
@@ -113,32 +114,34 @@ impl Program {
         }
     }
 
-    /// Takes one message of lightningd; returns what it is told.
+    /// Handles one message from lightningd, and returns the messages to send to it.
     ///
     /// # Errors
-    /// [`Fatal`] if the legs on disk cannot be read: the program must end then.
+    /// [`Fatal`] if the stored legs cannot be read or written at `init`.
     pub fn handle(&mut self, message: &Value) -> Result<Vec<Value>, Fatal> {
         let method = message.get("method").and_then(Value::as_str).unwrap_or_default();
         let params = message.get("params").unwrap_or(&Value::Null);
         let Some(id) = message.get("id").filter(|id| !id.is_null()) else {
             return Ok(match method {
-                "block_added" => self.block(params),
-                "sendpay_success" => self.paid(params),
+                "block_added" => self.on_block_added(params),
+                "sendpay_success" => self.on_payment_succeeded(params),
                 "custommsg" => replies(self.frames.receive(params)),
                 _ => Vec::new(),
             });
         };
+
         match method {
             "getmanifest" => return Ok(vec![reply(id, Ok(self.manifest()))]),
             "init" => {
                 self.start(params)?;
                 return Ok(vec![reply(id, Ok(json!({})))]);
             }
-            "htlc_accepted" => return Ok(self.htlc(id, params)),
+            "htlc_accepted" => return Ok(self.on_htlc_accepted(id, params)),
             _ => {}
         }
+
         let mut out = Vec::new();
-        let answer = match method.strip_prefix(&format!("debal{}-", self.number)) {
+        let outcome = match method.strip_prefix(&format!("debal{}-", self.number)) {
             Some("hold") => self.hold(params),
             Some("claim") => self.claim(params, &mut out),
             Some("giveback") => self.give_back(params, &mut out),
@@ -147,12 +150,12 @@ impl Program {
             Some("changes") => {
                 let after = params.get("after").and_then(Value::as_u64).unwrap_or(0);
                 self.waiting.push_back((id.clone(), after));
-                return Ok(self.answer_waiting(WAITING));
+                return Ok(self.respond_to_waiting(MAX_WAITING_CALLS));
             }
             _ => error(NO_METHOD, "unknown method"),
         };
-        out.push(reply(id, answer));
-        out.extend(self.answer_waiting(WAITING));
+        out.push(reply(id, outcome));
+        out.extend(self.respond_to_waiting(MAX_WAITING_CALLS));
         Ok(out)
     }
 
@@ -183,48 +186,51 @@ impl Program {
         let directory = PathBuf::from(directory.unwrap_or("."));
         let store = Store::new(directory.join(format!("debal-hold-{}.json", self.number)));
         self.legs = store.read().map_err(Fatal)?;
-        // A directory that cannot be written shows now, not with the first leg.
+
+        // Detect a read-only directory now, and not at the first leg.
         let writable = store.write(&self.legs);
         writable.map_err(|error| Fatal(format!("{}: {error}", store.path().display())))?;
         self.store = Some(store);
         Ok(())
     }
 
-    fn keep(&self) -> std::io::Result<()> {
+    fn persist(&self) -> std::io::Result<()> {
         let store = self.store.as_ref().ok_or(std::io::ErrorKind::NotFound)?;
         store.write(&self.legs)
     }
 
-    /// Writes a decision. Its HTLC is answered even if that fails: lightningd keeps the answer.
+    /// Stores a decision. The HTLC is resolved even if the write fails, because lightningd stores
+    /// the resolution too.
     fn decide(&mut self, hash: &str, decision: Decision, out: &mut Vec<Value>) {
         self.legs.decide(hash, decision);
-        if let Err(error) = self.keep() {
-            out.push(note(&format!("failed to persist a decision: {error}")));
+        if let Err(error) = self.persist() {
+            out.push(log(&format!("failed to persist a decision: {error}")));
         }
-        self.changed(hash);
+        self.record_change(hash);
     }
 
-    fn changed(&mut self, hash: &str) {
+    fn record_change(&mut self, hash: &str) {
         self.changes.push_back(hash.to_owned());
         self.newest = self.newest.saturating_add(1);
-        if self.changes.len() > CHANGES {
+        if self.changes.len() > MAX_CHANGES {
             self.changes.pop_front();
         }
     }
 
-    /// Answers calls that wait and for which there is something new, and all over `most`.
-    fn answer_waiting(&mut self, most: usize) -> Vec<Value> {
+    /// Responds to each waiting `changes` call that has a new change, and to the oldest ones beyond
+    /// `max_waiting`.
+    fn respond_to_waiting(&mut self, max_waiting: usize) -> Vec<Value> {
         let mut out = Vec::new();
         let waiting = std::mem::take(&mut self.waiting);
-        let over = waiting.len().saturating_sub(most);
+        let excess = waiting.len().saturating_sub(max_waiting);
         for (index, (id, after)) in waiting.into_iter().enumerate() {
-            // A number from before a restart is larger than any of now: everything may be new.
+            // After a restart, `after` can exceed `newest`. Every leg is then reported.
             let missed = self.newest.checked_sub(after).and_then(|n| usize::try_from(n).ok());
             let hashes: Vec<&String> = match missed.filter(|n| *n <= self.changes.len()) {
                 Some(missed) => self.changes.iter().rev().take(missed).collect(),
                 None => self.legs.hashes().collect(),
             };
-            if hashes.is_empty() && index >= over && missed == Some(0) {
+            if hashes.is_empty() && index >= excess && missed == Some(0) {
                 self.waiting.push_back((id, after));
                 continue;
             }
@@ -233,158 +239,173 @@ impl Program {
         out
     }
 
-    /// The hook: holds what was agreed, claims or refuses what was decided, lets the rest pass.
-    fn htlc(&mut self, request: &Value, params: &Value) -> Vec<Value> {
+    /// Handles `htlc_accepted`. An HTLC for a decided leg is resolved, and one that meets an
+    /// undecided leg's terms is held. HTLCs that belong to no leg are passed on.
+    fn on_htlc_accepted(&mut self, request: &Value, params: &Value) -> Vec<Value> {
         let pass = || vec![reply(request, Ok(json!({"result": "continue"})))];
         let Some((hash, htlc)) = Htlc::read(params) else { return pass() };
         // The peer chose the hash, so it may be that of an invoice or of another plugin's payment.
         let ours = self.legs.get(&hash).filter(|leg| htlc.knows_secret(&leg.terms));
         let Some(leg) = ours else { return pass() };
-        let fits_any_channel = htlc.misfit_on_any_channel(&leg.terms).is_none();
+
+        let fits_any_channel = htlc.mismatch_ignoring_channel(&leg.terms).is_none();
         match &leg.decision {
-            Decision::Claim { preimage, htlc: which }
-                if fits_any_channel && which.as_ref().is_none_or(|(_, id)| *id == htlc.id) =>
+            Decision::Claim { preimage, htlc: settled }
+                if fits_any_channel && settled.as_ref().is_none_or(|(_, id)| *id == htlc.id) =>
             {
-                return vec![claimed(request, preimage)];
+                return vec![settle_reply(request, preimage)];
             }
-            Decision::Claim { .. } | Decision::GiveBack => return vec![failed(request)],
+            Decision::Claim { .. } | Decision::GiveBack => return vec![fail_reply(request)],
             Decision::None => {}
         }
-        let paid_for = leg.bought.is_some();
-        let misfit = if leg.taken || paid_for {
-            htlc.misfit_on_any_channel(&leg.terms)
+
+        let paid_for = leg.paid_preimage.is_some();
+        let mismatch = if leg.is_accepted || paid_for {
+            htlc.mismatch_ignoring_channel(&leg.terms)
         } else {
-            htlc.misfit(&leg.terms)
+            htlc.mismatch(&leg.terms)
         };
-        let second = self.held.contains_key(&hash).then_some("another HTLC is already held");
-        if let Some(why) = second.or(misfit).or(htlc.late().filter(|_| !paid_for)) {
+        let duplicate = self.held.contains_key(&hash).then_some("another HTLC is already held");
+        if let Some(why) = duplicate.or(mismatch).or(htlc.expiry_problem().filter(|_| !paid_for)) {
             let message = format!("failing back an HTLC with hash {hash}: {why}");
-            return vec![note(&message), failed(request)];
+            return vec![log(&message), fail_reply(request)];
         }
+
         self.held.insert(hash.clone(), Held { request: request.clone(), htlc });
-        self.changed(&hash);
+        self.record_change(&hash);
         let mut out = Vec::new();
-        if self.legs.take(&hash) && self.keep().is_err() {
-            out.push(note("an accepted HTLC could not be written to disk"));
+        if self.legs.mark_accepted(&hash) && self.persist().is_err() {
+            out.push(log("an accepted HTLC could not be written to disk"));
         }
         self.claim_if_paid_for(&hash, &mut out);
-        out.extend(self.answer_waiting(WAITING));
+        out.extend(self.respond_to_waiting(MAX_WAITING_CALLS));
         out
     }
 
-    /// One of this node's own payments was taken: its preimage may be what opens a held leg.
-    fn paid(&mut self, params: &Value) -> Vec<Value> {
-        let told = params.get("sendpay_success").unwrap_or(params);
-        let text = |name: &str| told.get(name).and_then(Value::as_str).unwrap_or_default();
-        let (hash, preimage) = (text("payment_hash"), text("payment_preimage"));
-        let opens = is_hash(preimage) && hash_of(preimage).as_deref() == Some(hash);
+    /// Handles `sendpay_success`, whose preimage may settle a held leg with the same hash.
+    fn on_payment_succeeded(&mut self, params: &Value) -> Vec<Value> {
+        let payment = params.get("sendpay_success").unwrap_or(params);
+        let text = |name: &str| payment.get(name).and_then(Value::as_str).unwrap_or_default();
+        let hash = text("payment_hash");
+        let preimage = text("payment_preimage");
+        let is_valid = is_hash(preimage) && hash_of(preimage).as_deref() == Some(hash);
+
         let mut out = Vec::new();
-        if opens && self.legs.bought(hash, preimage) {
-            if self.keep().is_err() {
-                out.push(note("a preimage could not be written to disk"));
+        if is_valid && self.legs.record_preimage(hash, preimage) {
+            if self.persist().is_err() {
+                out.push(log("a preimage could not be written to disk"));
             }
             self.claim_if_paid_for(hash, &mut out);
-            out.extend(self.answer_waiting(WAITING));
+            out.extend(self.respond_to_waiting(MAX_WAITING_CALLS));
         }
         out
     }
 
-    /// Claims without waiting for the agent. Every moment counts: if lightningd restarts while the
-    /// channel is closing, it fails the HTLC before it asks any plugin.
+    /// Settles a held HTLC whose preimage we have paid for, without waiting for the agent. If
+    /// lightningd restarts while the channel is closing, it fails the HTLC before it asks any
+    /// plugin.
     fn claim_if_paid_for(&mut self, hash: &str, out: &mut Vec<Value>) {
-        let preimage = self.legs.get(hash).and_then(|leg| leg.bought.clone());
+        let preimage = self.legs.get(hash).and_then(|leg| leg.paid_preimage.clone());
         if let Some(preimage) = preimage.filter(|_| self.held.contains_key(hash)) {
-            self.open(hash, &preimage, out);
+            self.settle(hash, &preimage, out);
         }
     }
 
-    /// Claims a leg, held or not.
-    fn open(&mut self, hash: &str, preimage: &str, out: &mut Vec<Value>) {
+    /// Decides to settle a leg, and settles its HTLC if that is held here.
+    fn settle(&mut self, hash: &str, preimage: &str, out: &mut Vec<Value>) {
         let held = self.held.remove(hash);
         let htlc = held.as_ref().map(|held| (held.htlc.channel.clone(), held.htlc.id));
         self.decide(hash, Decision::Claim { preimage: preimage.to_owned(), htlc }, out);
-        out.extend(held.map(|held| claimed(&held.request, preimage)));
+        out.extend(held.map(|held| settle_reply(&held.request, preimage)));
     }
 
-    /// A new block: what is held too near its expiry is failed back.
-    fn block(&mut self, params: &Value) -> Vec<Value> {
-        let told = params.get("block_added").or_else(|| params.get("block")).unwrap_or(params);
-        let Some(height) = told.get("height").and_then(Value::as_u64) else { return Vec::new() };
+    /// Handles `block_added`: fails back the HTLCs near their expiry, and removes old legs.
+    fn on_block_added(&mut self, params: &Value) -> Vec<Value> {
+        let block = params.get("block_added").or_else(|| params.get("block")).unwrap_or(params);
+        let Some(height) = block.get("height").and_then(Value::as_u64) else { return Vec::new() };
         let height = u32::try_from(height).unwrap_or(u32::MAX);
+
         let mut out = Vec::new();
-        let late = |held: &Held| held.htlc.expiry <= height.saturating_add(GIVES_BACK_BEFORE);
-        let due = self.held.iter().filter(|(_, held)| late(held)).map(|(hash, _)| hash.clone());
+        let is_due = |held: &Held| held.htlc.expiry <= height.saturating_add(GIVES_BACK_BEFORE);
+        let due = self.held.iter().filter(|(_, held)| is_due(held)).map(|(hash, _)| hash.clone());
         for hash in due.collect::<Vec<_>>() {
-            out.push(note(&format!("no decision on hash {hash} in time; failing it back")));
-            self.refuse(&hash, &mut out);
+            out.push(log(&format!("no decision on hash {hash} in time; failing it back")));
+            self.fail_back(&hash, &mut out);
         }
-        if self.legs.forget(height) && self.keep().is_err() {
-            out.push(note("failed to remove old legs from disk"));
+
+        if self.legs.remove_expired(height) && self.persist().is_err() {
+            out.push(log("failed to remove old legs from disk"));
         }
-        // Who waited for hours has gone away.
-        out.extend(self.answer_waiting(0));
+
+        // Respond to all waiting calls, whose callers may have timed out long ago.
+        out.extend(self.respond_to_waiting(0));
         out
     }
 
-    fn refuse(&mut self, hash: &str, out: &mut Vec<Value>) {
+    fn fail_back(&mut self, hash: &str, out: &mut Vec<Value>) {
         self.decide(hash, Decision::GiveBack, out);
         if let Some(held) = self.held.remove(hash) {
-            out.push(failed(&held.request));
+            out.push(fail_reply(&held.request));
         }
     }
 
-    fn hold(&mut self, params: &Value) -> Answer {
+    fn hold(&mut self, params: &Value) -> RpcResult {
         let terms = params.as_object().and_then(Terms::read);
-        let (Some(hash), Some(terms)) = (named(params), terms) else {
+        let (Some(hash), Some(terms)) = (payment_hash(params), terms) else {
             let parts = "expected a hash, a channel, an amount, an expiry and a payment secret";
             return error(WRONG_PARAMETERS, parts);
         };
         if let Some(known) = self.legs.get(&hash) {
-            // Asked again: the first payment secret stays.
-            return if known.terms.agrees(&terms) && known.decision == Decision::None {
+            // A repeated registration keeps the first payment secret.
+            return if known.terms.has_same_terms(&terms) && known.decision == Decision::None {
                 Ok(json!({"payment_secret": known.terms.payment_secret}))
             } else {
-                error(USED, "the payment hash was already used")
+                error(HASH_USED, "the payment hash was already used")
             };
         }
+
         let payment_secret = terms.payment_secret.clone();
         if !self.legs.add(hash.clone(), terms) {
-            return error(NOT_KEPT, "too many open legs");
+            return error(NOT_STORED, "too many open legs");
         }
-        if let Err(why) = self.keep() {
+        if let Err(why) = self.persist() {
             self.legs.remove(&hash);
-            return error(NOT_KEPT, &format!("the leg cannot be written to disk: {why}"));
+            return error(NOT_STORED, &format!("the leg cannot be written to disk: {why}"));
         }
         Ok(json!({"payment_secret": payment_secret}))
     }
 
-    fn claim(&mut self, params: &Value, out: &mut Vec<Value>) -> Answer {
-        let preimage = first(params, "preimage").filter(|it| is_hash(it));
-        let Some((preimage, hash)) = preimage.and_then(|it| Some((it, hash_of(it)?))) else {
+    fn claim(&mut self, params: &Value, out: &mut Vec<Value>) -> RpcResult {
+        let preimage = parameter(params, "preimage").filter(|text| is_hash(text));
+        let Some((preimage, hash)) = preimage.and_then(|text| Some((text, hash_of(text)?))) else {
             return error(WRONG_PARAMETERS, "the preimage must be 64 lower-case hex digits");
         };
+
         match self.legs.get(&hash).map(|leg| &leg.decision) {
-            None => return error(UNKNOWN, "no leg has this hash"),
-            Some(Decision::GiveBack) => return error(WENT_BACK, "the leg was failed back"),
+            None => return error(UNKNOWN_LEG, "no leg has this hash"),
+            Some(Decision::GiveBack) => return error(ALREADY_FAILED, "the leg was failed back"),
             Some(Decision::Claim { .. }) => return Ok(json!({})),
             Some(Decision::None) => {}
         }
-        self.open(&hash, preimage, out);
+        self.settle(&hash, preimage, out);
         Ok(json!({}))
     }
 
-    fn give_back(&mut self, params: &Value, out: &mut Vec<Value>) -> Answer {
-        let Some(hash) = named(params) else {
+    fn give_back(&mut self, params: &Value, out: &mut Vec<Value>) -> RpcResult {
+        let Some(hash) = payment_hash(params) else {
             return error(WRONG_PARAMETERS, "payment_hash is missing or invalid");
         };
         match self.legs.get(&hash) {
             Some(Leg { decision: Decision::Claim { .. }, .. }) => {
-                return error(CLAIMED, "the leg is already settled");
+                return error(ALREADY_SETTLED, "the leg is already settled");
             }
-            Some(Leg { decision: Decision::None, bought: Some(_), .. }) => {
-                return error(BOUGHT, "the outgoing leg was paid, so this one must be settled");
+            Some(Leg { decision: Decision::None, paid_preimage: Some(_), .. }) => {
+                return error(
+                    PREIMAGE_PAID,
+                    "the outgoing leg was paid, so this one must be settled",
+                );
             }
-            Some(Leg { decision: Decision::None, .. }) => self.refuse(&hash, out),
+            Some(Leg { decision: Decision::None, .. }) => self.fail_back(&hash, out),
             None | Some(Leg { decision: Decision::GiveBack, .. }) => {}
         }
         Ok(json!({}))
@@ -392,16 +413,17 @@ impl Program {
 
     /// `taken` tells the standby plugin that the other one has accepted the HTLC. It is a parameter
     /// and not a method, so that plugins of earlier releases ignore it.
-    fn leg(&mut self, params: &Value) -> Answer {
-        let Some(hash) = named(params) else {
+    fn leg(&mut self, params: &Value) -> RpcResult {
+        let Some(hash) = payment_hash(params) else {
             return error(WRONG_PARAMETERS, "payment_hash is missing or invalid");
         };
         if params.get("taken") == Some(&Value::Bool(true))
-            && self.legs.take(&hash)
-            && let Err(why) = self.keep()
+            && self.legs.mark_accepted(&hash)
+            && let Err(why) = self.persist()
         {
-            return error(NOT_KEPT, &format!("the leg cannot be written to disk: {why}"));
+            return error(NOT_STORED, &format!("the leg cannot be written to disk: {why}"));
         }
+
         let Some(leg) = self.legs.get(&hash) else { return Ok(json!({"state": "unknown"})) };
         Ok(match (&leg.decision, self.held.get(&hash)) {
             (Decision::Claim { .. }, _) => json!({"state": "claimed"}),
@@ -415,11 +437,11 @@ impl Program {
     }
 }
 
-/// A parameter by its name, or the first one: `lightning-cli` names none.
-fn first<'a>(params: &'a Value, name: &str) -> Option<&'a str> {
+/// A string parameter by its name, or else the first positional one, as `lightning-cli` sends it.
+fn parameter<'a>(params: &'a Value, name: &str) -> Option<&'a str> {
     params.get(name).or_else(|| params.get(0))?.as_str()
 }
 
-fn named(params: &Value) -> Option<String> {
-    first(params, "payment_hash").filter(|hash| is_hash(hash)).map(str::to_owned)
+fn payment_hash(params: &Value) -> Option<String> {
+    parameter(params, "payment_hash").filter(|hash| is_hash(hash)).map(str::to_owned)
 }

@@ -34,7 +34,7 @@ pub struct PartSources {
 pub struct Candidate {
     /// The settings with which to connect.
     pub lnd: LndConfig,
-    /// Where each of those came from.
+    /// The origin of each setting.
     pub sources: PartSources,
     /// The other networks that have a macaroon in lnd's directory.
     other_networks: Vec<&'static str>,

@@ -58,6 +58,7 @@ impl LndConf {
             if content.is_empty() || content.starts_with([';', '#', '[']) {
                 continue;
             }
+
             let is_name = |name: &str| {
                 name.starts_with(char::is_alphabetic) && !name.trim().contains(char::is_whitespace)
             };
@@ -65,6 +66,7 @@ impl LndConf {
             else {
                 return Err(TextError::at(line, "expected name=value", "is this lnd.conf?"));
             };
+
             let name = name.trim();
             let field = FIELD_NAMES.iter().find(|(field, _)| *field == name);
             let name = field.map_or(name, |(_, option)| option).to_ascii_lowercase();
@@ -244,9 +246,10 @@ fn dial_address(listen: &str) -> Option<String> {
     if listen.parse::<u16>().is_ok() {
         return Some(format!("localhost:{listen}"));
     }
+
     let any_host = ["0.0.0.0", "[::]"].iter().find_map(|host| listen.strip_prefix(host));
-    match any_host.or(listen.strip_prefix(':').filter(|port| !port.contains(':')).and(Some(listen)))
-    {
+    let is_port_only = listen.strip_prefix(':').is_some_and(|port| !port.contains(':'));
+    match any_host.or(is_port_only.then_some(listen)) {
         Some(port) => Some(format!("localhost{port}")),
         None => (!listen.is_empty() && !listen.contains('/')).then(|| listen.to_owned()),
     }

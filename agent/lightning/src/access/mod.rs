@@ -152,7 +152,8 @@ impl Access {
         values.into_iter().filter(|(_, value)| value.is_some()).chain(switch).collect()
     }
 
-    /// The same, quoted for a command that is to be pasted into a shell. Secrets are left out.
+    /// The set options, quoted for a command that is to be pasted into a shell. Secrets are left
+    /// out.
     pub fn quoted(&self, locate: &dyn Fn(&Path) -> PathBuf) -> String {
         let word = |(flag, value): (&str, Option<String>)| match value {
             Some(value) => format!(" {flag} {}", debal_text::shell_word(&redacted(&value))),

@@ -55,7 +55,7 @@ const ORDER: [Source; 5] = [
     Source::InstalledAgent,
 ];
 
-/// How a command completes the connection to its node.
+/// The rules by which a command completes the connection to its node.
 #[derive(Clone, Copy, Debug)]
 pub struct Precedence {
     /// Variables supply the parts that the selected source lacks. Never where funds move, because
@@ -64,7 +64,7 @@ pub struct Precedence {
     /// Only a directory or address selects a node, and not as an option that repeats its variable.
     needs_location: bool,
     prefers_readonly_macaroon: bool,
-    /// It applies only to the option `--lnddir`; every other source prefers mainnet.
+    /// Applies only to the option `--lnddir`; every other source prefers mainnet.
     network_of_lnddir: PreferredNetwork,
 }
 
@@ -99,12 +99,12 @@ pub struct Inputs {
     pub options: Access,
     /// The parts that variables name.
     pub variables: Access,
-    /// How the caller has found an agent, if there is one.
+    /// The source in which the caller has found an agent, if there is one.
     pub agent: Option<Source>,
 }
 
 impl Inputs {
-    /// With the variables of this process.
+    /// Combines the options with the variables of this process.
     #[must_use]
     pub fn new(options: Access, agent: Option<Source>) -> Self {
         Self { options, variables: Access::from_variables(), agent }
@@ -145,7 +145,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// For settings that nothing can override, such as the agent's own.
+    /// Selects the node of settings that nothing can override, such as the agent's own.
     #[must_use]
     pub fn of(access: &Access) -> Self {
         let inputs = Inputs { options: access.clone(), ..Inputs::default() };

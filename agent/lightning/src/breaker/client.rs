@@ -160,7 +160,7 @@ impl Breaker {
     /// Removes a peer's own limit, so that the default applies.
     ///
     /// # Errors
-    /// The same as for [`Self::update_limit`].
+    /// The errors of [`Self::update_limit`].
     pub async fn clear_limit(&self, peer: &str) -> Result<(), Error> {
         let request = ClearLimitsRequest { nodes: vec![peer.to_owned()] };
         let _: ClearLimitsResponse = self.call("ClearLimits", request, CallKind::Write).await?;

@@ -1,9 +1,11 @@
 //! A client of the circuit breaker, the companion service that limits HTLCs by peer.
 //!
-//! The service speaks gRPC in plain text and asks nobody who they are: it belongs on this machine
-//! or in a private network ([`Breaker::is_local`]). What this client must never do: call anything
-//! but the four methods it needs, touch the default limit, or send a write twice. A write whose
-//! answer is lost is [`Error::Ambiguous`], and [`Breaker::list_limits`] tells what became of it.
+//! Start with [`Breaker`]. The service speaks plain-text gRPC without authentication, so it should
+//! run on this machine ([`Breaker::is_local`]) or in a private network.
+//!
+//! The client calls four methods, leaves the default limit alone, and never repeats a write. If the
+//! response to a write is lost, the error is [`Error::Ambiguous`], and [`Breaker::list_limits`]
+//! shows whether the write took effect.
 //!
 //! ```no_run
 //! use debal_lightning::breaker::Breaker;
@@ -28,35 +30,35 @@ mod proto {
 
 pub use client::{Breaker, Limit, Limits};
 
-/// Why a call did not give what was asked.
+/// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The service does not answer; nothing was changed.
+    /// The service is unreachable. Nothing was changed.
     #[error("the circuit breaker at {address} is not responding: {reason}")]
     Unavailable {
-        /// Where it should be.
+        /// The service's address.
         address: String,
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// The service said no; nothing changed.
+    /// The service returned an error. Nothing was changed.
     #[error("the circuit breaker returned an error (status {code}): {reason}")]
     Refused {
         /// gRPC's status code.
         code: u32,
-        /// Its words.
+        /// The service's error message.
         reason: String,
     },
-    /// A write was sent and its answer was lost: list the limits.
+    /// A write was sent, but its response was lost. List the limits to find the result.
     #[error("no response from the circuit breaker: {reason}")]
     Ambiguous {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// The answer cannot be understood.
+    /// The response cannot be decoded.
     #[error("invalid response from the circuit breaker: {0}")]
     Protocol(String),
-    /// The request cannot be sent.
+    /// The request is invalid, and was not sent.
     #[error("{0}")]
     Invalid(String),
 }

@@ -1,75 +1,75 @@
-//! Our channels and their policies, and the one write.
+//! Lists our channels with their policies, and sets a channel's policy.
 //!
-//! A channel that cannot be named or is not open is left out; it must never make the rest
-//! unreadable.
+//! A channel that is not open or has no id is skipped, instead of failing the whole list.
 
 use crate::cln::client::Cln;
 use crate::cln::error::{Error, Result};
 use crate::cln::method::{LIST_PEER_CHANNELS, SET_CHANNEL};
-use crate::cln::number::{Msat, channel_number, channel_text, is_key, text};
+use crate::cln::number::{Msat, format_channel_id, is_key, parse_channel_id};
+use debal_text::printable;
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use time::{Date, Month};
 
-/// What one end of a channel asks for forwarding over it.
+/// The fees and limits that one end of a channel sets for forwarding over it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Fixed fee.
+    /// The base fee.
     pub base_fee_msat: u64,
-    /// Proportional fee, millionths.
+    /// The proportional fee, in parts per million.
     pub fee_rate_ppm: u32,
     /// Blocks between the incoming and the outgoing expiry; 0 where nothing was announced yet.
     pub time_lock_delta: u32,
-    /// Smallest HTLC.
+    /// The smallest HTLC.
     pub min_htlc_msat: u64,
-    /// Largest HTLC.
+    /// The largest HTLC.
     pub max_htlc_msat: u64,
 }
 
-/// An HTLC under way.
+/// A pending HTLC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingHtlc {
-    /// Whether it comes towards us.
+    /// Whether the peer has offered the HTLC to us.
     pub incoming: bool,
-    /// Its amount.
+    /// The amount.
     pub amount_msat: u64,
-    /// The block at which it ends.
+    /// The expiry height.
     pub expiry_height: u32,
 }
 
 /// An open channel of ours.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Channel {
-    /// Its short id, or our alias before it has one.
+    /// The short channel id, or our alias until there is one.
     pub channel_id: u64,
-    /// Its funding output, `txid:index`.
+    /// The funding output, as `txid:index`.
     pub point: String,
     /// The peer's key.
     pub peer: String,
-    /// Connected, re-established and in normal use.
+    /// Whether the peer is connected, and the channel is re-established.
     pub active: bool,
-    /// Not announced.
+    /// Whether the channel is unannounced.
     pub private: bool,
-    /// Opened by us.
+    /// Whether we opened the channel.
     pub initiator: bool,
-    /// Total.
+    /// The channel's capacity.
     pub capacity_msat: u64,
-    /// Ours, with HTLCs on their way out and, if we opened, the commitment fee.
+    /// Our balance, including outgoing HTLCs and, if we opened the channel, the commitment fee.
     pub ours_msat: u64,
-    /// The most that the node could send now, by its own figure.
+    /// The total that the node can send now.
     pub spendable_msat: u64,
-    /// What we must keep, and what the peer must.
+    /// Our reserve and the peer's reserve.
     pub reserves_msat: (u64, u64),
-    /// The most that our HTLCs may have under way together.
+    /// The maximum total of our pending HTLCs.
     pub max_in_flight_msat: u64,
-    /// What we ask.
+    /// Our policy.
     pub our_policy: Policy,
-    /// What the peer asks; `None` if it never announced anything.
+    /// The peer's policy; `None` if it has announced none.
     pub peer_policy: Option<Policy>,
-    /// HTLCs under way.
+    /// The pending HTLCs.
     pub pending: Vec<PendingHtlc>,
-    /// When it came into normal use, Unix seconds, if the node tells.
+    /// The time at which the channel became usable, in Unix seconds, if the node reports it.
     pub in_use_s: Option<u64>,
 }
 
@@ -78,7 +78,7 @@ pub struct Channel {
 pub struct ListedChannels {
     /// The channels that are open.
     pub channels: Vec<Channel>,
-    /// The id of each channel that no splice changes, by its short id.
+    /// Each channel's full id, which survives a splice, by its short id.
     pub permanent_ids: BTreeMap<u64, String>,
     /// The channels that have a pending splice.
     pub splicing: BTreeSet<u64>,
@@ -87,7 +87,7 @@ pub struct ListedChannels {
 }
 
 #[derive(Deserialize)]
-struct Listed {
+struct ChannelList {
     channels: Vec<ListedEntry>,
 }
 
@@ -95,7 +95,7 @@ struct Listed {
 #[derive(Deserialize)]
 #[serde(try_from = "Value")]
 struct ListedEntry {
-    raw: Raw,
+    raw: RawChannel,
     spendable_msat: u64,
 }
 
@@ -104,12 +104,12 @@ impl TryFrom<Value> for ListedEntry {
 
     fn try_from(entry: Value) -> serde_json::Result<Self> {
         let spendable_msat = crate::cln::payments::spendable_msat(&entry)?;
-        Ok(Self { raw: Raw::deserialize(&entry)?, spendable_msat })
+        Ok(Self { raw: RawChannel::deserialize(&entry)?, spendable_msat })
     }
 }
 
 #[derive(Deserialize)]
-struct Raw {
+struct RawChannel {
     peer_id: String,
     #[serde(default)]
     peer_connected: bool,
@@ -182,42 +182,47 @@ struct RawHtlc {
 }
 
 impl Channel {
-    /// Reads one entry of `listpeerchannels`; `None` unless it is open and can be named.
+    /// Parses one entry of `listpeerchannels`; `None` unless the channel is open and has an id.
     pub(crate) fn from_entry(entry: &Value) -> serde_json::Result<Option<Self>> {
-        Ok(Raw::deserialize(entry)?.channel(crate::cln::payments::spendable_msat(entry)?))
+        Ok(RawChannel::deserialize(entry)?.channel(crate::cln::payments::spendable_msat(entry)?))
     }
 }
 
-impl Raw {
-    /// The channel, if it is open and can be named.
+impl RawChannel {
+    /// Converts the entry; `None` unless the channel is open and has an id.
     fn channel(&self, spendable_msat: u64) -> Option<Channel> {
-        let open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
-        let name = self.short_channel_id.as_deref().or(self.alias.local.as_deref())?;
-        let amounts = &self.amounts;
-        let (capacity, ours) = (amounts.total_msat?.0, amounts.to_us_msat?.0);
+        let is_open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
+        if !is_open || !is_key(&self.peer_id) {
+            return None;
+        }
+
+        let short_id = self.short_channel_id.as_deref().or(self.alias.local.as_deref())?;
         let txid = self.funding_txid.as_deref().filter(|txid| txid.len() == 64)?;
-        let or_zero = |msat: Option<Msat>| msat.unwrap_or_default().0;
-        let reserves = (or_zero(amounts.our_reserve_msat), or_zero(amounts.their_reserve_msat));
-        // The node caps what it announces at what it could ever send.
-        let sendable = capacity.saturating_sub(reserves.0);
+        let amounts = &self.amounts;
+        let capacity_msat = amounts.total_msat?.0;
+        let our_reserve_msat = amounts.our_reserve_msat.unwrap_or_default().0;
+        let their_reserve_msat = amounts.their_reserve_msat.unwrap_or_default().0;
+
+        // The node caps its announced limit at the most that it could ever send.
+        let sendable = capacity_msat.saturating_sub(our_reserve_msat);
         let in_flight = amounts.their_max_htlc_value_in_flight_msat.map_or(u64::MAX, |msat| msat.0);
         let pending = self.htlcs.iter().map(|htlc| PendingHtlc {
             incoming: htlc.direction == "in",
             amount_msat: htlc.amount_msat.0,
             expiry_height: htlc.expiry,
         });
-        (open && is_key(&self.peer_id)).then_some(())?;
+
         Some(Channel {
-            channel_id: channel_number(name)?,
-            point: format!("{}:{}", text(txid, 64), self.funding_outnum?),
+            channel_id: parse_channel_id(short_id)?,
+            point: format!("{}:{}", printable(txid, 64), self.funding_outnum?),
             peer: self.peer_id.clone(),
             active: self.peer_connected && self.reestablished != Some(false),
             private: self.private,
             initiator: self.opener == "local",
-            capacity_msat: capacity,
-            ours_msat: ours,
+            capacity_msat,
+            ours_msat: amounts.to_us_msat?.0,
             spendable_msat,
-            reserves_msat: reserves,
+            reserves_msat: (our_reserve_msat, their_reserve_msat),
             max_in_flight_msat: sendable.min(in_flight),
             our_policy: Policy {
                 base_fee_msat: amounts.fee_base_msat?.0,
@@ -243,14 +248,16 @@ impl Raw {
     }
 }
 
-/// Unix seconds of a text such as `2026-12-18T15:52:03.123Z`.
+/// Parses a timestamp such as `2026-12-18T15:52:03.123Z` into Unix seconds.
 fn unix_s(text: &str) -> Option<u64> {
     let (date, time) = text.strip_suffix('Z')?.split_once('T')?;
     let numbers = |text: &str, separator: char| -> Option<[u64; 3]> {
         let mut parts = text.split(separator).map(|part| part.split('.').next()?.parse().ok());
         Some([parts.next()??, parts.next()??, parts.next()??])
     };
-    let ([year, month, day], [hour, minute, second]) = (numbers(date, '-')?, numbers(time, ':')?);
+    let [year, month, day] = numbers(date, '-')?;
+    let [hour, minute, second] = numbers(time, ':')?;
+
     let small = |number: u64| u8::try_from(number).ok();
     let month = Month::try_from(small(month)?).ok()?;
     let date = Date::from_calendar_date(year.try_into().ok()?, month, small(day)?).ok()?;
@@ -258,14 +265,15 @@ fn unix_s(text: &str) -> Option<u64> {
     moment.as_utc().unix_timestamp().try_into().ok()
 }
 
-/// A policy to set; inbound fees, the time lock and the switch do not exist per channel.
+/// A new policy for one channel. Core Lightning has no inbound fees, and sets neither the CLTV
+/// delta nor the disabled flag for a single channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PolicyUpdate {
     /// The channel: its short id or our alias.
     pub channel_id: u64,
-    /// Fixed fee.
+    /// The base fee.
     pub base_fee_msat: u32,
-    /// Proportional fee, millionths.
+    /// The proportional fee, in parts per million.
     pub fee_rate_ppm: u32,
     /// Smallest HTLC; `None` keeps it.
     pub min_htlc_msat: Option<u64>,
@@ -273,22 +281,22 @@ pub struct PolicyUpdate {
     pub max_htlc_msat: Option<u64>,
 }
 
-/// What is in force after an update: the node keeps limits within what the peer allows.
+/// The HTLC limits after an update. The node clamps them to what the peer allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// Smallest HTLC.
+    /// The smallest HTLC.
     pub min_htlc_msat: u64,
-    /// Largest HTLC.
+    /// The largest HTLC.
     pub max_htlc_msat: u64,
 }
 
 #[derive(Deserialize)]
-struct Set {
-    channels: Vec<SetOne>,
+struct SetChannelResponse {
+    channels: Vec<UpdatedChannel>,
 }
 
 #[derive(Deserialize)]
-struct SetOne {
+struct UpdatedChannel {
     fee_base_msat: Msat,
     fee_proportional_millionths: u32,
     minimum_htlc_out_msat: Msat,
@@ -297,19 +305,13 @@ struct SetOne {
 
 impl Cln {
     /// Our open channels, in the node's order.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn list_channels(&self) -> Result<Vec<Channel>> {
         Ok(self.list_channels_with_permanent_ids().await?.channels)
     }
 
-    /// The same, and by short id the `channel_id` that a splice keeps.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// Lists our open channels, with their splices and the ids that survive a splice.
     pub async fn list_channels_with_permanent_ids(&self) -> Result<ListedChannels> {
-        let listed: Listed = self.call(LIST_PEER_CHANNELS, json!({})).await?;
+        let listed: ChannelList = self.call(LIST_PEER_CHANNELS, json!({})).await?;
         let mut channels = Vec::new();
         let mut permanent_ids = BTreeMap::new();
         let mut splicing = BTreeSet::new();
@@ -319,11 +321,12 @@ impl Cln {
                 splicing.insert(channel.channel_id);
             }
             if let Some(permanent_id) = &raw.channel_id {
-                permanent_ids.insert(channel.channel_id, text(permanent_id, 64));
+                permanent_ids.insert(channel.channel_id, printable(permanent_id, 64));
             }
             channels.push(channel);
         }
-        // A splice stays among the changes of state for good.
+
+        // A splice stays in `state_changes` permanently. Without that list, a splice is possible.
         let may_have_splices = listed.channels.iter().any(|ListedEntry { raw, .. }| {
             let is_splice = |state: &str| state == "CHANNELD_AWAITING_SPLICE";
             raw.state_changes.is_empty()
@@ -332,41 +335,45 @@ impl Cln {
         Ok(ListedChannels { channels, permanent_ids, splicing, may_have_splices })
     }
 
-    /// Sets a channel's policy, all its members together.
+    /// Sets a channel's policy atomically.
     ///
     /// # Errors
-    /// [`Error::Refused`]: nothing changed. [`Error::Ambiguous`]: read the channel back.
+    /// [`Error::Refused`] if the node changed nothing. After [`Error::Ambiguous`], read the
+    /// channel's policy to find the result.
     pub async fn set_channel(&self, update: &PolicyUpdate) -> Result<Applied> {
-        if let (Some(least), Some(most)) = (update.min_htlc_msat, update.max_htlc_msat)
-            && least > most
+        if let (Some(min), Some(max)) = (update.min_htlc_msat, update.max_htlc_msat)
+            && min > max
         {
-            let message = format!("min_htlc_msat {least} is above max_htlc_msat {most}");
+            let message = format!("min_htlc_msat {min} is above max_htlc_msat {max}");
             return Err(Error::Invalid(message));
         }
-        let mut params = Map::new();
-        let mut set = |name: &str, value: Value| params.insert(name.to_owned(), value);
-        set("id", channel_text(update.channel_id).into());
-        set("feebase", update.base_fee_msat.into());
-        set("feeppm", update.fee_rate_ppm.into());
-        if let Some(least) = update.min_htlc_msat {
-            set("htlcmin", least.into());
+
+        let mut params = json!({
+            "id": format_channel_id(update.channel_id),
+            "feebase": update.base_fee_msat,
+            "feeppm": update.fee_rate_ppm,
+        });
+        if let Some(min) = update.min_htlc_msat {
+            params["htlcmin"] = min.into();
         }
-        if let Some(most) = update.max_htlc_msat {
-            set("htlcmax", most.into());
+        if let Some(max) = update.max_htlc_msat {
+            params["htlcmax"] = max.into();
         }
-        let answer: Set = self.call(SET_CHANNEL, Value::Object(params)).await?;
+        let response: SetChannelResponse = self.call(SET_CHANNEL, params).await?;
+
         let ambiguous =
             |reason: &str| Error::Ambiguous { method: SET_CHANNEL, reason: reason.to_owned() };
-        let [one] = answer.channels.as_slice() else {
+        let [updated] = response.channels.as_slice() else {
             return Err(ambiguous("the response does not list exactly one channel"));
         };
-        let asked = (u64::from(update.base_fee_msat), update.fee_rate_ppm);
-        if (one.fee_base_msat.0, one.fee_proportional_millionths) != asked {
+        if updated.fee_base_msat.0 != u64::from(update.base_fee_msat)
+            || updated.fee_proportional_millionths != update.fee_rate_ppm
+        {
             return Err(ambiguous("the response shows different fees than requested"));
         }
         Ok(Applied {
-            min_htlc_msat: one.minimum_htlc_out_msat.0,
-            max_htlc_msat: one.maximum_htlc_out_msat.0,
+            min_htlc_msat: updated.minimum_htlc_out_msat.0,
+            max_htlc_msat: updated.maximum_htlc_out_msat.0,
         })
     }
 }

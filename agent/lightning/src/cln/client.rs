@@ -1,52 +1,52 @@
-//! The client: who the node is, what the chain costs, what openings cost.
+//! The client, with its calls for the node's identity, on-chain fee rates and opening costs.
 //!
-//! It must never go on with a node whose version it does not know to be new enough.
+//! [`Cln::get_info`] refuses a node that is older than [`Version::OLDEST_SUPPORTED`].
 
 use crate::cln::error::{Error, Result};
 use crate::cln::method::{AllowList, FEE_RATES, GET_INFO, LIST_INCOME, LIST_PEER_CHANNELS};
-use crate::cln::number::{Msat, is_key, text};
-use crate::cln::socket::{Said, Socket, Timeouts};
+use crate::cln::number::{Msat, is_key};
+use crate::cln::socket::{RpcResult, Socket, Timeouts};
 use crate::cln::version::Version;
+use debal_text::printable;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Longest alias, characters.
-pub(crate) const ALIAS: usize = 64;
+pub(crate) const MAX_ALIAS_CHARS: usize = 64;
 
-/// A client of one node; nothing is dialled until something is asked.
+/// A client of one node. It connects for each call.
 #[derive(Debug)]
 pub struct Cln {
     socket: Socket,
 }
 
-/// Who the node is.
+/// The node's identity and status, from `getinfo`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Its key.
+    /// The node's public key.
     pub node: String,
-    /// Its name.
+    /// The node's alias.
     pub alias: String,
-    /// Its version.
+    /// The node's version.
     pub version: Version,
-    /// Its version as it says it.
+    /// The version as the node writes it.
     pub version_text: String,
-    /// Height of its chain.
+    /// The node's block height.
     pub block_height: u32,
     /// `bitcoin`, `testnet`, `signet` or `regtest`.
     pub network: String,
-    /// Whether it follows the chain.
+    /// Whether the node is synced to the chain.
     pub synced_to_chain: bool,
 }
 
-/// What our wallet paid in a transaction that opened channels.
+/// The on-chain fee that our wallet paid for one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opening {
     /// The transaction.
     pub txid: String,
-    /// What it paid in all, msat.
+    /// The total fee.
     pub fee_msat: u64,
 }
 
@@ -93,7 +93,7 @@ struct Event {
 }
 
 #[derive(Deserialize)]
-struct Told {
+struct ChannelKeys {
     channels: Vec<BTreeMap<String, serde::de::IgnoredAny>>,
 }
 
@@ -104,9 +104,9 @@ impl Cln {
         Self { socket: Socket::new(socket, limits) }
     }
 
-    /// A client for the methods of another list.
-    pub(crate) fn calling(self, list: AllowList) -> Self {
-        Self { socket: self.socket.calling(list) }
+    /// Replaces the allow-list.
+    pub(crate) fn with_allow_list(self, list: AllowList) -> Self {
+        Self { socket: self.socket.with_allow_list(list) }
     }
 
     /// Another client of the same node.
@@ -118,86 +118,89 @@ impl Cln {
         self.socket.call(name, params).await
     }
 
-    pub(crate) async fn ask<T: DeserializeOwned>(
+    /// Like [`Self::call`], but returns the node's own error with its data.
+    pub(crate) async fn try_call<T: DeserializeOwned>(
         &self,
         name: &str,
         params: Value,
-    ) -> Result<Said<T>> {
-        self.socket.ask(name, params).await
+    ) -> Result<RpcResult<T>> {
+        self.socket.try_call(name, params).await
     }
 
-    /// Who the node is.
+    /// The node's key, version and height.
     ///
     /// # Errors
-    /// [`Error::TooOld`] before 24.02; those of any read.
+    /// [`Error::TooOld`] before 24.02.
     pub async fn get_info(&self) -> Result<Identity> {
         let info: Info = self.call(GET_INFO, json!({})).await?;
-        let version_text = text(&info.version, 100);
-        let since = Version::LEAST;
+        let version_text = printable(&info.version, 100);
+        let since = Version::OLDEST_SUPPORTED;
         let version = match Version::parse(&info.version) {
-            // A build from a shallow clone has no number: what it tells shows whether it is new.
-            None if self.tells_policies().await? => since,
+            // A build from a shallow clone has no version number, so test for the needed feature.
+            None if self.reports_policies().await? => since,
             Some(version) if version >= since => version,
             _ => return Err(Error::TooOld { found: version_text, since }),
         };
+
         if !is_key(&info.id) {
             let what = "the node's public key is invalid".to_owned();
             return Err(Error::Protocol { method: GET_INFO, what });
         }
-        let behind = info.warning_bitcoind_sync.or(info.warning_lightningd_sync).is_some();
+        let is_syncing = info.warning_bitcoind_sync.or(info.warning_lightningd_sync).is_some();
         Ok(Identity {
             node: info.id,
-            alias: text(&info.alias, ALIAS),
+            alias: printable(&info.alias, MAX_ALIAS_CHARS),
             version,
             version_text,
             block_height: info.blockheight,
-            network: text(&info.network, 20),
-            synced_to_chain: !behind,
+            network: printable(&info.network, 20),
+            synced_to_chain: !is_syncing,
         })
     }
 
-    /// Whether the node tells both policies of a channel, as far as it has channels.
-    async fn tells_policies(&self) -> Result<bool> {
-        let told: Told = self.call(LIST_PEER_CHANNELS, json!({})).await?;
-        Ok(told.channels.iter().all(|channel| channel.contains_key("updates")))
+    /// Whether the node reports both policies of each channel. True if it has no channels.
+    async fn reports_policies(&self) -> Result<bool> {
+        let listed: ChannelKeys = self.call(LIST_PEER_CHANNELS, json!({})).await?;
+        Ok(listed.channels.iter().all(|channel| channel.contains_key("updates")))
     }
 
     /// On-chain fee estimates by target in blocks, sat per 1,000 weight.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn fee_rates(&self) -> Result<BTreeMap<u32, u32>> {
         let rates: Rates = self.call(FEE_RATES, json!({"style": "perkw"})).await?;
-        Ok(rates.perkw.estimates.iter().map(|it| (it.blockcount, it.feerate)).collect())
+        Ok(rates
+            .perkw
+            .estimates
+            .iter()
+            .map(|estimate| (estimate.blockcount, estimate.feerate))
+            .collect())
     }
 
-    /// What our transactions paid in on-chain fees, by transaction, from the beginning of the node:
-    /// the answer has a line for each payment routed, and a busy node stands still meanwhile. Ask
-    /// [`Cln::openings_between`] instead.
+    /// The on-chain fees of all our transactions. The response has an entry for every forward, and
+    /// blocks a busy node while it is built, so prefer [`Cln::openings_between`].
     ///
     /// # Errors
-    /// [`Error::Unimplemented`] if the bookkeeper plugin is off; those of any read.
+    /// [`Error::Unimplemented`] if the bookkeeper plugin is off.
     pub async fn openings(&self) -> Result<Vec<Opening>> {
-        self.paid(json!({"consolidate_fees": true})).await
+        self.onchain_fees(json!({"consolidate_fees": true})).await
     }
 
-    /// What our transactions paid in on-chain fees in a span, Unix seconds, by transaction.
+    /// The on-chain fees of our transactions between two Unix seconds.
     ///
     /// # Errors
-    /// Those of [`Cln::openings`].
+    /// The errors of [`Cln::openings`].
     pub async fn openings_between(&self, from_s: u64, to_s: u64) -> Result<Vec<Opening>> {
         let span = json!({"consolidate_fees": true, "start_time": from_s, "end_time": to_s});
-        self.paid(span).await
+        self.onchain_fees(span).await
     }
 
-    async fn paid(&self, params: Value) -> Result<Vec<Opening>> {
+    async fn onchain_fees(&self, params: Value) -> Result<Vec<Opening>> {
         let income: Income = self.call(LIST_INCOME, params).await?;
         let mut paid: BTreeMap<String, u64> = BTreeMap::new();
         for event in income.income_events.iter().filter(|event| event.tag == "onchain_fee") {
             let Some(txid) = event.txid.as_deref().filter(|txid| txid.len() == 64) else {
                 continue;
             };
-            let sum = paid.entry(text(txid, 64)).or_default();
+            let sum = paid.entry(printable(txid, 64)).or_default();
             *sum = sum.saturating_add(event.debit_msat.0);
         }
         Ok(paid.into_iter().map(|(txid, fee_msat)| Opening { txid, fee_msat }).collect())

@@ -1,37 +1,38 @@
-//! Past forwards, read page by page from where a span of time begins.
+//! Reads the forwarding history in pages.
 //!
-//! The node numbers forwards as they come in and knows no times to start from, so the first number
-//! is searched for. A page that does not move on ends the reading with an error: it must never
-//! loop.
+//! `listforwards` filters by index and not by time, so the first index of a period is found by
+//! binary search. A page that does not advance is an error, so a faulty node cannot cause an
+//! endless loop.
 
 use crate::cln::client::Cln;
 use crate::cln::error::{Error, Result};
 use crate::cln::method::LIST_FORWARDS;
-use crate::cln::number::{Msat, channel_number};
+use crate::cln::number::{Msat, parse_channel_id};
 use serde::Deserialize;
 use serde_json::json;
 
-/// Forwards of one page.
-const PAGE: u64 = 2_000;
-/// Most forwards of one reading.
-const MOST: u64 = 10_000_000;
-/// The node's numbers are signed in its database.
-const NUMBER_MAX: u64 = 1 << 62;
-/// An HTLC may be under way for so long before it is resolved, seconds: 2,016 blocks.
-const LONGEST_S: u64 = 14 * 86_400;
-/// One that fails here does so at once, or as soon as the next peer has answered.
-const LONGEST_HERE_S: u64 = 86_400;
-/// A forward that is refused at once is never updated, so it has only its first number.
-const REFUSED: (ForwardStatus, Index) = (ForwardStatus::LocalFailed, Index::Created);
+const PAGE_SIZE: u64 = 2_000;
+/// The limit on all pages of one query.
+const MAX_FORWARDS: u64 = 10_000_000;
+/// A bound on the search. The node's database stores indexes as signed 64-bit integers.
+const MAX_INDEX: u64 = 1 << 62;
+/// The longest time for which an HTLC can be pending: 2,016 blocks.
+const MAX_PENDING_S: u64 = 14 * 86_400;
+/// A forward that fails at our node does so at once, or as soon as the next peer has responded.
+const MAX_LOCAL_FAILURE_S: u64 = 86_400;
+/// Settled forwards, in the order of their settlement.
+const SETTLED: Listing = Listing { status: ForwardStatus::Settled, index: Index::Updated };
+/// A forward that is refused at once is never updated, so it has only a `created_index`.
+const REFUSED: Listing = Listing { status: ForwardStatus::LocalFailed, index: Index::Created };
 
-/// Which forwards to read.
+/// The final status of a forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForwardStatus {
-    /// They went through.
+    /// The forward has settled.
     Settled,
-    /// They failed further on.
+    /// The forward has failed at a later hop.
     Failed,
-    /// They failed here.
+    /// The forward has failed at our node.
     LocalFailed,
 }
 
@@ -45,43 +46,50 @@ impl ForwardStatus {
     }
 }
 
-/// One payment that passed, or wanted to pass, through two of our channels.
+/// A settled or failed forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forward {
-    /// When it was resolved (or else came in), Unix nanoseconds; with the channels and amounts it
-    /// tells forwards apart.
+    /// The time of its resolution, or else of its arrival, in Unix nanoseconds. With the channels
+    /// and amounts, it identifies the forward.
     pub at_ns: u64,
-    /// It came in by this channel.
+    /// The incoming channel.
     pub channel_in: u64,
-    /// And left, or was to leave, by this one.
+    /// The outgoing channel that was used or requested.
     pub channel_out: u64,
-    /// What came in.
+    /// The incoming amount.
     pub amount_in_msat: u64,
-    /// What left; of one that failed here, what came in.
+    /// The outgoing amount, or the incoming one if the node reports none.
     pub amount_out_msat: u64,
-    /// What stayed with us.
+    /// The fee that we earned.
     pub fee_msat: u64,
-    /// Of one that failed here: the code that its sender was told, by BOLT 4.
+    /// The BOLT 4 failure code, if the forward failed at our node.
     pub fail_code: Option<u32>,
 }
 
-/// Forwards in the order in which they were resolved, up to a number from which to go on.
+/// One page of forwards, with the index from which to continue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resolved {
     /// The forwards.
     pub forwards: Vec<Forward>,
-    /// The number of the last of them, or the one that was asked for if there is none.
+    /// The index of the last forward, or the requested index if the page is empty.
     pub last: u64,
     /// Whether there may be more.
     pub more: bool,
 }
 
-/// By which of its two numbers a forward is meant.
+/// The filter and the order of a `listforwards` query.
+#[derive(Clone, Copy)]
+struct Listing {
+    status: ForwardStatus,
+    index: Index,
+}
+
+/// One of the two indexes that the node gives to each forward.
 #[derive(Clone, Copy, Debug)]
 enum Index {
-    /// As it came in.
+    /// The order of arrival.
     Created,
-    /// As it changed last: of a settled one, as it settled.
+    /// The order of the last change, which for a settled forward is its settlement.
     Updated,
 }
 
@@ -93,15 +101,15 @@ impl Index {
         }
     }
 
-    fn of(self, raw: &Raw) -> u64 {
+    fn of(self, raw: &RawForward) -> u64 {
         match self {
             Self::Created => raw.created_index,
             Self::Updated => raw.updated_index.unwrap_or_default(),
         }
     }
 
-    /// When what the number counts happened.
-    fn at_s(self, raw: &Raw) -> f64 {
+    /// The time of the event that this index orders, in Unix seconds.
+    fn at_s(self, raw: &RawForward) -> f64 {
         match self {
             Self::Created => raw.received_time,
             Self::Updated => raw.resolved_time.unwrap_or(raw.received_time),
@@ -111,11 +119,11 @@ impl Index {
 
 #[derive(Deserialize)]
 struct Page {
-    forwards: Vec<Raw>,
+    forwards: Vec<RawForward>,
 }
 
 #[derive(Deserialize)]
-struct Raw {
+struct RawForward {
     created_index: u64,
     updated_index: Option<u64>,
     failcode: Option<u32>,
@@ -128,18 +136,18 @@ struct Raw {
     resolved_time: Option<f64>,
 }
 
-impl Raw {
-    /// `None` where it names no two channels: it never got as far as a second one.
+impl RawForward {
+    /// Converts the entry; `None` if the forward failed before it had an outgoing channel.
     fn forward(&self) -> Option<Forward> {
         let at_s = self.resolved_time.unwrap_or(self.received_time);
-        // A double holds a time of today to a microsecond; what is below tells forwards of the
-        // same moment apart, as their numbers do.
+        // An `f64` holds a current time to a microsecond. The nanoseconds are filled from the
+        // index, to distinguish forwards with the same time.
         let at_us = if at_s.is_finite() && at_s > 0.0 { (at_s * 1e6) as u64 } else { 0 };
         let at_ns = at_us.saturating_mul(1_000).saturating_add(self.created_index % 1_000);
         Some(Forward {
             at_ns,
-            channel_in: channel_number(&self.in_channel)?,
-            channel_out: channel_number(self.out_channel.as_deref()?)?,
+            channel_in: parse_channel_id(&self.in_channel)?,
+            channel_out: parse_channel_id(self.out_channel.as_deref()?)?,
             amount_in_msat: self.in_msat.0,
             amount_out_msat: self.out_msat.unwrap_or(self.in_msat).0,
             fee_msat: self.fee_msat.unwrap_or_default().0,
@@ -151,39 +159,44 @@ impl Raw {
 impl Cln {
     async fn page(
         &self,
-        (status, index): (ForwardStatus, Index),
+        Listing { status, index }: Listing,
         start: u64,
         limit: u64,
-    ) -> Result<Vec<Raw>> {
+    ) -> Result<Vec<RawForward>> {
         let params = json!({
             "status": status.name(), "index": index.name(), "start": start, "limit": limit,
         });
         let page: Page = self.call(LIST_FORWARDS, params).await?;
-        let moves = page.forwards.iter().all(|forward| index.of(forward) >= start);
-        if !moves || page.forwards.len() as u64 > limit {
+
+        let advances = page.forwards.iter().all(|forward| index.of(forward) >= start);
+        if !advances || page.forwards.len() as u64 > limit {
             let what = "pagination did not advance".to_owned();
             return Err(Error::Protocol { method: LIST_FORWARDS, what });
         }
         Ok(page.forwards)
     }
 
-    /// The number from which on forwards are of a second or later, found by halving.
-    async fn first_since(&self, list: (ForwardStatus, Index), second: u64) -> Result<u64> {
-        let index = list.1;
-        let early = |raw: &&Raw| index.at_s(raw) < second as f64;
-        // What is numbered `before` or less came in too early; what is numbered `after` or more
-        // did not. Both loops end after as many rounds as a number has bits.
-        let (mut before, mut after) = (0_u64, 1_u64);
-        while after < NUMBER_MAX {
-            match self.page(list, after, 1).await?.first().filter(early) {
+    /// Finds the first index whose forward is at or after a Unix second, by exponential and then
+    /// binary search. Each loop has at most as many rounds as an index has bits.
+    async fn first_since(&self, list: Listing, second: u64) -> Result<u64> {
+        let index = list.index;
+        let is_early = |raw: &&RawForward| index.at_s(raw) < second as f64;
+
+        // Forwards up to the index `before` are too early. Once the first loop has ended, those
+        // from `after` on are not.
+        let mut before = 0_u64;
+        let mut after = 1_u64;
+        while after < MAX_INDEX {
+            match self.page(list, after, 1).await?.first().filter(is_early) {
                 Some(raw) => before = index.of(raw),
                 None => break,
             }
-            after = before.saturating_mul(2).clamp(after.saturating_mul(2), NUMBER_MAX);
+            after = before.saturating_mul(2).clamp(after.saturating_mul(2), MAX_INDEX);
         }
+
         while after.saturating_sub(before) > 1 {
             let middle = before + (after - before) / 2;
-            match self.page(list, middle, 1).await?.first().filter(early) {
+            match self.page(list, middle, 1).await?.first().filter(is_early) {
                 Some(raw) => before = index.of(raw),
                 None => after = middle,
             }
@@ -191,79 +204,72 @@ impl Cln {
         Ok(after)
     }
 
-    /// The number after which forwards settled at or after a second: where [`Cln::settled_after`]
-    /// begins that never read before.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// The index to pass to [`Cln::settled_after`] for the forwards that settled at or after a Unix
+    /// second.
     pub async fn settled_before(&self, second: u64) -> Result<u64> {
-        let first = self.first_since((ForwardStatus::Settled, Index::Updated), second).await?;
+        let first = self.first_since(SETTLED, second).await?;
         Ok(first.saturating_sub(1))
     }
 
-    /// A page of the forwards that settled after the one with this number.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// A page of the forwards that settled after the one with this index.
     pub async fn settled_after(&self, number: u64) -> Result<Resolved> {
-        self.after((ForwardStatus::Settled, Index::Updated), number).await
+        self.page_after(SETTLED, number).await
     }
 
     /// As [`Cln::settled_before`], for [`Cln::refused_after`].
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn refused_before(&self, second: u64) -> Result<u64> {
         Ok(self.first_since(REFUSED, second).await?.saturating_sub(1))
     }
 
-    /// A page of the forwards that failed here and came in after the one with this number.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// A page of the forwards that failed at our node, and arrived after the one with this index.
     pub async fn refused_after(&self, number: u64) -> Result<Resolved> {
-        self.after(REFUSED, number).await
+        self.page_after(REFUSED, number).await
     }
 
-    async fn after(&self, list: (ForwardStatus, Index), number: u64) -> Result<Resolved> {
-        let page = self.page(list, number.saturating_add(1), PAGE).await?;
+    async fn page_after(&self, list: Listing, number: u64) -> Result<Resolved> {
+        let page = self.page(list, number.saturating_add(1), PAGE_SIZE).await?;
         Ok(Resolved {
-            last: page.last().map_or(number, |raw| list.1.of(raw)),
-            more: page.len() as u64 == PAGE,
-            forwards: page.iter().filter_map(Raw::forward).collect(),
+            last: page.last().map_or(number, |raw| list.index.of(raw)),
+            more: page.len() as u64 == PAGE_SIZE,
+            forwards: page.iter().filter_map(RawForward::forward).collect(),
         })
     }
 
-    /// Forwards resolved in a span, both seconds included, in the order in which they came in.
+    /// The forwards that were resolved from `from_s` through `to_s`, in their order of arrival.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] over ten million; those of any read.
+    /// [`Error::TooLarge`] over ten million.
     pub async fn forwards(
         &self,
         status: ForwardStatus,
         from_s: u64,
         to_s: u64,
     ) -> Result<Vec<Forward>> {
-        let mut found = Vec::new();
-        let list = (status, Index::Created);
+        // The index orders by arrival, so start early enough for the slowest HTLC.
+        let list = Listing { status, index: Index::Created };
         let longest_s = match status {
-            ForwardStatus::LocalFailed => LONGEST_HERE_S,
-            _ => LONGEST_S,
+            ForwardStatus::LocalFailed => MAX_LOCAL_FAILURE_S,
+            _ => MAX_PENDING_S,
         };
-        let (mut read, early) = (0_u64, from_s.saturating_sub(longest_s));
-        let mut start = if early == 0 { 1 } else { self.first_since(list, early).await? };
+        let earliest_s = from_s.saturating_sub(longest_s);
+        let mut start =
+            if earliest_s == 0 { 1 } else { self.first_since(list, earliest_s).await? };
+
+        let mut found = Vec::new();
+        let mut read = 0_u64;
         loop {
-            let page = self.page(list, start, PAGE).await?;
+            let page = self.page(list, start, PAGE_SIZE).await?;
             let Some(last) = page.last() else { return Ok(found) };
             start = last.created_index.saturating_add(1);
             read = read.saturating_add(page.len() as u64);
-            if read > MOST {
-                return Err(Error::TooLarge { method: LIST_FORWARDS, limit: MOST });
+            if read > MAX_FORWARDS {
+                return Err(Error::TooLarge { method: LIST_FORWARDS, limit: MAX_FORWARDS });
             }
-            let within =
+
+            let is_in_period =
                 |forward: &Forward| (from_s..=to_s).contains(&(forward.at_ns / 1_000_000_000));
-            found.extend(page.iter().filter_map(Raw::forward).filter(within));
-            if (page.len() as u64) < PAGE {
+            found.extend(page.iter().filter_map(RawForward::forward).filter(is_in_period));
+            if (page.len() as u64) < PAGE_SIZE {
                 return Ok(found);
             }
         }

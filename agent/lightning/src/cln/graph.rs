@@ -1,36 +1,35 @@
-//! The public graph around a peer.
-//!
-//! Everything here was announced by strangers: an entry that makes no sense is left out.
+//! Reads single nodes and channels of the public graph.
 
-use crate::cln::client::{ALIAS, Cln};
+use crate::cln::client::{Cln, MAX_ALIAS_CHARS};
 use crate::cln::error::Result;
 use crate::cln::method::{LIST_CHANNELS, LIST_NODES};
-use crate::cln::number::{Msat, channel_text, text};
+use crate::cln::number::{Msat, format_channel_id};
+use debal_text::printable;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// A node of the graph.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GraphNode {
-    /// Its name; empty if it announced none.
+    /// The node's alias; empty if it has announced none.
     pub alias: String,
-    /// Its channels.
+    /// The number of the node's channels.
     pub channels: u32,
-    /// Their total, msat.
+    /// The total capacity of those channels.
     pub capacity_msat: u64,
 }
 
 /// One direction of a channel.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct HalfChannel {
-    /// Whose it is.
+    /// The key of the node that sets this direction's policy.
     pub source: String,
-    /// Total of the channel, msat.
+    /// The channel's capacity.
     #[serde(deserialize_with = "msat")]
     pub amount_msat: u64,
-    /// Proportional fee, millionths.
+    /// The proportional fee, in parts per million.
     pub fee_per_millionth: u32,
-    /// Whether it is switched on.
+    /// Whether this direction is enabled.
     pub active: bool,
 }
 
@@ -61,16 +60,14 @@ impl Cln {
     }
 
     /// A node, with its channels counted; `None` if the graph does not know it.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn graph_node(&self, key: &str) -> Result<Option<GraphNode>> {
         let listed: Nodes = self.call(LIST_NODES, json!({"id": key})).await?;
         let channels = self.half_channels(json!({"source": key})).await?;
-        let alias = listed.nodes.first().map(|node| text(&node.alias, ALIAS));
+        let alias = listed.nodes.first().map(|node| printable(&node.alias, MAX_ALIAS_CHARS));
         if alias.is_none() && channels.is_empty() {
             return Ok(None);
         }
+
         let sum = |sum: u64, channel: &HalfChannel| sum.saturating_add(channel.amount_msat);
         Ok(Some(GraphNode {
             alias: alias.unwrap_or_default(),
@@ -79,20 +76,14 @@ impl Cln {
         }))
     }
 
-    /// What others ask on their channels into a node.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// The other nodes' directions of the channels into a node.
     pub async fn channels_into(&self, key: &str) -> Result<Vec<HalfChannel>> {
         self.half_channels(json!({"destination": key})).await
     }
 
-    /// Whether a node has switched its side of a channel off; `None` if the graph does not know.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// Whether the node `by` has disabled its direction of a channel; `None` if the graph lacks it.
     pub async fn is_switched_off(&self, channel_id: u64, by: &str) -> Result<Option<bool>> {
-        let params = json!({"short_channel_id": channel_text(channel_id)});
+        let params = json!({"short_channel_id": format_channel_id(channel_id)});
         let halves = self.half_channels(params).await?;
         Ok(halves.iter().find(|half| half.source == by).map(|half| !half.active))
     }

@@ -1,42 +1,40 @@
-//! The one table of methods that DEBAL may call on Core Lightning, and the rune that covers them.
+//! The allow-list of the fee client, and the rune that covers it.
 //!
-//! The transport looks a method up here before anything is sent. Nothing may be added that can
-//! move money, open or close a channel, or read a secret.
+//! The socket looks a method up in its client's allow-list before it sends anything. Do not add a
+//! method to [`METHODS`] that can move funds, open or close a channel, or read a secret.
 
 use crate::cln::error::{Error, Result};
-use crate::cln::number::text;
+use debal_text::printable;
 
-/// What a call does to the node.
+/// The effect of a call, which decides whether it can be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Changes nothing.
+    /// The call changes nothing.
     Read,
-    /// Changes a policy, or pays: a lost answer is ambiguous.
+    /// The call changes a policy, or pays. A lost response is ambiguous.
     Write,
-    /// Has the same effect however often it is asked: after a lost answer the caller asks again.
+    /// The call is idempotent, so the caller can repeat it after a lost response.
     Repeatable,
 }
 
 /// One method DEBAL may call.
 #[derive(Debug)]
 pub(crate) struct Method {
-    /// Its name.
     pub(crate) name: &'static str,
-    /// What it does.
     pub(crate) kind: Kind,
-    /// Largest answer, bytes.
+    /// The size limit of the response.
     pub(crate) limit_bytes: usize,
-    /// The answer may take this many times the usual deadline.
-    pub(crate) patience: u32,
+    /// The method's timeout, as a multiple of the usual one.
+    pub(crate) timeout_factor: u32,
 }
 
 pub(crate) const MIB: usize = 1 << 20;
 
-pub(crate) const fn read(name: &'static str, limit_bytes: usize, patience: u32) -> Method {
-    Method { name, kind: Kind::Read, limit_bytes, patience }
+pub(crate) const fn read(name: &'static str, limit_bytes: usize, timeout_factor: u32) -> Method {
+    Method { name, kind: Kind::Read, limit_bytes, timeout_factor }
 }
 
-/// Every method DEBAL may call. The order is the order of the printed rune.
+/// The methods of the fee client, in the order of the printed rune.
 pub(crate) static METHODS: [Method; 8] = [
     read(GET_INFO, MIB, 1),
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
@@ -45,7 +43,7 @@ pub(crate) static METHODS: [Method; 8] = [
     read(LIST_NODES, MIB, 1),
     read(FEE_RATES, MIB, 1),
     read(LIST_INCOME, 64 * MIB, 4),
-    Method { name: SET_CHANNEL, kind: Kind::Write, limit_bytes: MIB, patience: 1 },
+    Method { name: SET_CHANNEL, kind: Kind::Write, limit_bytes: MIB, timeout_factor: 1 },
 ];
 
 pub(crate) const GET_INFO: &str = "getinfo";
@@ -57,18 +55,18 @@ pub(crate) const FEE_RATES: &str = "feerates";
 pub(crate) const LIST_INCOME: &str = "bkpr-listincome";
 pub(crate) const SET_CHANNEL: &str = "setchannel";
 
-/// The methods that one kind of client may call, and no other.
+/// The methods that one kind of client may call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AllowList(pub(crate) &'static [Method]);
 
-/// What reads and sets fees.
+/// The allow-list of the client that reads and sets fees.
 pub(crate) const FEES: AllowList = AllowList(&METHODS);
 
 impl AllowList {
-    /// The table's entry, or the refusal to send anything.
+    /// Looks up a method, and fails with [`Error::NotAllowed`] if it is not on the list.
     pub(crate) fn find(self, name: &str) -> Result<&'static Method> {
         let found = self.0.iter().find(|method| method.name == name);
-        found.ok_or_else(|| Error::NotAllowed { method: text(name, 200) })
+        found.ok_or_else(|| Error::NotAllowed { method: printable(name, 200) })
     }
 }
 
@@ -77,8 +75,8 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|method| method.name)
 }
 
-/// The command that makes a rune for exactly these methods, for whoever reaches the node by
-/// something else than its socket.
+/// The command that creates a rune for exactly these methods. Access through the socket needs no
+/// rune.
 #[must_use]
 pub fn create_rune() -> String {
     let methods: Vec<String> = allow_list().map(|name| format!("\"method={name}\"")).collect();

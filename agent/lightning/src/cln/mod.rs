@@ -1,27 +1,33 @@
-//! A least-privilege client of Core Lightning: channels, policies, forwards and fees, by the
-//! node's unix socket (`lightning-rpc`).
+//! A least-privilege client of Core Lightning, over the node's Unix socket (`lightning-rpc`).
 //!
-//! Versions 24.02 and newer; older ones are refused by name, because they do not tell both
-//! policies of a channel. What it must never do:
+//! Start with [`Cln`], which reads channels, policies and forwards, and sets fees. It cannot pay.
+//! [`payments`], [`peers`] and [`records`] have clients of their own, each with its own allow-list
+//! of methods. Versions before 24.02 are refused, because they do not report both policies of a
+//! channel.
 //!
-//! * call a method outside the allow-list ([`allow_list`]): the transport looks there first. The
-//!   socket itself allows everything, payments too, to whoever may open it;
-//! * name a channel to `setchannel` by anything but its short id: `all` or a peer's key would
-//!   change other channels too;
-//! * send a write twice: if an answer is lost the error is [`Error::Ambiguous`], and the channel's
-//!   policy tells what became of it.
+//! # Guarantees
 //!
-//! Amounts carry their unit in their names. Everything from the node is bounded: answers by a
-//! limit per method, histories by pages and a total, texts by length, and control characters are
-//! dropped. No decision is made here. The tests run against `debal_tests::cln_fake`, a scripted
-//! node; the commands' suite (`tests/agent/fees/real.rs`) runs against a real one that
-//! `DEBAL_TEST_CLN` names.
+//! * A method that is not on the client's allow-list ([`allow_list`]) is never sent. The socket
+//!   itself allows every method, including payments.
+//! * `setchannel` is called only with a short channel id, because `all` or a peer's key would
+//!   change other channels too.
+//! * A write is never repeated. If its response is lost, the error is [`Error::Ambiguous`], and the
+//!   channel's policy shows whether it took effect.
+//! * Responses, histories and texts from the node are limited in size, and control characters are
+//!   removed from texts.
+//!
+//! # Errors
+//!
+//! Any call can fail because the node is unreachable, because it refuses the call, or because its
+//! response is invalid. A method's documentation lists only its other errors.
+//!
+//! # Example
 //!
 //! ```no_run
-//! use debal_lightning::cln::{Cln, Limits};
+//! use debal_lightning::cln::{Cln, Timeouts};
 //!
 //! # async fn example() -> Result<(), debal_lightning::cln::Error> {
-//! let cln = Cln::new("lightning-dir/bitcoin/lightning-rpc".into(), Limits::default());
+//! let cln = Cln::new("lightning-dir/bitcoin/lightning-rpc".into(), Timeouts::default());
 //! let identity = cln.get_info().await?;
 //! println!("{} runs core lightning {}", identity.node, identity.version);
 //! # Ok(())
@@ -44,8 +50,7 @@ pub mod records;
 mod socket;
 mod version;
 
-pub use channel::ListedChannels;
-pub use channel::{Applied, Channel, PendingHtlc, Policy, PolicyUpdate};
+pub use channel::{Applied, Channel, ListedChannels, PendingHtlc, Policy, PolicyUpdate};
 pub use client::{Cln, Identity, Opening};
 pub use error::{Error, Result};
 pub use forward::{Forward, ForwardStatus, Resolved};

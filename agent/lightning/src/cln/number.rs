@@ -1,10 +1,10 @@
-//! Numbers and texts as Core Lightning writes them.
+//! Parses amounts, short channel ids and node keys in Core Lightning's notation.
 //!
-//! It must never round an amount: what does not fit is an error.
+//! An amount that does not fit a `u64` is an error, and is never rounded.
 
 use serde::{Deserialize, Deserializer, de};
 
-/// An amount in msat: a whole number, or in older answers a text that ends in `msat`.
+/// An amount in msat: a whole number, or in older responses a text that ends in `msat`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Msat(pub(crate) u64);
 
@@ -17,6 +17,7 @@ impl<'de> Deserialize<'de> for Msat {
             #[serde(borrow)]
             Text(std::borrow::Cow<'a, str>),
         }
+
         let text = match Written::deserialize(deserializer)? {
             Written::Number(number) => return Ok(Self(number)),
             Written::Text(text) => text,
@@ -27,21 +28,16 @@ impl<'de> Deserialize<'de> for Msat {
     }
 }
 
-/// A short channel id, `BLOCKxTRANSACTIONxOUTPUT`, as one number.
-pub(crate) fn channel_number(text: &str) -> Option<u64> {
+/// Parses a short channel id of the form `BLOCKxTRANSACTIONxOUTPUT`.
+pub(crate) fn parse_channel_id(text: &str) -> Option<u64> {
     let mut parts = text.splitn(3, 'x').map(str::parse::<u64>);
     let mut next = |bits: u32| parts.next()?.ok().filter(|part| part >> bits == 0);
     Some((next(24)? << 40) | (next(24)? << 16) | next(16)?)
 }
 
-/// The short channel id of a number.
-pub(crate) fn channel_text(number: u64) -> String {
+/// Formats a short channel id as `BLOCKxTRANSACTIONxOUTPUT`.
+pub(crate) fn format_channel_id(number: u64) -> String {
     format!("{}x{}x{}", number >> 40, (number >> 16) & 0xff_ffff, number & 0xffff)
-}
-
-/// A text from outside: at most so many characters, no control characters.
-pub(crate) fn text(raw: &str, longest: usize) -> String {
-    debal_text::printable(raw, longest)
 }
 
 /// Whether a text is a node's key.
@@ -62,11 +58,11 @@ mod tests {
         for wrong in ["-1", "1.5", "\"1sat\"", "\"msat\"", "18446744073709551616", "null"] {
             assert_eq!(read(wrong), None, "{wrong}");
         }
-        let number = channel_number("800000x101x1").unwrap();
+        let number = parse_channel_id("800000x101x1").unwrap();
         assert_eq!(number, (800_000 << 40) | (101 << 16) | 1);
-        assert_eq!(channel_text(number), "800000x101x1");
+        assert_eq!(format_channel_id(number), "800000x101x1");
         for wrong in ["", "1x2", "1x2x3x4", "16777216x1x1", "1x1x65536", "-1x1x1", "axbxc"] {
-            assert_eq!(channel_number(wrong), None, "{wrong}");
+            assert_eq!(parse_channel_id(wrong), None, "{wrong}");
         }
     }
 }

@@ -6,8 +6,8 @@
 use crate::cln::client::Cln;
 use crate::cln::error::Result;
 use crate::cln::method::{AllowList, GET_INFO, Kind, LIST_NODES, MIB, Method, read};
-use crate::cln::number::text;
 use crate::cln::socket::Timeouts;
+use debal_text::printable;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -18,10 +18,9 @@ const SEND: &str = "sendcustommsg";
 const FRAMES: &str = "debal1-frames";
 const CONNECT: &str = "connect";
 
-/// Longest host name.
 const MAX_HOST: usize = 255;
 /// The methods from this index on are for connecting to a peer.
-const FIRST_CONNECTING: usize = 4;
+const FIRST_CONNECT_METHOD: usize = 4;
 
 static METHODS: [Method; 6] = [
     read(LIST_PEERS, 64 * MIB, 4),
@@ -34,12 +33,12 @@ static METHODS: [Method; 6] = [
 
 /// Names of the methods by which a [`Peers`] exchanges messages.
 pub fn allow_list() -> impl Iterator<Item = &'static str> {
-    METHODS.iter().take(FIRST_CONNECTING).map(|method| method.name)
+    METHODS.iter().take(FIRST_CONNECT_METHOD).map(|method| method.name)
 }
 
-/// The same for [`Peers::addresses`] and [`Peers::connect`].
+/// Names of the methods behind [`Peers::addresses`] and [`Peers::connect`].
 pub fn connect_allow_list() -> impl Iterator<Item = &'static str> {
-    METHODS.iter().skip(FIRST_CONNECTING).map(|method| method.name)
+    METHODS.iter().skip(FIRST_CONNECT_METHOD).map(|method| method.name)
 }
 
 /// A client of one node that talks to its peers. Keys and messages are in hex, and a message
@@ -72,7 +71,7 @@ struct Nodes {
     nodes: Vec<Announced>,
 }
 
-/// An entry of `listnodes`, or the answer of `getinfo`.
+/// An entry of `listnodes`, or the response of `getinfo`.
 #[derive(Deserialize)]
 struct Announced {
     #[serde(alias = "nodeid")]
@@ -89,22 +88,20 @@ struct Address {
 
 impl Address {
     fn host_and_port(&self) -> Option<String> {
-        let (host, port) = (text(self.address.as_ref()?, MAX_HOST), self.port?);
+        let host = printable(self.address.as_ref()?, MAX_HOST);
+        let port = self.port?;
         Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
     }
 }
 
 impl Peers {
-    /// A client of the node behind a socket; nothing is dialled until something is asked.
+    /// Creates a client for the node's socket, without connecting.
     #[must_use]
     pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
-        Self { cln: Cln::new(socket, limits).calling(AllowList(&METHODS)) }
+        Self { cln: Cln::new(socket, limits).with_allow_list(AllowList(&METHODS)) }
     }
 
     /// Connected peers, each with the far end of its connection unless that is an onion service.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn connected(&self) -> Result<Vec<(String, Option<SocketAddr>)>> {
         let listed: Listed = self.cln.call(LIST_PEERS, json!({})).await?;
         let read = |peer: Peer| (peer.id, peer.netaddr.iter().find_map(|at| at.parse().ok()));
@@ -112,15 +109,13 @@ impl Peers {
     }
 
     /// The announced `host:port` addresses of any node, ours included; none if it is unknown.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn addresses(&self, node: &str) -> Result<Vec<String>> {
         // Our own node is not in the graph until it has a public channel.
         let own: Announced = self.cln.call(GET_INFO, json!({})).await?;
-        let nodes = match own.id == node {
-            true => vec![own],
-            false => self.cln.call::<Nodes>(LIST_NODES, json!({"id": node})).await?.nodes,
+        let nodes = if own.id == node {
+            vec![own]
+        } else {
+            self.cln.call::<Nodes>(LIST_NODES, json!({"id": node})).await?.nodes
         };
         let addresses = nodes.iter().flat_map(|node| &node.addresses);
         Ok(addresses.filter_map(Address::host_and_port).collect())
@@ -129,7 +124,7 @@ impl Peers {
     /// Connects to a peer at `host:port`, unless it is connected.
     ///
     /// # Errors
-    /// The peer cannot be reached; those of any read.
+    /// The peer cannot be reached.
     pub async fn connect(&self, peer: &str, host: &str) -> Result<()> {
         self.cln.call::<Value>(CONNECT, json!({"id": format!("{peer}@{host}")})).await.map(drop)
     }
@@ -137,7 +132,7 @@ impl Peers {
     /// Sends one message.
     ///
     /// # Errors
-    /// The peer is not connected; those of any read.
+    /// The peer is not connected.
     pub async fn send(&self, peer: &str, message: &str) -> Result<()> {
         self.cln.call::<Value>(SEND, json!({"node_id": peer, "msg": message})).await.map(drop)
     }

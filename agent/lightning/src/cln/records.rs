@@ -8,13 +8,14 @@ mod pending;
 pub use events::{Event, EventQuery, MoveList, Tag};
 pub use pending::PendingPayment;
 
-use crate::cln::client::{ALIAS, Cln, Identity};
+use crate::cln::client::{Cln, Identity, MAX_ALIAS_CHARS};
 use crate::cln::error::Result;
 use crate::cln::method::{
     AllowList, GET_INFO, LIST_INCOME, LIST_NODES, LIST_PEER_CHANNELS, MIB, Method, read,
 };
-use crate::cln::number::{Msat, channel_number, text};
+use crate::cln::number::{Msat, parse_channel_id};
 use crate::cln::socket::Timeouts;
+use debal_text::printable;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -46,17 +47,17 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
 /// A channel in any state, or one that the node has forgotten after its close.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChannelRecord {
-    /// The name of its account at the bookkeeper.
+    /// The name of the channel's account at the bookkeeper.
     pub account: String,
-    /// Its short id, or our alias; `None` before it has either.
+    /// The short channel id, or our alias; `None` before the channel has either.
     pub id: Option<u64>,
     /// Our alias id.
     pub alias_id: Option<u64>,
     /// The peer's key in hex; empty if the node has forgotten it.
     pub peer: String,
-    /// Its funding transaction; empty if it is unknown.
+    /// The funding transaction; empty if it is unknown.
     pub funding_txid: String,
-    /// Its capacity.
+    /// The channel's capacity.
     pub capacity_msat: u64,
     /// Our balance, now or at the close.
     pub local_msat: Option<u64>,
@@ -80,7 +81,7 @@ pub struct ChannelRecord {
     pub was_spliced: bool,
     /// The transactions of fundings and splices that are not locked yet.
     pub inflight_txids: Vec<String>,
-    /// Its last commitment transaction, or that of its mutual close.
+    /// The last commitment transaction, or that of the mutual close.
     pub last_txid: Option<String>,
     /// The fee of that transaction.
     pub last_fee_msat: Option<u64>,
@@ -140,14 +141,14 @@ struct RawFunding {
 
 impl From<RawChannel> for ChannelRecord {
     fn from(raw: RawChannel) -> Self {
-        let alias_id = raw.alias.local.as_deref().and_then(channel_number);
+        let alias_id = raw.alias.local.as_deref().and_then(parse_channel_id);
         let state = raw.state.as_deref();
         Self {
-            account: text(&raw.channel_id, 64),
-            id: raw.short_channel_id.as_deref().and_then(channel_number).or(alias_id),
+            account: printable(&raw.channel_id, 64),
+            id: raw.short_channel_id.as_deref().and_then(parse_channel_id).or(alias_id),
             alias_id,
-            peer: text(&raw.peer_id, 66),
-            funding_txid: text(&raw.funding_txid, 64),
+            peer: printable(&raw.peer_id, 66),
+            funding_txid: printable(&raw.funding_txid, 64),
             capacity_msat: raw.total_msat.0,
             local_msat: raw.to_us_msat.map(|msat| msat.0),
             is_open: matches!(state, Some("CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE")),
@@ -168,7 +169,7 @@ impl From<RawChannel> for ChannelRecord {
             inflight_txids: raw
                 .inflight
                 .iter()
-                .map(|funding| text(&funding.funding_txid, 64))
+                .map(|funding| printable(&funding.funding_txid, 64))
                 .collect(),
             last_txid: raw.scratch_txid,
             last_fee_msat: raw.last_tx_fee_msat.map(|msat| msat.0),
@@ -186,13 +187,13 @@ impl Records {
     /// A client of the node behind a socket.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
-        Self { cln: Cln::new(socket, Timeouts::default()).calling(AllowList(&METHODS)) }
+        Self { cln: Cln::new(socket, Timeouts::default()).with_allow_list(AllowList(&METHODS)) }
     }
 
     /// A client of the same node as `cln`.
     #[must_use]
     pub fn beside(cln: &Cln) -> Self {
-        Self { cln: cln.sibling().calling(AllowList(&METHODS)) }
+        Self { cln: cln.sibling().with_allow_list(AllowList(&METHODS)) }
     }
 
     /// The node's key, network and height.
@@ -205,7 +206,7 @@ impl Records {
         self.list(LIST_PEER_CHANNELS).await
     }
 
-    /// The channels that it has forgotten.
+    /// The closed channels that the node no longer watches.
     pub async fn closed_channels(&self) -> Result<Vec<ChannelRecord>> {
         self.list(LIST_CLOSED_CHANNELS).await
     }
@@ -218,6 +219,6 @@ impl Records {
     /// A node's alias; empty if it has none.
     pub async fn alias(&self, key: &str) -> Result<String> {
         let listed: Value = self.cln.call(LIST_NODES, json!({ "id": key })).await?;
-        Ok(text(listed["nodes"][0]["alias"].as_str().unwrap_or_default(), ALIAS))
+        Ok(printable(listed["nodes"][0]["alias"].as_str().unwrap_or_default(), MAX_ALIAS_CHARS))
     }
 }

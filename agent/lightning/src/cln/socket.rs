@@ -1,10 +1,10 @@
-//! JSON-RPC over the node's unix socket: one connection, one request, one bounded answer.
+//! JSON-RPC over the node's Unix socket, with one connection for each call.
 //!
-//! It must never send a method that is not in the table, and never send anything twice.
+//! A method must be on the allow-list, its response is limited in size, and no call is retried.
 
 use crate::cln::error::{Error, Result};
 use crate::cln::method::{AllowList, FEES, Kind, Method};
-use crate::cln::number::text;
+use debal_text::printable;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -15,17 +15,16 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-/// Bytes read at a time.
-const CHUNK: usize = 64 << 10;
-/// The node ends every answer with an empty line.
-const END: &[u8] = b"\n\n";
+const READ_BYTES: usize = 64 << 10;
+/// The node ends every response with an empty line.
+const TERMINATOR: &[u8] = b"\n\n";
 
-/// How long to wait.
+/// The timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For a connection.
+    /// The timeout for connecting.
     pub connect: Duration,
-    /// For an answer. Large reads may take up to four times as long.
+    /// The timeout for a response. Large reads get a multiple of it.
     pub answer: Duration,
 }
 
@@ -40,83 +39,89 @@ impl Default for Timeouts {
 pub(crate) struct Socket {
     pub(crate) path: PathBuf,
     pub(crate) limits: Timeouts,
-    calls: AtomicU64,
+    next_id: AtomicU64,
     list: AllowList,
 }
 
-/// What went wrong once a request may have reached the node.
-enum Lost {
-    /// No answer, or no end of it.
-    Cut(String),
-    /// Too long an answer.
+/// A failure after the request may have reached the node.
+enum ResponseFailure {
+    /// No complete response arrived.
+    Interrupted(String),
+    /// The response exceeds the size limit.
     TooLarge,
-    /// An answer that is none.
+    /// The response is not valid JSON-RPC, or has the wrong fields.
     Malformed(String),
 }
 
 #[derive(Deserialize)]
-struct Answer<T> {
+struct RpcResponse<T> {
     id: Option<String>,
     result: Option<T>,
-    error: Option<Refusal>,
+    error: Option<RpcError>,
 }
 
-/// The node's own error.
+/// A JSON-RPC error that the node returned.
 #[derive(Deserialize)]
-pub(crate) struct Refusal {
+pub(crate) struct RpcError {
     pub(crate) code: i64,
     pub(crate) message: String,
-    /// What it says about it, by its method.
+    /// The details, whose form depends on the method.
     #[serde(default)]
     pub(crate) data: Value,
 }
 
-impl Refusal {
-    /// The error that a call gives.
+impl RpcError {
+    /// Converts this to the caller's error.
     pub(crate) fn error(&self, method: &'static str) -> Error {
-        /// JSON-RPC's own: there is no such method.
+        /// JSON-RPC's code for an unknown method.
         const NO_METHOD: i64 = -32_601;
         match self.code {
             NO_METHOD => Error::Unimplemented { method },
-            code => Error::Refused { code, reason: text(&self.message, 400) },
+            code => Error::Refused { code, reason: printable(&self.message, 400) },
         }
     }
 }
 
 impl Socket {
     pub(crate) fn new(path: PathBuf, limits: Timeouts) -> Self {
-        Self { path, limits, calls: AtomicU64::new(1), list: FEES }
+        Self { path, limits, next_id: AtomicU64::new(1), list: FEES }
     }
 
-    /// Calls the methods of this list instead.
-    pub(crate) fn calling(self, list: AllowList) -> Self {
+    /// Replaces the allow-list.
+    pub(crate) fn with_allow_list(self, list: AllowList) -> Self {
         Self { list, ..self }
     }
 
-    /// One call.
+    /// Makes a call.
     pub(crate) async fn call<T: DeserializeOwned>(&self, name: &str, params: Value) -> Result<T> {
         let method = self.list.find(name)?;
-        self.ask(name, params).await?.map_err(|refusal| refusal.error(method.name))
+        self.try_call(name, params).await?.map_err(|rpc_error| rpc_error.error(method.name))
     }
 
-    /// One call that may be refused with more than words.
-    pub(crate) async fn ask<T: DeserializeOwned>(
+    /// Makes a call, and returns the node's own error with its data.
+    pub(crate) async fn try_call<T: DeserializeOwned>(
         &self,
         name: &str,
         params: Value,
-    ) -> Result<Said<T>> {
+    ) -> Result<RpcResult<T>> {
         let method = self.list.find(name)?;
-        let number = self.calls.fetch_add(1, Ordering::Relaxed);
+        let number = self.next_id.fetch_add(1, Ordering::Relaxed);
         let id = format!("debal:{}#{number}", method.name);
         let request = json!({"jsonrpc": "2.0", "id": id, "method": method.name, "params": params});
+
         let stream = self.connect().await?;
-        let deadline = self.limits.answer * method.patience;
+        let timeout = self.limits.answer * method.timeout_factor;
         let exchange = exchange(stream, request.to_string(), method.limit_bytes);
-        let bytes = match tokio::time::timeout(deadline, exchange).await {
-            Ok(answer) => answer,
-            Err(_) => Err(Lost::Cut(format!("no response within {} ms", deadline.as_millis()))),
+        let bytes = match tokio::time::timeout(timeout, exchange).await {
+            Ok(result) => result,
+            Err(_) => Err(ResponseFailure::Interrupted(format!(
+                "no response within {} ms",
+                timeout.as_millis()
+            ))),
         };
-        bytes.and_then(|bytes| read(&bytes, &id)).map_err(|lost| lost.into_error(method))
+        bytes
+            .and_then(|bytes| parse_response(&bytes, &id))
+            .map_err(|failure| failure.into_error(method))
     }
 
     async fn connect(&self) -> Result<UnixStream> {
@@ -139,69 +144,83 @@ impl Socket {
     }
 }
 
-/// Writes a request and reads up to the end of the answer.
+/// Writes a request and reads up to the end of the response.
 async fn exchange(
     mut stream: UnixStream,
     request: String,
     limit_bytes: usize,
-) -> std::result::Result<Vec<u8>, Lost> {
-    let cut = |error: std::io::Error| Lost::Cut(error.to_string());
-    stream.write_all(request.as_bytes()).await.map_err(cut)?;
+) -> std::result::Result<Vec<u8>, ResponseFailure> {
+    let interrupted = |error: std::io::Error| ResponseFailure::Interrupted(error.to_string());
+    stream.write_all(request.as_bytes()).await.map_err(interrupted)?;
+
     let mut bytes = Vec::new();
-    let mut chunk = vec![0; CHUNK];
+    let mut chunk = vec![0; READ_BYTES];
     loop {
-        let length = stream.read(&mut chunk).await.map_err(cut)?;
+        let length = stream.read(&mut chunk).await.map_err(interrupted)?;
         let fresh = chunk.get(..length).unwrap_or_default();
-        // The end may lie across two chunks.
+        // The terminator may span two chunks.
         let seen = bytes.len().saturating_sub(1);
         bytes.extend_from_slice(fresh);
         if bytes.len() > limit_bytes {
-            return Err(Lost::TooLarge);
+            return Err(ResponseFailure::TooLarge);
         }
+
         let tail = bytes.get(seen..).unwrap_or_default();
-        if tail.windows(END.len()).any(|window| window == END) {
+        if tail.windows(TERMINATOR.len()).any(|window| window == TERMINATOR) {
             return Ok(bytes);
         }
         if fresh.is_empty() {
-            let cut = || Lost::Cut("the connection closed during the response".to_owned());
-            // An end without the empty line counts if the answer is whole.
-            let whole = serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_ok();
-            return if whole { Ok(bytes) } else { Err(cut()) };
+            // The node has closed the connection. Complete JSON is accepted without a terminator.
+            if serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_ok() {
+                return Ok(bytes);
+            }
+            return Err(ResponseFailure::Interrupted(
+                "the connection closed during the response".to_owned(),
+            ));
         }
     }
 }
 
-/// What the node said: a result, or its own error.
-pub(crate) type Said<T> = std::result::Result<T, Refusal>;
+/// The node's response: a result, or its own error.
+pub(crate) type RpcResult<T> = std::result::Result<T, RpcError>;
 
-fn read<T: DeserializeOwned>(bytes: &[u8], id: &str) -> std::result::Result<Said<T>, Lost> {
-    let answer: Answer<T> = serde_json::from_slice(bytes)
-        .map_err(|error| Lost::Malformed(text(&error.to_string(), 200)))?;
-    if answer.id.as_deref() != Some(id) {
-        return Err(Lost::Malformed("the response id does not match the request".to_owned()));
+fn parse_response<T: DeserializeOwned>(
+    bytes: &[u8],
+    id: &str,
+) -> std::result::Result<RpcResult<T>, ResponseFailure> {
+    let response: RpcResponse<T> = serde_json::from_slice(bytes)
+        .map_err(|error| ResponseFailure::Malformed(printable(&error.to_string(), 200)))?;
+    if response.id.as_deref() != Some(id) {
+        return Err(ResponseFailure::Malformed(
+            "the response id does not match the request".to_owned(),
+        ));
     }
-    match (answer.result, answer.error) {
+    match (response.result, response.error) {
         (Some(result), None) => Ok(Ok(result)),
-        (None, Some(refusal)) => Ok(Err(refusal)),
-        _ => Err(Lost::Malformed("the response has neither a result nor an error".to_owned())),
+        (None, Some(rpc_error)) => Ok(Err(rpc_error)),
+        _ => Err(ResponseFailure::Malformed(
+            "the response has neither a result nor an error".to_owned(),
+        )),
     }
 }
 
-impl Lost {
-    /// A write whose answer is lost may be in force; a read can be asked again.
+impl ResponseFailure {
+    /// Converts the failure to the caller's error. A write may have taken effect, and so is
+    /// ambiguous.
     fn into_error(self, method: &'static Method) -> Error {
         let limit = method.limit_bytes as u64;
         let reason = match &self {
-            Self::Cut(reason) => reason.clone(),
+            Self::Interrupted(reason) => reason.clone(),
             Self::TooLarge => format!("the response exceeds {limit} bytes"),
             Self::Malformed(what) => format!("the response is malformed: {what}"),
         };
-        let method = (method.kind, method.name);
-        match (method, self) {
-            ((Kind::Write, method), _) => Error::Ambiguous { method, reason },
-            (_, Self::Cut(reason)) => Error::Unavailable { reason },
-            ((_, method), Self::TooLarge) => Error::TooLarge { method, limit },
-            ((_, method), Self::Malformed(what)) => Error::Protocol { method, what },
+
+        let name = method.name;
+        match self {
+            _ if method.kind == Kind::Write => Error::Ambiguous { method: name, reason },
+            Self::Interrupted(reason) => Error::Unavailable { reason },
+            Self::TooLarge => Error::TooLarge { method: name, limit },
+            Self::Malformed(what) => Error::Protocol { method: name, what },
         }
     }
 }

@@ -1,6 +1,4 @@
-//! Core Lightning's version: year, month, patch.
-//!
-//! It must never take a text it cannot read for a new version.
+//! Core Lightning's version, which is a year, a month and a patch number.
 
 use std::fmt;
 
@@ -16,19 +14,20 @@ pub struct Version {
 }
 
 impl Version {
-    /// The first version that can be used: it tells both policies of a channel.
-    pub const LEAST: Self = Self { year: 24, month: 2, patch: 0 };
-    /// The first version whose graph tells a peer that is away from one that switched its side off.
+    /// The oldest supported version, which is the first to report both policies of a channel.
+    pub const OLDEST_SUPPORTED: Self = Self { year: 24, month: 2, patch: 0 };
+    /// The first version whose graph distinguishes an offline peer from a disabled channel.
     pub const TELLS_SWITCHES: Self = Self { year: 25, month: 2, patch: 0 };
 
-    /// Reads the start of a text such as `v24.08.1` or `v25.02-12-gabcdef-modded`.
+    /// Parses the start of a text such as `v24.08.1` or `v25.02-12-gabcdef-modded`. Versions before
+    /// 22.11 have the year 0.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim_start().trim_start_matches('v');
         let head = text.split(|c: char| c != '.' && !c.is_ascii_digit()).next()?;
         let mut parts = head.split('.').map(str::parse::<u32>);
-        let (year, month) = (parts.next()?.ok()?, parts.next()?.ok()?);
-        // Before 22.11 they counted from 0.1.
+        let year = parts.next()?.ok()?;
+        let month = parts.next()?.ok()?;
         let patch = parts.next().and_then(Result::ok).unwrap_or(0);
         Some(Self { year, month, patch })
     }
@@ -50,8 +49,14 @@ mod tests {
         assert_eq!(read("v24.08.1"), Version { year: 24, month: 8, patch: 1 });
         assert_eq!(read("v25.02-12-gabcdef-modded").to_string(), "25.02.0");
         assert_eq!(read("v26.09rc2"), Version { year: 26, month: 9, patch: 0 });
-        assert!(read("v0.12.1") < Version::LEAST && read("v23.11.2") < Version::LEAST);
-        assert!(read("v24.02") >= Version::LEAST && read("v26.03") >= Version::LEAST);
+        assert!(
+            read("v0.12.1") < Version::OLDEST_SUPPORTED
+                && read("v23.11.2") < Version::OLDEST_SUPPORTED
+        );
+        assert!(
+            read("v24.02") >= Version::OLDEST_SUPPORTED
+                && read("v26.03") >= Version::OLDEST_SUPPORTED
+        );
         for wrong in ["", "deadbeef", "v24", "master"] {
             assert_eq!(Version::parse(wrong), None, "{wrong}");
         }

@@ -1,6 +1,7 @@
-//! One question, one answer over a loopback connection.
+//! Sends JSON requests to a `debal-ldk` process over loopback TCP.
 //!
-//! It must tell "certainly not asked" from "nobody knows": whoever pays decides by that.
+//! [`CallError`] distinguishes a request that was not sent from one whose response was lost,
+//! because a payment may be repeated only in the first case.
 
 use crate::ldk::wire::{MAX_ANSWER_BYTES, Refusal};
 use serde::de::DeserializeOwned;
@@ -12,37 +13,35 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-/// Time a process of this machine has to take a connection.
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-/// Connections kept for the next question.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The number of idle connections that are kept for reuse.
 const IDLE_MAX: usize = 8;
-/// Longest token file read.
 const TOKEN_MAX_BYTES: u64 = 128;
 
-/// Why there is no answer, or not the one hoped for.
+/// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// The question did not reach the process.
+    /// The request did not reach the process.
     #[error("debal-ldk at {0} is not responding: {1}")]
     NotAsked(SocketAddr, String),
-    /// The question left, no answer came: it may have been done.
+    /// The request was sent and may have been executed, but no response arrived.
     #[error("debal-ldk at {0} received the request but did not respond")]
     Lost(SocketAddr),
-    /// The process said no.
+    /// The process refused the request.
     #[error("{}", crate::node::Error::from(.0.clone()))]
     Refused(Refusal),
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Answer {
+enum Response {
     Ok(serde_json::Value),
     Error(Refusal),
 }
 
 type Connection = BufReader<TcpStream>;
 
-/// Asks one process.
+/// A client of one process, with a pool of idle connections.
 #[derive(Debug)]
 pub struct Caller {
     address: SocketAddr,
@@ -51,10 +50,10 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Nothing is dialled and no file is read before the first question.
+    /// Creates a client. It connects and reads the token file at the first call.
     ///
     /// # Errors
-    /// An address outside this machine: the token would travel in the clear.
+    /// The address is not a loopback address, so the token would be exposed.
     pub fn new(address: SocketAddr, token: &Path) -> Result<Self, String> {
         if !address.ip().is_loopback() {
             return Err(format!("{address} is not a loopback address, which debal-ldk requires"));
@@ -62,68 +61,64 @@ impl Caller {
         Ok(Self { address, token: token.to_owned(), idle: Mutex::default() })
     }
 
-    /// Where the process listens.
+    /// The address at which the process listens.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Asks something that may be asked twice.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Sends an idempotent request, which is repeated once if a pooled connection fails.
     pub async fn ask<T: DeserializeOwned>(
         &self,
         request: &impl Serialize,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<T, CallError> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
         if let Some(connection) = idle {
-            // It may have ended with the process that was there before.
-            match self.exchange(connection, request, limit).await {
+            // A pooled connection may belong to a process that has since been restarted.
+            match self.exchange(connection, request, timeout).await {
                 Err(CallError::Lost(_)) => {}
-                answered => return answered,
+                result => return result,
             }
         }
         let connection = self.connect().await?;
-        self.exchange(connection, request, limit).await
+        self.exchange(connection, request, timeout).await
     }
 
-    /// Asks something that must not be asked twice: over a connection that is surely alive.
-    ///
-    /// # Errors
-    /// [`CallError`].
-    pub(crate) async fn ask_once<T: DeserializeOwned>(
+    /// Sends a request that must not be repeated, and so uses a new connection.
+    pub(crate) async fn call_once<T: DeserializeOwned>(
         &self,
         request: &impl Serialize,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<T, CallError> {
         let connection = self.connect().await?;
-        self.exchange(connection, request, limit).await
+        self.exchange(connection, request, timeout).await
     }
 
-    /// A connection that has shown its token.
+    /// Connects, and authenticates with the token.
     pub(crate) async fn connect(&self) -> Result<Connection, CallError> {
         let failed = |why: String| CallError::NotAsked(self.address, why);
         let token = self.read_token().map_err(failed)?;
+
         let dial = async {
             let mut stream = TcpStream::connect(self.address).await?;
             stream.set_nodelay(true)?;
             stream.write_all(format!("{token}\n").as_bytes()).await?;
             Ok::<_, std::io::Error>(stream)
         };
-        let stream = tokio::time::timeout(CONNECT_LIMIT, dial).await;
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, dial).await;
         let stream = stream.map_err(|_| failed("connection timed out".to_owned()))?;
         Ok(BufReader::new(stream.map_err(|error| failed(error.to_string()))?))
     }
 
     fn read_token(&self) -> Result<String, String> {
-        let told = |error: &dyn std::fmt::Display| format!("{}: {error}", self.token.display());
-        let size = std::fs::metadata(&self.token).map_err(|error| told(&error))?.len();
+        let with_path =
+            |error: &dyn std::fmt::Display| format!("{}: {error}", self.token.display());
+        let size = std::fs::metadata(&self.token).map_err(|error| with_path(&error))?.len();
         if size > TOKEN_MAX_BYTES {
-            return Err(told(&"invalid token file"));
+            return Err(with_path(&"invalid token file"));
         }
-        let text = std::fs::read_to_string(&self.token).map_err(|error| told(&error))?;
+        let text = std::fs::read_to_string(&self.token).map_err(|error| with_path(&error))?;
         Ok(text.trim().to_owned())
     }
 
@@ -131,30 +126,33 @@ impl Caller {
         &self,
         mut connection: Connection,
         request: &impl Serialize,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<T, CallError> {
         let lost = || CallError::Lost(self.address);
         let mut text = serde_json::to_string(request)
             .map_err(|error| CallError::NotAsked(self.address, error.to_string()))?;
         text.push('\n');
-        let talk = async {
+
+        let round_trip = async {
             connection.get_mut().write_all(text.as_bytes()).await.ok()?;
             read_line(&mut connection).await
         };
-        let line = tokio::time::timeout(limit, talk).await.ok().flatten().ok_or_else(lost)?;
-        let answer = serde_json::from_slice::<Answer>(&line).map_err(|_| lost())?;
+        let line =
+            tokio::time::timeout(timeout, round_trip).await.ok().flatten().ok_or_else(lost)?;
+        let response = serde_json::from_slice::<Response>(&line).map_err(|_| lost())?;
+
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if idle.len() < IDLE_MAX {
             idle.push(connection);
         }
-        match answer {
-            Answer::Ok(value) => serde_json::from_value(value).map_err(|_| lost()),
-            Answer::Error(refusal) => Err(CallError::Refused(refusal)),
+        match response {
+            Response::Ok(value) => serde_json::from_value(value).map_err(|_| lost()),
+            Response::Error(refusal) => Err(CallError::Refused(refusal)),
         }
     }
 }
 
-/// One whole line, or nothing if the connection ended or the line is over its bound.
+/// Reads one line; `None` if the connection has ended, or the line exceeds the size limit.
 pub(crate) async fn read_line(connection: &mut Connection) -> Option<Vec<u8>> {
     let mut line = Vec::new();
     let bound = u64::try_from(MAX_ANSWER_BYTES).unwrap_or(u64::MAX);

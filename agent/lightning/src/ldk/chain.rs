@@ -1,4 +1,4 @@
-//! The regtest chain as launchers, tests and nodes ask it.
+//! The client of the regtest chain, for launchers, tests and nodes.
 
 pub use crate::ldk::wire::TreasuryOutput;
 use crate::ldk::wire::{ChainAudit, ChainRequest, Coin};
@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-/// Longer than the chain itself makes anybody wait.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Longer than the chain's own timeout for [`Chain::wait`].
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A `debal-ldk chain` process.
 #[derive(Debug)]
@@ -18,96 +18,72 @@ impl Chain {
     /// The chain at `address`.
     ///
     /// # Errors
-    /// An address outside this machine.
+    /// The address is not a loopback address.
     pub fn new(address: SocketAddr, token: &Path) -> Result<Self, String> {
         Caller::new(address, token).map(Self)
     }
 
     /// Height of the newest block.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn tip(&self) -> Result<u32, CallError> {
-        self.0.ask(&ChainRequest::Tip {}, LIMIT).await
+        self.0.ask(&ChainRequest::Tip {}, TIMEOUT).await
     }
 
-    /// The height once it is above `above`, or after some seconds anyway.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Waits until the height exceeds `above`, or for a few seconds, and returns the height.
     pub async fn wait(&self, above: u32) -> Result<u32, CallError> {
-        self.0.ask(&ChainRequest::Wait { above }, LIMIT).await
+        self.0.ask(&ChainRequest::Wait { above }, TIMEOUT).await
     }
 
     /// A block in hex.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn block(&self, height: u32) -> Result<String, CallError> {
-        self.0.ask(&ChainRequest::Block { height }, LIMIT).await
+        self.0.ask(&ChainRequest::Block { height }, TIMEOUT).await
     }
 
-    /// Hands a transaction in and returns its id.
+    /// Submits a transaction in hex, and returns its id.
     ///
     /// # Errors
     /// [`CallError::Refused`] names the rule that it breaks.
     pub async fn submit(&self, transaction: String) -> Result<String, CallError> {
-        self.0.ask(&ChainRequest::Submit { transaction }, LIMIT).await
+        self.0.ask(&ChainRequest::Submit { transaction }, TIMEOUT).await
     }
 
-    /// Ids of the transactions that wait for a block.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// The ids of the transactions in the mempool.
     pub async fn waiting(&self) -> Result<Vec<String>, CallError> {
-        self.0.ask(&ChainRequest::Waiting {}, LIMIT).await
+        self.0.ask(&ChainRequest::Waiting {}, TIMEOUT).await
     }
 
-    /// Makes blocks and returns the new height.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Mines blocks, and returns the new height.
     pub async fn mine(&self, blocks: u32) -> Result<u32, CallError> {
-        self.0.ask_once(&ChainRequest::Mine { blocks }, LIMIT).await
+        self.0.call_once(&ChainRequest::Mine { blocks }, TIMEOUT).await
     }
 
-    /// Pays from the miner's coins; the transaction waits for a block. Returns its fee in satoshi.
+    /// Pays from the miner's coins, and returns the fee in sat. The transaction is not mined yet.
     ///
     /// # Errors
     /// [`CallError::Refused`] if the miner has too little.
     pub async fn fund(&self, outputs: Vec<TreasuryOutput>) -> Result<u64, CallError> {
-        self.0.ask_once(&ChainRequest::Fund { outputs }, LIMIT).await
+        self.0.call_once(&ChainRequest::Fund { outputs }, TIMEOUT).await
     }
 
     /// Unspent coins of a script.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn coins(&self, script: String) -> Result<Vec<Coin>, CallError> {
-        self.0.ask(&ChainRequest::Coins { script }, LIMIT).await
+        self.0.ask(&ChainRequest::Coins { script }, TIMEOUT).await
     }
 
-    /// Satoshi in each of these outputs, nothing where there is none any more.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// The value of each output in sat; `None` if it is spent or unknown.
     pub async fn unspent(&self, outputs: Vec<String>) -> Result<Vec<Option<u64>>, CallError> {
-        self.0.ask(&ChainRequest::Unspent { outputs }, LIMIT).await
+        self.0.ask(&ChainRequest::Unspent { outputs }, TIMEOUT).await
     }
 
-    /// What exists on the chain.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// The chain's totals, and the transactions that it has refused.
     pub async fn audit(&self) -> Result<ChainAudit, CallError> {
-        self.0.ask(&ChainRequest::Audit {}, LIMIT).await
+        self.0.ask(&ChainRequest::Audit {}, TIMEOUT).await
     }
 
     /// Ends the process.
     ///
     /// # Errors
-    /// [`CallError`]; it may be gone before it answers.
+    /// [`CallError::Lost`] if the process exits before it responds.
     pub async fn stop(&self) -> Result<(), CallError> {
-        self.0.ask(&ChainRequest::Stop {}, LIMIT).await
+        self.0.ask(&ChainRequest::Stop {}, TIMEOUT).await
     }
 }

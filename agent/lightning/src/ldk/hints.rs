@@ -1,37 +1,34 @@
-//! Tells a node's search for routes what other nodes' channels carry.
+//! Gives a node's router bounds on the liquidity of other nodes' channels.
 
 use crate::ldk::CallError;
-use crate::ldk::node::{LIMIT, LdkNode};
+use crate::ldk::node::{LdkNode, TIMEOUT};
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
-/// What one direction of a channel carries.
+/// Bounds on the liquidity of one direction of a channel.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Hint {
     /// The channel.
     pub channel: ChannelId,
-    /// Towards this end.
+    /// The node at which this direction ends.
     pub to: NodeKey,
-    /// At least.
+    /// The lower bound.
     pub least_msat: u64,
-    /// At most.
+    /// The upper bound.
     pub most_msat: u64,
 }
 
-/// The request.
+/// The request that passes hints to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hints {
-    /// Those about unknown channels do nothing.
+    /// The hints. Those about unknown channels are ignored.
     pub hints: Vec<Hint>,
 }
 
 impl LdkNode {
-    /// Lets the node's next payments go by these.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Makes the node's router use these hints for its next payments.
     pub async fn hint(&self, hints: Vec<Hint>) -> Result<(), CallError> {
-        self.0.ask(&Hints { hints }, LIMIT).await
+        self.0.ask(&Hints { hints }, TIMEOUT).await
     }
 }

@@ -3,16 +3,16 @@
 use debal_crypto::{LockHash, Secret};
 use debal_types::{ChannelId, Height, Msat};
 
-/// An HTLC to take and hold.
+/// The terms of an incoming HTLC that the node should hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hold {
-    /// Its payment hash.
+    /// The payment hash.
     pub hash: LockHash,
-    /// It must come by this channel.
+    /// The channel over which the HTLC must arrive.
     pub channel: ChannelId,
-    /// Exactly so much.
+    /// The exact amount.
     pub amount_msat: Msat,
-    /// It must not expire before this height.
+    /// The minimum expiry height.
     pub expiry: Height,
 }
 
@@ -25,44 +25,44 @@ pub struct LegState {
     pub outgoing: Outgoing,
 }
 
-/// Where the HTLC that pays us stands.
+/// The state of the incoming HTLC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incoming {
-    /// The node was never told of it.
+    /// No hold is registered under this hash.
     Unknown,
-    /// Ready; nothing has come yet.
+    /// The hold is registered, and no HTLC has arrived.
     Waiting,
-    /// Held: it came by the right channel, with exactly the amount and an expiry far enough.
+    /// The node holds an HTLC that meets the terms.
     Held {
-        /// By this channel.
+        /// The incoming channel.
         channel: ChannelId,
-        /// So much.
+        /// The amount.
         amount_msat: Msat,
-        /// It expires here; the node gives it back some blocks earlier.
+        /// The expiry height. The node fails the HTLC back a few blocks earlier.
         expiry: Height,
     },
-    /// Ours.
+    /// The HTLC was settled.
     Claimed,
-    /// Given back, or refused for ever.
+    /// The HTLC was failed back, and any later one is refused.
     GivenBack,
 }
 
-/// Where the HTLC that we pay stands.
+/// The state of the outgoing HTLC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outgoing {
-    /// The node knows of none. **It may still be on its way to the node's disk**: this never means
-    /// that it failed.
+    /// The node does not know the payment. **It may not have stored it yet,** so this never means
+    /// that the payment has failed.
     Unknown,
-    /// On its way, or held by the payee.
+    /// The payment is in flight, or held by the payee.
     InFlight,
-    /// Claimed by the payee: here is what opened it.
+    /// The payee has settled the HTLC.
     Paid {
-        /// The secret.
+        /// The preimage.
         secret: Secret,
     },
-    /// Back with us for good.
+    /// The payment has failed, and its HTLC is resolved.
     Failed {
-        /// As the node says it.
+        /// The node's error message.
         reason: String,
     },
 }

@@ -1,6 +1,6 @@
-//! Starts `debal-ldk` processes and ends them: one chain, one process a node.
+//! Starts and stops `debal-ldk` processes: one for the chain, and one for each node.
 //!
-//! A process ends with whoever started it: it reads its standard input, which closes then.
+//! A process exits with its parent, because it watches its standard input, which closes then.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -10,43 +10,42 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-/// File in a process's directory with the token that it wants to see.
+/// The file in a process's directory that has its authentication token.
 pub const TOKEN_NAME: &str = "token";
-/// Name of the program.
 const PROGRAM: &str = "debal-ldk";
 
-/// First word that turns this very executable into `debal-ldk`, if it can be both.
-static INSIDE: OnceLock<&'static str> = OnceLock::new();
+/// The subcommand that makes the current executable act as `debal-ldk`, if it has one.
+static OWN_SUBCOMMAND: OnceLock<&'static str> = OnceLock::new();
 
 /// The program `debal-ldk`.
 #[derive(Clone, Debug)]
 pub struct Program {
     path: PathBuf,
-    /// Before the words of `debal-ldk`.
-    first: Option<&'static str>,
+    /// The subcommand that precedes the arguments of `debal-ldk`.
+    subcommand: Option<&'static str>,
     clock_scale: Option<u32>,
 }
 
-/// Where a node lives.
+/// The directory, addresses and settings of a node.
 #[derive(Clone, Debug)]
-pub struct NodePlace {
-    /// Its directory.
+pub struct NodeSettings {
+    /// The node's data directory.
     pub directory: PathBuf,
-    /// The name it gives itself.
+    /// The node's alias.
     pub alias: String,
-    /// Where other nodes reach it.
+    /// The address for Lightning peers.
     pub peers_at: SocketAddr,
-    /// Where it is asked.
+    /// The address for control requests.
     pub control: SocketAddr,
-    /// The chain it follows.
+    /// The control address of the chain process.
     pub chain: SocketAddr,
     /// File with the chain's token.
     pub chain_token: PathBuf,
-    /// Survive power cuts too, not only the end of the process: many times slower.
+    /// Whether writes are synced to survive a power failure, which is many times slower.
     pub flush: bool,
 }
 
-impl NodePlace {
+impl NodeSettings {
     /// File with the node's token.
     #[must_use]
     pub fn token(&self) -> PathBuf {
@@ -58,35 +57,37 @@ impl Program {
     /// The program at this path.
     #[must_use]
     pub const fn new(path: PathBuf) -> Self {
-        Self { path, first: None, clock_scale: None }
+        Self { path, subcommand: None, clock_scale: None }
     }
 
-    /// Its nodes forget what payments have shown about liquidity `scale` times as fast.
+    /// Makes the nodes' routers forget what they have learned about liquidity `scale` times as
+    /// fast.
     #[must_use]
     pub const fn with_clock_scale(mut self, scale: u32) -> Self {
         self.clock_scale = Some(scale);
         self
     }
 
-    /// Says that this executable is `debal-ldk` too when its first word is `word`: one program, one
-    /// build, and nothing to find.
+    /// Declares that the current executable acts as `debal-ldk` under the subcommand `word`, so
+    /// that no second program has to be built or found.
     pub fn is_inside(word: &'static str) {
-        // Who says it twice says the same.
-        let _ = INSIDE.set(word);
+        // A repeated call passes the same word.
+        let _ = OWN_SUBCOMMAND.set(word);
     }
 
-    /// This executable if it has [said so](Self::is_inside), or the program beside it, where cargo
-    /// puts it.
+    /// Finds the program: the current executable after [`Self::is_inside`], or else the one that
+    /// cargo has built beside it.
     ///
     /// # Errors
-    /// What to build if it is not there.
+    /// The program is missing. The message has the command that builds it.
     pub fn beside_this_one() -> Result<Self, String> {
         let own = std::env::current_exe().map_err(|error| error.to_string())?;
-        if let Some(word) = INSIDE.get() {
-            return Ok(Self { first: Some(word), ..Self::new(own) });
+        if let Some(word) = OWN_SUBCOMMAND.get() {
+            return Ok(Self { subcommand: Some(word), ..Self::new(own) });
         }
+
         let own_directory = own.parent().unwrap_or(Path::new("."));
-        // Tests lie one directory below the programs.
+        // Test executables are one directory below the programs.
         let places = [Some(own_directory), own_directory.parent()];
         let found = places.into_iter().flatten().map(|place| place.join(PROGRAM));
         found.into_iter().find(|path| path.is_file()).map(Self::new).ok_or_else(|| {
@@ -98,11 +99,11 @@ impl Program {
 
     fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
-        command.args(self.first);
+        command.args(self.subcommand);
         command
     }
 
-    /// Starts a chain of its own.
+    /// Starts a chain process.
     ///
     /// # Errors
     /// The program or its directory cannot be used.
@@ -117,7 +118,7 @@ impl Program {
     ///
     /// # Errors
     /// The program or its directory cannot be used.
-    pub fn node(&self, place: &NodePlace) -> io::Result<Process> {
+    pub fn node(&self, place: &NodeSettings) -> io::Result<Process> {
         let mut command = self.command();
         command.arg("node").arg("--directory").arg(&place.directory);
         // An alias may start with a hyphen.
@@ -150,13 +151,13 @@ impl Process {
         command.spawn().map(|child| Self(Mutex::new(child)))
     }
 
-    /// Its number.
+    /// The process id.
     #[must_use]
     pub fn id(&self) -> u32 {
         self.child().id()
     }
 
-    /// How it ended, if it has.
+    /// The exit status, or `None` while the process is running.
     pub fn exited(&self) -> Option<String> {
         match self.child().try_wait() {
             Ok(None) => None,
@@ -165,9 +166,9 @@ impl Process {
         }
     }
 
-    /// Ends it without a chance to write anything.
+    /// Kills the process, without letting it shut down.
     pub fn kill(&self) {
-        // Already gone is what is wanted.
+        // An error means that the process has already exited.
         let mut child = self.child();
         drop(child.kill());
         drop(child.wait());

@@ -1,8 +1,11 @@
-//! Talks to `debal-ldk` processes: a Lightning node as [`MemberNode`], what a cluster needs beside
-//! that, and the regtest chain under both.
+//! Starts and controls the `debal-ldk` processes of a test cluster: Lightning nodes, and their
+//! regtest chain.
 //!
-//! LDK itself is never linked here, so an agent can use this crate. Every address is one of this
-//! machine: the token travels unencrypted.
+//! Start with [`LdkNetwork`], which launches a chain and its nodes, and opens their channels.
+//! [`LdkNode`] and [`Chain`] are the clients of single processes, and [`wire`] has their messages.
+//!
+//! The LDK node itself is not linked here, so an agent can use this module. Only loopback addresses
+//! are accepted, because the token is sent unencrypted.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -23,6 +26,6 @@ pub use call::{CallError, Caller};
 pub use chain::{Chain, TreasuryOutput};
 pub use hints::{Hint, Hints};
 pub use htlc::{Hold, Incoming, LegState, Outgoing};
-pub use launch::{NodePlace, Process, Program, TOKEN_NAME};
+pub use launch::{NodeSettings, Process, Program, TOKEN_NAME};
 pub use network::{Fee, LdkNetwork, Member, NetworkError, NewChannel};
 pub use node::LdkNode;

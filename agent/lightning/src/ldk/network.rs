@@ -1,10 +1,10 @@
-//! A whole network on this machine: one chain, one process a node, channels opened for real.
+//! Launches a test network on this machine, with one chain process and one process for each node.
 //!
-//! No balance is ever set but by opening a channel: what an end owns at the start was pushed to it
-//! when the channel was funded.
+//! Channels are really funded on that chain. An initial balance is set only by pushing it to the
+//! peer when the channel is opened.
 
 use crate::ldk::wire::{FUNDING_FEE_SAT, TreasuryOutput};
-use crate::ldk::{CallError, Chain, LdkNode, NodePlace, Process, Program};
+use crate::ldk::{CallError, Chain, LdkNode, NodeSettings, Process, Program};
 use debal_types::{ChannelId, NodeKey};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,86 +13,96 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Time a process has to answer for the first time, and a network to agree on something.
-const LIMIT: Duration = Duration::from_secs(120);
-/// Pause between two looks.
-const PAUSE: Duration = Duration::from_millis(25);
-/// Channels being opened at one time; LDK takes four from one peer before a block has come.
-const AT_ONCE: usize = 8;
-/// Channels that wait for the same block.
-const BATCH: usize = 64;
+/// The timeout for a process to start, and for the network to reach a state.
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The number of concurrent calls that connect or open. LDK accepts four unconfirmed channels from
+/// one peer.
+const MAX_CONCURRENT_CALLS: usize = 8;
+/// The number of channels that are confirmed in one block.
+const CHANNELS_PER_BLOCK: usize = 64;
 /// Confirmations after which a channel is announced to everybody (BOLT 7).
 const ANNOUNCED_AFTER: u32 = 6;
 
-/// Why a network did not come up.
+/// The reason why an operation on the network failed.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
     /// A process could not be started, or ended.
     #[error("{0}")]
     Process(String),
-    /// A process refused or did not answer.
+    /// A process refused or did not respond.
     #[error("node {0}: {1}")]
     Node(usize, CallError),
-    /// The chain refused or did not answer.
+    /// The chain refused or did not respond.
     #[error("request to the chain failed: {0}")]
     Chain(#[from] CallError),
-    /// Something did not happen in time.
+    /// The network did not reach a state in time.
     #[error("timed out after two minutes: {0}")]
     Late(String),
 }
 
-/// What one end asks for payments that leave it.
+/// The forwarding policy of one end of a channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fee {
-    /// Fixed part.
+    /// The base fee.
     pub base_msat: u32,
-    /// Millionths of the amount.
+    /// The proportional fee, in parts per million.
     pub ppm: u32,
-    /// Blocks between the two HTLCs; LDK takes 48 at least.
+    /// The CLTV delta; LDK requires at least 48.
     pub cltv: u16,
 }
 
 /// A channel to open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewChannel {
-    /// Its ends, by the numbers of their nodes.
+    /// The numbers of the two nodes.
     pub ends: [usize; 2],
-    /// Capacity.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// What the first end owns from the start.
+    /// The initial balance of the first end.
     pub first_msat: u64,
-    /// What each end asks.
+    /// The policy of each end.
     pub fees: [Fee; 2],
 }
 
 impl NewChannel {
-    /// What each end owns from the start.
+    /// The initial balance of each end.
     #[must_use]
     pub const fn owned_msat(&self) -> [u64; 2] {
         let capacity = self.capacity_sat.saturating_mul(1_000);
         [self.first_msat, capacity.saturating_sub(self.first_msat)]
     }
 
-    /// The richer end opens the channel: it pays the commitment's fee if the channel is closed.
+    /// The index of the end that opens the channel. That is the richer one, because the opener pays
+    /// the commitment fee.
     const fn opener(&self) -> usize {
         let [first, second] = self.owned_msat();
         if first >= second { 0 } else { 1 }
     }
 }
 
+/// A channel that [`LdkNetwork::open`] has opened.
+#[derive(Debug)]
+pub(crate) struct OpenedChannel {
+    pub(crate) id: ChannelId,
+    /// The funding output, as `txid:index`.
+    pub(crate) funding: String,
+    pub(crate) request: NewChannel,
+}
+
 /// One node of a network.
 #[derive(Debug)]
 pub struct Member {
-    /// Where it lives.
-    pub place: NodePlace,
-    /// How it is asked.
+    /// The node's directory and addresses.
+    pub place: NodeSettings,
+    /// The node's client.
     pub node: LdkNode,
-    /// Its key.
+    /// The node's public key.
     pub key: NodeKey,
     pub(crate) process: Process,
-    /// Killed by us and not started again.
+    /// Whether we have killed the node, and not started it again.
     down: bool,
-    /// It may have counted fees twice that it earned: see [`crate::ldk::wire::LedgerFields`].
+    /// Whether the node was restarted, after which its ledger may count an earned fee twice.
     pub(crate) restarted: bool,
 }
 
@@ -105,7 +115,7 @@ pub struct LdkNetwork {
     _chain_process: Process,
     /// The nodes, by their numbers.
     pub members: Vec<Member>,
-    pub(crate) opened: Vec<(ChannelId, String, NewChannel)>,
+    pub(crate) opened: Vec<OpenedChannel>,
     pub(crate) chain_fees_sat: u64,
 }
 
@@ -121,27 +131,32 @@ impl LdkNetwork {
     ) -> Result<Self, NetworkError> {
         let failed = |error: std::io::Error| NetworkError::Process(error.to_string());
         std::fs::create_dir_all(directory).map_err(failed)?;
-        // Others are told of files in it, and may stand elsewhere.
+        // Paths in it are passed to processes with other working directories.
         let directory = directory.canonicalize().map_err(failed)?;
+
         let ports = crate::ports::reserve_many(aliases.len().saturating_mul(2).saturating_add(1))
             .map_err(failed)?;
         let mut ports = ports.into_iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         let mut port = || ports.next().ok_or_else(|| failed(std::io::Error::other("no free port")));
-        let (chain_at, chain_home) = (port()?, directory.join("chain"));
+
+        let chain_at = port()?;
+        let chain_home = directory.join("chain");
         let chain_process = program.chain(&chain_home, chain_at).map_err(failed)?;
         let chain_token = chain_home.join(crate::ldk::TOKEN_NAME);
         let chain = Chain::new(chain_at, &chain_token).map_err(NetworkError::Process)?;
-        until("the chain is not responding", || async { Ok(chain.tip().await.is_ok()) }).await?;
+        wait_until("the chain is not responding", || async { Ok(chain.tip().await.is_ok()) })
+            .await?;
+
         let mut started = Vec::new();
         for (number, alias) in aliases.iter().enumerate() {
-            let place = NodePlace {
+            let place = NodeSettings {
                 directory: directory.join(format!("ldk-{number:02}")),
                 alias: alias.clone(),
                 peers_at: port()?,
                 control: port()?,
                 chain: chain_at,
                 chain_token: chain_token.clone(),
-                // The chain is gone after a power cut anyway.
+                // The chain does not survive a power failure anyway.
                 flush: false,
             };
             let process = program.node(&place).map_err(failed)?;
@@ -149,27 +164,31 @@ impl LdkNetwork {
             let node = node.map_err(|error| NetworkError::Process(error.to_string()))?;
             started.push((place, node, process));
         }
+
         let mut members = Vec::new();
         for (place, node, process) in started {
-            let key = answers(&node, &place, &process).await?;
+            let key = wait_for_start(&node, &place, &process).await?;
             members.push(Member { place, node, key, process, down: false, restarted: false });
         }
-        let (opened, chain_fees_sat) = (Vec::new(), 0);
-        Ok(Self { program, chain, _chain_process: chain_process, members, opened, chain_fees_sat })
+        Ok(Self {
+            program,
+            chain,
+            _chain_process: chain_process,
+            members,
+            opened: Vec::new(),
+            chain_fees_sat: 0,
+        })
     }
 
-    /// Process numbers of the nodes.
+    /// The process ids of the nodes.
     pub fn pids(&self) -> impl Iterator<Item = u32> {
         self.members.iter().map(|member| member.process.id())
     }
 
-    /// Makes blocks and waits until all nodes know them.
-    ///
-    /// # Errors
-    /// [`NetworkError`].
+    /// Mines blocks, and waits until all nodes have them.
     pub async fn mine(&self, blocks: u32) -> Result<u32, NetworkError> {
         let height = self.chain.mine(blocks).await?;
-        until("nodes are not synced to the chain", || async {
+        wait_until("nodes are not synced to the chain", || async {
             for (number, member) in self.members.iter().enumerate() {
                 let about = member.node.about().await;
                 if about.map_err(|error| NetworkError::Node(number, error))?.height.0 < height {
@@ -182,43 +201,46 @@ impl LdkNetwork {
         Ok(height)
     }
 
-    /// Opens channels, sets their public fees, and waits until every node has heard of them all.
-    /// Returns the ids they have on the chain.
+    /// Opens channels, sets their policies, and waits until gossip has reached every node. Returns
+    /// their short channel ids.
     ///
     /// # Errors
     /// [`NetworkError`] names the node that refused.
     pub async fn open(&mut self, channels: &[NewChannel]) -> Result<Vec<ChannelId>, NetworkError> {
-        self.pay_openers(channels).await?;
+        self.fund_openers(channels).await?;
         self.connect(channels).await?;
+
         let mut funding = Vec::new();
-        for batch in channels.chunks(BATCH) {
+        for batch in channels.chunks(CHANNELS_PER_BLOCK) {
             let opened: Vec<(String, u64)> =
                 stream::iter(batch.iter().map(|new| self.open_one(new)))
-                    .buffered(AT_ONCE)
+                    .buffered(MAX_CONCURRENT_CALLS)
                     .try_collect()
                     .await?;
             self.mine(1).await?;
             funding.extend(opened);
         }
+
         let mut ids = Vec::new();
         for (new, (funding, fee_sat)) in channels.iter().zip(funding) {
-            let id = self.usable(new, &funding).await?;
+            let id = self.wait_until_usable(new, &funding).await?;
             self.chain_fees_sat = self.chain_fees_sat.saturating_add(fee_sat);
-            self.opened.push((id, funding, *new));
+            self.opened.push(OpenedChannel { id, funding, request: *new });
             ids.push(id);
         }
+
         self.mine(ANNOUNCED_AFTER).await?;
-        // A fee that arrives before its channel is announced is lost (BOLT 7).
-        self.heard("channel", |_| None).await?;
+        // A policy that arrives before its channel's announcement is dropped (BOLT 7).
+        self.wait_for_gossip("channel", false).await?;
         for (new, id) in channels.iter().zip(&ids) {
             self.set_fees(new, *id).await?;
         }
-        self.heard("channel's fees", |Fee { base_msat, ppm, .. }| Some((base_msat, ppm))).await?;
+        self.wait_for_gossip("channel's fees", true).await?;
         Ok(ids)
     }
 
     /// Gives every opener one coin for each of its channels.
-    async fn pay_openers(&mut self, channels: &[NewChannel]) -> Result<(), NetworkError> {
+    async fn fund_openers(&mut self, channels: &[NewChannel]) -> Result<(), NetworkError> {
         let mut scripts = Vec::new();
         for (number, member) in self.members.iter().enumerate() {
             let about = member.node.about().await;
@@ -237,17 +259,20 @@ impl LdkNetwork {
     async fn connect(&self, channels: &[NewChannel]) -> Result<(), NetworkError> {
         let pairs: BTreeSet<[usize; 2]> = channels.iter().map(|new| new.ends).collect();
         let dial = |[from, to]: [usize; 2]| async move {
-            let (from_node, to) = (self.member(from)?, self.member(to)?);
-            let connected = from_node.node.connect(to.key, to.place.peers_at).await;
+            let peer = self.member(to)?;
+            let connected = self.member(from)?.node.connect(peer.key, peer.place.peers_at).await;
             connected.map_err(|error| NetworkError::Node(from, error))
         };
-        stream::iter(pairs.into_iter().map(dial)).buffer_unordered(AT_ONCE).try_collect().await
+        stream::iter(pairs.into_iter().map(dial))
+            .buffer_unordered(MAX_CONCURRENT_CALLS)
+            .try_collect()
+            .await
     }
 
+    /// Opens one channel, and returns its funding output and the on-chain fee in sat.
     async fn open_one(&self, new: &NewChannel) -> Result<(String, u64), NetworkError> {
         let [first, second] = new.ends;
-        let ends = if new.opener() == 0 { [first, second] } else { [second, first] };
-        let [from, to] = ends;
+        let [from, to] = if new.opener() == 0 { [first, second] } else { [second, first] };
         let peer_msat = new.owned_msat().into_iter().min().unwrap_or_default();
         let peer = self.member(to)?.key;
         let opened = self.member(from)?.node.open(peer, new.capacity_sat, peer_msat).await;
@@ -256,11 +281,15 @@ impl LdkNetwork {
     }
 
     /// Waits until both ends can use a channel.
-    async fn usable(&self, new: &NewChannel, funding: &str) -> Result<ChannelId, NetworkError> {
+    async fn wait_until_usable(
+        &self,
+        new: &NewChannel,
+        funding: &str,
+    ) -> Result<ChannelId, NetworkError> {
         let mut ids = BTreeMap::new();
         for end in new.ends {
             let member = self.member(end)?;
-            let deadline = Instant::now() + LIMIT;
+            let deadline = Instant::now() + TIMEOUT;
             loop {
                 let list = member.node.list().await;
                 let list = list.map_err(|error| NetworkError::Node(end, error))?;
@@ -273,7 +302,7 @@ impl LdkNetwork {
                     let text = format!("node {end} cannot use the channel of {funding}");
                     return Err(NetworkError::Late(text));
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         match ids.first_key_value() {
@@ -290,31 +319,28 @@ impl LdkNetwork {
         Ok(())
     }
 
-    /// Waits until every node knows every channel, and the fees if there are any to know.
-    async fn heard(
-        &self,
-        what: &str,
-        fees: fn(Fee) -> Option<(u32, u32)>,
-    ) -> Result<(), NetworkError> {
+    /// Waits until every node knows every channel and, if `with_fees`, both of its policies.
+    async fn wait_for_gossip(&self, what: &str, with_fees: bool) -> Result<(), NetworkError> {
         let mut wanted = BTreeSet::new();
-        for (id, _, new) in &self.opened {
-            for (end, fee) in new.ends.into_iter().zip(new.fees) {
-                wanted.insert((*id, self.member(end)?.key, fees(fee)));
+        for OpenedChannel { id, request, .. } in &self.opened {
+            for (end, fee) in request.ends.into_iter().zip(request.fees) {
+                let fee = with_fees.then_some((fee.base_msat, fee.ppm));
+                wanted.insert((*id, self.member(end)?.key, fee));
             }
         }
-        let any = fees(Fee::default()).is_none();
-        until(&format!("gossip is incomplete: not all nodes know every {what}"), || async {
+
+        wait_until(&format!("gossip is incomplete: not all nodes know every {what}"), || async {
             for (number, member) in self.members.iter().enumerate() {
                 let known = member.node.network().await;
                 let known = known.map_err(|error| NetworkError::Node(number, error))?.channels;
-                let told: BTreeSet<_> = known
+                let announced: BTreeSet<_> = known
                     .iter()
                     .flat_map(|channel| {
                         let ends = channel.ends.into_iter().zip(channel.fees);
-                        ends.map(|(end, fee)| (channel.channel, end, if any { None } else { fee }))
+                        ends.map(|(end, fee)| (channel.channel, end, fee.filter(|_| with_fees)))
                     })
                     .collect();
-                if !wanted.is_subset(&told) {
+                if !wanted.is_subset(&announced) {
                     return Ok(false);
                 }
             }
@@ -323,17 +349,14 @@ impl LdkNetwork {
         .await
     }
 
-    /// Kills a node and starts it again; returns once it answers and its channels can be used.
-    ///
-    /// # Errors
-    /// [`NetworkError`].
+    /// Kills a node and starts it again; returns once it responds and its channels can be used.
     pub async fn restart(&mut self, number: usize) -> Result<(), NetworkError> {
         self.kill(number)?;
         self.begin_again(number)?;
         self.ready(number).await
     }
 
-    /// Kills a node and leaves it so.
+    /// Kills a node, without restarting it.
     ///
     /// # Errors
     /// There is no such node.
@@ -353,18 +376,16 @@ impl LdkNetwork {
         let member = self.member_mut(number)?;
         let started = program.node(&member.place);
         member.process = started.map_err(|error| NetworkError::Process(error.to_string()))?;
-        (member.down, member.restarted) = (false, true);
+        member.down = false;
+        member.restarted = true;
         Ok(())
     }
 
-    /// Waits until a node answers and can use its channels.
-    ///
-    /// # Errors
-    /// [`NetworkError`].
+    /// Waits until a node responds and can use its channels.
     pub async fn ready(&self, number: usize) -> Result<(), NetworkError> {
         let member = self.member(number)?;
-        answers(&member.node, &member.place, &member.process).await?;
-        until("a restarted node's channels are not usable", || async {
+        wait_for_start(&member.node, &member.place, &member.process).await?;
+        wait_until("a restarted node's channels are not usable", || async {
             self.check_alive()?;
             let list = member.node.list().await;
             let list = list.map_err(|error| NetworkError::Node(number, error))?;
@@ -373,14 +394,14 @@ impl LdkNetwork {
         .await
     }
 
-    /// Names the first process that ended by itself.
+    /// Checks that no node has exited unexpectedly.
     ///
     /// # Errors
-    /// How it ended, and where its log is.
+    /// The first such node, with its exit status and the last line of its log.
     pub fn check_alive(&self) -> Result<(), NetworkError> {
         for member in self.members.iter().filter(|member| !member.down) {
-            if let Some(how) = member.process.exited() {
-                return Err(ended(&member.place, &how));
+            if let Some(status) = member.process.exited() {
+                return Err(exit_error(&member.place, &status));
             }
         }
         Ok(())
@@ -397,12 +418,13 @@ impl LdkNetwork {
     }
 }
 
-async fn answers(
+/// Waits until a node responds, and returns its key.
+async fn wait_for_start(
     node: &LdkNode,
-    place: &NodePlace,
+    place: &NodeSettings,
     process: &Process,
 ) -> Result<NodeKey, NetworkError> {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match node.about().await {
             Ok(about) => return Ok(about.key),
@@ -411,32 +433,32 @@ async fn answers(
             }
             Err(_) => {}
         }
-        if let Some(how) = process.exited() {
-            return Err(ended(place, &how));
+        if let Some(status) = process.exited() {
+            return Err(exit_error(place, &status));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn ended(place: &NodePlace, how: &str) -> NetworkError {
+fn exit_error(place: &NodeSettings, status: &str) -> NetworkError {
     let log = place.directory.join("log");
     let text = std::fs::read(&log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let last = text.lines().last().unwrap_or("its log is empty");
-    NetworkError::Process(format!("node {} exited ({how}): {last}", place.alias))
+    NetworkError::Process(format!("node {} exited ({status}): {last}", place.alias))
 }
 
-/// Asks again and again until the answer is yes.
-async fn until<F: Future<Output = Result<bool, NetworkError>>>(
+/// Polls `reached` until it returns true. `otherwise` describes a timeout.
+async fn wait_until<F: Future<Output = Result<bool, NetworkError>>>(
     otherwise: &str,
     mut reached: impl FnMut() -> F,
 ) -> Result<(), NetworkError> {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     while !reached().await? {
         if Instant::now() > deadline {
             return Err(NetworkError::Late(otherwise.to_owned()));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! A `debal-ldk node` process behind the port to Lightning nodes, and what a cluster asks of it
-//! beyond that.
+//! The client of a `debal-ldk node` process: [`MemberNode`], and the calls that a test cluster
+//! needs.
 
 use crate::ldk::LegState;
 use crate::ldk::wire::{
@@ -17,17 +17,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time of every question but payments.
-pub(crate) const LIMIT: Duration = Duration::from_secs(60);
-/// A payment may take so much longer than its time for new routes: the last part has to end.
-const PAY_MORE: Duration = Duration::from_secs(60);
+/// The timeout for all calls except payments.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that a payment gets beyond its retry period, in which its last part can end.
+const PAYMENT_GRACE: Duration = Duration::from_secs(60);
 
 /// A node process.
 #[derive(Clone, Debug)]
 pub struct LdkNode(pub(crate) Arc<Caller>);
 
 impl LdkNode {
-    /// The node that listens at `address` and wants the token in this file. Nothing is dialled yet.
+    /// Creates a client for the node at `address`, with its token in the file `token`. It does not
+    /// connect yet.
     ///
     /// # Errors
     /// [`Error::Refused`] for an address outside this machine.
@@ -35,10 +36,10 @@ impl LdkNode {
         Caller::new(address, token).map(|caller| Self(Arc::new(caller))).map_err(Error::Refused)
     }
 
-    /// The same from `host:port` as text.
+    /// Like [`Self::new`], with the address as `host:port`.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a text that is no address, or none of this machine.
+    /// [`Error::Refused`] unless the text is a loopback address.
     pub fn at(address: &str, token: &Path) -> Result<Self> {
         let parsed = address.parse::<SocketAddr>();
         let wrong =
@@ -50,30 +51,21 @@ impl LdkNode {
         &self,
         request: NodeRequest,
     ) -> std::result::Result<T, CallError> {
-        self.0.ask(&request, LIMIT).await
+        self.0.ask(&request, TIMEOUT).await
     }
 
-    /// Everything `info` tells, the wallet's script among it.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// The node's identity, height, peer address and wallet script.
     pub async fn about(&self) -> std::result::Result<NodeInfo, CallError> {
         self.ask(NodeRequest::Info {}).await
     }
 
     /// Open channels with their funding outputs.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn list(&self) -> std::result::Result<Vec<ChannelFields>, CallError> {
         let list: ChannelList = self.ask(NodeRequest::Channels {}).await?;
         Ok(list.channels)
     }
 
     /// Connects to a peer, now and whenever the connection is lost.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn connect(
         &self,
         peer: NodeKey,
@@ -83,9 +75,6 @@ impl LdkNode {
     }
 
     /// Opens a channel; it is usable once its transaction has a block.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn open(
         &self,
         peer: NodeKey,
@@ -93,13 +82,10 @@ impl LdkNode {
         peer_msat: u64,
     ) -> std::result::Result<Opening, CallError> {
         let request = NodeRequest::Open { peer, capacity_sat, peer_msat };
-        self.0.ask_once(&request, LIMIT).await
+        self.0.call_once(&request, TIMEOUT).await
     }
 
-    /// Sets what the node asks for payments that leave it over a channel.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Sets the node's forwarding policy for a channel.
     pub async fn set_policy(
         &self,
         channel: ChannelId,
@@ -109,18 +95,12 @@ impl LdkNode {
         self.ask(NodeRequest::Policy { channel, base_msat, ppm, cltv }).await
     }
 
-    /// What the node knows of the network.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// The channels that the node knows from gossip.
     pub async fn network(&self) -> std::result::Result<Network, CallError> {
         self.ask(NodeRequest::Network {}).await
     }
 
-    /// An invoice of this node.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Creates an invoice.
     pub async fn invoice(&self, amount_msat: u64) -> std::result::Result<Invoice, CallError> {
         self.ask(NodeRequest::Invoice { amount_msat }).await
     }
@@ -129,7 +109,7 @@ impl LdkNode {
     /// passed.
     ///
     /// # Errors
-    /// [`CallError`]; after [`CallError::Lost`] it may have been paid.
+    /// After [`CallError::Lost`], the invoice may have been paid.
     pub async fn pay(
         &self,
         invoice: Invoice,
@@ -138,26 +118,23 @@ impl LdkNode {
     ) -> std::result::Result<Paid, CallError> {
         let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let request = NodeRequest::Pay { invoice, limit_ms, max_fee_msat };
-        self.0.ask_once(&request, limit.saturating_add(PAY_MORE)).await
+        self.0.call_once(&request, limit.saturating_add(PAYMENT_GRACE)).await
     }
 
-    /// Pays an invoice along a route and tells the hop that failed. The node's own invoice makes it
-    /// a circular payment.
+    /// Pays an invoice over an explicit route, and reports the hop that failed. With the node's own
+    /// invoice, this is a circular payment.
     ///
     /// # Errors
-    /// [`CallError`]; after [`CallError::Lost`] it may have been paid.
+    /// After [`CallError::Lost`], the invoice may have been paid.
     pub async fn pay_route(
         &self,
         invoice: Invoice,
         hops: Vec<Hop>,
     ) -> std::result::Result<Paid, CallError> {
-        self.0.ask_once(&NodeRequest::PayRoute { invoice, hops }, PAY_MORE).await
+        self.0.call_once(&NodeRequest::PayRoute { invoice, hops }, PAYMENT_GRACE).await
     }
 
-    /// Both legs under every hash that it ever had, or only what is held or in flight.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// The state of both HTLCs under each hash. With `open`, only those that are held or in flight.
     pub async fn legs(
         &self,
         open: bool,
@@ -166,10 +143,7 @@ impl LdkNode {
         Ok(legs.into_iter().map(|leg| (leg.hash, leg.state.into())).collect())
     }
 
-    /// What went through the node's hands.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// The totals of the node's payments, receipts and fees.
     pub async fn ledger(&self) -> std::result::Result<LedgerFields, CallError> {
         self.ask(NodeRequest::Ledger {}).await
     }
@@ -177,14 +151,14 @@ impl LdkNode {
     /// Ends the process.
     ///
     /// # Errors
-    /// [`CallError`]; it may be gone before it answers.
+    /// [`CallError::Lost`] if the process exits before it responds.
     pub async fn stop(&self) -> std::result::Result<(), CallError> {
         self.ask(NodeRequest::Stop {}).await
     }
 }
 
-/// A question that changes nothing when it is asked again.
-fn repeatable(error: CallError) -> Error {
+/// Converts the error of an idempotent call, whose lost response needs no special handling.
+fn to_node_error(error: CallError) -> Error {
     match error {
         CallError::Refused(refusal) => refusal.into(),
         other => Error::Unavailable(other.to_string()),
@@ -192,19 +166,20 @@ fn repeatable(error: CallError) -> Error {
 }
 
 impl LdkNode {
-    /// Acts on a held HTLC.
+    /// Settles a held HTLC.
     pub async fn claim(&self, secret: &Secret) -> Result<()> {
-        self.ask(NodeRequest::Claim { secret: secret.clone() }).await.map_err(repeatable)
+        self.ask(NodeRequest::Claim { secret: secret.clone() }).await.map_err(to_node_error)
     }
 
-    /// Acts on a held HTLC.
+    /// Fails a held HTLC back.
     pub async fn give_back(&self, hash: LockHash) -> Result<()> {
-        self.ask(NodeRequest::GiveBack { hash }).await.map_err(repeatable)
+        self.ask(NodeRequest::GiveBack { hash }).await.map_err(to_node_error)
     }
 
-    /// Acts on a held HTLC.
+    /// The state of both HTLCs under a hash.
     pub async fn state(&self, hash: LockHash) -> Result<LegState> {
-        let state: StateFields = self.ask(NodeRequest::State { hash }).await.map_err(repeatable)?;
+        let state: StateFields =
+            self.ask(NodeRequest::State { hash }).await.map_err(to_node_error)?;
         Ok(state.into())
     }
 }
@@ -212,13 +187,13 @@ impl LdkNode {
 #[async_trait]
 impl MemberNode for LdkNode {
     async fn info(&self) -> Result<LightningNode> {
-        let info = self.about().await.map_err(repeatable)?;
+        let info = self.about().await.map_err(to_node_error)?;
         let NodeInfo { key, alias, implementation, chain, height, synced, .. } = info;
         Ok(LightningNode { key, alias, implementation, chain, height, synced })
     }
 
     async fn channels(&self) -> Result<Channels> {
-        let list: ChannelList = self.ask(NodeRequest::Channels {}).await.map_err(repeatable)?;
+        let list: ChannelList = self.ask(NodeRequest::Channels {}).await.map_err(to_node_error)?;
         let channel = |fields: ChannelFields| LightningChannel {
             channel: fields.channel,
             peer: fields.peer,
@@ -235,6 +210,6 @@ impl MemberNode for LdkNode {
     }
 
     async fn sign(&self, text: &str) -> Result<String> {
-        self.ask(NodeRequest::Sign { text: text.to_owned() }).await.map_err(repeatable)
+        self.ask(NodeRequest::Sign { text: text.to_owned() }).await.map_err(to_node_error)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::ldk::CallError;
 use crate::ldk::call::read_line;
-use crate::ldk::node::{LIMIT, LdkNode};
+use crate::ldk::node::{LdkNode, TIMEOUT};
 use crate::ldk::wire::peers::{Frame, PeerRequest};
 use debal_types::NodeKey;
 use serde_json::json;
@@ -11,12 +11,12 @@ use tokio::io::AsyncWriteExt as _;
 impl LdkNode {
     /// The peers to which the node has a connection.
     pub async fn connected_peers(&self) -> Result<Vec<NodeKey>, CallError> {
-        self.0.ask(&PeerRequest::ConnectedPeers {}, LIMIT).await
+        self.0.ask(&PeerRequest::ConnectedPeers {}, TIMEOUT).await
     }
 
     /// Fails unless the peer is connected.
     pub async fn send_frame(&self, frame: Frame) -> Result<(), CallError> {
-        self.0.ask(&PeerRequest::SendFrame(frame), LIMIT).await
+        self.0.ask(&PeerRequest::SendFrame(frame), TIMEOUT).await
     }
 
     /// Passes on the incoming frames in order, until the node stops or would have to skip one.

@@ -2,7 +2,7 @@
 
 use crate::lnd::client::Lnd;
 use crate::lnd::config::Config;
-use crate::lnd::convert::Reading;
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::macaroon::Grant;
 use crate::lnd::permission::Route::Post;
@@ -16,7 +16,7 @@ const BAKE: &str = "/lnrpc.Lightning/BakeMacaroon";
 /// macaroons have key 0. The manual names this number.
 pub const ROOT_KEY_ID: u64 = 33_225;
 
-// It needs `macaroon:generate`, which `Permission` does not name. lnd stores only the
+// Baking needs `macaroon:generate`, which `Permission` does not name. lnd stores only the
 // root key, and keeps one that exists, so the call can be repeated.
 static METHODS: [Method; 1] = [Method {
     kind: Kind::Repeatable,
@@ -56,7 +56,7 @@ pub fn command<'a>(methods: impl IntoIterator<Item = &'a str>) -> String {
 /// Has the node bake a macaroon that allows exactly `methods`, and returns the bytes of its file.
 ///
 /// # Errors
-/// [`Error::Invalid`] if the macaroon of `config` cannot bake; those of any read.
+/// [`Error::Invalid`] if the macaroon of `config` cannot bake.
 pub async fn bake(config: Config, methods: &[&str]) -> Result<Zeroizing<Vec<u8>>> {
     if !can_bake(&config.macaroon.grants()?) {
         let text = "baking needs a macaroon with macaroon:generate, such as admin.macaroon";
@@ -65,14 +65,16 @@ pub async fn bake(config: Config, methods: &[&str]) -> Result<Zeroizing<Vec<u8>>
     if config.grpc.is_none() {
         return Err(Error::Invalid("baking needs the node's gRPC address".to_owned()));
     }
+
     let permission = |method: &&str| lnrpc::MacaroonPermission {
         entity: "uri".to_owned(),
         action: (*method).to_owned(),
     };
     let permissions = methods.iter().map(permission).collect();
     let request = BakeRequest { permissions, root_key_id: ROOT_KEY_ID };
-    let lnd = Lnd::calling(Config { rest: None, ..config }, AllowList(&METHODS))?;
+
+    let lnd = Lnd::with_allow_list(Config { rest: None, ..config }, AllowList(&METHODS))?;
     let BakeResponse { macaroon } = lnd.call(BAKE, &request).await?;
     let bytes = hex::decode(&*Zeroizing::new(macaroon)).ok().filter(|bytes| !bytes.is_empty());
-    bytes.map(Zeroizing::new).ok_or_else(|| Reading(BAKE).wrong("no macaroon".to_owned()))
+    bytes.map(Zeroizing::new).ok_or_else(|| ResponseParser(BAKE).invalid("no macaroon".to_owned()))
 }

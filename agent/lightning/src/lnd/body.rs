@@ -1,7 +1,5 @@
-//! What both transports share: the macaroon as a header value, bodies read to a limit, and
-//! streams that open in their own time.
-//!
-//! A header made here must be marked sensitive, so that no HTTP layer prints it.
+//! HTTP helpers for both transports: the macaroon header, size-limited bodies, and streams whose
+//! headers arrive late.
 
 use crate::lnd::failure::Failure;
 use crate::lnd::macaroon::Macaroon;
@@ -14,8 +12,9 @@ use std::pin::Pin;
 /// Only the graph and pages of history are larger.
 const LARGE_BODY_BYTES: usize = 4 << 20;
 
-/// The macaroon as a header value that is never logged and never put into a compression table.
-pub(crate) fn secret(macaroon: &Macaroon) -> Result<HeaderValue, Failure> {
+/// The macaroon as a header value. It is marked as sensitive, which keeps it out of logs and out of
+/// HTTP/2's compression table.
+pub(crate) fn macaroon_header(macaroon: &Macaroon) -> Result<HeaderValue, Failure> {
     let value = HeaderValue::from_str(macaroon.hex());
     let mut value =
         value.map_err(|_| Failure::NotSent("the macaroon is not a valid header value".into()))?;
@@ -23,7 +22,7 @@ pub(crate) fn secret(macaroon: &Macaroon) -> Result<HeaderValue, Failure> {
     Ok(value)
 }
 
-/// A whole body, up to a limit.
+/// Reads a whole body, up to a size limit.
 pub(crate) async fn collect(mut body: Incoming, limit_bytes: usize) -> Result<Vec<u8>, Failure> {
     let mut buffer = Vec::new();
     while let Some(frame) = body.frame().await {
@@ -32,6 +31,7 @@ pub(crate) async fn collect(mut body: Incoming, limit_bytes: usize) -> Result<Ve
         if buffer.len() + data.len() > limit_bytes {
             return Err(Failure::TooLarge);
         }
+
         if buffer.len() > LARGE_BODY_BYTES {
             // Untouched pages take no memory, but each doubling would leave a copy of the body with
             // the allocator. Where the system refuses the reservation, the buffer doubles anyway.
@@ -42,22 +42,22 @@ pub(crate) async fn collect(mut body: Incoming, limit_bytes: usize) -> Result<Ve
     Ok(buffer)
 }
 
-/// A request under way whose answer is a stream.
+/// A sent request whose response headers have not arrived.
 type Opening = Pin<Box<dyn Future<Output = Result<Response<Incoming>, Failure>> + Send>>;
 
-/// A stream's body. A node may send its first header with its first event, hours later, so a
-/// stream that has not opened yet is a stream all the same.
-pub(crate) enum Source {
-    /// The request is sent, the head of the answer is awaited.
+/// The body of a stream. lnd may send the headers only with the first event, hours later, so a
+/// stream counts as open before they arrive.
+pub(crate) enum StreamBody {
+    /// Waiting for the headers.
     Opening(Opening),
-    /// The head was fine.
+    /// The headers have reported no error.
     Open(Incoming),
-    /// Nothing more comes.
+    /// The stream has ended or failed.
     Ended,
 }
 
-impl Source {
-    /// The body, once there is one; `None` when the stream has ended.
+impl StreamBody {
+    /// Waits for the headers and returns the body; `None` if the stream has ended.
     pub(crate) async fn body(&mut self) -> Result<Option<&mut Incoming>, Failure> {
         if let Self::Opening(opening) = self {
             let opened = opening.await;

@@ -1,7 +1,6 @@
-//! The pinned certificates: their exact bytes and their validity.
+//! Reads the certificates that the operator trusts, from a file or from inline text.
 //!
-//! It reads the operator's own `tls.cert` only. It must never decide that a certificate is good
-//! because it parses: the node must show it, or one that it has signed; see `tls`.
+//! This module only parses them. `tls` checks the node's certificate against them.
 
 mod constraints;
 
@@ -13,9 +12,9 @@ use time::UtcDateTime;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-/// Largest certificate file; a system's list of authorities has some 250 KiB.
+/// The size limit of a certificate file. A system's CA bundle has about 250 KiB.
 const MAX_BYTES: u64 = 4 << 20;
-/// Where systems keep it.
+/// The usual paths of the system's CA bundle.
 const AUTHORITIES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -41,6 +40,7 @@ impl Pin {
     }
 }
 
+/// Builds a root store from the certificates that may sign the node's.
 pub(crate) fn roots<'a>(signers: impl Iterator<Item = &'a Pin>) -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(signers.map(|pin| pin.der.clone()));
@@ -51,11 +51,11 @@ pub(crate) fn roots<'a>(signers: impl Iterator<Item = &'a Pin>) -> RootCertStore
 #[derive(Clone)]
 pub struct Certificate {
     pub(crate) pins: Vec<Pin>,
-    /// Whoever of these signed it, instead.
+    /// The trusted CAs, if they are used instead of `pins`.
     pub(crate) authorities: Option<Arc<[Pin]>>,
-    /// The file it was read from.
+    /// The file from which the certificates were read.
     source: Option<PathBuf>,
-    /// Another gRPC address of its holder. It is kept here because `Config` cannot gain a field.
+    /// A second gRPC address of the node; see [`crate::lnd::Config::set_grpc_fallback`].
     pub(crate) grpc_fallback: Option<Address>,
 }
 
@@ -64,7 +64,7 @@ impl Certificate {
     const EMPTY: Self =
         Self { pins: Vec::new(), authorities: None, source: None, grpc_fallback: None };
 
-    /// The certificates of a PEM text, such as LND's `tls.cert`.
+    /// The certificates of a PEM text, such as lnd's `tls.cert`.
     ///
     /// # Errors
     /// [`CertificateProblem::Unreadable`].
@@ -122,20 +122,20 @@ impl Certificate {
         Ok(Self { pins, ..Self::EMPTY })
     }
 
-    /// No certificate of its own: the node shows one that a public authority signed for its name,
-    /// as with `letsencryptdomain` or behind a proxy. The system's list of authorities decides.
+    /// Trusts the system's CAs instead of a pinned certificate, as is needed with
+    /// `letsencryptdomain` or behind a proxy.
     ///
     /// # Errors
     /// [`CertificateProblem::Unreadable`] if the system has no such list.
     pub(crate) fn of_authorities() -> Result<Self, CertificateProblem> {
-        let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
+        let non_empty_alias = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
         let usual = AUTHORITIES.iter().map(PathBuf::from);
-        let found = named.into_iter().chain(usual).find(|path| path.is_file());
+        let found = non_empty_alias.into_iter().chain(usual).find(|path| path.is_file());
         let none = || CertificateProblem::Unreadable("the system has no CA certificates".into());
         Self::signed_by(&found.ok_or_else(none)?)
     }
 
-    /// The same with the authorities of a PEM file.
+    /// Trusts the CAs in a PEM file instead of a pinned certificate.
     ///
     /// # Errors
     /// [`CertificateProblem::Unreadable`] with the path and the reason.
@@ -161,13 +161,13 @@ impl Certificate {
         Ok(Self { source: Some(path.to_owned()), ..read })
     }
 
-    /// What its file holds now, if that is another certificate.
+    /// Reads the file again, and returns its certificates if they have changed.
     pub(crate) fn read_again(&self) -> Option<Self> {
         let fresh = Self::read(self.source.as_deref()?).ok()?;
         (fresh.pins != self.pins).then_some(fresh)
     }
 
-    /// When it ends, Unix seconds: a daemon can warn before that.
+    /// The expiry of the first certificate, in Unix seconds.
     #[must_use]
     pub(crate) fn valid_until_s(&self) -> u64 {
         self.pins.first().map_or(u64::MAX, |pin| pin.until_s)
@@ -196,7 +196,8 @@ fn content(path: &Path) -> Result<Vec<u8>, CertificateProblem> {
     Ok(content)
 }
 
-/// Lines do not matter, because in a variable their ends often become spaces or a literal `\n`.
+/// Decodes the certificates of a PEM text. Line breaks are ignored, because in an environment
+/// variable they often become spaces or a literal `\n`.
 fn split_pem(pem: &[u8]) -> Vec<Vec<u8>> {
     let text = String::from_utf8_lossy(pem).replace("\\n", "").replace("\\r", "");
     let sections = text.split("-----BEGIN CERTIFICATE-----").skip(1);
@@ -204,18 +205,19 @@ fn split_pem(pem: &[u8]) -> Vec<Vec<u8>> {
     bodies.filter_map(|(body, _)| encoded::decode(body.as_bytes())).collect()
 }
 
-/// Splits values that follow each other, by reading them as the content of a sequence.
+/// Splits concatenated DER values, by reading them as the content of a sequence.
 fn split_der(der: &[u8]) -> Vec<Vec<u8>> {
     let sequence =
         yasna::construct_der(|writer| writer.write_sequence(|items| items.next().write_der(der)));
     fields(&sequence).unwrap_or_default()
 }
 
+/// The fields of a DER sequence, each still encoded.
 fn fields(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
     yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der())).ok()
 }
 
-/// The day of a Unix second, `2026-12-17`.
+/// Formats a Unix second as a date, such as `2026-12-17`.
 pub(crate) fn day(at_s: u64) -> String {
     let at = i64::try_from(at_s).ok().and_then(|at_s| UtcDateTime::from_unix_timestamp(at_s).ok());
     at.unwrap_or(UtcDateTime::MAX).date().to_string()
@@ -238,10 +240,15 @@ fn validity(certificate: &[u8]) -> Option<(u64, u64)> {
 }
 
 fn unix_s(der: &[u8]) -> Option<u64> {
-    let short = yasna::parse_der(der, |reader| reader.read_utctime()).map(|it| *it.datetime());
-    let long = |_| yasna::parse_der(der, |it| it.read_generalized_time()).map(|it| *it.datetime());
-    // A validity that begins before 1970 begins, for our purpose, in 1970.
-    Some(u64::try_from(short.or_else(long).ok()?.unix_timestamp()).unwrap_or(0))
+    let utc_time =
+        yasna::parse_der(der, |reader| reader.read_utctime()).map(|time| *time.datetime());
+    let generalized_time = |_| {
+        yasna::parse_der(der, |reader| reader.read_generalized_time()).map(|time| *time.datetime())
+    };
+    let time = utc_time.or_else(generalized_time).ok()?;
+
+    // A time before 1970 is clamped to 0.
+    Some(u64::try_from(time.unix_timestamp()).unwrap_or(0))
 }
 
 #[cfg(test)]

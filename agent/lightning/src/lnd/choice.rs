@@ -5,7 +5,7 @@
 
 use crate::lnd::failure::Failure;
 use crate::lnd::permission::{FEES, GET_INFO};
-use crate::lnd::tls::Dial;
+use crate::lnd::tls::Dialer;
 use crate::lnd::{Config, Error, LndConfig, Prefer};
 
 /// The first candidate that accepts a connection. Nothing is dialled unless there is a choice.
@@ -35,5 +35,5 @@ pub async fn choose<T: AsRef<LndConfig>>(candidates: &[T]) -> Result<&T, Error> 
 
 async fn handshake(config: &Config) -> Result<(), Failure> {
     let Some(address) = &config.grpc else { return Ok(()) };
-    Dial::new(address, &config.certificate, b"h2", config.limits.connect)?.open().await.map(drop)
+    Dialer::new(address, &config.certificate, b"h2", config.limits.connect)?.open().await.map(drop)
 }

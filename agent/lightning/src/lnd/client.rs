@@ -1,6 +1,6 @@
-//! The client: two transports, one of them active, and the fallback between them.
+//! The client, which chooses between gRPC and REST and fails over from one to the other.
 //!
-//! A write is sent on a second transport only if it certainly never left on the first.
+//! A write is repeated on the other transport only if the node certainly did not execute it.
 
 use crate::lnd::config::{Config, Prefer, Transport};
 use crate::lnd::error::{Error, Result};
@@ -10,7 +10,7 @@ use crate::lnd::json::Reply;
 use crate::lnd::macaroon::Macaroon;
 use crate::lnd::permission::{self, AllowList, Audit, Method, audit};
 use crate::lnd::rest::{Rest, RestStream};
-use crate::lnd::tls::Dial;
+use crate::lnd::tls::Dialer;
 use crate::lnd::version::{Feature, Version};
 use futures::future::BoxFuture;
 use std::collections::VecDeque;
@@ -18,31 +18,31 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most switches remembered until they are taken.
+/// The number of transport switches that are kept for [`Lnd::take_switches`].
 const MAX_SWITCHES: usize = 64;
 
-/// A change of transport.
+/// A failover from one transport to the other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Switch {
-    /// The one that failed.
+    /// The transport that failed.
     pub from: Transport,
-    /// The one in use since.
+    /// The transport that replaced it.
     pub to: Transport,
-    /// Why.
+    /// The failure that caused the switch.
     pub reason: String,
 }
 
-/// What changes while the client lives.
+/// The client's mutable state.
 struct Shared {
     active: Transport,
-    since: Instant,
+    active_since: Instant,
     switches: VecDeque<Switch>,
     version: Option<Version>,
     macaroon: Arc<Macaroon>,
 }
 
-/// A client of one node. Cheap calls may run side by side; it holds no other state than its
-/// connections, the transport in use and the node's version.
+/// A client of one node, which may be used for concurrent calls. Its state is its connections, the
+/// active transport, the macaroon and the node's version.
 pub struct Lnd {
     grpc: Option<Grpc>,
     rest: Option<Rest>,
@@ -59,27 +59,31 @@ impl std::fmt::Debug for Lnd {
 }
 
 impl Lnd {
-    /// Prepares a client; nothing is dialled yet.
+    /// Creates a client, without connecting.
     ///
     /// # Errors
     /// [`Error::Invalid`] without any address, or for a host that is neither a name nor an address.
     pub fn new(config: Config) -> Result<Self> {
-        Self::calling(config, permission::FEES)
+        Self::with_allow_list(config, permission::FEES)
     }
 
-    /// A client for the methods of another list.
-    pub(crate) fn calling(config: Config, list: AllowList) -> Result<Self> {
+    /// Creates a client that may call only the methods in `list`.
+    pub(crate) fn with_allow_list(config: Config, list: AllowList) -> Result<Self> {
         let Config { grpc, rest, prefer, certificate, macaroon, limits } = config;
-        let dial = |address: &crate::lnd::Address, protocol: &[u8]| {
-            Dial::new(address, &certificate, protocol, limits.connect)
+        let dialer = |address: &crate::lnd::Address, protocol: &[u8]| {
+            Dialer::new(address, &certificate, protocol, limits.connect)
         };
-        let grpc = grpc.map(|address| dial(&address, b"h2")).transpose()?;
-        let fallback = certificate.grpc_fallback.as_ref();
-        let fallback = fallback.map(|address| dial(address, b"h2")).transpose()?;
-        let grpc = grpc.map(|dial| dial.with_fallback(fallback));
-        let rest = rest.map(|address| dial(&address, b"http/1.1")).transpose()?;
-        let grpc = grpc.map(|dial| Grpc::new(dial, limits.answer).calling(list));
-        let rest = rest.map(|dial| Rest::new(dial, limits.answer).calling(list));
+
+        let grpc_dialer = grpc.map(|address| dialer(&address, b"h2")).transpose()?;
+        let fallback_address = certificate.grpc_fallback.as_ref();
+        let fallback_dialer = fallback_address.map(|address| dialer(address, b"h2")).transpose()?;
+        let grpc = grpc_dialer.map(|dialer| {
+            Grpc::new(dialer.with_fallback(fallback_dialer), limits.answer).with_allow_list(list)
+        });
+
+        let rest_dialer = rest.map(|address| dialer(&address, b"http/1.1")).transpose()?;
+        let rest = rest_dialer.map(|dialer| Rest::new(dialer, limits.answer).with_allow_list(list));
+
         let preferred = match (prefer, &grpc, &rest) {
             (_, None, None) => return Err(Error::Invalid("no node address is configured".into())),
             (Prefer::Grpc, Some(_), _) | (_, _, None) => Transport::Grpc,
@@ -87,7 +91,7 @@ impl Lnd {
         };
         let shared = Mutex::new(Shared {
             active: preferred,
-            since: Instant::now(),
+            active_since: Instant::now(),
             switches: VecDeque::new(),
             version: None,
             macaroon: Arc::new(macaroon),
@@ -96,13 +100,14 @@ impl Lnd {
         Ok(Self { grpc, rest, preferred, retry_preferred, shared, list })
     }
 
-    /// The transport the next call starts with.
+    /// The transport that the next call tries first.
     #[must_use]
     pub fn transport(&self) -> Transport {
         let mut shared = self.lock();
-        if shared.active != self.preferred && shared.since.elapsed() >= self.retry_preferred {
+        if shared.active != self.preferred && shared.active_since.elapsed() >= self.retry_preferred
+        {
             shared.active = self.preferred;
-            shared.since = Instant::now();
+            shared.active_since = Instant::now();
         }
         shared.active
     }
@@ -113,11 +118,11 @@ impl Lnd {
         self.lock().switches.drain(..).collect()
     }
 
-    /// How the macaroon compares with what DEBAL needs, by the macaroon's own text: nothing is
-    /// sent. An operator is warned if [`Audit::excess`] is not empty.
+    /// Compares the macaroon's grants with the methods that fee management needs, without a call to
+    /// the node. The caller should warn the operator if [`Audit::excess`] is not empty.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the macaroon is not one that LND baked.
+    /// [`Error::Invalid`] if the macaroon is not one that lnd baked.
     pub fn audit(&self) -> Result<Audit> {
         self.macaroon().grants().map(|grants| audit(&grants))
     }
@@ -149,22 +154,27 @@ impl Lnd {
     {
         let mut macaroon = self.macaroon();
         if macaroon.bytes().is_empty() {
-            let awaited = |error: Error| Error::Unavailable { reason: error.to_string() };
-            macaroon = self.renew_macaroon(&macaroon).map_err(awaited)?.unwrap_or(macaroon);
+            // The macaroon's file did not exist when the client was created.
+            let unavailable = |error: Error| Error::Unavailable { reason: error.to_string() };
+            macaroon = self.renew_macaroon(&macaroon).map_err(unavailable)?.unwrap_or(macaroon);
         }
+
         let mut is_renewed = false;
         loop {
-            let answer = self.exchange(method, |transport| send(transport, Arc::clone(&macaroon)));
-            let error = match answer.await {
-                Ok(answer) => return Ok(answer),
+            let response =
+                self.exchange(method, |transport| send(transport, Arc::clone(&macaroon)));
+            let error = match response.await {
+                Ok(response) => return Ok(response),
                 Err(failure) => failure.into_error(method),
             };
-            // A damaged file is refused in other words than a revoked macaroon.
+
+            // lnd refuses a corrupt macaroon with another message than a revoked one.
             let is_refused = matches!(error, Error::Denied { .. })
                 || (matches!(error, Error::Refused { .. }) && macaroon.grants().is_err());
             if is_renewed || !is_refused {
                 return Err(error);
             }
+
             let Ok(Some(fresh)) = self.renew_macaroon(&macaroon) else { return Err(error) };
             macaroon = fresh;
             is_renewed = true;
@@ -172,11 +182,12 @@ impl Lnd {
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {
-        // Every change under this lock is complete in itself, so a poisoned one is still whole.
+        // Each update under this lock is atomic, so the state is valid even if the lock is
+        // poisoned.
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The node's version, asked for if it is not known.
+    /// The node's version, which is cached after the first query.
     pub(crate) async fn version(&self) -> Result<Version> {
         let known = self.lock().version;
         match known {
@@ -185,27 +196,27 @@ impl Lnd {
         }
     }
 
-    pub(crate) fn learn_version(&self, version: Version) {
+    pub(crate) fn cache_version(&self, version: Version) {
         if let Some(grpc) = self.grpc.as_ref().filter(|_| !version.has(Feature::FrequentPings)) {
-            grpc.ping_seldom();
+            grpc.use_slow_pings();
         }
         self.lock().version = Some(version);
     }
 
-    /// A node that went away may come back as another version.
+    /// Clears the cached version, because an unreachable node may be restarting after an upgrade.
     fn forget_version(&self) {
         self.lock().version = None;
     }
 
-    /// One call: a typed request, a typed answer.
+    /// Makes a unary call.
     pub(crate) async fn call<A: prost::Message + Default + 'static>(
         &self,
         name: &str,
         request: &impl prost::Message,
     ) -> Result<A> {
         let method = self.list.find(name)?;
-        let answer = self.call_encoded(method, request.encode_to_vec()).await?;
-        answer.decode().map_err(|why| Failure::Malformed(why).into_error(method))
+        let response = self.call_encoded(method, request.encode_to_vec()).await?;
+        response.decode().map_err(|why| Failure::Malformed(why).into_error(method))
     }
 
     /// Opens a stream.
@@ -226,7 +237,7 @@ impl Lnd {
         })
     }
 
-    /// Boxed for the same reason.
+    /// Boxed for the same reason as [`Self::call_encoded`].
     fn open_encoded(
         &self,
         method: &'static Method,
@@ -285,12 +296,13 @@ impl Lnd {
     {
         let first = self.transport();
         let failure = match send(first).await {
-            Ok(answer) => return Ok(answer),
+            Ok(response) => return Ok(response),
             Err(failure) => failure,
         };
         if !failure.transport_works() {
             self.forget_version();
         }
+
         let other = match first {
             Transport::Grpc => self.rest.as_ref().map(|_| Transport::Rest),
             Transport::Rest => self.grpc.as_ref().map(|_| Transport::Grpc),
@@ -298,26 +310,28 @@ impl Lnd {
         let Some(other) = other.filter(|_| failure.may_try_other(method.kind)) else {
             return Err(failure);
         };
+
         tracing::debug!(method = method.name, from = %first, reason = failure.reason(), "fallback");
         match send(other).await {
-            Ok(answer) => {
+            Ok(response) => {
                 self.switch(first, other, &failure);
-                Ok(answer)
+                Ok(response)
             }
             Err(second) if second.transport_works() => {
                 self.switch(first, other, &failure);
                 Err(second)
             }
-            Err(second) => Err(worse(failure, second)),
+            Err(second) => Err(more_informative(failure, second)),
         }
     }
 
     fn switch(&self, from: Transport, to: Transport, failure: &Failure) {
         let reason = failure.reason();
         tracing::warn!(%from, %to, reason, "switched transport to the node");
+
         let mut shared = self.lock();
         shared.active = to;
-        shared.since = Instant::now();
+        shared.active_since = Instant::now();
         if shared.switches.len() == MAX_SWITCHES {
             shared.switches.pop_front();
         }
@@ -325,8 +339,8 @@ impl Lnd {
     }
 }
 
-/// Of two failures the one that tells the caller more. A request that may have left always wins.
-fn worse(first: Failure, second: Failure) -> Failure {
+/// Picks the more informative of two failures. One whose request may have been sent has priority.
+fn more_informative(first: Failure, second: Failure) -> Failure {
     match (&first, &second) {
         (_, Failure::Lost(_) | Failure::Malformed(_)) => second,
         (Failure::NotSent(_), Failure::Certificate(_)) => second,
@@ -341,7 +355,7 @@ pub(crate) enum Messages {
 }
 
 impl Messages {
-    /// The next encoded message; `None` when the node ended the stream in order.
+    /// The next encoded message; `None` once the node has ended the stream normally.
     pub(crate) async fn next(&mut self) -> Option<std::result::Result<Vec<u8>, Failure>> {
         match self {
             Self::Grpc(stream) => stream.next().await,
@@ -361,12 +375,12 @@ mod tests {
         let fake = Fake::start(sample(&Sample::default())).await;
         let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
         let macaroon = Macaroon::from_bytes(fake.admin_macaroon()).unwrap();
-        let dial = |address: String, protocol: &[u8]| {
+        let dialer = |address: String, protocol: &[u8]| {
             let connect = Timeouts::default().connect;
-            Dial::new(&address.parse().unwrap(), &certificate, protocol, connect).unwrap()
+            Dialer::new(&address.parse().unwrap(), &certificate, protocol, connect).unwrap()
         };
-        let grpc = Grpc::new(dial(fake.grpc(), b"h2"), Duration::from_secs(30));
-        let rest = Rest::new(dial(fake.rest(), b"http/1.1"), Duration::from_secs(30));
+        let grpc = Grpc::new(dialer(fake.grpc(), b"h2"), Duration::from_secs(30));
+        let rest = Rest::new(dialer(fake.rest(), b"http/1.1"), Duration::from_secs(30));
         let forbidden = [
             "/lnrpc.Lightning/SendPaymentSync",
             "/lnrpc.Lightning/SendCoins",

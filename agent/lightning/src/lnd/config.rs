@@ -1,6 +1,4 @@
-//! Where the node is, what to show it, and how long to wait.
-//!
-//! Nothing here has a default that weakens a check.
+//! The settings of a client: the node's addresses, the credentials and the timeouts.
 
 use crate::lnd::certificate::Certificate;
 use crate::lnd::error::Error;
@@ -23,7 +21,7 @@ pub enum Transport {
 }
 
 impl Transport {
-    /// The port LND listens on unless told otherwise.
+    /// lnd's default port for this interface.
     #[must_use]
     pub const fn default_port(self) -> u16 {
         match self {
@@ -42,7 +40,7 @@ impl fmt::Display for Transport {
     }
 }
 
-/// Which interface is tried first; the other is the fallback if it has an address.
+/// The interface that is tried first. The other one is the fallback, if it has an address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Prefer {
     /// gRPC first.
@@ -55,7 +53,7 @@ pub enum Prefer {
 /// Host and port. Text forms: `host:port`, `[::1]:port`, with an optional `https://`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// Name or address, without brackets.
+    /// The host name or IP address, without brackets.
     pub host: String,
     /// Port.
     pub port: u16,
@@ -76,6 +74,7 @@ impl Address {
             || Error::Invalid(format!("{shown:?} is not an address; {}", address_advice(text)));
         let rest = text.trim().trim_end_matches('/');
         let rest = rest.strip_prefix("https://").unwrap_or(rest);
+
         let (host, port) = match rest.strip_prefix('[') {
             Some(rest) => {
                 let (host, port) = rest.split_once(']').ok_or_else(invalid)?;
@@ -91,8 +90,9 @@ impl Address {
             Some(port) => port.parse().map_err(|_| invalid())?,
             None => default_port,
         };
-        let plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
-        if host.is_empty() || !host.chars().all(plain) {
+
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+        if host.is_empty() || !host.chars().all(is_allowed) {
             return Err(invalid());
         }
         Ok(Self { host: host.to_owned(), port })
@@ -132,14 +132,14 @@ impl FromStr for Address {
     }
 }
 
-/// How long to wait.
+/// The timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For a connection, TLS included.
+    /// The timeout for connecting, including the TLS handshake.
     pub connect: Duration,
-    /// For an answer. Large reads may take up to twelve times as long.
+    /// The timeout for a response. Large reads get up to twelve times as long.
     pub answer: Duration,
-    /// After a fallback, for how long the preferred transport is left alone.
+    /// The time after a failover until the preferred transport is tried again.
     pub retry_preferred: Duration,
 }
 
@@ -153,25 +153,25 @@ impl Default for Timeouts {
     }
 }
 
-/// Everything an [`crate::lnd::Lnd`] is made from.
+/// The settings of an [`crate::lnd::Lnd`].
 #[derive(Debug)]
 pub struct Config {
     /// gRPC address, if it may be used.
     pub grpc: Option<Address>,
     /// REST address, if it may be used.
     pub rest: Option<Address>,
-    /// Which is tried first.
+    /// The transport that is tried first.
     pub prefer: Prefer,
     /// The certificate the node must show.
     pub certificate: Certificate,
-    /// The macaroon to show the node.
+    /// The macaroon that is sent with each call.
     pub macaroon: Macaroon,
-    /// How long to wait.
+    /// The timeouts.
     pub limits: Timeouts,
 }
 
 impl Config {
-    /// Credentials and preference; addresses are still to be filled in.
+    /// Creates settings with default timeouts. The caller must still set an address.
     #[must_use]
     pub fn new(certificate: Certificate, macaroon: Macaroon, prefer: Prefer) -> Self {
         let limits = Timeouts::default();

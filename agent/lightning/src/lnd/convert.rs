@@ -1,39 +1,38 @@
-//! From the wire's loose types to checked ones.
+//! Validates the fields of lnd's responses, and converts them to this crate's types.
 //!
-//! A text from the node must never reach a terminal or a log unbounded or with control characters.
+//! Texts from the node go through [`printable`], so that they are safe for a terminal or a log.
 
 use crate::lnd::error::{Error, Result};
-pub(crate) use debal_text::printable as text;
+use debal_text::printable;
 
-/// Longest name of a node shown.
-pub(crate) const ALIAS: usize = 64;
+pub(crate) const MAX_ALIAS_CHARS: usize = 64;
 
-/// Reads one call's answer: every complaint names the call.
+/// Parses the fields of one method's response, and names that method in its errors.
 #[derive(Clone, Copy)]
-pub(crate) struct Reading(pub(crate) &'static str);
+pub(crate) struct ResponseParser(pub(crate) &'static str);
 
-impl Reading {
-    /// The answer does not make sense.
-    pub(crate) fn wrong(self, what: impl Into<String>) -> Error {
+impl ResponseParser {
+    /// The error for an invalid response.
+    pub(crate) fn invalid(self, what: impl Into<String>) -> Error {
         Error::Protocol { method: self.0, what: what.into() }
     }
 
-    /// An amount or count that LND declares signed and never makes negative.
+    /// An amount or count that lnd declares signed and never makes negative.
     pub(crate) fn unsigned(self, value: i64, what: &str) -> Result<u64> {
-        u64::try_from(value).map_err(|_| self.wrong(format!("negative {what}")))
+        u64::try_from(value).map_err(|_| self.invalid(format!("negative {what}")))
     }
 
-    /// Anything with a text form.
+    /// Parses a field with [`std::str::FromStr`]. `what` names the field in the error.
     pub(crate) fn parsed<T: std::str::FromStr>(self, value: &str, what: &str) -> Result<T> {
         value
             .parse()
-            .map_err(|_| self.wrong(format!("{:?} is not a valid {what}", text(value, 80))))
+            .map_err(|_| self.invalid(format!("{:?} is not a valid {what}", printable(value, 80))))
     }
 }
 
-/// `None` for an empty text.
-pub(crate) fn named(value: &str) -> Option<String> {
-    Some(text(value, ALIAS)).filter(|value| !value.is_empty())
+/// Sanitises a node's alias; `None` if it is empty.
+pub(crate) fn non_empty_alias(value: &str) -> Option<String> {
+    Some(printable(value, MAX_ALIAS_CHARS)).filter(|value| !value.is_empty())
 }
 
 /// Writes bytes as lower-case hex.
@@ -54,8 +53,8 @@ mod tests {
 
     #[test]
     fn texts_are_cut_and_cannot_drive_a_terminal() {
-        assert_eq!(text("a\u{1b}[31mb\nc\u{202e}d", 99), "a[31mbcd");
-        assert_eq!(text("ééé", 2), "éé");
+        assert_eq!(printable("a\u{1b}[31mb\nc\u{202e}d", 99), "a[31mbcd");
+        assert_eq!(printable("ééé", 2), "éé");
     }
 
     #[test]

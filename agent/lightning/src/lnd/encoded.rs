@@ -42,7 +42,7 @@ pub(crate) fn is_certificate(text: &str) -> bool {
 /// The bytes of a text in hex or in either alphabet of base64. Line breaks and padding are ignored.
 pub(crate) fn decode(text: &[u8]) -> Option<Vec<u8>> {
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-    // Reserved at once: a growing vector would leave copies behind.
+    // Reserve the full size, because reallocation would leave copies of the secret in memory.
     let mut digits = Zeroizing::new(Vec::with_capacity(text.len()));
     for byte in text.iter().filter(|byte| !byte.is_ascii_whitespace() && **byte != b'=') {
         digits.push(match byte {

@@ -1,32 +1,30 @@
-//! Why a call did not give what was asked, each with what the caller does next.
-//!
-//! No message here may hold a macaroon or anything the macaroon file contained.
+//! The errors of the lnd clients. No message may contain any part of a macaroon.
 
 use crate::lnd::permission::Permission;
 use crate::lnd::version::Version;
 
-/// The answer of a call.
+/// The result of a call.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why not.
+/// The reason why a call failed. Each variant implies what the caller should do next.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The node does not answer on any transport. Nothing was changed; try again later.
+    /// The node is unreachable on every transport. Nothing was changed, so the call can be retried.
     #[error("the node is not responding: {reason}; try again")]
     Unavailable {
-        /// What happened.
+        /// The cause.
         reason: String,
     },
     /// The wallet is locked or absent: the operator must unlock it.
     #[error("the node's wallet is locked: {reason}; unlock it")]
     Locked {
-        /// The node's words.
+        /// The node's error message.
         reason: String,
     },
     /// The node is starting; try again in a moment.
     #[error("the node is starting: {reason}; try again in a moment")]
     Starting {
-        /// The node's words.
+        /// The node's error message.
         reason: String,
     },
     /// The macaroon is missing, expired or does not cover the method.
@@ -36,7 +34,7 @@ pub enum Error {
         method: &'static str,
         /// The permission that also covers it.
         permission: Permission,
-        /// The node's words.
+        /// The node's error message.
         reason: String,
     },
     /// The node's TLS certificate was refused. Nothing was sent.
@@ -45,26 +43,26 @@ pub enum Error {
     /// The node knows no such channel or node.
     #[error("not found on the node: {reason}")]
     NotFound {
-        /// The node's words.
+        /// The node's error message.
         reason: String,
     },
-    /// The node understood and said no; nothing of that channel changed. Ask for something else.
+    /// The node refused the request, and changed nothing.
     #[error("the node refused ({refusal}): {reason}")]
     Refused {
-        /// What kind of refusal.
+        /// The kind of refusal.
         refusal: Refusal,
-        /// The node's words.
+        /// The node's error message.
         reason: String,
     },
-    /// A write was sent and its answer was lost: read the channel back, do not send again blindly.
+    /// A write was sent, but its response was lost. Check its effect before sending it again.
     #[error("no response to {method} ({reason}); check its effect before retrying")]
     Ambiguous {
         /// The write.
         method: &'static str,
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// An answer is larger than the limit. Ask for less, or raise the limit.
+    /// A response exceeds its size limit.
     #[error("the response to {method} exceeds the limit of {limit}")]
     TooLarge {
         /// The call.
@@ -72,12 +70,12 @@ pub enum Error {
         /// The limit: bytes of a message, or events of a history.
         limit: u64,
     },
-    /// This node's version has not got it.
+    /// The node's version lacks the feature.
     #[error("{what} needs lnd {since} or newer")]
     Unsupported {
-        /// What was asked.
+        /// The feature.
         what: &'static str,
-        /// First version that has it.
+        /// The first version that has it.
         since: Version,
     },
     /// Neither transport of this node has the method.
@@ -85,29 +83,29 @@ pub enum Error {
     Unimplemented {
         /// The call.
         method: &'static str,
-        /// The node's words.
+        /// The node's error message.
         reason: String,
     },
-    /// The request contradicts itself or cannot be expressed; nothing was sent.
+    /// The request is invalid, and was not sent.
     #[error("{0}")]
     Invalid(String),
-    /// The method is not on the allow-list; nothing was sent. A defect of the caller.
+    /// The method is not on the allow-list, which is a bug in the caller. Nothing was sent.
     #[error("the method {method} is not on the allow-list")]
     NotAllowed {
-        /// What was asked for.
+        /// The method's name.
         method: String,
     },
-    /// The node's answer cannot be understood. Report it; reads changed nothing.
+    /// The node's response cannot be decoded, or has invalid values.
     #[error("invalid response to {method}: {what}")]
     Protocol {
         /// The call.
         method: &'static str,
-        /// What is wrong with it.
+        /// The defect in the response.
         what: String,
     },
 }
 
-/// What kind of refusal.
+/// The kind of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The whole call was refused.
@@ -140,7 +138,7 @@ impl std::fmt::Display for Refusal {
     }
 }
 
-/// Why a certificate was refused, or could not be used.
+/// The reason why a certificate was refused, or could not be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateProblem {
     /// The node shows another certificate than the pinned one.
@@ -151,19 +149,19 @@ pub enum CertificateProblem {
         crate::lnd::certificate::PUBLIC_CA_ADVICE
     )]
     Different,
-    /// It was valid until this Unix second.
+    /// The certificate has expired.
     #[error("it expired on {}; have the node generate a new one", crate::lnd::certificate::day(*until_s))]
     Expired {
-        /// End of its validity.
+        /// The end of its validity, in Unix seconds.
         until_s: u64,
     },
-    /// It is valid from this Unix second.
+    /// The certificate is not valid yet.
     #[error("it is not valid before {}; check this machine's clock", crate::lnd::certificate::day(*from_s))]
     NotYetValid {
-        /// Start of its validity.
+        /// The start of its validity, in Unix seconds.
         from_s: u64,
     },
-    /// It does not name the host that was dialled.
+    /// The certificate does not name the host that was dialled.
     #[error(
         "it is not valid for {host}; use a name that it lists, or add tlsextradomain or \
          tlsextraip to the node's configuration"

@@ -1,12 +1,13 @@
-//! What went wrong between us and the node, and what that means for the caller.
+//! Transport failures, and their conversion to the caller's [`Error`].
 //!
-//! The one question that money hangs on is answered here: may the request have reached the node?
-//! If that is not certain, a write is ambiguous and must never be sent again by this crate.
+//! This module decides whether a request may have reached the node. If a write may have, its error
+//! is [`Error::Ambiguous`], and this crate does not send it again.
 
 use crate::lnd::error::{CertificateProblem, Error, Refusal};
 use crate::lnd::permission::{Kind, Method};
+use debal_text::printable;
 
-/// gRPC status codes that are told apart.
+/// The gRPC status codes that are handled individually.
 pub(crate) mod code {
     pub(crate) const CANCELLED: u32 = 1;
     pub(crate) const UNKNOWN: u32 = 2;
@@ -20,24 +21,24 @@ pub(crate) mod code {
     pub(crate) const UNAUTHENTICATED: u32 = 16;
 }
 
-/// A call that gave no answer, or an answer that is an error.
+/// The way in which a call failed on one transport.
 #[derive(Clone, Debug)]
 pub(crate) enum Failure {
     /// The request did not leave this machine.
     NotSent(String),
     /// TLS was refused; the request did not leave this machine.
     Certificate(CertificateProblem),
-    /// The request may have reached the node; no answer came.
+    /// The request may have reached the node, but no response arrived.
     Lost(String),
-    /// An answer came that cannot be read.
+    /// The response cannot be decoded.
     Malformed(String),
-    /// An answer came that is too large to read.
+    /// The response exceeds the size limit.
     TooLarge,
-    /// The node answered with an error.
-    Answered {
+    /// The node returned an error status.
+    Status {
         /// gRPC status code.
         code: u32,
-        /// The node's words, bounded.
+        /// The node's error message, truncated.
         message: String,
     },
     /// Refused by this crate before anything was sent.
@@ -51,9 +52,9 @@ impl From<Error> for Failure {
 }
 
 impl Failure {
-    /// An error the node answered with; its words are bounded here.
-    pub(crate) fn answered(code: u32, message: &str) -> Self {
-        Self::Answered { code, message: crate::lnd::convert::text(message, 400) }
+    /// Creates the failure for an error status, and sanitises its message.
+    pub(crate) fn status(code: u32, message: &str) -> Self {
+        Self::Status { code, message: printable(message, 400) }
     }
 
     /// Combines the failures to connect to two addresses of one node.
@@ -74,19 +75,17 @@ impl Failure {
     pub(crate) fn may_try_other(&self, kind: Kind) -> bool {
         match self {
             Self::NotSent(_) | Self::Certificate(_) => true,
-            Self::Answered { code, .. } if *code == code::UNIMPLEMENTED => true,
-            Self::Answered { code, .. } => kind == Kind::Read && *code == code::UNAVAILABLE,
+            Self::Status { code, .. } if *code == code::UNIMPLEMENTED => true,
+            Self::Status { code, .. } => kind == Kind::Read && *code == code::UNAVAILABLE,
             Self::Lost(_) | Self::Malformed(_) => kind == Kind::Read,
             Self::TooLarge | Self::Refused(_) => false,
         }
     }
 
-    /// Whether the transport itself works, whatever the answer was.
+    /// Whether the transport works, although the call failed.
     pub(crate) fn transport_works(&self) -> bool {
         match self {
-            Self::Answered { code, .. } => {
-                *code != code::UNIMPLEMENTED && *code != code::UNAVAILABLE
-            }
+            Self::Status { code, .. } => *code != code::UNIMPLEMENTED && *code != code::UNAVAILABLE,
             Self::TooLarge => true,
             _ => false,
         }
@@ -98,52 +97,57 @@ impl Failure {
             Self::NotSent(reason) | Self::Lost(reason) | Self::Malformed(reason) => reason.clone(),
             Self::Certificate(problem) => problem.to_string(),
             Self::TooLarge => "the response is too large".into(),
-            Self::Answered { code, message } => format!("{message} (code {code})"),
+            Self::Status { code, message } => format!("{message} (code {code})"),
             Self::Refused(error) => error.to_string(),
         }
     }
 
-    /// What the caller is told.
+    /// Converts the failure to the caller's error. A write without a valid response is ambiguous.
     pub(crate) fn into_error(self, method: &'static Method) -> Error {
-        let (name, write) = (method.name, method.kind == Kind::Write);
+        let name = method.name;
+        let is_write = method.kind == Kind::Write;
+
         match self {
             Self::Refused(error) => error,
             Self::Certificate(problem) => Error::Certificate(problem),
             Self::NotSent(reason) => Error::Unavailable { reason },
-            Self::Lost(reason) | Self::Malformed(reason) if write => {
+            Self::Lost(reason) | Self::Malformed(reason) if is_write => {
                 Error::Ambiguous { method: name, reason }
             }
-            Self::TooLarge if write => {
+            Self::TooLarge if is_write => {
                 Error::Ambiguous { method: name, reason: "the response is too large".into() }
             }
             Self::Lost(reason) => Error::Unavailable { reason },
             Self::Malformed(what) => Error::Protocol { method: name, what },
             Self::TooLarge => Error::TooLarge { method: name, limit: method.limit_bytes as u64 },
-            Self::Answered { code, message } => answered(method, code, message),
+            Self::Status { code, message } => classify_status(method, code, message),
         }
     }
 }
 
-/// Reads an error of the node. Most of LND's errors have no code of their own, so its words count.
-fn answered(method: &'static Method, code: u32, reason: String) -> Error {
-    let says = |words: &[&str]| words.iter().any(|word| reason.contains(word));
+/// Classifies an error status. Most of lnd's errors have the code `UNKNOWN`, so their message
+/// decides.
+fn classify_status(method: &'static Method, code: u32, reason: String) -> Error {
+    let says = |phrases: &[&str]| phrases.iter().any(|phrase| reason.contains(phrase));
     let denied = || Error::Denied {
         method: method.name,
         permission: method.permission,
         reason: reason.clone(),
     };
+
     if says(&["wallet locked", "wallet not created"]) {
         return Error::Locked { reason };
     }
     if says(&["in the process of starting", "waiting to start", "still starting"]) {
         return Error::Starting { reason };
     }
-    // LND 0.13 and newer; the words are checked under code 2 only, where everything else lands too.
+
+    // The macaroon errors of lnd 0.13 and newer.
     let macaroon = ["macaroon", "permission denied", "verification failed"];
     match code {
         code::UNKNOWN if says(&macaroon) => denied(),
         code::PERMISSION_DENIED | code::UNAUTHENTICATED => denied(),
-        // "Zombie" edges are those of living channels too, when their policies grew old.
+        // An open channel is also marked as a zombie when its policies have not been renewed.
         code::UNKNOWN
             if says(&["edge not found", "edge marked as zombie", "unable to find node"]) =>
         {
@@ -151,7 +155,7 @@ fn answered(method: &'static Method, code: u32, reason: String) -> Error {
         }
         code::NOT_FOUND => Error::NotFound { reason },
         code::UNIMPLEMENTED => Error::Unimplemented { method: method.name, reason },
-        // These can come from a proxy, or from a node that gave up half-way.
+        // These can come from a proxy, or from a node that has executed a part of the call.
         code::CANCELLED | code::DEADLINE_EXCEEDED | code::INTERNAL | code::UNAVAILABLE
             if method.kind == Kind::Write =>
         {
@@ -174,38 +178,41 @@ mod tests {
     use super::*;
     use crate::lnd::permission::{GET_INFO, UPDATE_CHANNEL_POLICY, allowed};
 
-    fn told(name: &str, code: u32, words: &str) -> Error {
-        Failure::answered(code, words).into_error(allowed(name).unwrap())
+    fn classify(name: &str, code: u32, message: &str) -> Error {
+        Failure::status(code, message).into_error(allowed(name).unwrap())
     }
 
     #[test]
-    fn the_nodes_words_become_what_to_do_next() {
-        let read = |words| told(GET_INFO, code::UNKNOWN, words);
+    fn errors_are_classified_by_their_message() {
+        let read = |message| classify(GET_INFO, code::UNKNOWN, message);
         let locked = "wallet locked, unlock it to enable full RPC access";
         assert!(matches!(read(locked), Error::Locked { .. }));
         let starting = "the RPC server is in the process of starting up, but not yet ready";
         assert!(matches!(read(starting), Error::Starting { .. }));
-        for words in
+        for message in
             ["expected 1 macaroon, got 0", "permission denied", "verification failed: signature"]
         {
-            assert!(matches!(read(words), Error::Denied { .. }), "{words}");
+            assert!(matches!(read(message), Error::Denied { .. }), "{message}");
         }
-        for words in ["edge not found", "edge marked as zombie"] {
-            assert!(matches!(read(words), Error::NotFound { .. }), "{words}");
+        for message in ["edge not found", "edge marked as zombie"] {
+            assert!(matches!(read(message), Error::NotFound { .. }), "{message}");
         }
         assert!(matches!(read("unknown scope"), Error::Refused { refusal: Refusal::Call, .. }));
     }
 
     #[test]
-    fn only_a_request_that_certainly_stayed_here_is_sent_again_when_it_writes() {
+    fn a_write_is_repeated_only_if_it_was_certainly_not_sent() {
         let lost = Failure::Lost("gone".into());
         assert!(lost.may_try_other(Kind::Read) && !lost.may_try_other(Kind::Write));
         assert!(Failure::NotSent("refused".into()).may_try_other(Kind::Write));
-        assert!(!Failure::answered(code::UNAVAILABLE, "").may_try_other(Kind::Write));
+        assert!(!Failure::status(code::UNAVAILABLE, "").may_try_other(Kind::Write));
         for code in [code::CANCELLED, code::INTERNAL, code::UNAVAILABLE] {
-            let write = told(UPDATE_CHANNEL_POLICY, code, "gone");
+            let write = classify(UPDATE_CHANNEL_POLICY, code, "gone");
             assert!(matches!(write, Error::Ambiguous { .. }), "{code}");
-            assert!(matches!(told(GET_INFO, code, "gone"), Error::Unavailable { .. }), "{code}");
+            assert!(
+                matches!(classify(GET_INFO, code, "gone"), Error::Unavailable { .. }),
+                "{code}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The cause of a failure to read one of lnd's files.
+//! Explains why one of lnd's files cannot be read.
 
 use std::io::{Error, ErrorKind};
 use std::path::Path;

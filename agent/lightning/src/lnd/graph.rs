@@ -1,41 +1,42 @@
-//! The public graph as the node sees it: policies of both ends, nodes, and the whole.
+//! The public channel graph: nodes, channels and the policies of both ends.
 //!
-//! Everything here was announced by strangers: an entry that makes no sense is left out of lists
-//! and counted, it must never make the rest unreadable.
+//! Anyone can announce these entries, so an invalid one is skipped instead of failing the whole
+//! list.
 
-use crate::lnd::convert::{ALIAS, Reading, text};
+use crate::lnd::convert::{MAX_ALIAS_CHARS, ResponseParser};
 use crate::lnd::error::Result;
 use crate::lnd::proto::lnrpc;
 use crate::lnd::types::ChannelPoint;
+use debal_text::printable;
 use debal_types::NodeKey;
 
-/// A fee on the way in: negative is a discount.
+/// A fee for HTLCs that arrive over a channel. A negative value is a discount.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InboundFee {
-    /// Fixed part.
+    /// The base fee.
     pub base_msat: i32,
-    /// Proportional part, millionths.
+    /// The proportional fee, in parts per million.
     pub rate_ppm: i32,
 }
 
-/// What one end of a channel asks for forwarding over it.
+/// The fees and limits that one end of a channel sets for forwarding over it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// Fixed fee.
+    /// The base fee.
     pub base_fee_msat: u64,
-    /// Proportional fee, millionths.
+    /// The proportional fee, in parts per million.
     pub fee_rate_ppm: u64,
-    /// Blocks between the incoming and the outgoing expiry.
+    /// The CLTV delta: the blocks between the incoming and the outgoing expiry.
     pub time_lock_delta: u32,
-    /// Smallest HTLC.
+    /// The smallest HTLC.
     pub min_htlc_msat: u64,
-    /// Largest HTLC.
+    /// The largest HTLC.
     pub max_htlc_msat: u64,
-    /// Not to be used in this direction.
+    /// Whether this direction is disabled.
     pub disabled: bool,
-    /// When it was announced, Unix seconds; may lag behind a change.
+    /// The time of the announcement, in Unix seconds. It may lag behind a change.
     pub last_update_s: u32,
-    /// Fee on the way in; zero on nodes before 0.18.
+    /// The inbound fee; zero on nodes before 0.18.
     pub inbound: InboundFee,
 }
 
@@ -43,10 +44,10 @@ impl Policy {
     fn read(raw: &lnrpc::RoutingPolicy) -> Self {
         Self {
             base_fee_msat: announced(raw.fee_base_msat),
-            // LND's name says "milli msat"; the value is plain ppm.
+            // lnd's name says "milli msat"; the value is plain ppm.
             fee_rate_ppm: announced(raw.fee_rate_milli_msat),
             time_lock_delta: raw.time_lock_delta,
-            // Announced as an unsigned number; LND passes its bits through a signed one.
+            // Announced as an unsigned number; lnd passes its bits through a signed one.
             min_htlc_msat: raw.min_htlc.cast_unsigned(),
             max_htlc_msat: raw.max_htlc_msat,
             disabled: raw.disabled,
@@ -59,8 +60,8 @@ impl Policy {
     }
 }
 
-/// A fee as others see it. LND lets its operator set one below zero and announces its 32 bits: a
-/// fee of over four million satoshis, which nobody pays.
+/// Converts a fee to its announced value. lnd accepts a negative fee and announces its low 32 bits,
+/// which others read as a very large fee.
 fn announced(fee: i64) -> u64 {
     u64::try_from(fee).unwrap_or_else(|_| u64::from(fee as u32))
 }
@@ -68,37 +69,37 @@ fn announced(fee: i64) -> u64 {
 /// A channel with the policies of both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Edge {
-    /// Its id.
+    /// The short channel id.
     pub channel_id: u64,
-    /// Its funding output.
+    /// The funding output.
     pub point: ChannelPoint,
-    /// Total, satoshis.
+    /// The channel's capacity.
     pub capacity_sat: u64,
     /// The smaller key.
     pub node1: NodeKey,
     /// The larger key.
     pub node2: NodeKey,
-    /// What `node1` asks; `None` if it never announced anything.
+    /// The policy of `node1`; `None` if it has announced none.
     pub policy1: Option<Policy>,
-    /// What `node2` asks.
+    /// The policy of `node2`.
     pub policy2: Option<Policy>,
 }
 
 impl Edge {
-    pub(crate) fn read(reading: Reading, raw: &lnrpc::ChannelEdge) -> Result<Self> {
+    pub(crate) fn read(parser: ResponseParser, raw: &lnrpc::ChannelEdge) -> Result<Self> {
         let policy = |raw: &Option<lnrpc::RoutingPolicy>| raw.as_ref().map(Policy::read);
         Ok(Self {
             channel_id: raw.channel_id,
-            point: reading.parsed(&raw.chan_point, "channel point")?,
-            capacity_sat: reading.unsigned(raw.capacity, "capacity")?,
-            node1: reading.parsed(&raw.node1_pub, "node key")?,
-            node2: reading.parsed(&raw.node2_pub, "node key")?,
+            point: parser.parsed(&raw.chan_point, "channel point")?,
+            capacity_sat: parser.unsigned(raw.capacity, "capacity")?,
+            node1: parser.parsed(&raw.node1_pub, "node key")?,
+            node2: parser.parsed(&raw.node2_pub, "node key")?,
             policy1: policy(&raw.node1_policy),
             policy2: policy(&raw.node2_policy),
         })
     }
 
-    /// What `node` asks; `None` if it announced nothing or is no end of this channel.
+    /// The policy of `node`; `None` if it has announced none, or is not an end of this channel.
     #[must_use]
     pub fn policy_of(&self, node: &NodeKey) -> Option<&Policy> {
         match node {
@@ -108,7 +109,7 @@ impl Edge {
         }
     }
 
-    /// What the end that is not `node` asks.
+    /// The policy of the end that is not `node`.
     #[must_use]
     pub fn policy_of_peer(&self, node: &NodeKey) -> Option<&Policy> {
         self.other(node).and_then(|peer| self.policy_of(&peer))
@@ -128,35 +129,35 @@ impl Edge {
 /// A node of the graph.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GraphNode {
-    /// Its key.
+    /// The node's public key.
     pub node: NodeKey,
-    /// Its name; empty if it announced none.
+    /// The node's alias; empty if it has announced none.
     pub alias: String,
-    /// When it was announced, Unix seconds.
+    /// The time of the announcement, in Unix seconds.
     pub last_update_s: u32,
-    /// Its channels. 0 where the call does not count them.
+    /// The number of the node's channels; 0 in a [`Graph`].
     pub channels: u32,
-    /// Their total, satoshis. 0 where the call does not sum them.
+    /// The total capacity of those channels; 0 in a [`Graph`].
     pub capacity_sat: u64,
-    /// The channels themselves, where asked for.
+    /// The node's channels, if they were requested.
     pub edges: Vec<Edge>,
 }
 
 impl GraphNode {
-    pub(crate) fn read(reading: Reading, raw: &lnrpc::NodeInfo) -> Result<Self> {
-        let node = raw.node.as_ref().ok_or_else(|| reading.wrong("no node"))?;
+    pub(crate) fn read(parser: ResponseParser, raw: &lnrpc::NodeInfo) -> Result<Self> {
+        let node = raw.node.as_ref().ok_or_else(|| parser.invalid("no node"))?;
         Ok(Self {
             channels: raw.num_channels,
-            capacity_sat: reading.unsigned(raw.total_capacity, "capacity")?,
-            edges: raw.channels.iter().filter_map(|e| Edge::read(reading, e).ok()).collect(),
-            ..Self::announced(reading, node)?
+            capacity_sat: parser.unsigned(raw.total_capacity, "capacity")?,
+            edges: raw.channels.iter().filter_map(|e| Edge::read(parser, e).ok()).collect(),
+            ..Self::announced(parser, node)?
         })
     }
 
-    fn announced(reading: Reading, raw: &lnrpc::LightningNode) -> Result<Self> {
+    fn announced(parser: ResponseParser, raw: &lnrpc::LightningNode) -> Result<Self> {
         Ok(Self {
-            node: reading.parsed(&raw.pub_key, "node key")?,
-            alias: text(&raw.alias, ALIAS),
+            node: parser.parsed(&raw.pub_key, "node key")?,
+            alias: printable(&raw.alias, MAX_ALIAS_CHARS),
             last_update_s: raw.last_update,
             channels: 0,
             capacity_sat: 0,
@@ -165,50 +166,50 @@ impl GraphNode {
     }
 }
 
-/// The graph.
+/// The whole graph.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Graph {
     /// Nodes; their channels are in `edges`.
     pub nodes: Vec<GraphNode>,
     /// Channels.
     pub edges: Vec<Edge>,
-    /// Entries left out because they make no sense.
+    /// The number of invalid entries that were skipped.
     pub skipped: usize,
 }
 
 impl Graph {
-    pub(crate) fn read(reading: Reading, raw: &lnrpc::ChannelGraph) -> Self {
-        let read = |node| GraphNode::announced(reading, node).ok();
+    pub(crate) fn read(parser: ResponseParser, raw: &lnrpc::ChannelGraph) -> Self {
+        let read = |node| GraphNode::announced(parser, node).ok();
         let nodes: Vec<GraphNode> = raw.nodes.iter().filter_map(read).collect();
         let edges: Vec<Edge> =
-            raw.edges.iter().filter_map(|edge| Edge::read(reading, edge).ok()).collect();
+            raw.edges.iter().filter_map(|edge| Edge::read(parser, edge).ok()).collect();
         let skipped = raw.nodes.len() + raw.edges.len() - nodes.len() - edges.len();
         Self { nodes, edges, skipped }
     }
 }
 
-/// Size of the network.
+/// Statistics of the whole network.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct NetworkInfo {
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: u32,
-    /// Channels.
+    /// The number of channels.
     pub channels: u32,
-    /// Their total, satoshis.
+    /// The total capacity.
     pub capacity_sat: u64,
-    /// Half of the channels are smaller, satoshis.
+    /// The median capacity of a channel.
     pub median_channel_sat: u64,
     /// Channels per node.
     pub average_degree: f64,
 }
 
 impl NetworkInfo {
-    pub(crate) fn read(reading: Reading, raw: &lnrpc::NetworkInfo) -> Result<Self> {
+    pub(crate) fn read(parser: ResponseParser, raw: &lnrpc::NetworkInfo) -> Result<Self> {
         Ok(Self {
             nodes: raw.num_nodes,
             channels: raw.num_channels,
-            capacity_sat: reading.unsigned(raw.total_network_capacity, "capacity")?,
-            median_channel_sat: reading.unsigned(raw.median_channel_size_sat, "median")?,
+            capacity_sat: parser.unsigned(raw.total_network_capacity, "capacity")?,
+            median_channel_sat: parser.unsigned(raw.median_channel_size_sat, "median")?,
             average_degree: raw.avg_out_degree,
         })
     }

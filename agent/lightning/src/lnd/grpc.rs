@@ -4,12 +4,12 @@
 //! unsent.
 
 use crate::grpc;
-use crate::lnd::body::{self, Source};
+use crate::lnd::body::{self, StreamBody};
 use crate::lnd::error::Error;
 use crate::lnd::failure::{Failure, code};
 use crate::lnd::macaroon::Macaroon;
 use crate::lnd::permission::{self, AllowList, Method};
-use crate::lnd::tls::Dial;
+use crate::lnd::tls::Dialer;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http2::{self, SendRequest};
@@ -34,25 +34,25 @@ impl From<grpc::Error> for Failure {
             grpc::Error::Lost(reason) => Self::Lost(reason),
             grpc::Error::Malformed(reason) => Self::Malformed(reason.to_owned()),
             grpc::Error::TooLarge => Self::TooLarge,
-            grpc::Error::Status { code, message } => Self::Answered { code, message },
+            grpc::Error::Status { code, message } => Self::Status { code, message },
         }
     }
 }
 
 /// The gRPC transport.
 pub(crate) struct Grpc {
-    dial: Dial,
-    deadline: Duration,
+    dialer: Dialer,
+    timeout: Duration,
     connection: Mutex<Option<SendRequest<Full<Bytes>>>>,
     list: AllowList,
     uses_slow_pings: AtomicBool,
 }
 
 impl Grpc {
-    pub(crate) fn new(dial: Dial, deadline: Duration) -> Self {
+    pub(crate) fn new(dialer: Dialer, timeout: Duration) -> Self {
         Self {
-            dial,
-            deadline,
+            dialer,
+            timeout,
             connection: Mutex::new(None),
             list: permission::FEES,
             uses_slow_pings: AtomicBool::new(false),
@@ -60,12 +60,12 @@ impl Grpc {
     }
 
     /// Replaces the allow-list.
-    pub(crate) fn calling(self, list: AllowList) -> Self {
+    pub(crate) fn with_allow_list(self, list: AllowList) -> Self {
         Self { list, ..self }
     }
 
     /// Switches to [`SLOW_PING_INTERVAL`], and drops the connection that has the shorter interval.
-    pub(crate) fn ping_seldom(&self) {
+    pub(crate) fn use_slow_pings(&self) {
         if !self.uses_slow_pings.swap(true, Ordering::Relaxed)
             && let Ok(mut shared) = self.connection.try_lock()
         {
@@ -81,15 +81,15 @@ impl Grpc {
         request: &[u8],
     ) -> Result<Vec<u8>, Failure> {
         let method = self.list.find(name)?;
-        let deadline = self.deadline * method.patience;
+        let timeout = self.timeout * method.timeout_factor;
         let exchange = async {
             let response = self.send(method, macaroon, request).await?;
             Ok(grpc::read_unary(response, method.limit_bytes).await?)
         };
 
-        let result = match tokio::time::timeout(deadline, exchange).await {
+        let result = match tokio::time::timeout(timeout, exchange).await {
             Ok(result) => result,
-            Err(_) => Err(Failure::Lost(format!("no response within {} ms", deadline.as_millis()))),
+            Err(_) => Err(Failure::Lost(format!("no response within {} ms", timeout.as_millis()))),
         };
         if result.as_ref().is_err_and(|failure| self.needs_new_connection(failure, method)) {
             *self.connection.lock().await = None;
@@ -99,7 +99,7 @@ impl Grpc {
 
     fn needs_new_connection(&self, failure: &Failure, method: &'static Method) -> bool {
         // The fallback address may belong to another node, and ours may be back at the first one.
-        let may_be_other_node = self.dial.has_fallback()
+        let may_be_other_node = self.dialer.has_fallback()
             && matches!(
                 failure.clone().into_error(method),
                 Error::Denied { .. } | Error::Locked { .. } | Error::Starting { .. }
@@ -108,7 +108,7 @@ impl Grpc {
     }
 
     /// Opens a server stream on a connection of its own. If no headers arrive within the timeout,
-    /// the stream is returned anyway; see [`Source`].
+    /// the stream is returned anyway; see [`StreamBody`].
     pub(crate) async fn stream(
         &self,
         name: &str,
@@ -117,7 +117,7 @@ impl Grpc {
     ) -> Result<GrpcStream, Failure> {
         let method = self.list.find(name)?;
         let request = self.request(method, macaroon, request)?;
-        let mut connection = self.dial().await?;
+        let mut connection = self.connect().await?;
 
         let sending = connection.try_send_request(request);
         let opening = async move {
@@ -128,11 +128,11 @@ impl Grpc {
             Ok(response)
         };
 
-        let source = Source::Opening(Box::pin(opening));
+        let source = StreamBody::Opening(Box::pin(opening));
         let limit_bytes = method.limit_bytes;
         let mut stream =
             GrpcStream { source, _connection: connection, buffer: Vec::new(), limit_bytes };
-        match tokio::time::timeout(self.deadline, stream.source.body()).await {
+        match tokio::time::timeout(self.timeout, stream.source.body()).await {
             Ok(Err(failure)) => Err(failure),
             Ok(Ok(_)) | Err(_) => Ok(stream),
         }
@@ -167,9 +167,9 @@ impl Grpc {
         macaroon: &Macaroon,
         message: &[u8],
     ) -> Result<Request<Full<Bytes>>, Failure> {
-        let mut request = grpc::request(&(self.dial.origin() + method.name), message)?;
+        let mut request = grpc::request(&(self.dialer.origin() + method.name), message)?;
         if method.permission != permission::Permission::None {
-            request.headers_mut().insert("macaroon", body::secret(macaroon)?);
+            request.headers_mut().insert("macaroon", body::macaroon_header(macaroon)?);
         }
         Ok(request)
     }
@@ -181,16 +181,16 @@ impl Grpc {
             return Ok(sender.clone());
         }
 
-        let sender = self.dial().await?;
+        let sender = self.connect().await?;
         *shared = Some(sender.clone());
         Ok(sender)
     }
 
-    async fn dial(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
-        let stream = self.dial.open().await?;
+    async fn connect(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
+        let stream = self.dialer.open().await?;
         // Every gRPC server negotiates HTTP/2, but lnd's REST port negotiates no protocol.
         if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
-            return Err(Failure::NotSent(self.dial.speaks_no("gRPC")));
+            return Err(Failure::NotSent(self.dialer.wrong_port_message("gRPC")));
         }
 
         let is_slow = self.uses_slow_pings.load(Ordering::Relaxed);
@@ -202,7 +202,7 @@ impl Grpc {
             .handshake(TokioIo::new(stream))
             .await;
         let (sender, driver) = handshake.map_err(|error| {
-            Failure::NotSent(format!("{} does not speak HTTP/2: {error}", self.dial.authority()))
+            Failure::NotSent(format!("{} does not speak HTTP/2: {error}", self.dialer.authority()))
         })?;
 
         // The driver ends with the connection, and the pending request receives its error.
@@ -219,7 +219,7 @@ fn require_grpc(response: Response<Incoming>) -> Result<Response<Incoming>, Fail
     }
 
     Err(match response.status().as_u16() {
-        404 => Failure::answered(
+        404 => Failure::status(
             code::UNIMPLEMENTED,
             "no gRPC service at this address; a proxy may not forward it",
         ),
@@ -229,7 +229,7 @@ fn require_grpc(response: Response<Incoming>) -> Result<Response<Incoming>, Fail
 
 /// A server stream.
 pub(crate) struct GrpcStream {
-    source: Source,
+    source: StreamBody,
     /// Dropping this would close the connection.
     _connection: SendRequest<Full<Bytes>>,
     buffer: Vec<u8>,
@@ -241,7 +241,7 @@ impl GrpcStream {
     pub(crate) async fn next(&mut self) -> Option<Result<Vec<u8>, Failure>> {
         let result = self.advance().await.transpose()?;
         if result.is_err() {
-            self.source = Source::Ended;
+            self.source = StreamBody::Ended;
         }
         Some(result)
     }
@@ -257,7 +257,7 @@ impl GrpcStream {
                 Some(Ok(frame)) => match frame.into_data() {
                     Ok(data) => self.buffer.extend_from_slice(&data),
                     Err(frame) => {
-                        self.source = Source::Ended;
+                        self.source = StreamBody::Ended;
                         let trailers = frame.into_trailers().unwrap_or_default();
                         grpc::check_status(&trailers)?;
                         return Ok(None);

@@ -1,28 +1,29 @@
-//! Past forwards, read page by page up to a total.
+//! Reads the forwarding history in pages.
 //!
-//! A page that does not move on ends the reading with an error: it must never loop.
+//! A page that does not advance the offset is an error, so a faulty node cannot cause an endless
+//! loop.
 
 use crate::lnd::client::Lnd;
-use crate::lnd::convert::Reading;
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::permission::FORWARDING_HISTORY;
 use crate::lnd::proto::lnrpc;
 
-/// Most events of one page. LND allows 50,000.
-const MAX_PAGE: u32 = 50_000;
+/// lnd's limit on the events in one page.
+const MAX_PAGE_SIZE: u32 = 50_000;
 
-/// Which forwards to read.
+/// The selection of forwards to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryQuery {
     /// First Unix second, inclusive.
     pub start_s: u64,
     /// Last Unix second, inclusive.
     pub end_s: u64,
-    /// Events of this window to skip: where an earlier reading ended.
+    /// The number of events to skip, as returned by [`ForwardPages::offset`].
     pub offset: u32,
     /// Events per page, 1 to 50,000.
     pub page_size: u32,
-    /// Most events in all; one more is [`Error::TooLarge`].
+    /// The limit on all events together. Exceeding it is [`Error::TooLarge`].
     pub most: u64,
 }
 
@@ -34,20 +35,21 @@ impl HistoryQuery {
     }
 }
 
-/// One payment that passed through two of our channels.
+/// A settled forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forward {
-    /// When it settled, Unix nanoseconds; with the channels and amounts it tells events apart.
+    /// The settlement time, in Unix nanoseconds. With the channels and amounts, it identifies the
+    /// forward.
     pub settled_ns: u64,
-    /// It came in by this channel.
+    /// The incoming channel.
     pub channel_in: u64,
-    /// And left by this one.
+    /// The outgoing channel.
     pub channel_out: u64,
-    /// What came in.
+    /// The incoming amount.
     pub amount_in_msat: u64,
-    /// What left.
+    /// The outgoing amount.
     pub amount_out_msat: u64,
-    /// What stayed with us.
+    /// The fee that we earned.
     pub fee_msat: u64,
 }
 
@@ -70,27 +72,28 @@ impl Forward {
     }
 }
 
-/// A reading of the history in progress.
+/// A cursor over the pages of the history.
 #[derive(Debug)]
 pub struct ForwardPages<'a> {
     lnd: &'a Lnd,
     query: HistoryQuery,
-    read: u64,
+    events_read: u64,
     finished: bool,
 }
 
 impl Lnd {
-    /// Past forwards, oldest first. Nothing is asked until the first page is.
+    /// Returns a cursor over past forwards, oldest first. The node is not called until a page is
+    /// read.
     #[must_use]
     pub fn forwarding_history(&self, query: HistoryQuery) -> ForwardPages<'_> {
-        let page_size = query.page_size.clamp(1, MAX_PAGE);
+        let page_size = query.page_size.clamp(1, MAX_PAGE_SIZE);
         let query = HistoryQuery { page_size, ..query };
-        ForwardPages { lnd: self, query, read: 0, finished: query.end_s < query.start_s }
+        ForwardPages { lnd: self, query, events_read: 0, finished: query.end_s < query.start_s }
     }
 }
 
 impl ForwardPages<'_> {
-    /// Where the next page starts: the offset to go on from later.
+    /// The offset of the next page, from which a later query can resume.
     #[must_use]
     pub fn offset(&self) -> u32 {
         self.query.offset
@@ -99,12 +102,13 @@ impl ForwardPages<'_> {
     /// The next page; `None` after the last one. A page is never empty.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] over the total; those of any read. After [`Error::Unavailable`] the same
-    /// page can be asked for again.
+    /// [`Error::TooLarge`] if the query's limit is exceeded. After [`Error::Unavailable`], the call
+    /// can be repeated for the same page.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Forward>>> {
         if self.finished {
             return Ok(None);
         }
+
         let request = lnrpc::ForwardingHistoryRequest {
             start_time: self.query.start_s,
             end_time: self.query.end_s,
@@ -112,29 +116,32 @@ impl ForwardPages<'_> {
             num_max_events: self.query.page_size,
             peer_alias_lookup: false,
         };
-        let answer: lnrpc::ForwardingHistoryResponse =
+        let response: lnrpc::ForwardingHistoryResponse =
             self.lnd.call(FORWARDING_HISTORY, &request).await?;
-        if answer.forwarding_events.is_empty() {
+
+        if response.forwarding_events.is_empty() {
             self.finished = true;
             return Ok(None);
         }
-        if answer.last_offset_index <= self.query.offset {
+        if response.last_offset_index <= self.query.offset {
             self.finished = true;
-            return Err(Reading(FORWARDING_HISTORY).wrong("pagination did not advance"));
+            return Err(ResponseParser(FORWARDING_HISTORY).invalid("pagination did not advance"));
         }
-        self.read = self.read.saturating_add(answer.forwarding_events.len() as u64);
-        if self.read > self.query.most {
+
+        self.events_read = self.events_read.saturating_add(response.forwarding_events.len() as u64);
+        if self.events_read > self.query.most {
             self.finished = true;
             return Err(Error::TooLarge { method: FORWARDING_HISTORY, limit: self.query.most });
         }
-        self.query.offset = answer.last_offset_index;
-        Ok(Some(answer.forwarding_events.iter().map(Forward::read).collect()))
+
+        self.query.offset = response.last_offset_index;
+        Ok(Some(response.forwarding_events.iter().map(Forward::read).collect()))
     }
 
-    /// All pages left.
+    /// Reads all remaining pages.
     ///
     /// # Errors
-    /// Those of [`Self::next_page`].
+    /// The errors of [`Self::next_page`].
     pub async fn collect(mut self) -> Result<Vec<Forward>> {
         let mut forwards = Vec::new();
         while let Some(page) = self.next_page().await? {

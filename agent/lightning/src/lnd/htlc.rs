@@ -1,101 +1,101 @@
-//! The stream of HTLC events: what was forwarded, and what failed here and why.
+//! Subscribes to lnd's HTLC events, which report forwards and the causes of their failures.
 //!
-//! Events are matched by (incoming channel, incoming HTLC). The stream must never hide that it was
-//! cut: its last item is then an error, and the caller subscribes again.
+//! The incoming channel and HTLC id identify the events of one forward. An interrupted stream ends
+//! with an error, after which the caller subscribes again.
 
 use crate::lnd::client::{Lnd, Messages};
-use crate::lnd::convert::{Reading, text};
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::Result;
 use crate::lnd::permission::{SUBSCRIBE_HTLC_EVENTS, allowed};
 use crate::lnd::proto::routerrpc;
 use crate::lnd::proto::routerrpc::htlc_event::{Event, EventType};
+use debal_text::printable;
 use futures::Stream;
 use futures::stream::BoxStream;
 use prost::Message as _;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Whose payment it is.
+/// Our node's role in a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HtlcKind {
-    /// Not said.
+    /// lnd did not report the role.
     Unknown,
-    /// Ours, going out.
+    /// We are the sender.
     Send,
-    /// Ours, coming in.
+    /// We are the recipient.
     Receive,
-    /// Somebody else's, passing through.
+    /// We forward the payment.
     Forward,
 }
 
 /// A failure on one of our own links.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkFailure {
-    /// What came in. The fee it offered is this less what was to leave.
+    /// The incoming amount. The offered fee is this minus `amount_out_msat`.
     pub amount_in_msat: u64,
-    /// What was to leave.
+    /// The amount that would have been forwarded.
     pub amount_out_msat: u64,
-    /// What the sender was told, such as `TEMPORARY_CHANNEL_FAILURE` or `FEE_INSUFFICIENT`.
+    /// The failure code that the sender received, such as `TEMPORARY_CHANNEL_FAILURE`.
     pub told: String,
-    /// What it really was, such as `INSUFFICIENT_BALANCE` or `HTLC_EXCEEDS_MAX`.
+    /// The actual cause, such as `INSUFFICIENT_BALANCE` or `HTLC_EXCEEDS_MAX`.
     pub detail: String,
-    /// The node's words.
+    /// The node's error message.
     pub words: String,
 }
 
-/// What happened.
+/// The kind of an event, with its details.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HtlcEventKind {
-    /// The stream is open; nothing happened yet.
+    /// The subscription has started.
     Subscribed,
     /// Offered to the next peer.
     Forwarded {
-        /// What came in.
+        /// The incoming amount.
         amount_in_msat: u64,
-        /// What left.
+        /// The outgoing amount.
         amount_out_msat: u64,
     },
-    /// Failed further on.
+    /// Failed at a later hop.
     ForwardFailed,
     /// Settled.
     Settled,
     /// Failed on one of our own links.
     LinkFailed(LinkFailure),
-    /// Resolved for good, perhaps on chain.
+    /// Finally resolved, possibly on chain.
     Final {
-        /// Settled, not failed.
+        /// Whether the HTLC was settled rather than failed.
         settled: bool,
-        /// Resolved without the chain.
+        /// Whether it was resolved off chain.
         offchain: bool,
     },
-    /// Something this version does not know.
+    /// An event that this version does not know.
     Unknown,
 }
 
-/// One event.
+/// An event in the life of an HTLC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HtlcEvent {
-    /// Channel it came in by; 0 if it started here.
+    /// The incoming channel; 0 if we are the sender.
     pub channel_in: u64,
-    /// Channel it left by; 0 if it ended here.
+    /// The outgoing channel; 0 if we are the recipient.
     pub channel_out: u64,
-    /// Its number in the incoming channel.
+    /// The HTLC's id in the incoming channel.
     pub htlc_in: u64,
-    /// Its number in the outgoing channel.
+    /// The HTLC's id in the outgoing channel.
     pub htlc_out: u64,
     /// Unix nanoseconds.
     pub at_ns: u64,
-    /// Whose it is.
+    /// Our node's role.
     pub kind: HtlcKind,
-    /// What happened.
+    /// The event's kind and details.
     pub event: HtlcEventKind,
 }
 
 impl HtlcEvent {
     fn read(bytes: &[u8]) -> Result<Self> {
-        let wrong =
-            |error: prost::DecodeError| Reading(SUBSCRIBE_HTLC_EVENTS).wrong(error.to_string());
-        let raw = routerrpc::HtlcEvent::decode(bytes).map_err(wrong)?;
+        let raw = routerrpc::HtlcEvent::decode(bytes)
+            .map_err(|error| ResponseParser(SUBSCRIBE_HTLC_EVENTS).invalid(error.to_string()))?;
         let kind = match raw.event_type() {
             EventType::Unknown => HtlcKind::Unknown,
             EventType::Send => HtlcKind::Send,
@@ -109,12 +109,12 @@ impl HtlcEvent {
             htlc_out: raw.outgoing_htlc_id,
             at_ns: raw.timestamp_ns,
             kind,
-            event: happened(raw.event),
+            event: event_kind(raw.event),
         })
     }
 }
 
-fn happened(event: Option<Event>) -> HtlcEventKind {
+fn event_kind(event: Option<Event>) -> HtlcEventKind {
     match event {
         None => HtlcEventKind::Unknown,
         Some(Event::SubscribedEvent(_)) => HtlcEventKind::Subscribed,
@@ -134,7 +134,7 @@ fn happened(event: Option<Event>) -> HtlcEventKind {
                 amount_out_msat: info.outgoing_amt_msat,
                 told: failed.wire_failure().as_str_name().to_owned(),
                 detail: failed.failure_detail().as_str_name().to_owned(),
-                words: text(&failed.failure_string, 200),
+                words: printable(&failed.failure_string, 200),
             })
         }
         Some(Event::FinalHtlcEvent(end)) => {
@@ -155,15 +155,13 @@ impl Stream for HtlcEvents {
 }
 
 impl Lnd {
-    /// Opens the stream of HTLC events. It can be silent for hours; a silent peer is noticed over
-    /// gRPC only (by pings), so prefer gRPC for it.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// Opens the stream of HTLC events. It can be idle for hours, and only gRPC's pings detect a
+    /// dead connection meanwhile, so prefer gRPC for it.
     pub async fn subscribe_htlc_events(&self) -> Result<HtlcEvents> {
         let method = allowed(SUBSCRIBE_HTLC_EVENTS)?;
         let request = routerrpc::SubscribeHtlcEventsRequest {};
         let opened = self.open(SUBSCRIBE_HTLC_EVENTS, &request).await?;
+
         let step = move |messages: Option<Messages>| async move {
             let mut messages = messages?;
             match messages.next().await? {

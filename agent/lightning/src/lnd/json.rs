@@ -1,6 +1,6 @@
-//! LND's JSON: the same messages as protobuf, converted by their descriptors.
+//! Converts between protobuf and the JSON of lnd's REST gateway, by reflection on the descriptors.
 //!
-//! Nothing here may guess a shape: what the descriptors do not name is skipped in answers.
+//! Fields of a response that the descriptors lack are ignored.
 
 mod direct;
 
@@ -19,10 +19,10 @@ static POOL: LazyLock<std::result::Result<DescriptorPool, String>> = LazyLock::n
     DescriptorPool::decode(bytes).map_err(|error| error.to_string())
 });
 
-/// Request and answer of a method.
-pub(crate) struct Shapes {
+/// The descriptors of a method's request and response.
+pub(crate) struct Schema {
     request: MessageDescriptor,
-    answer: MessageDescriptor,
+    response: MessageDescriptor,
 }
 
 /// The response to a unary call.
@@ -46,7 +46,7 @@ impl Reply {
     }
 }
 
-/// What goes over HTTP.
+/// The parts of an HTTP request that depend on the message.
 pub(crate) struct HttpCall {
     /// Path and query.
     pub(crate) target: String,
@@ -54,42 +54,44 @@ pub(crate) struct HttpCall {
     pub(crate) body: Option<Vec<u8>>,
 }
 
-impl Shapes {
-    /// The shapes of a method by its full name with the leading slash.
+impl Schema {
+    /// Looks up a method by its full name, with the leading slash.
     pub(crate) fn of(name: &str) -> Result<Self> {
         let unknown = || Error::Invalid(format!("no protobuf definition for {name}"));
         let pool = POOL.as_ref().map_err(|_| unknown())?;
         let (service, method) = name.trim_start_matches('/').split_once('/').ok_or_else(unknown)?;
         let service = pool.get_service_by_name(service).ok_or_else(unknown)?;
         let method = service.methods().find(|m| m.name() == method).ok_or_else(unknown)?;
-        Ok(Self { request: method.input(), answer: method.output() })
+        Ok(Self { request: method.input(), response: method.output() })
     }
 
-    /// The shapes in which a client reads a method of its allow-list.
+    /// Looks up a method of an allow-list, which may use the messages of `records.proto`.
     pub(crate) fn of_method(method: &Method) -> Result<Self> {
-        if method.is_recorded {
+        if method.uses_records_proto {
             return Self::of(&method.name.replacen("lnrpc", "records", 1));
         }
         Self::of(method.name)
     }
 
-    /// The HTTP form of an encoded request.
+    /// Converts an encoded request to its HTTP form.
     pub(crate) fn http(&self, route: Route, request: &[u8]) -> Result<HttpCall> {
-        let broken = |error: &dyn std::fmt::Display| {
+        let encoding_error = |error: &dyn std::fmt::Display| {
             Error::Invalid(format!("cannot encode the request: {error}"))
         };
+
         let message = DynamicMessage::decode(self.request.clone(), request)
-            .map_err(|error| broken(&error))?;
+            .map_err(|error| encoding_error(&error))?;
         let options = SerializeOptions::new()
             .use_proto_field_name(true)
             .stringify_64_bit_integers(true)
             .skip_default_fields(true);
         let value = message
             .serialize_with_options(serde_json::value::Serializer, &options)
-            .map_err(|error| broken(&error))?;
+            .map_err(|error| encoding_error(&error))?;
+
         match route {
             Route::Post(path) => {
-                let body = serde_json::to_vec(&value).map_err(|error| broken(&error))?;
+                let body = serde_json::to_vec(&value).map_err(|error| encoding_error(&error))?;
                 Ok(HttpCall { target: path.to_owned(), body: Some(body) })
             }
             Route::Get(path) | Route::Delete(path) => {
@@ -101,25 +103,25 @@ impl Shapes {
 
     /// Reads the JSON response to a unary call.
     pub(crate) fn reply(&self, json: &[u8]) -> std::result::Result<Reply, String> {
-        match direct::read(self.answer.full_name(), json) {
+        match direct::read(self.response.full_name(), json) {
             Some(message) => Ok(Reply::Decoded(message)),
-            None => self.answer(json).map(Reply::Encoded),
+            None => self.to_protobuf(json).map(Reply::Encoded),
         }
     }
 
-    /// Reads a JSON answer into the encoded message.
-    pub(crate) fn answer(&self, json: &[u8]) -> std::result::Result<Vec<u8>, String> {
+    /// Converts a JSON response to protobuf.
+    pub(crate) fn to_protobuf(&self, json: &[u8]) -> std::result::Result<Vec<u8>, String> {
         let mut reader = serde_json::Deserializer::from_slice(json);
         let options = DeserializeOptions::new().deny_unknown_fields(false);
         let message =
-            DynamicMessage::deserialize_with_options(self.answer.clone(), &mut reader, &options);
+            DynamicMessage::deserialize_with_options(self.response.clone(), &mut reader, &options);
         let message = message.map_err(|error| error.to_string())?;
         reader.end().map_err(|error| error.to_string())?;
         Ok(message.encode_to_vec())
     }
 }
 
-/// Bytes in a path or query: LND reads base64 there only without the characters of a path.
+/// Rewrites byte fields in URL-safe base64, which lnd requires in a path or query.
 fn url_safe(message: &DynamicMessage, mut request: serde_json::Value) -> serde_json::Value {
     for field in message.descriptor().fields().filter(|field| field.kind() == Kind::Bytes) {
         if let Some(serde_json::Value::String(text)) = request.get_mut(field.name()) {
@@ -129,26 +131,29 @@ fn url_safe(message: &DynamicMessage, mut request: serde_json::Value) -> serde_j
     request
 }
 
-/// Fills `{field}` and puts the other fields into the query.
+/// Substitutes each `{field}` in the path, and appends the other fields as the query.
 fn target(path: &str, request: &serde_json::Value) -> std::result::Result<String, String> {
-    let (mut filled, mut query) = (path.to_owned(), String::new());
+    let mut filled = path.to_owned();
+    let mut query = String::new();
     for (name, value) in request.as_object().into_iter().flatten() {
         let value = match value {
             serde_json::Value::String(text) => text.clone(),
             other => other.to_string(),
         };
-        let plain = |c: char| c.is_ascii_alphanumeric() || "-_.:=".contains(c);
-        if !value.chars().all(plain) {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:=".contains(c);
+        if !value.chars().all(is_allowed) {
             return Err(format!("{name} contains invalid characters"));
         }
-        let place = format!("{{{name}}}");
-        if filled.contains(&place) {
-            filled = filled.replace(&place, &value);
+
+        let placeholder = format!("{{{name}}}");
+        if filled.contains(&placeholder) {
+            filled = filled.replace(&placeholder, &value);
         } else {
             query.push(if query.is_empty() { '?' } else { '&' });
             query.push_str(&format!("{name}={value}"));
         }
     }
+
     if filled.contains('{') {
         return Err(format!("the request lacks a parameter of {path}"));
     }
@@ -164,20 +169,20 @@ mod tests {
     #[test]
     fn every_method_of_the_allow_list_is_described() {
         for method in &METHODS {
-            assert!(Shapes::of(method.name).is_ok(), "{}", method.name);
+            assert!(Schema::of(method.name).is_ok(), "{}", method.name);
         }
     }
 
     #[test]
     fn a_get_fills_its_path_and_nothing_escapes_it() {
-        let shapes = Shapes::of(GET_CHAN_INFO).unwrap();
+        let schema = Schema::of(GET_CHAN_INFO).unwrap();
         let request = lnrpc::ChanInfoRequest { chan_id: u64::MAX, chan_point: String::new() };
         let route = allowed(GET_CHAN_INFO).unwrap().route;
-        let call = shapes.http(route, &request.encode_to_vec()).unwrap();
+        let call = schema.http(route, &request.encode_to_vec()).unwrap();
         assert_eq!(call.target, "/v1/graph/edge/18446744073709551615");
         let hostile = lnrpc::ChanInfoRequest { chan_id: 1, chan_point: "a/../../v1/payreq".into() };
-        assert!(shapes.http(route, &hostile.encode_to_vec()).is_err());
-        assert!(shapes.http(route, &[]).is_err());
+        assert!(schema.http(route, &hostile.encode_to_vec()).is_err());
+        assert!(schema.http(route, &[]).is_err());
     }
 
     #[test]
@@ -193,9 +198,9 @@ mod tests {
             inbound_fee: Some(lnrpc::InboundFee { base_fee_msat: 0, fee_rate_ppm: -120 }),
             ..Default::default()
         };
-        let shapes = Shapes::of(UPDATE_CHANNEL_POLICY).unwrap();
+        let schema = Schema::of(UPDATE_CHANNEL_POLICY).unwrap();
         let route = allowed(UPDATE_CHANNEL_POLICY).unwrap().route;
-        let call = shapes.http(route, &request.encode_to_vec()).unwrap();
+        let call = schema.http(route, &request.encode_to_vec()).unwrap();
         let body: serde_json::Value = serde_json::from_slice(&call.body.unwrap()).unwrap();
         let expected = serde_json::json!({
             "chan_point": {"funding_txid_str": "ab", "output_index": 1},
@@ -212,9 +217,9 @@ mod tests {
                 "pending_htlcs": [{"amount": "-1"}], "local_constraints": {"csv_delay": 144}}]}"#;
             let half = sample.get(..cut).unwrap_or(sample);
             let names = crate::lnd::permission::allow_list();
-            for shapes in names.map(|name| Shapes::of(name).unwrap()) {
-                let _ = shapes.reply(text.as_bytes());
-                let _ = shapes.reply(format!("{half}{text}").as_bytes());
+            for schema in names.map(|name| Schema::of(name).unwrap()) {
+                let _ = schema.reply(text.as_bytes());
+                let _ = schema.reply(format!("{half}{text}").as_bytes());
             }
         }
     }

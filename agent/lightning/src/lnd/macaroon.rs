@@ -1,19 +1,20 @@
-//! The macaroon: a bearer secret, wiped on drop, and what it grants as far as its own text says.
+//! Finds and reads a macaroon, and decodes the permissions that it grants.
 //!
-//! Its bytes must never be printed, logged or put into an error; it has no `Debug` that shows them.
+//! A macaroon is a bearer token. Its bytes are wiped on drop, and never appear in `Debug` output,
+//! logs or errors.
 
 use crate::lnd::error::{Error, Result};
 use crate::lnd::{encoded, files};
+use debal_text::printable;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
-/// Largest macaroon file; LND's admin macaroon has about 300 bytes.
+/// The size limit of a macaroon file. lnd's admin macaroon has about 300 bytes.
 const MAX_BYTES: u64 = 16 << 10;
-/// Most grants read from one macaroon.
 const MAX_GRANTS: usize = 1_000;
 
-/// File names looked for, least privilege first.
+/// The file names that are searched for, least privileged first.
 const NAMES: [&str; 3] = ["debal.macaroon", "charge-lnd.macaroon", "admin.macaroon"];
 
 /// A macaroon.
@@ -25,7 +26,7 @@ pub struct Macaroon {
     file: Option<PathBuf>,
 }
 
-/// Where a macaroon is read, also again after the node has refused it.
+/// The location of a macaroon, from which it is read again if the node refuses it.
 #[derive(Clone)]
 pub(crate) enum Source {
     File(PathBuf),
@@ -69,7 +70,8 @@ impl Macaroon {
         Self { bytes, hex: Zeroizing::default(), source: Some(source), file: None }
     }
 
-    /// Whether `path` is no file name but a macaroon in hex or base64. It must not be printed.
+    /// Whether `path` is not a file name but a macaroon in hex or base64, and so must not be
+    /// printed.
     #[must_use]
     pub fn is_inline(path: &Path) -> bool {
         path.to_str().is_some_and(encoded::is_macaroon)
@@ -81,7 +83,7 @@ impl Macaroon {
         self.file.as_deref()
     }
 
-    /// The macaroon that its source has now, if that is another one.
+    /// Reads the source again, and returns its macaroon if that has changed.
     pub(crate) fn read_again(&self) -> Result<Option<Self>> {
         let fresh = self.source.as_ref().map(Source::read).transpose()?;
         Ok(fresh.filter(|fresh| fresh.bytes != self.bytes))
@@ -97,24 +99,27 @@ impl Macaroon {
         let failed = |reason: &dyn fmt::Display| {
             Error::Invalid(format!("macaroon {}: {reason}", encoded::redacted(&name)))
         };
+
         if Self::is_inline(path) {
             let bytes = encoded::decode(name.as_bytes());
             return Self::from_bytes(bytes.ok_or_else(|| failed(&"invalid hex or base64"))?);
         }
+
         let file =
             std::fs::File::open(path).map_err(|error| failed(&files::explain(path, &error)))?;
-        // Reserved at once: a growing vector would leave copies behind.
+        // Reserve the full size, because reallocation would leave copies of the secret in memory.
         let mut content = Zeroizing::new(Vec::with_capacity(MAX_BYTES as usize + 1));
         file.take(MAX_BYTES + 1).read_to_end(&mut content).map_err(|error| failed(&error))?;
-        // A binary macaroon starts with its version, which is no character of either encoding.
+
+        // A binary macaroon starts with its version byte, which is neither hex nor base64.
         let bytes = encoded::decode(&content).unwrap_or_else(|| content.to_vec());
         let read = Self::from_bytes(bytes).map_err(|error| failed(&error))?;
         let source = Some(Source::File(path.to_owned()));
         Ok(Self { source, file: Some(path.to_owned()), ..read })
     }
 
-    /// Reads the least privileged macaroon of an LND directory, and says which it was. One that was
-    /// baked for DEBAL may lie in the working directory too: that is where `lncli` saves it.
+    /// Reads the least privileged macaroon in lnd's directory, and returns it with its path.
+    /// `debal.macaroon` is also searched for in the working directory, where `lncli` saves it.
     ///
     /// # Errors
     /// [`Error::Invalid`] if none of the usual files is there.
@@ -153,10 +158,11 @@ impl Macaroon {
         &self.bytes
     }
 
-    /// What the macaroon grants, by its own text. Caveats can only take away from it.
+    /// Decodes the permissions in the macaroon's identifier. Caveats, which can only restrict them,
+    /// are ignored.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if it is not a version 2 macaroon as LND bakes them.
+    /// [`Error::Invalid`] if it is not a version 2 macaroon as lnd bakes them.
     pub fn grants(&self) -> Result<Vec<Grant>> {
         let unreadable = || Error::Invalid("not a valid LND macaroon".into());
         let identifier = identifier(&self.bytes).ok_or_else(unreadable)?;
@@ -170,7 +176,7 @@ impl fmt::Debug for Macaroon {
     }
 }
 
-/// One thing a macaroon grants, such as `offchain:read` or `uri:/lnrpc.Lightning/GetInfo`.
+/// One permission of a macaroon, such as `offchain:read` or `uri:/lnrpc.Lightning/GetInfo`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// `info`, `offchain`, `onchain`, `uri`, ...
@@ -185,7 +191,7 @@ impl fmt::Display for Grant {
     }
 }
 
-/// A cursor over bytes from outside: every read is checked.
+/// A bounds-checked cursor over untrusted bytes.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -207,11 +213,20 @@ impl<'a> Reader<'a> {
         None
     }
 
+    /// Reads a value that is prefixed with its length.
     fn chunk(&mut self) -> Option<&'a [u8]> {
         let length = usize::try_from(self.varint()?).ok()?;
         let (chunk, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some(chunk)
+    }
+
+    /// Reads a length-delimited protobuf field, and returns its number and its value.
+    fn protobuf_field(&mut self) -> Option<(u64, &'a [u8])> {
+        const LENGTH_DELIMITED: u64 = 2;
+        let tag = self.varint()?;
+        let value = self.chunk().filter(|_| tag & 7 == LENGTH_DELIMITED)?;
+        Some((tag >> 3, value))
     }
 }
 
@@ -230,7 +245,7 @@ fn identifier(bytes: &[u8]) -> Option<&[u8]> {
     (kind == 2).then_some(chunk)
 }
 
-/// The operations inside LND's identifier: one version byte (3), then a protobuf whose field 3
+/// The operations inside lnd's identifier: one version byte (3), then a protobuf whose field 3
 /// repeats `{1: entity, 2: action, 2: action, ...}`.
 fn operations(identifier: &[u8]) -> Option<Vec<Grant>> {
     let mut reader = Reader(identifier);
@@ -239,20 +254,20 @@ fn operations(identifier: &[u8]) -> Option<Vec<Grant>> {
     }
     let mut grants = Vec::new();
     while !reader.0.is_empty() {
-        let tag = reader.varint()?;
-        let chunk = reader.chunk().filter(|_| tag & 7 == 2)?;
-        if tag >> 3 != 3 {
+        let (field, chunk) = reader.protobuf_field()?;
+        if field != 3 {
             continue;
         }
-        let (mut operation, mut entity) = (Reader(chunk), String::new());
+
+        let mut operation = Reader(chunk);
+        let mut entity = String::new();
         while !operation.0.is_empty() {
-            let tag = operation.varint()?;
-            let chunk = operation.chunk().filter(|_| tag & 7 == 2)?;
+            let (field, chunk) = operation.protobuf_field()?;
             let text = std::str::from_utf8(chunk).ok()?;
-            match tag >> 3 {
-                1 => entity = crate::lnd::convert::text(text, 100),
+            match field {
+                1 => entity = printable(text, 100),
                 2 => {
-                    let action = crate::lnd::convert::text(text, 200);
+                    let action = printable(text, 200);
                     grants.push(Grant { entity: entity.clone(), action });
                 }
                 _ => {}

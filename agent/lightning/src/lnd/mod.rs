@@ -1,22 +1,31 @@
-//! A least-privilege client of LND: channels, policies, forwards and fees, over gRPC and REST.
+//! A least-privilege client of lnd, over gRPC and REST.
 //!
-//! One [`Lnd`] speaks both transports. It starts with the preferred one and falls back to the other
-//! when that does not answer, is refused by TLS or lacks a method, remembers the change and reports
-//! it ([`Lnd::take_switches`] and the log). What it must never do:
+//! Start with [`Lnd`], which reads channels, policies and forwards, and sets fees. It cannot pay.
+//! [`payments`], [`peers`] and [`records`] have clients of their own, each with its own allow-list
+//! of methods.
 //!
-//! * call a method outside the allow-list ([`allow_list`]): both transports look there first;
-//! * send a write twice: if an answer is lost the error is [`Error::Ambiguous`], and
-//!   [`Lnd::read_back`] tells what became of it;
-//! * switch certificate checks off: the node must show exactly the pinned certificate, valid now,
-//!   naming the dialled host, and sign the handshake with its key;
-//! * print, log or return the macaroon.
+//! A client starts with the preferred transport. It fails over to the other one if the first is
+//! unreachable, fails the TLS checks or lacks a method, and reports that in the log and in
+//! [`Lnd::take_switches`].
 //!
-//! Amounts carry their unit in their names (`_sat`, `_msat`). Everything from the node is bounded:
-//! messages by a limit per method, histories by pages and a total, texts by length, and control
-//! characters are dropped. No decision is made here: what to set is the caller's business.
+//! # Guarantees
 //!
-//! The tests run against `debal_tests::lnd_fake`, a scripted node; `lnd_real` runs against a real
-//! one that `DEBAL_TEST_LND` names.
+//! * Both transports refuse a method that is not on the client's allow-list ([`allow_list`]).
+//! * A write that may have been executed is never repeated. If its response is lost, the error is
+//!   [`Error::Ambiguous`], and [`Lnd::read_back`] shows whether it took effect.
+//! * The node's certificate is always verified: it must be the pinned one or be signed by a trusted
+//!   CA, be valid now, and name the host.
+//! * The macaroon is never printed, logged or put into an error.
+//! * Responses, histories and texts from the node are limited in size, and control characters are
+//!   removed from texts.
+//!
+//! # Errors
+//!
+//! Any call can fail because the node is unreachable, locked or starting, because it refuses the
+//! macaroon, or because its response is invalid. A method's documentation lists only its other
+//! errors.
+//!
+//! # Example
 //!
 //! ```no_run
 //! use debal_lightning::lnd::{Certificate, Config, Lnd, Macaroon, Prefer};

@@ -1,6 +1,6 @@
 //! The purposes of on-chain fees.
 
-/// What a fee was paid for. A channel has its confirmed id.
+/// The purpose of an on-chain fee. Channels are named by their confirmed ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
     /// The funding transaction of this channel.

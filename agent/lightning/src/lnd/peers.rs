@@ -3,12 +3,13 @@
 
 use crate::lnd::client::Lnd;
 use crate::lnd::config::Config;
-use crate::lnd::convert::{Reading, read_hex, text};
+use crate::lnd::convert::{ResponseParser, read_hex};
 use crate::lnd::error::{Error, Refusal, Result};
 use crate::lnd::permission::Permission::{InfoRead, OffchainRead, PeersRead};
 use crate::lnd::permission::Route::{Get, Post};
 use crate::lnd::permission::{AllowList, GET_NODE_INFO, Kind, MIB, Method, large, read, write};
 use crate::lnd::proto::lnrpc;
+use debal_text::printable;
 use debal_types::NodeKey;
 use prost::Message as _;
 use std::net::SocketAddr;
@@ -18,36 +19,36 @@ const SEND: &str = "/lnrpc.Lightning/SendCustomMessage";
 const SUBSCRIBE: &str = "/lnrpc.Lightning/SubscribeCustomMessages";
 pub(crate) const CONNECT: &str = "/lnrpc.Lightning/ConnectPeer";
 
-/// Seconds that a connection may take, over Tor too.
-const CONNECT_S: u64 = 90;
-/// Longest `host:port`.
+/// The connection timeout in seconds, which is long enough for Tor.
+const CONNECT_TIMEOUT_S: u64 = 90;
+/// The maximum length of `host:port`.
 const MAX_ADDRESS: usize = 261;
 /// The methods from this index on are for connecting to a peer.
-const FIRST_CONNECTING: usize = 3;
+const FIRST_CONNECT_METHOD: usize = 3;
 
 static METHODS: [Method; 5] = [
     large(read(LIST_PEERS, Get("/v1/peers"), PeersRead, "list peer addresses"), 64 * MIB, 4),
     Method { kind: Kind::Repeatable, ..write(SEND, "/v1/custommessage", "send custom messages") },
     read(SUBSCRIBE, Get("/v1/custommessage/subscribe"), OffchainRead, "receive custom messages"),
     read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a member's addresses"),
-    // It needs `peers:write`, which `Permission` does not name.
+    // This method needs `peers:write`, which `Permission` does not name.
     Method {
         kind: Kind::Repeatable,
-        patience: 4,
+        timeout_factor: 4,
         ..read(CONNECT, Post("/v1/peers"), PeersRead, "connect to a member's node")
     },
 ];
 
 pub(crate) const PEERS: AllowList = AllowList(&METHODS);
 
-/// Full names of the methods by which a [`Peers`] exchanges messages, with what each is for.
+/// The full names and purposes of the methods with which [`Peers`] exchanges messages.
 pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
-    METHODS.iter().take(FIRST_CONNECTING).map(|method| (method.name, method.purpose))
+    METHODS.iter().take(FIRST_CONNECT_METHOD).map(|method| (method.name, method.purpose))
 }
 
-/// The same for [`Peers::addresses`] and [`Peers::connect`].
+/// The full names and purposes of the methods behind [`Peers::addresses`] and [`Peers::connect`].
 pub fn connect_allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
-    METHODS.iter().skip(FIRST_CONNECTING).map(|method| (method.name, method.purpose))
+    METHODS.iter().skip(FIRST_CONNECT_METHOD).map(|method| (method.name, method.purpose))
 }
 
 /// A client of one node that talks to its peers.
@@ -56,48 +57,42 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Prepares a client; nothing is dialled yet.
+    /// Creates a client, without connecting.
     ///
     /// # Errors
     /// [`crate::lnd::Error::Invalid`] without a usable address.
     pub fn new(config: Config) -> Result<Self> {
-        Lnd::calling(config, PEERS).map(|lnd| Self { lnd })
+        Lnd::with_allow_list(config, PEERS).map(|lnd| Self { lnd })
     }
 
     /// Connected peers, each with the far end of its connection unless that is an onion service.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn connected(&self) -> Result<Vec<(NodeKey, Option<SocketAddr>)>> {
-        let answer: lnrpc::ListPeersResponse =
+        let response: lnrpc::ListPeersResponse =
             self.lnd.call(LIST_PEERS, &lnrpc::ListPeersRequest {}).await?;
         let read = |peer: &lnrpc::Peer| {
             Some((NodeKey(read_hex(&peer.pub_key)?), peer.address.parse().ok()))
         };
-        Ok(answer.peers.iter().filter_map(read).collect())
+        Ok(response.peers.iter().filter_map(read).collect())
     }
 
     /// The announced `host:port` addresses of any node, ours included; none if it is unknown.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn addresses(&self, node: NodeKey) -> Result<Vec<String>> {
         let request = lnrpc::NodeInfoRequest { pub_key: node.to_string(), include_channels: false };
-        let answer: lnrpc::NodeInfo = match self.lnd.call(GET_NODE_INFO, &request).await {
+        let response: lnrpc::NodeInfo = match self.lnd.call(GET_NODE_INFO, &request).await {
             Err(Error::NotFound { .. }) => return Ok(Vec::new()),
-            answer => answer?,
+            response => response?,
         };
-        let announced = answer.node.iter().flat_map(|node| &node.addresses);
-        Ok(announced.map(|address| text(&address.addr, MAX_ADDRESS)).collect())
+        let announced = response.node.iter().flat_map(|node| &node.addresses);
+        Ok(announced.map(|address| printable(&address.addr, MAX_ADDRESS)).collect())
     }
 
-    /// Connects to a peer at `host:port`, unless it is connected. LND does not reconnect by itself.
+    /// Connects to a peer at `host:port`, unless it is connected. lnd does not reconnect by itself.
     ///
     /// # Errors
-    /// The peer cannot be reached; those of any read.
+    /// The peer cannot be reached.
     pub async fn connect(&self, peer: NodeKey, host: &str) -> Result<()> {
         let address = lnrpc::LightningAddress { pubkey: peer.to_string(), host: host.to_owned() };
-        let request = lnrpc::ConnectPeerRequest { addr: Some(address), timeout: CONNECT_S };
+        let request = lnrpc::ConnectPeerRequest { addr: Some(address), timeout: CONNECT_TIMEOUT_S };
         match self.lnd.call(CONNECT, &request).await {
             Ok(lnrpc::ConnectPeerResponse {}) => Ok(()),
             Err(Error::Refused { reason, .. }) if reason.contains("already connected") => Ok(()),
@@ -112,30 +107,31 @@ impl Peers {
     /// Sends one message of type `kind`.
     ///
     /// # Errors
-    /// The peer is not connected; those of any read.
+    /// The peer is not connected.
     pub async fn send(&self, peer: NodeKey, kind: u16, data: &[u8]) -> Result<()> {
-        let (peer, data) = (peer.0.to_vec(), data.to_vec());
-        let request = lnrpc::SendCustomMessageRequest { peer, r#type: kind.into(), data };
+        let request = lnrpc::SendCustomMessageRequest {
+            peer: peer.0.to_vec(),
+            r#type: kind.into(),
+            data: data.to_vec(),
+        };
         let lnrpc::SendCustomMessageResponse {} = self.lnd.call(SEND, &request).await?;
         Ok(())
     }
 
-    /// Hands each message of type `kind` to `heard`, until the node ends the stream.
-    ///
-    /// # Errors
-    /// Those of any read.
-    pub async fn listen(&self, kind: u16, heard: impl Fn(NodeKey, &[u8])) -> Result<()> {
+    /// Passes each message of type `kind` to `on_message`, until the node ends the stream.
+    pub async fn listen(&self, kind: u16, on_message: impl Fn(NodeKey, &[u8])) -> Result<()> {
         let method = PEERS.find(SUBSCRIBE)?;
         let request = lnrpc::SubscribeCustomMessagesRequest {};
         let mut messages = self.lnd.open(SUBSCRIBE, &request).await?;
+
         while let Some(bytes) = messages.next().await {
             let bytes = bytes.map_err(|failure| failure.into_error(method))?;
             let message = lnrpc::CustomMessage::decode(bytes.as_slice())
-                .map_err(|error| Reading(SUBSCRIBE).wrong(error.to_string()))?;
+                .map_err(|error| ResponseParser(SUBSCRIBE).invalid(error.to_string()))?;
             if message.r#type == u32::from(kind)
                 && let Ok(peer) = message.peer.try_into()
             {
-                heard(NodeKey(peer), &message.data);
+                on_message(NodeKey(peer), &message.data);
             }
         }
         Ok(())

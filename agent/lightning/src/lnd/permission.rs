@@ -1,13 +1,14 @@
-//! The one table of methods that DEBAL may call, and the credentials that cover exactly these.
+//! The allow-list of the fee client, and the macaroon permissions that cover it.
 //!
-//! Both transports look a method up here before anything is sent. Nothing may be added that can
-//! move money, open or close a channel, or read a secret.
+//! Both transports look a method up in their client's allow-list before they send anything. Do not
+//! add a method to [`METHODS`] that can move funds, open or close a channel, or read a secret.
 
 use crate::lnd::error::{Error, Result};
 use crate::lnd::macaroon::Grant;
+use debal_text::printable;
 use std::fmt;
 
-/// A permission in LND's coarse scheme.
+/// A permission in lnd's coarse scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
     /// Needs no macaroon.
@@ -59,18 +60,18 @@ impl fmt::Display for Permission {
     }
 }
 
-/// What a call does to the node.
+/// The effect of a call, which decides whether it can be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Changes nothing: may be repeated on the other transport.
+    /// The call changes nothing, and may be repeated on the other transport.
     Read,
-    /// Changes a policy or a status, or pays: a lost answer is ambiguous.
+    /// The call changes a policy or a status, or pays. A lost response is ambiguous.
     Write,
-    /// Has the same effect however often it is asked: after a lost answer the caller asks again.
+    /// The call is idempotent, so the caller can repeat it after a lost response.
     Repeatable,
 }
 
-/// How a method looks over REST.
+/// A method's HTTP verb and path on the REST gateway.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Route {
     /// GET; `{field}` in the path is taken from the request, other fields become the query.
@@ -86,22 +87,20 @@ pub(crate) enum Route {
 pub(crate) struct Method {
     /// Full gRPC name with the leading slash.
     pub(crate) name: &'static str,
-    /// Its place over REST.
     pub(crate) route: Route,
-    /// What it does.
     pub(crate) kind: Kind,
     /// The coarse permission that covers it.
     pub(crate) permission: Permission,
-    /// Largest answer, bytes of protobuf or JSON.
+    /// The size limit of a protobuf response. That of a JSON response is a multiple of it.
     pub(crate) limit_bytes: usize,
-    /// The answer may take this many times the usual deadline.
-    pub(crate) patience: u32,
-    /// Part of the baked macaroon.
+    /// The method's timeout, as a multiple of the usual one.
+    pub(crate) timeout_factor: u32,
+    /// Whether the method is in the macaroon that DEBAL bakes.
     pub(crate) baked: bool,
-    /// What DEBAL uses it for.
+    /// The purpose that is printed beside the method.
     pub(crate) purpose: &'static str,
-    /// Its messages are those of `records.proto`.
-    pub(crate) is_recorded: bool,
+    /// Whether the method uses the messages of `records.proto`, which have more fields.
+    pub(crate) uses_records_proto: bool,
 }
 
 pub(crate) const MIB: usize = 1 << 20;
@@ -112,27 +111,26 @@ pub(crate) const fn read(
     permission: Permission,
     purpose: &'static str,
 ) -> Method {
-    let (kind, limit_bytes) = (Kind::Read, MIB);
-    let is_recorded = false;
     Method {
         name,
         route,
-        kind,
+        kind: Kind::Read,
         permission,
-        limit_bytes,
-        patience: 1,
+        limit_bytes: MIB,
+        timeout_factor: 1,
         baked: true,
         purpose,
-        is_recorded,
+        uses_records_proto: false,
     }
 }
 
-pub(crate) const fn recorded(method: Method) -> Method {
-    Method { is_recorded: true, ..method }
+pub(crate) const fn with_records_proto(method: Method) -> Method {
+    Method { uses_records_proto: true, ..method }
 }
 
-pub(crate) const fn large(method: Method, limit_bytes: usize, patience: u32) -> Method {
-    Method { limit_bytes, patience, ..method }
+/// Raises a method's size limit and timeout.
+pub(crate) const fn large(method: Method, limit_bytes: usize, timeout_factor: u32) -> Method {
+    Method { limit_bytes, timeout_factor, ..method }
 }
 
 pub(crate) const fn write(name: &'static str, path: &'static str, purpose: &'static str) -> Method {
@@ -147,10 +145,10 @@ const fn unbaked(method: Method) -> Method {
 use Permission::{InfoRead, MacaroonRead, OffchainRead, OnchainRead};
 use Route::{Get, Post};
 
-/// Every method DEBAL may call. The order is the order of the printed permissions.
+/// The methods of the fee client, in the order in which they are printed.
 pub(crate) static METHODS: [Method; 16] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
-    recorded(large(
+    with_records_proto(large(
         read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "balances and limits of channels"),
         64 * MIB,
         4,
@@ -173,12 +171,12 @@ pub(crate) static METHODS: [Method; 16] = [
         64 * MIB,
         4,
     ),
-    recorded(large(
+    with_records_proto(large(
         read(GET_TRANSACTIONS, Get("/v1/transactions"), OnchainRead, "channel opening costs"),
         64 * MIB,
         4,
     )),
-    recorded(large(
+    with_records_proto(large(
         read(CLOSED_CHANNELS, Get("/v1/channels/closed"), OffchainRead, "list closed channels"),
         64 * MIB,
         4,
@@ -213,22 +211,22 @@ pub(crate) const ESTIMATE_FEE: &str = "/walletrpc.WalletKit/EstimateFee";
 pub(crate) const GET_STATE: &str = "/lnrpc.State/GetState";
 pub(crate) const CHECK_PERMISSIONS: &str = "/lnrpc.Lightning/CheckMacaroonPermissions";
 
-/// The methods that one kind of client may call, and no other.
+/// The methods that one kind of client may call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AllowList(pub(crate) &'static [Method]);
 
-/// What reads and sets fees.
+/// The allow-list of the client that reads and sets fees.
 pub(crate) const FEES: AllowList = AllowList(&METHODS);
 
 impl AllowList {
-    /// The table's entry, or the refusal to send anything.
+    /// Looks up a method, and fails with [`Error::NotAllowed`] if it is not on the list.
     pub(crate) fn find(self, name: &str) -> Result<&'static Method> {
         let found = self.0.iter().find(|method| method.name == name);
-        found.ok_or_else(|| Error::NotAllowed { method: crate::lnd::convert::text(name, 200) })
+        found.ok_or_else(|| Error::NotAllowed { method: printable(name, 200) })
     }
 }
 
-/// The entry in the table of [`FEES`].
+/// Looks up a method in [`FEES`].
 pub(crate) fn allowed(name: &str) -> Result<&'static Method> {
     FEES.find(name)
 }
@@ -238,16 +236,16 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|method| method.name)
 }
 
-/// What `debal fees permissions` prints.
+/// The output of `debal fees permissions`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Permissions {
-    /// Command that bakes the macaroon on the LND side.
+    /// The `lncli` command that bakes the macaroon.
     pub bake_macaroon: String,
-    /// Full method name and what it is for, in the order of the bake line.
+    /// Each method's full name and purpose, in the order of that command.
     pub methods: Vec<(&'static str, &'static str)>,
 }
 
-/// The least credentials DEBAL works with: methods by name, so that payments stay impossible.
+/// The minimal permissions for fee management. They name single methods, so they allow no payment.
 #[must_use]
 pub fn permissions() -> Permissions {
     let baked: Vec<&Method> = METHODS.iter().filter(|method| method.baked).collect();
@@ -257,12 +255,12 @@ pub fn permissions() -> Permissions {
     }
 }
 
-/// How a macaroon compares with what DEBAL needs.
+/// The differences between a macaroon's grants and the needed ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Audit {
     /// Methods DEBAL uses that the macaroon does not cover.
     pub missing: Vec<&'static str>,
-    /// Grants that reach beyond the table, as `entity:action`. Not empty: warn the operator.
+    /// The grants beyond the allow-list, as `entity:action`.
     pub excess: Vec<String>,
 }
 
@@ -272,7 +270,7 @@ pub fn covers(grants: &[Grant], name: &str) -> bool {
     use crate::lnd::payments::{method::PAYMENTS, rebates::REBATES};
     let lists = [FEES, PAYMENTS, REBATES, crate::lnd::peers::PEERS, crate::lnd::records::RECORDS];
     let listed = lists.into_iter().find_map(|list| list.find(name).ok());
-    // The rest are the wallet's; a macaroon that may spend on-chain has the others too.
+    // An unlisted method is the wallet's. A macaroon that may spend on chain covers those too.
     let (entity, action) = match listed {
         Some(method) if method.name == crate::lnd::peers::CONNECT => ("peers", "write"),
         Some(method) => method.permission.parts(),

@@ -28,7 +28,7 @@ pub struct LndConfig {
     pub rest: Option<String>,
     /// The certificate's file, if it is not in the directory, or the certificate as text.
     pub certificate: Option<PathBuf>,
-    /// The node shows a certificate of a public authority instead.
+    /// Whether to verify the node's certificate with the system's CAs.
     pub public_certificate: bool,
     /// The macaroon's file, if it is not in the directory, or the macaroon in hex or base64.
     pub macaroon: Option<PathBuf>,
@@ -65,7 +65,7 @@ pub enum PlaceError {
 }
 
 impl PlaceError {
-    /// The error with the option that selects another file.
+    /// Formats the error with the name of the option that selects another file.
     #[must_use]
     pub fn see(&self, certificate: &str, macaroon: &str) -> String {
         match self {
@@ -77,7 +77,7 @@ impl PlaceError {
 }
 
 impl LndConfig {
-    /// Reads certificate and macaroon; nothing is dialled.
+    /// Reads the certificate and the macaroon, without connecting.
     ///
     /// # Errors
     /// [`PlaceError`] names the part that cannot be used.
@@ -85,8 +85,8 @@ impl LndConfig {
         self.load(prefer, false)
     }
 
-    /// The same for a service that may start before lnd has its files: a client reads a file that
-    /// does not exist yet when it is first used.
+    /// Like [`Self::config`], for a service that may start before lnd has created its files. The
+    /// client reads a missing file when it first needs it.
     ///
     /// # Errors
     /// [`PlaceError`] names the part that exists and cannot be used.
@@ -149,6 +149,7 @@ impl LndConfig {
                 (system, None) => system?,
             });
         }
+
         if self.certificate.is_none() {
             if let Some(content) = self.uri_parameter("cert")? {
                 return Ok(Certificate::from_any(&content)?);
@@ -158,6 +159,7 @@ impl LndConfig {
                 return Ok(Certificate::of_authorities()?);
             }
         }
+
         let path = self.certificate.clone();
         let path = path.unwrap_or_else(|| self.lnd_directory().join("tls.cert"));
         if awaits_file && !Certificate::is_inline(&path) && !path.exists() {
@@ -175,6 +177,7 @@ impl LndConfig {
         } else {
             Source::Directory { directory: self.lnd_directory(), network: self.network.clone() }
         };
+
         if awaits_file && source.is_absent() {
             return Ok(Macaroon::unread(source));
         }
@@ -192,13 +195,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_named_with_the_word_that_changes_it() {
+    fn a_missing_file_is_named_with_the_option_that_changes_it() {
         let directory = Some(PathBuf::from("nowhere"));
         let missing =
             LndConfig { directory, ..LndConfig::default() }.config(Prefer::Grpc).unwrap_err();
-        let said = missing.see("--cert-path", "--macaroon-path");
-        assert!(said.contains("tls.cert") && said.ends_with("see --cert-path"), "{said}");
-        assert!(said.contains("--public-certificate"), "{said}");
-        assert_eq!(said.matches("tls.cert").count(), 1, "{said}");
+        let message = missing.see("--cert-path", "--macaroon-path");
+        assert!(message.contains("tls.cert") && message.ends_with("see --cert-path"), "{message}");
+        assert!(message.contains("--public-certificate"), "{message}");
+        assert_eq!(message.matches("tls.cert").count(), 1, "{message}");
     }
 }

@@ -1,17 +1,17 @@
-//! Answers as LND writes them, with all the fields this crate does not know, read by the REST side.
+//! Tests the REST transport's parsing on responses in lnd's full form, with unknown fields.
 //!
-//! Written by hand from LND's documentation of its JSON, not by the code under test.
+//! The samples follow lnd's documentation, and were not produced by the code under test.
 
-use crate::lnd::convert::Reading;
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::graph::Edge;
-use crate::lnd::json::Shapes;
+use crate::lnd::json::Schema;
 use crate::lnd::permission as name;
 use crate::lnd::proto::{lnrpc, routerrpc};
 use crate::lnd::types::{Channel, FeeReport, Identity};
 use prost::Message;
 
 fn read<M: Message + Default>(method: &str, json: &str) -> M {
-    let bytes = Shapes::of(method).unwrap().answer(json.as_bytes()).unwrap();
+    let bytes = Schema::of(method).unwrap().to_protobuf(json.as_bytes()).unwrap();
     M::decode(bytes.as_slice()).unwrap()
 }
 
@@ -77,7 +77,7 @@ fn a_policy_that_was_never_announced_is_null() {
         "custom_records": {{}}}}"#
     );
     let edge: lnrpc::ChannelEdge = read(name::GET_CHAN_INFO, &json);
-    let edge = Edge::read(Reading(name::GET_CHAN_INFO), &edge).unwrap();
+    let edge = Edge::read(ResponseParser(name::GET_CHAN_INFO), &edge).unwrap();
     assert_eq!(edge.policy1, None);
     assert_eq!(edge.policy2.unwrap().inbound.rate_ppm, -20);
     assert_eq!(edge.policy2.unwrap().fee_rate_ppm, 500);
@@ -112,8 +112,8 @@ fn htlc_events_and_failed_updates_name_their_reasons() {
         "output_index": 1}}, "reason": "UPDATE_FAILURE_INVALID_PARAMETER",
         "update_error": "limit above what the channel can carry"}}]}}"#
     );
-    let answer: lnrpc::PolicyUpdateResponse = read(name::UPDATE_CHANNEL_POLICY, &json);
-    let reason = answer.failed_updates[0].reason();
+    let response: lnrpc::PolicyUpdateResponse = read(name::UPDATE_CHANNEL_POLICY, &json);
+    let reason = response.failed_updates[0].reason();
     assert_eq!(reason, lnrpc::UpdateFailure::InvalidParameter);
 }
 

@@ -19,14 +19,14 @@ pub enum Service {
     HoldInvoices,
     /// Sends and tracks payments.
     Payments,
-    /// The same service as `Payments`, through a method that an observer may call.
+    /// The service of `Payments`, probed through a method that an observer may call.
     RoutingResults,
     /// Estimates on-chain fees.
     FeeEstimates,
 }
 
 impl Service {
-    /// Its name in a proxy's rules, and in lnd's build tags.
+    /// The service's name in a proxy's rules and in lnd's build tags.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -62,9 +62,9 @@ pub enum Availability {
 pub struct ServiceProbe(Lnd);
 
 impl ServiceProbe {
-    /// A probe of the node; nothing is dialled yet.
+    /// Creates a probe, without connecting.
     pub fn new(config: Config) -> Result<Self> {
-        Lnd::calling(config, PAYMENTS).map(Self)
+        Lnd::with_allow_list(config, PAYMENTS).map(Self)
     }
 
     /// Calls one service.

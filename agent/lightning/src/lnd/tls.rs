@@ -1,14 +1,14 @@
-//! TLS to a node whose certificate is pinned by its exact bytes.
+//! Opens TLS connections to lnd, and verifies its certificate against the pinned ones.
 //!
-//! LND signs its own certificate and marks it as an authority, which the usual verifiers refuse for
-//! a server. Verification is never switched off: bytes, time, name and the handshake's signature
-//! are all checked, each with its own refusal. A certificate that the pinned one or a public
-//! authority has signed is checked as browsers do it.
+//! lnd's certificate is self-signed and marked as a CA, which standard verifiers refuse for a
+//! server. A pinned certificate is therefore compared byte for byte, and its validity period, its
+//! names and the handshake's signature are checked here. A certificate that a pinned or public CA
+//! has signed goes through standard verification.
 
 use crate::lnd::certificate::{Certificate, roots};
-use crate::lnd::error::CertificateProblem;
+use crate::lnd::error::{CertificateProblem, Error};
 use crate::lnd::failure::Failure;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -124,18 +124,30 @@ impl ServerCertVerifier for Pinned {
 }
 
 /// Opens TLS connections to one address.
-pub(crate) struct Dial {
+pub(crate) struct Dialer {
     host: String,
     port: u16,
     name: ServerName<'static>,
     protocol: Vec<u8>,
-    trusted: Mutex<(TlsConnector, Certificate)>,
-    deadline: Duration,
+    trusted: Mutex<Trust>,
+    timeout: Duration,
     /// Tried when no connection or handshake succeeds here, so before any macaroon is sent.
     fallback: Option<Box<Self>>,
 }
 
-/// A connector that accepts one certificate, or the one that an authority signed for the host.
+/// The trusted certificates, and the connector that verifies against them.
+#[derive(Clone)]
+struct Trust {
+    connector: TlsConnector,
+    certificate: Certificate,
+}
+
+impl Trust {
+    fn new(certificate: Certificate, protocol: &[u8]) -> Result<Self, String> {
+        Ok(Self { connector: connector(&certificate, protocol)?, certificate })
+    }
+}
+
 fn connector(certificate: &Certificate, protocol: &[u8]) -> Result<TlsConnector, String> {
     #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
@@ -144,7 +156,7 @@ fn connector(certificate: &Certificate, protocol: &[u8]) -> Result<TlsConnector,
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
-        // rustls's word for any verifier of one's own; `Pinned` checks more, not less.
+        // rustls calls every custom verifier dangerous.
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
@@ -152,22 +164,22 @@ fn connector(certificate: &Certificate, protocol: &[u8]) -> Result<TlsConnector,
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-impl Dial {
+impl Dialer {
     /// `protocol` is the application protocol to agree on, `h2` or `http/1.1`.
     pub(crate) fn new(
         address: &crate::lnd::Address,
         certificate: &Certificate,
         protocol: &[u8],
-        deadline: Duration,
+        timeout: Duration,
     ) -> crate::lnd::Result<Self> {
-        let invalid = |what: String| crate::lnd::Error::Invalid(what);
         let host = address.host.clone();
         let name = ServerName::try_from(host.clone())
-            .map_err(|_| invalid(format!("{host} is neither a host name nor an address")))?;
-        let connector = connector(certificate, protocol).map_err(invalid)?;
-        let trusted = Mutex::new((connector, certificate.clone()));
+            .map_err(|_| Error::Invalid(format!("{host} is neither a host name nor an address")))?;
+        let trusted =
+            Mutex::new(Trust::new(certificate.clone(), protocol).map_err(Error::Invalid)?);
+
         let protocol = protocol.to_vec();
-        Ok(Self { host, port: address.port, name, protocol, trusted, deadline, fallback: None })
+        Ok(Self { host, port: address.port, name, protocol, trusted, timeout, fallback: None })
     }
 
     pub(crate) fn with_fallback(self, fallback: Option<Self>) -> Self {
@@ -178,12 +190,12 @@ impl Dial {
         self.fallback.is_some()
     }
 
-    fn trusted(&self) -> (TlsConnector, Certificate) {
-        self.trusted.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    fn trusted(&self) -> MutexGuard<'_, Trust> {
+        self.trusted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What is said where the other of the node's two ports was named.
-    pub(crate) fn speaks_no(&self, what: &str) -> String {
+    /// The error message for an address that is the node's other port.
+    pub(crate) fn wrong_port_message(&self, what: &str) -> String {
         let (other, flag) = if what == "gRPC" { ("REST", "--rest") } else { ("gRPC", "--grpc") };
         format!("{} does not speak {what}; is that the {other} port? Use {flag}", self.authority())
     }
@@ -203,8 +215,7 @@ impl Dial {
         }
     }
 
-    /// A new connection, handshake done, within the deadline. A failure here means that no request
-    /// was sent.
+    /// Connects and completes the TLS handshake. After a failure here, no request has been sent.
     pub(crate) async fn open(&self) -> Result<TlsStream<TcpStream>, Failure> {
         match (self.open_own_address().await, &self.fallback) {
             (Err(first), Some(fallback)) => {
@@ -215,39 +226,40 @@ impl Dial {
     }
 
     async fn open_own_address(&self) -> Result<TlsStream<TcpStream>, Failure> {
-        match tokio::time::timeout(self.deadline, self.open_unhurried()).await {
+        match tokio::time::timeout(self.timeout, self.connect_with_reload()).await {
             Ok(opened) => opened,
             Err(_) => Err(Failure::NotSent(format!(
                 "connecting to {} timed out after {} ms",
                 self.authority(),
-                self.deadline.as_millis()
+                self.timeout.as_millis()
             ))),
         }
     }
 
-    /// LND makes a new certificate when the old one ends or its names change. If the file that was
-    /// pinned has changed too, the new one is pinned from now on.
-    async fn open_unhurried(&self) -> Result<TlsStream<TcpStream>, Failure> {
-        let (mut connector, mut certificate) = self.trusted();
-        if let Some(path) = certificate.awaited_file() {
-            certificate = Certificate::read(path).map_err(Failure::Certificate)?;
-            connector = self::connector(&certificate, &self.protocol).map_err(Failure::NotSent)?;
-            *self.trusted.lock().unwrap_or_else(PoisonError::into_inner) =
-                (connector.clone(), certificate.clone());
+    /// Connects, and retries with the certificate's file if that has changed. lnd generates a new
+    /// certificate when the old one expires or its names change.
+    async fn connect_with_reload(&self) -> Result<TlsStream<TcpStream>, Failure> {
+        let mut trust = self.trusted().clone();
+        if let Some(path) = trust.certificate.awaited_file() {
+            let certificate = Certificate::read(path).map_err(Failure::Certificate)?;
+            trust = Trust::new(certificate, &self.protocol).map_err(Failure::NotSent)?;
+            *self.trusted() = trust.clone();
         }
-        let refused = match self.connect(&connector).await {
+
+        let problem = match self.connect(&trust.connector).await {
             Err(Failure::Certificate(problem)) => problem,
-            answer => return answer,
+            result => return result,
         };
-        let renewed =
-            matches!(refused, CertificateProblem::Different | CertificateProblem::Expired { .. });
-        let Some(fresh) = renewed.then(|| certificate.read_again()).flatten() else {
-            return Err(Failure::Certificate(refused));
+        let may_be_renewed =
+            matches!(problem, CertificateProblem::Different | CertificateProblem::Expired { .. });
+        let Some(renewed) = may_be_renewed.then(|| trust.certificate.read_again()).flatten() else {
+            return Err(Failure::Certificate(problem));
         };
-        let connector = self::connector(&fresh, &self.protocol).map_err(Failure::NotSent)?;
-        let stream = self.connect(&connector).await?;
+
+        let trust = Trust::new(renewed, &self.protocol).map_err(Failure::NotSent)?;
+        let stream = self.connect(&trust.connector).await?;
         tracing::info!(node = self.authority(), "the node has a new certificate");
-        *self.trusted.lock().unwrap_or_else(PoisonError::into_inner) = (connector, fresh);
+        *self.trusted() = trust;
         Ok(stream)
     }
 
@@ -259,16 +271,18 @@ impl Dial {
             }
             Failure::NotSent(reason)
         };
+
         let stream =
             TcpStream::connect((self.host.as_str(), self.port)).await.map_err(|e| failed(&e))?;
         stream.set_nodelay(true).map_err(|error| failed(&error))?;
+
         let opened = connector.connect(self.name.clone(), stream).await;
         opened.map_err(|error| {
             let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<TlsError>());
             match tls {
                 Some(TlsError::AlertReceived(AlertDescription::NoApplicationProtocol)) => {
                     let what = if self.protocol == b"h2" { "gRPC" } else { "REST" };
-                    Failure::NotSent(self.speaks_no(what))
+                    Failure::NotSent(self.wrong_port_message(what))
                 }
                 Some(TlsError::InvalidMessage(_)) => Failure::NotSent(format!(
                     "{} does not speak TLS. {}",

@@ -1,55 +1,49 @@
-//! What the node says about itself and its channels, checked and with units.
-//!
-//! Only data and its reading: nothing here may decide what to do with it.
+//! The node's identity, channels, fees and transactions, converted from lnd's messages.
 
-use crate::lnd::convert::{ALIAS, Reading, named, read_hex, text, write_hex};
+use crate::lnd::convert::{MAX_ALIAS_CHARS, ResponseParser, non_empty_alias, read_hex, write_hex};
 use crate::lnd::error::Result;
 use crate::lnd::graph::InboundFee;
 use crate::lnd::permission;
 use crate::lnd::proto::lnrpc;
 use crate::lnd::version::Version;
+use debal_text::printable;
 use debal_types::NodeKey;
 use std::fmt;
 use std::str::FromStr;
 
-/// A transaction's id, in the order it is printed.
+/// A transaction id, with its bytes in display order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TxId(pub [u8; 32]);
 
-macro_rules! hex_text {
-    ($name:ident, $bytes:literal, $what:literal) => {
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write_hex(f, &self.0)
-            }
-        }
-
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write_hex(f, &self.0)
-            }
-        }
-
-        impl FromStr for $name {
-            type Err = crate::lnd::error::Error;
-
-            fn from_str(value: &str) -> Result<Self> {
-                let bytes = read_hex::<$bytes>(value).map(Self);
-                let wrong = || format!("{:?} is not a valid {}", text(value, 80), $what);
-                bytes.ok_or_else(|| Self::Err::Invalid(wrong()))
-            }
-        }
-    };
+impl fmt::Display for TxId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_hex(f, &self.0)
+    }
 }
 
-hex_text!(TxId, 32, "transaction id of 64 hex digits");
+impl fmt::Debug for TxId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_hex(f, &self.0)
+    }
+}
+
+impl FromStr for TxId {
+    type Err = crate::lnd::error::Error;
+
+    fn from_str(value: &str) -> Result<Self> {
+        read_hex(value).map(Self).ok_or_else(|| {
+            let shown = printable(value, 80);
+            Self::Err::Invalid(format!("{shown:?} is not a valid transaction id of 64 hex digits"))
+        })
+    }
+}
 
 /// A channel's funding output; prints as `txid:index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChannelPoint {
     /// Funding transaction.
     pub txid: TxId,
-    /// Its output.
+    /// The index of the funding output.
     pub output_index: u32,
 }
 
@@ -63,27 +57,28 @@ impl FromStr for ChannelPoint {
     type Err = crate::lnd::error::Error;
 
     fn from_str(value: &str) -> Result<Self> {
-        let wrong = || Self::Err::Invalid(format!("{:?} is not a channel point", text(value, 100)));
+        let wrong =
+            || Self::Err::Invalid(format!("{:?} is not a channel point", printable(value, 100)));
         let (txid, index) = value.split_once(':').ok_or_else(wrong)?;
         let output_index = index.parse().map_err(|_| wrong())?;
         Ok(Self { txid: txid.parse()?, output_index })
     }
 }
 
-/// How far the node has started.
+/// The node's startup state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// There is no wallet yet.
     NonExisting,
     /// The wallet waits for its password.
     Locked,
-    /// The wallet is open, the rest is starting.
+    /// The wallet is unlocked, and the RPC server is starting.
     Unlocked,
-    /// Calls are taken, the rest is starting.
+    /// The RPC server accepts calls, and the rest of the node is starting.
     RpcActive,
     /// Ready.
     ServerActive,
-    /// Waits for its turn to lead a cluster.
+    /// The node waits to become the leader of its cluster.
     WaitingToStart,
     /// A state this version does not know.
     Unknown(i32),
@@ -103,28 +98,28 @@ impl State {
     }
 }
 
-/// The node, as it introduces itself.
+/// The node's identity and status, from `GetInfo`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Its key.
+    /// The node's public key.
     pub node: NodeKey,
-    /// Its name.
+    /// The node's alias.
     pub alias: String,
-    /// Its version; decides features.
+    /// The node's version, which determines its [`crate::lnd::Feature`]s.
     pub version: Version,
     /// The version as the node writes it.
     pub version_text: String,
     /// `mainnet`, `testnet`, `regtest`, ...; empty if it names none.
     pub network: String,
-    /// Height of its chain.
+    /// The node's block height.
     pub block_height: u32,
-    /// Whether its chain is up to date.
+    /// Whether the node is synced to the chain.
     pub synced_to_chain: bool,
-    /// Whether its graph is up to date.
+    /// Whether the node's graph is synced.
     pub synced_to_graph: bool,
     /// Channels whose peer is connected.
     pub active_channels: u32,
-    /// Channels whose peer is away.
+    /// Channels whose peer is offline.
     pub inactive_channels: u32,
     /// Channels not confirmed yet.
     pub pending_channels: u32,
@@ -134,14 +129,14 @@ pub struct Identity {
 
 impl Identity {
     pub(crate) fn read(raw: &lnrpc::GetInfoResponse) -> Result<Self> {
-        let reading = Reading(permission::GET_INFO);
-        let version_text = text(&raw.version, 120);
+        let parser = ResponseParser(permission::GET_INFO);
+        let version_text = printable(&raw.version, 120);
         let version = Version::parse(&version_text)
-            .ok_or_else(|| reading.wrong(format!("{version_text:?} is not a valid version")))?;
-        let network = raw.chains.first().map(|chain| text(&chain.network, 32));
+            .ok_or_else(|| parser.invalid(format!("{version_text:?} is not a valid version")))?;
+        let network = raw.chains.first().map(|chain| printable(&chain.network, 32));
         Ok(Self {
-            node: reading.parsed(&raw.identity_pubkey, "node key")?,
-            alias: text(&raw.alias, ALIAS),
+            node: parser.parsed(&raw.identity_pubkey, "node key")?,
+            alias: printable(&raw.alias, MAX_ALIAS_CHARS),
             version,
             version_text,
             network: network.unwrap_or_default(),
@@ -156,48 +151,48 @@ impl Identity {
     }
 }
 
-/// A channel's money, satoshis.
+/// A channel's balances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Balance {
-    /// Total.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// Ours; commit fee, anchors and what is in flight are already taken off.
+    /// Our balance, without the commitment fee, the anchors and pending HTLCs.
     pub local_sat: u64,
-    /// The peer's.
+    /// The peer's balance.
     pub remote_sat: u64,
-    /// Set aside for the commitment transaction, by whoever opened.
+    /// The commitment fee, which the opener pays.
     pub commit_fee_sat: u64,
-    /// In flight, both ways.
+    /// The total of the pending HTLCs in both directions.
     pub unsettled_sat: u64,
 }
 
-/// What a channel did since it was opened.
+/// A channel's statistics since it was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Activity {
-    /// Sent, satoshis.
+    /// The total sent.
     pub sent_sat: u64,
-    /// Received, satoshis.
+    /// The total received.
     pub received_sat: u64,
-    /// States of the channel.
+    /// The number of commitment updates.
     pub updates: u64,
-    /// Seconds the node has watched it.
+    /// The time for which the node has monitored the channel.
     pub lifetime_s: u64,
-    /// Seconds of these that the peer was connected.
+    /// The part of that time for which the peer was connected.
     pub uptime_s: u64,
 }
 
-/// What one side may send.
+/// The constraints on the HTLCs that one side offers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HtlcLimits {
-    /// Balance that must stay, satoshis.
+    /// The balance that this side must keep.
     pub reserve_sat: u64,
-    /// Below this an HTLC has no output, satoshis.
+    /// The amount below which an HTLC has no output.
     pub dust_sat: u64,
-    /// Most in flight.
+    /// The maximum total of pending HTLCs.
     pub max_pending_msat: u64,
-    /// Smallest HTLC.
+    /// The smallest HTLC.
     pub min_htlc_msat: u64,
-    /// Most HTLCs in flight.
+    /// The maximum number of pending HTLCs.
     pub max_htlcs: u32,
 }
 
@@ -213,55 +208,55 @@ impl HtlcLimits {
     }
 }
 
-/// An HTLC under way.
+/// A pending HTLC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingHtlc {
-    /// From the peer to us.
+    /// Whether the peer has offered the HTLC to us.
     pub incoming: bool,
-    /// How much, satoshis.
+    /// The amount.
     pub amount_sat: u64,
-    /// Height at which it expires.
+    /// The expiry height.
     pub expiry_height: u32,
 }
 
 /// One of our open channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Channel {
-    /// Its id now: `block << 40 | transaction << 16 | output`. For an unconfirmed or private-alias
-    /// channel it is an alias (block 16,000,000 and up).
+    /// The current id: `block << 40 | transaction << 16 | output`. A zero-conf channel has an alias
+    /// here, with a block of 16,000,000 or more.
     pub channel_id: u64,
     /// The real id of a zero-conf channel, once confirmed.
     pub confirmed_id: Option<u64>,
-    /// Its funding output: what updates name.
+    /// The funding output, by which updates name the channel.
     pub point: ChannelPoint,
     /// The peer.
     pub peer: NodeKey,
-    /// The peer's name, if the node told it.
+    /// The peer's alias, if the node knows it.
     pub peer_alias: Option<String>,
     /// The peer is connected and the channel is usable.
     pub active: bool,
-    /// Not announced.
+    /// Whether the channel is unannounced.
     pub private: bool,
-    /// We opened it and pay its commit fee.
+    /// Whether we opened the channel, and so pay its commitment fee.
     pub initiator: bool,
-    /// LND's status flags, such as `ChanStatusDefault`.
+    /// lnd's status flags, such as `ChanStatusDefault`.
     pub status_flags: String,
-    /// Its money.
+    /// The balances.
     pub balance: Balance,
-    /// What it did.
+    /// The statistics.
     pub activity: Activity,
-    /// What we may offer; bounds our own policy.
+    /// The constraints on our HTLCs, which also bound our policy.
     pub local_limits: HtlcLimits,
-    /// What the peer may offer.
+    /// The constraints on the peer's HTLCs.
     pub remote_limits: HtlcLimits,
-    /// HTLCs under way.
+    /// The pending HTLCs.
     pub pending: Vec<PendingHtlc>,
 }
 
 impl Channel {
     pub(crate) fn read(raw: &lnrpc::Channel) -> Result<Self> {
-        let reading = Reading(permission::LIST_CHANNELS);
-        let sat = |value: i64, what: &str| reading.unsigned(value, what);
+        let parser = ResponseParser(permission::LIST_CHANNELS);
+        let sat = |value: i64, what: &str| parser.unsigned(value, what);
         let limits = |raw: &Option<lnrpc::ChannelConstraints>| {
             raw.as_ref().map(HtlcLimits::read).unwrap_or_default()
         };
@@ -272,18 +267,19 @@ impl Channel {
                 expiry_height: htlc.expiration_height,
             })
         });
+
         Ok(Self {
             channel_id: raw.chan_id,
             confirmed_id: Some(raw.zero_conf_confirmed_scid).filter(|id| *id != 0),
-            point: reading.parsed(&raw.channel_point, "channel point")?,
-            peer: reading.parsed(&raw.remote_pubkey, "node key")?,
-            // What LND writes there for a peer without a name.
-            peer_alias: named(&raw.peer_alias)
+            point: parser.parsed(&raw.channel_point, "channel point")?,
+            peer: parser.parsed(&raw.remote_pubkey, "node key")?,
+            // lnd puts this error text in place of an unknown alias.
+            peer_alias: non_empty_alias(&raw.peer_alias)
                 .filter(|alias| !alias.starts_with("unable to lookup peer alias")),
             active: raw.active,
             private: raw.private,
             initiator: raw.initiator,
-            status_flags: text(&raw.chan_status_flags, 200),
+            status_flags: printable(&raw.chan_status_flags, 200),
             balance: Balance {
                 capacity_sat: sat(raw.capacity, "capacity")?,
                 local_sat: sat(raw.local_balance, "local balance")?,
@@ -295,7 +291,7 @@ impl Channel {
                 sent_sat: sat(raw.total_satoshis_sent, "total sent")?,
                 received_sat: sat(raw.total_satoshis_received, "total received")?,
                 updates: raw.num_updates,
-                // Differences of clock readings: not worth refusing all channels for.
+                // A clock change can make these negative, which should not fail the whole list.
                 lifetime_s: raw.lifetime.max(0).unsigned_abs(),
                 uptime_s: raw.uptime.max(0).unsigned_abs(),
             },
@@ -311,20 +307,20 @@ impl Channel {
 pub struct ChannelFees {
     /// The channel.
     pub channel_id: u64,
-    /// Its funding output.
+    /// The funding output.
     pub point: ChannelPoint,
-    /// Fixed fee.
+    /// The base fee.
     pub base_fee_msat: u64,
-    /// Proportional fee, millionths.
+    /// The proportional fee, in parts per million.
     pub fee_rate_ppm: u64,
-    /// Fee on the way in; zero on nodes before 0.18.
+    /// The inbound fee; zero on nodes before 0.18.
     pub inbound: InboundFee,
 }
 
 /// Our fees on all channels, and what they earned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeeReport {
-    /// Per channel.
+    /// The fees of each channel.
     pub channels: Vec<ChannelFees>,
     /// Earned in the last day, satoshis.
     pub day_sat: u64,
@@ -336,13 +332,13 @@ pub struct FeeReport {
 
 impl FeeReport {
     pub(crate) fn read(raw: &lnrpc::FeeReportResponse) -> Result<Self> {
-        let reading = Reading(permission::FEE_REPORT);
+        let parser = ResponseParser(permission::FEE_REPORT);
         let channels = raw.channel_fees.iter().map(|fees| {
             Ok(ChannelFees {
                 channel_id: fees.chan_id,
-                point: reading.parsed(&fees.channel_point, "channel point")?,
-                base_fee_msat: reading.unsigned(fees.base_fee_msat, "base fee")?,
-                fee_rate_ppm: reading.unsigned(fees.fee_per_mil, "fee rate")?,
+                point: parser.parsed(&fees.channel_point, "channel point")?,
+                base_fee_msat: parser.unsigned(fees.base_fee_msat, "base fee")?,
+                fee_rate_ppm: parser.unsigned(fees.fee_per_mil, "fee rate")?,
                 inbound: InboundFee {
                     base_msat: fees.inbound_base_fee_msat,
                     rate_ppm: fees.inbound_fee_per_mil,
@@ -361,74 +357,74 @@ impl FeeReport {
 /// A transaction of the node's wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Its id.
+    /// The transaction id.
     pub txid: TxId,
-    /// What it changed for the wallet, satoshis.
+    /// The change of the wallet's balance.
     pub amount_sat: i64,
-    /// What the wallet paid for it, satoshis; 0 if others paid.
+    /// The fee that the wallet paid; 0 if others paid it.
     pub fee_sat: u64,
     /// Height of its block; `None` while unconfirmed.
     pub block_height: Option<u32>,
     /// Unix seconds.
     pub time_s: u64,
-    /// The wallet's note, such as `0:openchannel:shortchanid-...`.
+    /// The wallet's label, such as `0:openchannel:shortchanid-...`.
     pub label: String,
 }
 
 impl Transaction {
     pub(crate) fn read(raw: &lnrpc::Transaction) -> Result<Self> {
-        let reading = Reading(permission::GET_TRANSACTIONS);
+        let parser = ResponseParser(permission::GET_TRANSACTIONS);
         Ok(Self {
-            txid: reading.parsed(&raw.tx_hash, "transaction id")?,
+            txid: parser.parsed(&raw.tx_hash, "transaction id")?,
             amount_sat: raw.amount,
-            fee_sat: reading.unsigned(raw.total_fees, "fee")?,
+            fee_sat: parser.unsigned(raw.total_fees, "fee")?,
             block_height: u32::try_from(raw.block_height).ok().filter(|height| *height != 0),
-            time_s: reading.unsigned(raw.time_stamp, "time")?,
-            label: text(&raw.label, 500),
+            time_s: parser.unsigned(raw.time_stamp, "time")?,
+            label: printable(&raw.label, 500),
         })
     }
 }
 
-/// A channel that is no more.
+/// A closed channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClosedChannel {
-    /// Its last id.
+    /// The channel's last id.
     pub channel_id: u64,
     /// The real id of a zero-conf channel.
     pub confirmed_id: Option<u64>,
-    /// Its funding output.
+    /// The funding output.
     pub point: ChannelPoint,
     /// The peer.
     pub peer: NodeKey,
-    /// Total, satoshis.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// What we got back, satoshis.
+    /// The balance that we received at the close.
     pub settled_sat: u64,
-    /// Height of the closing; 0 for one that was never opened.
+    /// The height of the closing transaction; 0 if the channel never opened.
     pub close_height: u32,
 }
 
 impl ClosedChannel {
     pub(crate) fn read(raw: &lnrpc::ChannelCloseSummary) -> Result<Self> {
-        let reading = Reading(permission::CLOSED_CHANNELS);
+        let parser = ResponseParser(permission::CLOSED_CHANNELS);
         Ok(Self {
             channel_id: raw.chan_id,
             confirmed_id: Some(raw.zero_conf_confirmed_scid).filter(|id| *id != 0),
-            point: reading.parsed(&raw.channel_point, "channel point")?,
-            peer: reading.parsed(&raw.remote_pubkey, "node key")?,
-            capacity_sat: reading.unsigned(raw.capacity, "capacity")?,
-            settled_sat: reading.unsigned(raw.settled_balance, "settled balance")?,
+            point: parser.parsed(&raw.channel_point, "channel point")?,
+            peer: parser.parsed(&raw.remote_pubkey, "node key")?,
+            capacity_sat: parser.unsigned(raw.capacity, "capacity")?,
+            settled_sat: parser.unsigned(raw.settled_balance, "settled balance")?,
             close_height: raw.close_height,
         })
     }
 }
 
-/// What a transaction costs now, to confirm within the target.
+/// An on-chain fee estimate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeeEstimate {
-    /// Satoshis per 1,000 weight units; times 4, over 1,000, gives satoshis per virtual byte.
+    /// Sat per 1,000 weight units. Divide by 250 for sat per virtual byte.
     pub sat_per_kw: u64,
-    /// Below this nobody relays; `None` if the node does not say.
+    /// The minimum relay fee rate; `None` if the node does not report it.
     pub min_relay_sat_per_kw: Option<u64>,
 }
 

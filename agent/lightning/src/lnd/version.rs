@@ -1,7 +1,4 @@
-//! LND's version and what it decides.
-//!
-//! A version is compared as a whole; it must never be compared part by part: 1.0 is newer than
-//! 0.18.
+//! lnd's version, and the features that depend on it.
 
 use std::fmt;
 
@@ -17,7 +14,7 @@ pub struct Version {
 }
 
 impl Version {
-    /// A version.
+    /// Creates a version from its parts.
     #[must_use]
     pub const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self { major, minor, patch }
@@ -36,7 +33,7 @@ impl Version {
         Some(Self { major, minor, patch })
     }
 
-    /// Whether the node is this version or newer.
+    /// Whether this version has the feature.
     #[must_use]
     pub fn has(self, feature: Feature) -> bool {
         self >= feature.since()
@@ -49,25 +46,25 @@ impl fmt::Display for Version {
     }
 }
 
-/// What a version decides.
+/// A feature that older versions of lnd lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     /// Enabling and disabling a channel.
     ChannelStatus,
     /// A fee rate in whole ppm instead of a ratio.
     RatePpm,
-    /// Fees on the way in.
+    /// Inbound fees.
     InboundFees,
     /// Pings more often than every five minutes.
     FrequentPings,
-    /// Putting a channel back that the graph has lost.
+    /// Restoring a channel that is missing from the node's graph.
     MissingEdges,
     /// Fee estimates for the next block.
     OneBlockTargets,
 }
 
 impl Feature {
-    /// First version that has it.
+    /// The first version that has the feature.
     #[must_use]
     pub const fn since(self) -> Version {
         match self {

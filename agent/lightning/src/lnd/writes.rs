@@ -1,36 +1,37 @@
-//! The two writes: one channel's policy, one channel's status.
+//! Sets a channel's policy or status.
 //!
-//! Only one channel at a time: the form that rewrites every channel at once is never sent. A lost
-//! answer is [`Error::Ambiguous`]; [`Lnd::read_back`] resolves it.
+//! Each update names one channel; lnd's global form is never used. After a lost response the error
+//! is [`Error::Ambiguous`], and [`Lnd::read_back`] shows whether the update took effect.
 
 use crate::lnd::client::Lnd;
-use crate::lnd::convert::{Reading, text};
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::{Error, Refusal, Result};
 use crate::lnd::graph::{InboundFee, Policy};
 use crate::lnd::permission::{UPDATE_CHAN_STATUS, UPDATE_CHANNEL_POLICY};
 use crate::lnd::proto::{lnrpc, routerrpc};
 use crate::lnd::types::ChannelPoint;
 use crate::lnd::version::{Feature, Version};
+use debal_text::printable;
 use debal_types::NodeKey;
 
-/// A whole policy for one channel. LND always writes the base fee, the rate and the time lock, so
-/// they are not optional; what is `None` stays as it is.
+/// A new policy for one channel. lnd always overwrites the base fee, the rate and the CLTV delta,
+/// so those are required. A field that is `None` keeps its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PolicyUpdate {
     /// The channel.
     pub point: ChannelPoint,
-    /// Fixed fee.
+    /// The base fee.
     pub base_fee_msat: u32,
-    /// Proportional fee, millionths.
+    /// The proportional fee, in parts per million.
     pub fee_rate_ppm: u32,
-    /// Blocks between the incoming and the outgoing expiry; LND refuses less than 18 (24 from
+    /// Blocks between the incoming and the outgoing expiry; lnd refuses less than 18 (24 from
     /// 0.21).
     pub time_lock_delta: u16,
-    /// Smallest HTLC.
+    /// The smallest HTLC.
     pub min_htlc_msat: Option<u64>,
-    /// Largest HTLC; LND reads 0 as "keep".
+    /// Largest HTLC; lnd reads 0 as "keep".
     pub max_htlc_msat: Option<u64>,
-    /// Fee on the way in, both parts; from 0.18. Positive parts need the node's consent.
+    /// The inbound fee, from lnd 0.18 on. A positive part needs `accept-positive-inbound-fees`.
     pub inbound: Option<InboundFee>,
 }
 
@@ -47,24 +48,33 @@ impl PolicyUpdate {
             && self.inbound.is_none_or(|inbound| inbound == policy.inbound)
     }
 
-    /// The request a node of this version understands.
-    fn request(&self, version: Version, renews: bool) -> Result<lnrpc::PolicyUpdateRequest> {
+    /// Builds the request in the form that this version of lnd understands.
+    fn request(
+        &self,
+        version: Version,
+        creates_missing_edge: bool,
+    ) -> Result<lnrpc::PolicyUpdateRequest> {
         if self.time_lock_delta == 0 {
             return Err(Error::Invalid("the time lock delta must not be 0".into()));
         }
-        let none = InboundFee::default();
+
         let inbound = match self.inbound {
-            // A node without inbound fees has none: that is what was asked for.
-            Some(inbound) if !version.has(Feature::InboundFees) && inbound == none => None,
+            // A node without the feature already has a zero inbound fee.
+            Some(inbound)
+                if !version.has(Feature::InboundFees) && inbound == InboundFee::default() =>
+            {
+                None
+            }
             Some(_) if !version.has(Feature::InboundFees) => {
                 let since = Feature::InboundFees.since();
                 return Err(Error::Unsupported { what: "an inbound fee", since });
             }
             inbound => inbound,
         };
+
         let whole_ppm = version.has(Feature::RatePpm);
         Ok(lnrpc::PolicyUpdateRequest {
-            scope: Some(lnrpc::policy_update_request::Scope::ChanPoint(wire(&self.point))),
+            scope: Some(lnrpc::policy_update_request::Scope::ChanPoint(to_proto(&self.point))),
             base_fee_msat: i64::from(self.base_fee_msat),
             // The node rounds the ratio to the nearest ppm, so whole ppm survive.
             fee_rate: if whole_ppm { 0.0 } else { f64::from(self.fee_rate_ppm) / 1e6 },
@@ -77,45 +87,45 @@ impl PolicyUpdate {
                 base_fee_msat: inbound.base_msat,
                 fee_rate_ppm: inbound.rate_ppm,
             }),
-            create_missing_edge: renews,
+            create_missing_edge: creates_missing_edge,
         })
     }
 }
 
-/// What became of an update.
+/// The result of comparing a channel's policy with an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadBack {
-    /// The channel is at what was asked for.
+    /// The channel has the requested policy.
     Applied,
-    /// The channel is at this policy; `None` if the graph has no policy of ours. A node may show a
-    /// change a moment late: ask again before believing that it was not applied.
+    /// The channel has this other policy, or the graph has none of ours. The graph can lag for a
+    /// moment, so check again before concluding that the update failed.
     Different(Option<Policy>),
 }
 
-/// What to do with a channel's status.
+/// A change of a channel's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StatusAction {
-    /// Announce it as usable; fails while the peer is away.
+    /// Announces the channel as enabled. This fails while the peer is offline.
     Enable,
-    /// Announce it as unusable in our direction, until enabled or left to the node.
+    /// Announces our direction as disabled, until another action follows.
     Disable,
-    /// Leave it to the node.
+    /// Lets the node manage the status again.
     Auto,
 }
 
 impl Lnd {
-    /// Sets the policy of one channel. Dropping the future before it ends is a lost answer too.
+    /// Sets the policy of one channel. If the future is dropped, the update may still take effect.
     ///
     /// # Errors
-    /// [`Error::Refused`] when the node said no: nothing of that channel changed.
-    /// [`Error::Ambiguous`] when the answer was lost: use [`Lnd::read_back`].
-    /// [`Error::Unsupported`] for an inbound fee before 0.18. Those of any call.
+    /// [`Error::Refused`] if the node rejected the update, and changed nothing.
+    /// [`Error::Ambiguous`] if the response was lost; use [`Lnd::read_back`] then.
+    /// [`Error::Unsupported`] for an inbound fee before 0.18.
     pub async fn update_channel_policy(&self, update: &PolicyUpdate) -> Result<()> {
         self.send_policy(update, false).await
     }
 
-    /// Sets the policy of a channel that the node's graph has lost, and puts it back there. What
-    /// the update leaves open becomes the node's default.
+    /// Sets the policy of a channel that is missing from the node's graph, and restores it there.
+    /// Fields that are `None` get the node's defaults.
     ///
     /// # Errors
     /// [`Error::Unsupported`] before 0.18.5; those of [`Lnd::update_channel_policy`].
@@ -127,15 +137,15 @@ impl Lnd {
         self.send_policy(update, true).await
     }
 
-    async fn send_policy(&self, update: &PolicyUpdate, renews: bool) -> Result<()> {
-        let request = update.request(self.version().await?, renews)?;
-        let answer: lnrpc::PolicyUpdateResponse =
+    async fn send_policy(&self, update: &PolicyUpdate, creates_missing_edge: bool) -> Result<()> {
+        let request = update.request(self.version().await?, creates_missing_edge)?;
+        let response: lnrpc::PolicyUpdateResponse =
             self.call(UPDATE_CHANNEL_POLICY, &request).await?;
-        match answer.failed_updates.first() {
+        match response.failed_updates.first() {
             None => Ok(()),
             Some(failed) => Err(Error::Refused {
                 refusal: refusal(failed),
-                reason: text(&failed.update_error, 400),
+                reason: printable(&failed.update_error, 400),
             }),
         }
     }
@@ -143,7 +153,7 @@ impl Lnd {
     /// Reads the channel back and compares it with the update. `own` is this node's key.
     ///
     /// # Errors
-    /// [`Error::NotFound`] for a channel missing from the graph; those of any read.
+    /// [`Error::NotFound`] for a channel missing from the graph.
     pub async fn read_back(
         &self,
         channel_id: u64,
@@ -152,8 +162,8 @@ impl Lnd {
     ) -> Result<ReadBack> {
         let edge = self.get_chan_info(channel_id).await?;
         if edge.point != update.point {
-            let reading = Reading(crate::lnd::permission::GET_CHAN_INFO);
-            return Err(reading.wrong(format!("{channel_id} is channel {}", edge.point)));
+            let parser = ResponseParser(crate::lnd::permission::GET_CHAN_INFO);
+            return Err(parser.invalid(format!("{channel_id} is channel {}", edge.point)));
         }
         Ok(match edge.policy_of(own) {
             Some(policy) if update.is_met_by(policy) => ReadBack::Applied,
@@ -164,9 +174,9 @@ impl Lnd {
     /// Enables or disables a channel in our direction, or leaves that to the node.
     ///
     /// # Errors
-    /// [`Error::Unsupported`] before 0.13; [`Error::Refused`], such as enabling a channel whose
-    /// peer is away; [`Error::Ambiguous`] when the answer was lost (the same action may then be
-    /// sent again: it sets, it does not toggle). Those of any call.
+    /// [`Error::Unsupported`] before 0.13. [`Error::Refused`] if the node rejects the action, as
+    /// when the peer is offline. [`Error::Ambiguous`] if the response was lost; the action is
+    /// idempotent, so it can be sent again.
     pub async fn update_chan_status(
         &self,
         point: &ChannelPoint,
@@ -176,22 +186,23 @@ impl Lnd {
             let since = Feature::ChannelStatus.since();
             return Err(Error::Unsupported { what: "changing a channel's status", since });
         }
+
         let action = match action {
             StatusAction::Enable => routerrpc::ChanStatusAction::Enable,
             StatusAction::Disable => routerrpc::ChanStatusAction::Disable,
             StatusAction::Auto => routerrpc::ChanStatusAction::Auto,
         };
         let request = routerrpc::UpdateChanStatusRequest {
-            chan_point: Some(wire(point)),
+            chan_point: Some(to_proto(point)),
             action: action.into(),
         };
-        let answer = self.call(UPDATE_CHAN_STATUS, &request).await?;
-        let routerrpc::UpdateChanStatusResponse {} = answer;
+        let response = self.call(UPDATE_CHAN_STATUS, &request).await?;
+        let routerrpc::UpdateChanStatusResponse {} = response;
         Ok(())
     }
 }
 
-fn wire(point: &ChannelPoint) -> lnrpc::ChannelPoint {
+fn to_proto(point: &ChannelPoint) -> lnrpc::ChannelPoint {
     let txid = lnrpc::channel_point::FundingTxid::FundingTxidStr(point.txid.to_string());
     lnrpc::ChannelPoint { funding_txid: Some(txid), output_index: point.output_index }
 }

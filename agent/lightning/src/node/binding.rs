@@ -1,7 +1,7 @@
-//! A Lightning key bound to a member's identity: each key has signed the other.
+//! Binds a Lightning node's key to a member's identity, with one signature from each.
 //!
-//! One signature alone proves nothing: a member could claim somebody else's node, or a node's owner
-//! somebody else's place in the network.
+//! With only one signature, a member could claim someone else's node, or a node's owner could claim
+//! someone else's membership.
 
 use debal_crypto::signature::{self, SignatureError};
 use debal_crypto::{Digest, NodeId, Signature};
@@ -12,12 +12,12 @@ use secp256k1::{Message, Secp256k1};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// What lnd, Core Lightning and LDK put before a text that they sign for people.
+/// The prefix that lnd, Core Lightning and LDK add to a text in `signmessage`.
 const PREFIX: &[u8] = b"Lightning Signed Message:";
-/// The alphabet in which they print the signature.
+/// The z-base-32 alphabet, in which `signmessage` prints its signature.
 const ZBASE32: &[u8; 32] = b"ybndrfg8ejkmcpqxot1uwisza345h769";
 
-/// Whose node a Lightning key is.
+/// The proof that a Lightning node and a member have the same owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeyBinding {
@@ -29,28 +29,28 @@ pub struct KeyBinding {
     pub signature: String,
 }
 
-/// Why a binding is refused.
+/// The reason why a binding is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindingError {
     /// The node's signature cannot be read.
     #[error("node_signature is not a valid Lightning node signature")]
     Unreadable,
-    /// Another node signed, or another text.
+    /// The signature is from another node, or over another text.
     #[error("the Lightning node {key} has not signed for this member and group")]
     OtherNode {
-        /// The node it should be.
+        /// The node that should have signed.
         key: NodeKey,
     },
     /// The identity's signature is wrong.
     #[error("the member has not signed the Lightning key: {0}")]
     Identity(SignatureError),
-    /// The identity's signature is no hex of 64 bytes.
+    /// The identity's signature is not 64 bytes of hex.
     #[error("signature: {0}")]
     Hex(String),
 }
 
 impl KeyBinding {
-    /// What the Lightning node signs: its owner can read it.
+    /// The human-readable text that the Lightning node signs.
     #[must_use]
     pub fn text(node: &NodeId, network: &Digest) -> String {
         format!("DEBAL member {node} of network {network}")
@@ -77,6 +77,7 @@ impl KeyBinding {
         if signer.ok_or(BindingError::Unreadable)? != self.key {
             return Err(BindingError::OtherNode { key: self.key });
         }
+
         let signature: Signature =
             self.signature.parse().map_err(|error| BindingError::Hex(format!("{error}")))?;
         let bytes = signed_bytes(&self.key, network);
@@ -89,23 +90,28 @@ fn signed_bytes(key: &NodeKey, network: &Digest) -> Vec<u8> {
     [key.0.as_slice(), &network.0].concat()
 }
 
-/// The Lightning key that signed `text`.
+/// Recovers the Lightning key that signed `text`.
 fn signer(text: &str, signature: &str) -> Option<NodeKey> {
     let bytes = from_zbase32(signature)?;
     let (head, compact) = bytes.split_first()?;
-    // 27, and 4 for a compressed key: every node's is.
+    // The first byte is the recovery id, plus 27, plus 4 for a compressed key.
     let id = RecoveryId::from_i32(i32::from(*head).checked_sub(31)?).ok()?;
     let signature = RecoverableSignature::from_compact(compact, id).ok()?;
+
     let once = Sha256::digest([PREFIX, text.as_bytes()].concat());
     let message = Message::from_digest(Sha256::digest(once).into());
     let key = Secp256k1::verification_only().recover_ecdsa(&message, &signature).ok()?;
     Some(NodeKey(key.serialize()))
 }
 
-/// The 65 bytes of a printed signature; `None` if it is anything else.
+/// Decodes the 65 bytes of a signature; `None` for any other text.
 fn from_zbase32(text: &str) -> Option<[u8; 65]> {
-    let (mut bytes, mut filled) = ([0; 65], 0_usize);
-    let (mut bits, mut pending) = (0_u32, 0_u32);
+    let mut bytes = [0; 65];
+    let mut filled = 0_usize;
+    // The bits that do not fill a byte yet, and their number.
+    let mut bits = 0_u32;
+    let mut pending = 0_u32;
+
     for letter in text.trim().bytes() {
         let value = ZBASE32.iter().position(|known| known.eq_ignore_ascii_case(&letter))?;
         bits = (bits << 5) | u32::try_from(value).ok()?;
@@ -125,16 +131,21 @@ mod tests {
     use super::*;
     use secp256k1::SecretKey;
 
-    /// As a node does it.
+    /// Signs a text as a node's `signmessage` does.
     fn sign(secret: [u8; 32], text: &str) -> (NodeKey, String) {
-        let (curve, secret) = (Secp256k1::new(), SecretKey::from_slice(&secret).unwrap());
+        let curve = Secp256k1::new();
+        let secret = SecretKey::from_slice(&secret).unwrap();
         let once = Sha256::digest([PREFIX, text.as_bytes()].concat());
         let message = Message::from_digest(Sha256::digest(once).into());
         let (id, compact) = curve.sign_ecdsa_recoverable(&message, &secret).serialize_compact();
         let bytes = [&[31 + u8::try_from(id.to_i32()).unwrap()], compact.as_slice()].concat();
-        let (mut printed, mut bits, mut pending) = (String::new(), 0_u32, 0);
+
+        let mut printed = String::new();
+        let mut bits = 0_u32;
+        let mut pending = 0;
         for byte in bytes {
-            (bits, pending) = ((bits << 8) | u32::from(byte), pending + 8);
+            bits = (bits << 8) | u32::from(byte);
+            pending += 8;
             while pending >= 5 {
                 pending -= 5;
                 printed.push(char::from(ZBASE32[(bits >> pending) as usize & 31]));
@@ -147,7 +158,8 @@ mod tests {
     #[test]
     fn both_keys_sign_for_one_member_and_one_network() {
         let identity = Identity::from_seed(&[5; 32]).unwrap();
-        let (node, network) = (identity.node(), Digest([7; 32]));
+        let node = identity.node();
+        let network = Digest([7; 32]);
         let (key, signed) = sign([9; 32], &KeyBinding::text(&node, &network));
         let binding = KeyBinding::new(&identity, &network, key, signed.clone());
         assert_eq!(binding.verify(&node, &network), Ok(()));
@@ -163,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_node_printed_shows_no_key() {
+    fn a_malformed_signature_has_no_signer() {
         assert_eq!(signer("text", "yyy"), None);
         assert_eq!(signer("text", &"y".repeat(104)), None);
         assert_eq!(signer("text", "no zbase32, and with a l"), None);

@@ -1,15 +1,15 @@
-//! Why a Lightning node did not do what it was asked.
+//! The errors that all node implementations share.
 
 use debal_crypto::LockHash;
 use debal_types::ChannelId;
 
-/// A node's answer.
+/// The result of a call to a node.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why not.
+/// The reason why a call to a node failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The node does not answer; nothing was asked of it.
+    /// The node is unreachable.
     #[error("the Lightning node is not responding: {0}")]
     Unavailable(String),
     /// The credentials do not allow the call.
@@ -21,19 +21,19 @@ pub enum Error {
     /// There is no such channel, or not with that peer.
     #[error("the node has no channel {0} with that peer")]
     UnknownChannel(ChannelId),
-    /// The hash belongs to another HTLC, or to one that ended: it serves once, for ever.
+    /// The hash was already used for another HTLC, which may have ended.
     #[error("payment hash {0} was already used")]
     HashUsed(LockHash),
     /// The payment certainly did not leave.
     #[error("nothing was sent: {0}")]
     NotSent(String),
-    /// Nothing is held under the secret's hash.
+    /// No HTLC is held under the preimage's hash.
     #[error("no HTLC is held with hash {0}")]
     NotHeld(LockHash),
-    /// The HTLC went back: it cannot be claimed any more.
+    /// The HTLC was failed back, and can no longer be settled.
     #[error("the HTLC with hash {0} was failed back")]
     GivenBack(LockHash),
-    /// The HTLC is claimed: it cannot be given back any more.
+    /// The HTLC was settled, and can no longer be failed back.
     #[error("the HTLC with hash {0} is already settled")]
     Claimed(LockHash),
     /// The node refused for a reason of its own.
@@ -42,7 +42,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the same call may succeed later without anything else changing.
+    /// Whether the error is transient, so that the same call may succeed later.
     #[must_use]
     pub const fn is_passing(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::NotHeld(_))

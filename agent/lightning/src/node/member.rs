@@ -4,27 +4,22 @@ use crate::node::{Channels, LightningNode, Result};
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 
-/// Whether an agent is the only one beside a node.
+/// The result of an attempt to become a node's only agent.
 pub enum Occupied {
-    /// It is. The future ends if another one takes the node over, with what is known of it.
+    /// This agent has the node. If another one takes it over, the future returns a description of
+    /// that agent.
     Ours(BoxFuture<'static, String>),
-    /// Another one lives there: what is known of it.
+    /// Another agent has the node, and this describes it.
     Taken(String),
 }
 
 /// A Lightning node that can sign for a member, and be marked as in use.
 #[async_trait]
 pub trait MemberNode: Send + Sync {
-    /// Who the node is and how far it follows the chain.
-    ///
-    /// # Errors
-    /// [`crate::node::Error::Unavailable`] when it does not answer.
+    /// The node's identity and block height.
     async fn info(&self) -> Result<LightningNode>;
 
-    /// Its open channels, with the height they are true at.
-    ///
-    /// # Errors
-    /// [`crate::node::Error::Unavailable`] when it does not answer.
+    /// The node's open channels, with the height at which they were read.
     async fn channels(&self) -> Result<Channels>;
 
     /// Signs a text with the node's key, as `signmessage` does. A [`crate::node::KeyBinding`] holds
@@ -34,16 +29,13 @@ pub trait MemberNode: Send + Sync {
     /// The node does not respond, or the credentials do not allow signing.
     async fn sign(&self, text: &str) -> Result<String>;
 
-    /// Makes the agent of this name the only one that spends for this node, if no other one lives.
-    /// It stays so until [`MemberNode::vacate`], and no longer than its process.
-    ///
-    /// # Errors
-    /// [`crate::node::Error::Unavailable`] when the node does not answer.
+    /// Locks the node for the named agent, unless another agent is running. The lock lasts until
+    /// [`MemberNode::vacate`] or the end of the process.
     async fn occupy(&self, agent: &str) -> Result<Occupied> {
         let _ = agent;
         Ok(Occupied::Ours(Box::pin(std::future::pending::<String>())))
     }
 
-    /// Lets another agent in at once.
+    /// Releases the lock, so that another agent can start without a delay.
     async fn vacate(&self) {}
 }

@@ -1,34 +1,34 @@
-//! Which rights an agent needs for what it does, as the one line that grants them.
+//! The methods that each task needs, and the commands that grant them as a macaroon or a rune.
 //!
-//! Each line names methods, never LND's coarse permissions: `offchain:write` alone could pay
-//! anybody. A line must never grant what its task does not use.
+//! The commands name single methods. lnd's coarse permissions are too wide: `offchain:write` alone
+//! can pay anyone.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// What an agent may do with a node.
+/// A task for which an agent needs permissions on its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Task {
-    /// Reads, and says what it would do.
+    /// Reads the node, and reports what it would do.
     Observe,
     /// Sets fees.
     Fees,
-    /// Pays and is paid: members' cycles and circular payments. **A key to the node's channels.**
+    /// Sends and receives cycles and circular payments. **This can spend the channel balances.**
     Settle,
     /// Joins a group: proves that the node's key is its own, and finds its peers' agents.
     Join,
 }
 
-/// A name that is no task.
+/// The error for an unknown task name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a task; use observe, fees, settle or join")]
 pub struct NoTask(String);
 
 impl Task {
-    /// All of them, in the order of their power but for the last.
+    /// All tasks. The first three are in ascending order of privilege.
     pub const ALL: [Self; 4] = [Self::Observe, Self::Fees, Self::Settle, Self::Join];
 
-    /// Its name on the command line.
+    /// The task's name on the command line.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -39,29 +39,34 @@ impl Task {
         }
     }
 
-    /// lnd's methods for it by their full names, with what each is used for.
+    /// The full names and purposes of lnd's methods for this task.
     #[must_use]
     pub fn lnd_methods(self) -> Vec<(&'static str, &'static str)> {
         let fees = crate::lnd::permissions().methods;
         let pays = crate::lnd::payments::allow_list();
-        let ends = |name: &str, ends: &[&str]| ends.iter().any(|end| name.ends_with(end));
+        let ends_with_any =
+            |name: &str, suffixes: &[&str]| suffixes.iter().any(|suffix| name.ends_with(suffix));
         match self {
             Self::Observe => {
                 let reads = fees.into_iter().filter(|(name, _)| !name.contains("/Update"));
                 reads
-                    .chain(pays.filter(|(name, _)| ends(name, &["/QueryMissionControl"])))
+                    .chain(pays.filter(|(name, _)| ends_with_any(name, &["/QueryMissionControl"])))
                     .collect()
             }
             Self::Fees => fees,
-            Self::Settle => pays.filter(|(name, _)| !ends(name, &["/SignMessage"])).collect(),
+            Self::Settle => {
+                pays.filter(|(name, _)| !ends_with_any(name, &["/SignMessage"])).collect()
+            }
             Self::Join => pays
-                .filter(|(name, _)| ends(name, &["/GetInfo", "/ListChannels", "/SignMessage"]))
+                .filter(|(name, _)| {
+                    ends_with_any(name, &["/GetInfo", "/ListChannels", "/SignMessage"])
+                })
                 .chain(crate::lnd::peers::allow_list())
                 .collect(),
         }
     }
 
-    /// Core Lightning's methods for it.
+    /// Core Lightning's methods for this task.
     #[must_use]
     pub(crate) fn core_lightning_methods(self) -> Vec<&'static str> {
         let pays = crate::cln::payments::allow_list();
@@ -73,7 +78,7 @@ impl Task {
             Self::Fees => fees.collect(),
             Self::Settle => {
                 let pays = pays.chain(crate::cln::payments::around::allow_list());
-                together(pays.filter(|name| *name != "signmessage"))
+                deduplicate(pays.filter(|name| *name != "signmessage"))
             }
             Self::Join => {
                 let names = ["getinfo", "listpeerchannels", "signmessage"];
@@ -100,8 +105,8 @@ impl FromStr for Task {
     }
 }
 
-/// Each once, in the order in which the tasks name them.
-fn together<T: PartialEq>(methods: impl Iterator<Item = T>) -> Vec<T> {
+/// Removes duplicates, and keeps the order of first appearance.
+fn deduplicate<T: PartialEq>(methods: impl Iterator<Item = T>) -> Vec<T> {
     let mut all = Vec::new();
     for method in methods {
         if !all.contains(&method) {
@@ -119,7 +124,7 @@ pub fn bake_macaroon(tasks: &[Task]) -> String {
 }
 
 fn macaroon(names: impl Iterator<Item = &'static str>) -> String {
-    crate::lnd::bakery::command(together(names))
+    crate::lnd::bakery::command(deduplicate(names))
 }
 
 /// The command that makes one rune for these tasks. An agent that uses the node's own socket needs
@@ -138,8 +143,8 @@ pub fn group_lnd_methods() -> impl Iterator<Item = (&'static str, &'static str)>
     crate::lnd::peers::connect_allow_list().chain(crate::lnd::payments::rebates::allow_list())
 }
 
-/// Both commands for a group's member that also does `tasks`. **They can pay
-/// any invoice.**
+/// The `bakemacaroon` and `createrune` commands for a group's member that also does `tasks`.
+/// **Their credentials can pay any invoice.**
 #[must_use]
 pub fn with_group(tasks: &[Task]) -> (String, String) {
     let tasks = [&GROUP_TASKS, tasks].concat();
@@ -152,7 +157,7 @@ pub fn with_group(tasks: &[Task]) -> (String, String) {
 }
 
 fn rune(names: impl Iterator<Item = &'static str>) -> String {
-    let methods = together(names).into_iter().map(|name| format!("\"method={name}\""));
+    let methods = deduplicate(names).into_iter().map(|name| format!("\"method={name}\""));
     let methods: Vec<String> = methods.collect();
     format!("lightning-cli createrune restrictions='[[{}]]'", methods.join(","))
 }
@@ -164,7 +169,8 @@ mod tests {
     #[test]
     fn only_settling_can_pay_and_only_fees_can_set() {
         for task in Task::ALL {
-            let (lnd, cln) = (bake_macaroon(&[task]), create_rune(&[task]));
+            let lnd = bake_macaroon(&[task]);
+            let cln = create_rune(&[task]);
             assert_eq!(lnd.contains("/SendToRouteV2"), task == Task::Settle, "{lnd}");
             assert_eq!(cln.contains("method=sendpay"), task == Task::Settle, "{cln}");
             assert_eq!(lnd.contains("/UpdateChannelPolicy"), task == Task::Fees, "{lnd}");

@@ -1,57 +1,56 @@
-//! A node's key, its identity and its channels.
+//! A node's identity and channels, independent of its implementation.
 //!
-//! Only data: nothing here may decide, and no type may print a secret. Amounts are msat; a node
-//! that tells satoshi only has its own balances rounded down.
+//! Amounts are in msat. lnd reports balances in whole satoshis, so they are rounded down.
 
 use debal_types::Height;
 use debal_types::{ChannelId, Msat, NodeKey};
 use serde::Serialize;
 
-/// The node behind the port.
+/// A node's identity and status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LightningNode {
-    /// Its key.
+    /// The node's public key.
     pub key: NodeKey,
-    /// The name it gives itself.
+    /// The node's alias.
     pub alias: String,
-    /// Implementation and version, as it says them.
+    /// The implementation and its version, as the node reports them.
     pub implementation: String,
     /// `mainnet`, `testnet`, `signet`, `regtest`, ...
     pub chain: String,
-    /// The newest block it knows.
+    /// The node's block height.
     pub height: Height,
-    /// Whether it follows the chain.
+    /// Whether the node is synced to the chain.
     pub synced: bool,
 }
 
 /// All channels at one height.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Channels {
-    /// The newest block known when they were read.
+    /// The block height at which the channels were read.
     pub height: Height,
-    /// Ascending by id.
+    /// The channels, in ascending order of id.
     pub channels: Vec<LightningChannel>,
 }
 
-/// One channel as its owner can use it now.
+/// An open channel, with the amounts that it can carry now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LightningChannel {
-    /// The short channel id that both ends have for it: for a confirmed channel the confirmed one.
+    /// The short channel id that both ends share, which is the confirmed one if there is one.
     pub channel: ChannelId,
     /// The other end.
     pub peer: NodeKey,
-    /// Total.
+    /// The channel's capacity.
     pub capacity_msat: Msat,
-    /// Ours, open HTLCs left out.
+    /// Our balance, without pending HTLCs.
     pub local_msat: Msat,
-    /// The peer's, open HTLCs left out.
+    /// The peer's balance, without pending HTLCs.
     pub remote_msat: Msat,
-    /// The largest HTLC that can leave now: reserve, commitment fee and limits taken off.
+    /// The largest HTLC that can be sent now, after the reserve, the commitment fee and the limits.
     pub can_send_msat: Msat,
     /// The largest HTLC that can arrive now, as far as this end knows.
     pub can_receive_msat: Msat,
     /// The peer is connected and the channel takes HTLCs.
     pub usable: bool,
-    /// HTLCs open in it, both ways.
+    /// The number of pending HTLCs in both directions.
     pub open_htlcs: u32,
 }

@@ -1,6 +1,5 @@
-//! The client against a scripted service.
-//!
-//! It must never wait longer than the service takes to answer.
+//! Tests the circuit breaker's client against a scripted service.
+
 use debal_lightning::breaker::{Breaker, Error, Limit};
 use debal_tests::breaker_fake::{Fake, Fault};
 
@@ -47,7 +46,7 @@ async fn refusals_losses_and_absence_are_told_apart() {
 }
 
 #[test]
-fn addresses_are_read_and_what_is_not_here_is_known() {
+fn addresses_are_validated_and_local_ones_are_recognised() {
     for (address, local) in [
         ("localhost:9235", true),
         ("127.0.0.1:9235", true),

@@ -1,6 +1,4 @@
-//! The client against a scripted node: what is read, what is refused, what is lost.
-//!
-//! It must never wait for a clock longer than the client's own deadline.
+//! Tests the Core Lightning client against a scripted node: reads, refusals and lost responses.
 use debal_lightning::cln::{
     Cln, Error, ForwardStatus, PolicyUpdate, Timeouts, Version, allow_list,
 };
@@ -67,12 +65,12 @@ async fn old_nodes_and_missing_plugins_are_named() {
     for version in ["v23.11.2", "v0.12.1"] {
         fake.with(|node| node.version = version.to_owned());
         let error = client(&fake).get_info().await.unwrap_err();
-        let since = Version::LEAST;
+        let since = Version::OLDEST_SUPPORTED;
         assert_eq!(error, Error::TooOld { found: version.to_owned(), since });
     }
     // A build without a number is known by what it tells.
     fake.with(|node| node.version = "7beaf17".to_owned());
-    assert_eq!(client(&fake).get_info().await.unwrap().version, Version::LEAST);
+    assert_eq!(client(&fake).get_info().await.unwrap().version, Version::OLDEST_SUPPORTED);
     fake.with(|node| (node.bookkeeper, node.synced) = (false, false));
     let error = client(&fake).openings().await.unwrap_err();
     assert_eq!(error, Error::Unimplemented { method: "bkpr-listincome" });
@@ -179,7 +177,8 @@ async fn forwards_are_read_from_where_their_time_begins_over_pages_and_gaps() {
     });
     let cln = client(&fake);
     let number_at = |at_ns: u64| (at_ns / 1_000_000_000 - start_s) / 864;
-    let (from_s, to_s) = (start_s + 8_000 * 864, start_s + 8_500 * 864);
+    let from_s = start_s + 8_000 * 864;
+    let to_s = start_s + 8_500 * 864;
     let some = cln.forwards(ForwardStatus::Settled, from_s, to_s).await.unwrap();
     let wanted: Vec<u64> = (8_000..=8_500).filter(|number| number % 7 != 0).collect();
     assert_eq!(some.iter().map(|it| number_at(it.at_ns)).collect::<Vec<_>>(), wanted);

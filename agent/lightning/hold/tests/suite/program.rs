@@ -1,4 +1,4 @@
-//! The program as lightningd meets it: messages in, messages out, restarts in between.
+//! Tests the plugin's state machine with lightningd's messages, also across restarts.
 
 use debal_hold::{Fatal, GIVES_BACK_BEFORE, Program};
 use serde_json::{Value, json};
@@ -100,7 +100,7 @@ fn an_htlc_on_a_listed_parallel_channel_is_held_and_reported_with_that_channel()
 }
 
 #[test]
-fn what_differs_from_what_was_agreed_goes_back_at_once() {
+fn an_htlc_that_breaks_the_terms_is_failed_back_at_once() {
     let changes: [(&str, Value); 8] = [
         ("/onion/forward_msat", 20_000_000.into()),
         ("/onion/total_msat", 40_000_002.into()),
@@ -292,7 +292,7 @@ fn failed_attempts_neither_fill_the_file_nor_block_new_legs() {
 }
 
 #[test]
-fn changes_are_told_to_who_waits() {
+fn changes_are_reported_to_waiting_calls() {
     let directory = tempfile::tempdir().unwrap();
     let mut program = start(directory.path());
     call(&mut program, "debal1-hold", terms());

@@ -1,4 +1,4 @@
-//! What our channels can carry now, as the node reckons it.
+//! Computes how much our channels can send and receive, from `listpeerchannels`.
 
 use super::Payments;
 use super::splice::{PendingFunding, SpliceEffect};
@@ -6,7 +6,8 @@ use crate::cln::channel::Channel;
 use crate::cln::client::Cln;
 use crate::cln::error::{Error, Result};
 use crate::cln::method::LIST_PEER_CHANNELS;
-use crate::cln::number::{Msat, channel_number, is_key};
+use crate::cln::number::{Msat, is_key, parse_channel_id};
+use debal_text::printable;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -18,37 +19,37 @@ const COMMITMENT_WEIGHT: u64 = 1_124;
 const HTLC_WEIGHT: u64 = 172;
 const ANCHORS_MSAT: u64 = 660_000;
 
-/// An HTLC under way.
+/// A pending HTLC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenHtlc {
-    /// Whether it comes towards us.
+    /// Whether the peer has offered the HTLC to us.
     pub incoming: bool,
-    /// Its amount.
+    /// The amount.
     pub amount_msat: u64,
-    /// Its payment hash, in hex.
+    /// The payment hash, in hex.
     pub payment_hash: String,
 }
 
 /// An open channel of ours.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenChannel {
-    /// Its short id.
+    /// The short channel id.
     pub channel_id: u64,
     /// The peer's key.
     pub peer: String,
-    /// Connected, re-established and in normal use.
+    /// Whether the peer is connected, and the channel is re-established.
     pub active: bool,
-    /// Total.
+    /// The channel's capacity.
     pub capacity_msat: u64,
-    /// Ours, HTLCs under way left out.
+    /// Our balance, without pending HTLCs.
     pub ours_msat: u64,
-    /// The peer's, HTLCs under way left out.
+    /// The peer's balance, without pending HTLCs.
     pub theirs_msat: u64,
     /// The largest HTLC that can leave now.
     pub can_send_msat: u64,
     /// The largest HTLC that can arrive now.
     pub can_receive_msat: u64,
-    /// HTLCs under way.
+    /// The pending HTLCs.
     pub htlcs: Vec<OpenHtlc>,
 }
 
@@ -99,12 +100,12 @@ struct RawAliases {
 }
 
 #[derive(Deserialize)]
-struct Listed {
-    channels: Vec<Raw>,
+struct ChannelList {
+    channels: Vec<RawChannel>,
 }
 
 #[derive(Deserialize)]
-struct Raw {
+struct RawChannel {
     peer_id: String,
     #[serde(default)]
     peer_connected: bool,
@@ -155,20 +156,22 @@ struct RawHtlc {
 
 /// The amount that the node can send over one entry of `listpeerchannels`.
 pub(crate) fn spendable_msat(entry: &Value) -> serde_json::Result<u64> {
-    Ok(Raw::deserialize(entry)?.room_msat(false))
+    Ok(RawChannel::deserialize(entry)?.room_msat(false))
 }
 
-impl Raw {
-    /// The channel and its last hop. An unconfirmed zero-conf channel goes by our alias.
+impl RawChannel {
+    /// Converts the entry, with its last hop. An unconfirmed zero-conf channel gets our alias as
+    /// id.
     fn with_last_hop(mut self) -> Option<(OpenChannel, LastHop)> {
         let [local, remote] = [&self.alias.local, &self.alias.remote]
-            .map(|alias| alias.as_deref().and_then(channel_number));
-        let hidden = self.private || self.short_channel_id.is_none();
+            .map(|alias| alias.as_deref().and_then(parse_channel_id));
+        let needs_alias = self.private || self.short_channel_id.is_none();
         let max_in_flight_msat = self.our_max_htlc_value_in_flight_msat.map_or(u64::MAX, |it| it.0);
+
         self.short_channel_id = self.short_channel_id.take().or(self.alias.local.take());
         let permanent_id = self.channel_id.take();
         let channel = self.channel()?;
-        let channel_id = remote.filter(|_| hidden).unwrap_or(channel.channel_id);
+        let channel_id = remote.filter(|_| needs_alias).unwrap_or(channel.channel_id);
         let aliases = local.into_iter().chain(remote).collect();
         Some((channel, LastHop { channel_id, aliases, max_in_flight_msat, permanent_id }))
     }
@@ -252,8 +255,11 @@ impl Raw {
 
     /// The channel, if it is open and has its id.
     fn channel(self) -> Option<OpenChannel> {
-        let open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
-        (open && is_key(&self.peer_id)).then_some(())?;
+        let is_open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
+        if !is_open || !is_key(&self.peer_id) {
+            return None;
+        }
+
         let capacity_msat = self.total_msat?.0;
         let to_us_msat = self.to_us_msat?.0;
         let to_peer_msat = capacity_msat.saturating_sub(to_us_msat);
@@ -261,7 +267,7 @@ impl Raw {
         let Liquidity { sendable_msat, receivable_msat, max_htlc_msat, splice } = self.liquidity();
         let splice = splice.unwrap_or_default();
         Some(OpenChannel {
-            channel_id: channel_number(self.short_channel_id.as_deref()?)?,
+            channel_id: parse_channel_id(self.short_channel_id.as_deref()?)?,
             active: self.peer_connected && self.reestablished != Some(false),
             capacity_msat,
             ours_msat: to_us_msat.saturating_sub(self.pending_msat(false)),
@@ -283,12 +289,9 @@ impl RawHtlc {
 
 impl Payments {
     /// Our open channels that have their id, in the node's order.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn list_channels(&self) -> Result<Vec<OpenChannel>> {
-        let listed: Listed = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
-        Ok(listed.channels.into_iter().filter_map(Raw::channel).collect())
+        let listed: ChannelList = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
+        Ok(listed.channels.into_iter().filter_map(RawChannel::channel).collect())
     }
 }
 
@@ -301,7 +304,7 @@ impl Cln {
         }
         let read = |entry: &Value| -> serde_json::Result<Option<ChannelReading>> {
             let Some(channel) = Channel::from_entry(entry)? else { return Ok(None) };
-            let raw = Raw::deserialize(entry)?;
+            let raw = RawChannel::deserialize(entry)?;
             let liquidity = raw.liquidity();
             let reading = |(open, last_hop)| ChannelReading { channel, open, last_hop, liquidity };
             Ok(raw.with_last_hop().map(reading))
@@ -311,7 +314,7 @@ impl Cln {
         let readings = listed.channels.iter().filter_map(|entry| read(entry).transpose());
         readings.collect::<serde_json::Result<_>>().map_err(|error| Error::Protocol {
             method: LIST_PEER_CHANNELS,
-            what: crate::cln::number::text(&error.to_string(), 200),
+            what: printable(&error.to_string(), 200),
         })
     }
 }
@@ -328,7 +331,7 @@ mod tests {
                 "private": private, "total_msat": 2_000, "to_us_msat": 1_000,
                 "alias": {"local": "0x0x1", "remote": "0x0x2"},
             });
-            let (channel, last) = Raw::deserialize(raw).unwrap().with_last_hop().unwrap();
+            let (channel, last) = RawChannel::deserialize(raw).unwrap().with_last_hop().unwrap();
             (channel.channel_id, last.channel_id)
         };
         assert_eq!(ids(Some("0x0x7"), false), (7, 7));
@@ -339,7 +342,7 @@ mod tests {
     #[test]
     fn the_limit_on_one_htlc_is_not_taken_for_a_total() {
         let raw = || {
-            Raw::deserialize(json!({
+            RawChannel::deserialize(json!({
                 "peer_id": "02".repeat(33), "state": "CHANNELD_NORMAL", "short_channel_id": "1x1x1",
                 "total_msat": 16_000_000_000_u64, "to_us_msat": 10_000_000_000_u64,
                 "our_reserve_msat": 160_000_000, "their_reserve_msat": 160_000_000,
@@ -367,7 +370,7 @@ mod tests {
                 "spendable_msat": 7, "receivable_msat": 7,
             });
 
-            let channel = serde_json::from_value::<Raw>(listed).unwrap().channel().unwrap();
+            let channel = serde_json::from_value::<RawChannel>(listed).unwrap().channel().unwrap();
             assert_eq!([channel.can_send_msat, channel.can_receive_msat], [room_msat; 2]);
         }
     }

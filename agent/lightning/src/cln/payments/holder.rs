@@ -1,16 +1,16 @@
-//! The two programs inside lightningd that hold incoming HTLCs.
+//! Calls the two hold plugins, which hold incoming HTLCs inside lightningd.
 //!
-//! Both are told everything, because either may have to go on alone. What they are told must be the
-//! same; [`Payments::hold`] makes sure of the payment secret.
+//! Both plugins must know every leg, because either may have to continue alone. [`Payments::hold`]
+//! ensures that they have the same payment secret.
 
 use super::Payments;
-use super::method::HOLDERS;
+use super::method::{HOLDERS, HolderMethods};
 use crate::cln::error::{Error, Result};
-use crate::cln::number::{Msat, channel_number, channel_text};
+use crate::cln::number::{Msat, format_channel_id, parse_channel_id};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// One of the two.
+/// One of the two hold plugins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holder {
     /// `debal-hold-1`.
@@ -20,10 +20,10 @@ pub enum Holder {
 }
 
 impl Holder {
-    /// Both, in the order they are told.
+    /// Both plugins, in the order in which they are called.
     pub const BOTH: [Self; 2] = [Self::First, Self::Second];
 
-    /// The name of its file.
+    /// The file name of the plugin's executable.
     #[must_use]
     pub const fn file(self) -> &'static str {
         match self {
@@ -32,7 +32,7 @@ impl Holder {
         }
     }
 
-    const fn methods(self) -> [&'static str; 5] {
+    const fn methods(self) -> HolderMethods {
         match self {
             Self::First => HOLDERS[0],
             Self::Second => HOLDERS[1],
@@ -40,42 +40,42 @@ impl Holder {
     }
 }
 
-/// A leg to hold.
+/// The terms of an incoming HTLC that the plugins should hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leg {
-    /// Its hash, in hex.
+    /// The payment hash, in hex.
     pub payment_hash: String,
-    /// It comes by this channel.
+    /// The channel over which the HTLC must arrive.
     pub channel_id: u64,
-    /// Exactly so much.
+    /// The exact amount.
     pub amount_msat: u64,
-    /// It does not expire before this height.
+    /// The minimum expiry height.
     pub expiry: u32,
 }
 
-/// An HTLC that is held.
+/// An HTLC that a plugin holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// It came by this channel.
+    /// The incoming channel.
     pub channel_id: u64,
-    /// So much.
+    /// The amount.
     pub amount_msat: u64,
-    /// It expires here.
+    /// The expiry height.
     pub expiry: u32,
 }
 
-/// How a leg stands with one of the programs.
+/// The state of a leg in one plugin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeldState {
-    /// It was never told of it.
+    /// The plugin has no leg with this hash.
     Unknown,
-    /// Nothing has come to it.
+    /// No HTLC has arrived.
     Waiting,
-    /// It holds this.
+    /// The plugin holds this HTLC.
     Held(Held),
-    /// It is to be claimed.
+    /// The leg is settled, or will be when its HTLC arrives.
     Claimed,
-    /// It went back, or is refused for ever.
+    /// The leg was failed back, and any later HTLC is refused.
     GivenBack,
 }
 
@@ -85,7 +85,7 @@ struct Secret {
 }
 
 #[derive(Deserialize)]
-struct Told {
+struct LegStatus {
     state: String,
     channel: Option<String>,
     amount_msat: Option<Msat>,
@@ -98,20 +98,20 @@ struct Changes {
     payment_hashes: Vec<String>,
 }
 
-/// The programs' limit on a leg's other channels.
-const OTHER_CHANNELS: usize = 64;
+/// The plugins' limit on a leg's other channels.
+const MAX_OTHER_CHANNELS: usize = 64;
 
-/// The programs' own error codes.
-const USED: i64 = 1;
-const WENT_BACK: i64 = 2;
-const CLAIMED: i64 = 3;
-const UNKNOWN: i64 = 4;
+/// The plugins' own error codes.
+const HASH_USED: i64 = 1;
+const ALREADY_FAILED: i64 = 2;
+const ALREADY_SETTLED: i64 = 3;
+const UNKNOWN_LEG: i64 = 4;
 
 impl Payments {
-    /// Whether both programs run and lightningd cannot run without them.
+    /// Checks that both plugins are running, and are configured as important plugins.
     ///
     /// # Errors
-    /// [`Error::Invalid`] names what is missing; those of any read.
+    /// [`Error::Invalid`] names what is missing.
     pub async fn holders(&self) -> Result<()> {
         let important = self.important_plugins().await?;
         for holder in Holder::BOTH {
@@ -126,6 +126,7 @@ impl Payments {
                 }
                 Err(error) => return Err(error),
             }
+
             if !important.iter().any(|path| path.rsplit('/').next() == Some(file)) {
                 return Err(Error::Invalid(format!(
                     "{file} is not loaded as an important plugin: add important-plugin=.../{file} \
@@ -136,20 +137,18 @@ impl Payments {
         Ok(())
     }
 
-    /// Tells both programs of a leg. The answer is the payment secret: `proposed`, or for a known
-    /// leg the one from before. `None`: the hash was used for something else.
-    ///
-    /// # Errors
-    /// Those of any read; the leg can be told again.
+    /// Registers a leg with both plugins. Returns the payment secret, which is `proposed` unless
+    /// the leg was registered before, or `None` if the hash was used for another leg. The call is
+    /// idempotent.
     pub async fn hold(&self, leg: &Leg, proposed: &str) -> Result<Option<String>> {
         self.hold_on_any(leg, &[], proposed).await
     }
 
-    /// [`Payments::hold`] for a leg that may also come by one of `channels`. The first 64 count,
-    /// and plugins of earlier releases ignore them all.
+    /// Like [`Payments::hold`], for an HTLC that may also arrive over one of `channels`. Only the
+    /// first 64 are used, and plugins of earlier releases ignore them all.
     ///
     /// # Errors
-    /// Those of [`Payments::hold`].
+    /// The errors of [`Payments::hold`].
     pub async fn hold_on_any(
         &self,
         leg: &Leg,
@@ -157,88 +156,84 @@ impl Payments {
         proposed: &str,
     ) -> Result<Option<String>> {
         let others = channels.iter().copied().filter(|id| *id != leg.channel_id);
-        let others: Vec<String> = others.take(OTHER_CHANNELS).map(channel_text).collect();
+        let others: Vec<String> = others.take(MAX_OTHER_CHANNELS).map(format_channel_id).collect();
+
         let mut secret = proposed.to_owned();
         for (index, holder) in Holder::BOTH.into_iter().enumerate() {
-            let [hold, ..] = holder.methods();
+            let hold = holder.methods().hold;
             let params = json!({
-                "payment_hash": leg.payment_hash, "channel": channel_text(leg.channel_id),
+                "payment_hash": leg.payment_hash, "channel": format_channel_id(leg.channel_id),
                 "amount_msat": leg.amount_msat, "expiry": leg.expiry, "payment_secret": secret,
                 "other_channels": others,
             });
             match self.cln.call(hold, params).await {
                 Ok(Secret { payment_secret }) if index == 0 => secret = payment_secret,
                 Ok(Secret { payment_secret }) if payment_secret == secret => {}
-                // One of them forgot, or was never told: neither can take over from the other.
-                Ok(_) | Err(Error::Refused { code: USED, .. }) => return Ok(None),
+                // The plugins have different secrets, so neither could take over from the other.
+                Ok(_) | Err(Error::Refused { code: HASH_USED, .. }) => return Ok(None),
                 Err(error) => return Err(error),
             }
         }
         Ok(Some(secret))
     }
 
-    /// How a leg stands with one of the programs.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// The state of a leg in one plugin.
     pub async fn held(&self, holder: Holder, payment_hash: &str) -> Result<HeldState> {
-        let [_, _, _, leg, _] = holder.methods();
-        let told: Told = self.cln.call(leg, json!({"payment_hash": payment_hash})).await?;
-        let wrong = || Error::Protocol {
+        let leg = holder.methods().leg;
+        let status: LegStatus = self.cln.call(leg, json!({"payment_hash": payment_hash})).await?;
+        let invalid = || Error::Protocol {
             method: leg,
-            what: format!("unknown HTLC state {:?}", told.state),
+            what: format!("unknown HTLC state {:?}", status.state),
         };
-        Ok(match told.state.as_str() {
+        Ok(match status.state.as_str() {
             "unknown" => HeldState::Unknown,
             "waiting" => HeldState::Waiting,
             "claimed" => HeldState::Claimed,
             "given back" => HeldState::GivenBack,
             "held" => {
-                let channel_id = told.channel.as_deref().and_then(channel_number);
-                let parts = channel_id.zip(told.amount_msat).zip(told.expiry);
-                let ((channel_id, Msat(amount_msat)), expiry) = parts.ok_or_else(wrong)?;
-                HeldState::Held(Held { channel_id, amount_msat, expiry })
+                let channel_id = status.channel.as_deref().and_then(parse_channel_id);
+                HeldState::Held(Held {
+                    channel_id: channel_id.ok_or_else(invalid)?,
+                    amount_msat: status.amount_msat.ok_or_else(invalid)?.0,
+                    expiry: status.expiry.ok_or_else(invalid)?,
+                })
             }
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         })
     }
 
-    /// Has one of the programs claim a leg that either holds. Repeatable. `false`: it went back.
-    ///
-    /// # Errors
-    /// Those of any read; it can be asked again.
+    /// Tells one plugin to settle a leg, whichever holds its HTLC. Returns `false` if the leg was
+    /// failed back. The call is idempotent.
     pub async fn claim(&self, holder: Holder, preimage: &str) -> Result<bool> {
-        let [_, claim, ..] = holder.methods();
+        let claim = holder.methods().claim;
         match self.cln.call::<Value>(claim, json!({"preimage": preimage})).await {
             Ok(_) => Ok(true),
-            Err(Error::Refused { code: WENT_BACK, .. }) => Ok(false),
-            // It lost its file, and the other program has the leg.
-            Err(Error::Refused { code: UNKNOWN, .. }) => Ok(true),
+            Err(Error::Refused { code: ALREADY_FAILED, .. }) => Ok(false),
+            // This plugin has lost its file, and the other one has the leg.
+            Err(Error::Refused { code: UNKNOWN_LEG, .. }) => Ok(true),
             Err(error) => Err(error),
         }
     }
 
-    /// Has one of the programs give a leg back, or refuse it in advance. Repeatable. `false`: it is
-    /// claimed.
-    ///
-    /// # Errors
-    /// Those of any read; it can be asked again.
+    /// Tells one plugin to fail a leg back, or to refuse it in advance. Returns `false` if the leg
+    /// is settled. The call is idempotent.
     pub async fn give_back(&self, holder: Holder, payment_hash: &str) -> Result<bool> {
-        let [_, _, back, ..] = holder.methods();
-        match self.cln.call::<Value>(back, json!({"payment_hash": payment_hash})).await {
+        let give_back = holder.methods().give_back;
+        match self.cln.call::<Value>(give_back, json!({"payment_hash": payment_hash})).await {
             Ok(_) => Ok(true),
-            Err(Error::Refused { code: CLAIMED, .. }) => Ok(false),
+            Err(Error::Refused { code: ALREADY_SETTLED, .. }) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// Waits for changes after the `after`th; the answer is the newest one's number and the hashes.
+    /// Waits for changes with a sequence number above `after`. Returns the newest number, and the
+    /// hashes of the changed legs.
     ///
     /// # Errors
-    /// Those of any read, also when nothing changed for minutes: ask again.
+    /// The call also times out if nothing changes for minutes, and should then be repeated.
     pub async fn changes(&self, holder: Holder, after: u64) -> Result<(u64, Vec<String>)> {
-        let [.., changes] = holder.methods();
-        let answer: Changes = self.cln.call(changes, json!({"after": after})).await?;
-        Ok((answer.newest, answer.payment_hashes))
+        let changes = holder.methods().changes;
+        let response: Changes = self.cln.call(changes, json!({"after": after})).await?;
+        Ok((response.newest, response.payment_hashes))
     }
 }

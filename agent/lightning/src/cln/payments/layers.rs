@@ -1,18 +1,18 @@
-//! The answer of `askrene-listlayers`.
+//! Parses the response of `askrene-listlayers`.
 
-use crate::cln::number::{Msat, channel_number};
+use crate::cln::number::{Msat, parse_channel_id};
 use serde::Deserialize;
 
-/// What a payment found about the balance of one direction of a channel.
+/// A bound that a payment has found on the balance of one direction of a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Constraint {
     /// The channel.
     pub channel_id: u64,
     /// Whether the direction leads to the smaller key.
     pub back: bool,
-    /// It could send this much.
+    /// A lower bound on the amount that this direction could send.
     pub minimum_msat: Option<u64>,
-    /// It could send no more than this.
+    /// An upper bound on that amount.
     pub maximum_msat: Option<u64>,
     /// Unix seconds.
     pub at_s: u64,
@@ -42,7 +42,7 @@ impl Entry {
     fn constraint(&self) -> Option<Constraint> {
         let (channel, direction) = self.short_channel_id_dir.as_ref()?.split_once('/')?;
         Some(Constraint {
-            channel_id: channel_number(channel)?,
+            channel_id: parse_channel_id(channel)?,
             back: ["0", "1"].contains(&direction).then_some(direction == "1")?,
             minimum_msat: self.minimum_msat.map(|msat| msat.0),
             maximum_msat: self.maximum_msat.map(|msat| msat.0),
@@ -52,7 +52,7 @@ impl Entry {
 }
 
 impl Layers {
-    /// Entries that make no sense are left out.
+    /// The constraints of all layers, without invalid entries.
     pub(super) fn constraints(&self) -> Vec<Constraint> {
         let entries = self.layers.iter().flat_map(|layer| &layer.constraints);
         entries.filter_map(Entry::constraint).collect()

@@ -1,9 +1,9 @@
-//! The calls that move money, in a client of their own.
+//! The clients that send payments and hold HTLCs.
 //!
-//! [`crate::cln::Cln`] cannot pay; a [`Payments`] can, and cannot set a fee. It pays a direct peer
-//! over one given channel and never twice under one hash: lightningd itself refuses that for
-//! payments of one group. Core Lightning holds nothing by itself, so incoming HTLCs are held by two
-//! programs inside it ([`Payments::holders`]).
+//! [`crate::cln::Cln`] cannot pay. [`Payments`] can pay a direct peer over a given channel, but
+//! cannot set a fee. It never pays a hash twice, because lightningd refuses that within one payment
+//! group. Core Lightning has no hold invoices, so two plugins hold incoming HTLCs; see
+//! [`Payments::holders`]. [`around`] sends circular payments, and [`rebates`] pays invoices.
 
 pub mod around;
 mod channel;
@@ -16,8 +16,7 @@ pub mod splice;
 mod update;
 
 pub(crate) use channel::spendable_msat;
-pub use channel::{ChannelReading, Liquidity};
-pub use channel::{LastHop, OpenChannel, OpenHtlc};
+pub use channel::{ChannelReading, LastHop, Liquidity, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};
 pub use layers::Constraint;
 pub use method::allow_list;
@@ -26,17 +25,17 @@ pub use update::ChannelUpdate;
 
 use crate::cln::client::{Cln, Identity};
 use crate::cln::error::{Error, Result};
-use crate::cln::number::text;
 use crate::cln::socket::Timeouts;
+use debal_text::printable;
 use method::{LIST_CONFIGS, PAYMENTS, SIGN_MESSAGE};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
-/// Longest message to sign.
-const MAX_MESSAGE: usize = 4_096;
+/// The size limit of a message to sign, in bytes.
+const MAX_MESSAGE_BYTES: usize = 4_096;
 
-/// A client of one node that may pay.
+/// A client of one node that can pay.
 #[derive(Debug)]
 pub struct Payments {
     cln: Cln,
@@ -48,24 +47,21 @@ struct Signed {
 }
 
 impl Payments {
-    /// A client of the node behind a socket; nothing is dialled until something is asked.
+    /// Creates a client for the node's socket, without connecting.
     #[must_use]
     pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
-        Self { cln: Cln::new(socket, limits).calling(PAYMENTS) }
+        Self { cln: Cln::new(socket, limits).with_allow_list(PAYMENTS) }
     }
 
-    /// Who the node is.
+    /// The node's key, version and height.
     ///
     /// # Errors
-    /// [`Error::TooOld`] before 24.02; those of any read.
+    /// [`Error::TooOld`] before 24.02.
     pub async fn get_info(&self) -> Result<Identity> {
         self.cln.get_info().await
     }
 
-    /// Sat per 1,000 weight units, by the blocks within which a transaction is to confirm.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// On-chain fee rates in sat per 1,000 weight units, by confirmation target in blocks.
     pub async fn fee_rates(&self) -> Result<std::collections::BTreeMap<u32, u32>> {
         self.cln.fee_rates().await
     }
@@ -73,23 +69,20 @@ impl Payments {
     /// Signs a message with the node's key, as `lightning-cli signmessage` does.
     ///
     /// # Errors
-    /// [`Error::Invalid`] for an empty or very long message; those of any read.
+    /// [`Error::Invalid`] for an empty or very long message.
     pub async fn sign_message(&self, message: &str) -> Result<String> {
-        if message.is_empty() || message.len() > MAX_MESSAGE {
+        if message.is_empty() || message.len() > MAX_MESSAGE_BYTES {
             return Err(Error::Invalid("a message to sign must have 1 to 4,096 bytes".into()));
         }
         let signed: Signed = self.cln.call(SIGN_MESSAGE, json!({"message": message})).await?;
-        Ok(text(&signed.zbase, 200))
+        Ok(printable(&signed.zbase, 200))
     }
 
     /// The node's `cltv-delta`, in blocks. lightningd force-closes a channel when a claimed
     /// incoming HTLC is still in it half this many blocks before its expiry.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn cltv_delta(&self) -> Result<u32> {
-        let answer: Value = self.cln.call(LIST_CONFIGS, json!({"config": "cltv-delta"})).await?;
-        let delta = answer.pointer("/configs/cltv-delta/value_int").and_then(Value::as_u64);
+        let response: Value = self.cln.call(LIST_CONFIGS, json!({"config": "cltv-delta"})).await?;
+        let delta = response.pointer("/configs/cltv-delta/value_int").and_then(Value::as_u64);
         delta.and_then(|delta| u32::try_from(delta).ok()).ok_or_else(|| Error::Protocol {
             method: LIST_CONFIGS,
             what: "cltv-delta is missing".to_owned(),
@@ -98,36 +91,30 @@ impl Payments {
 
     /// Seconds after which lightningd's autoclean deletes successful payments; `None` if it never
     /// does.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn payment_retention_s(&self) -> Result<Option<u64>> {
         let name = "autoclean-succeededpays-age";
-        let answer: Value = match self.cln.call(LIST_CONFIGS, json!({"config": name})).await {
-            Ok(answer) => answer,
+        let response: Value = match self.cln.call(LIST_CONFIGS, json!({"config": name})).await {
+            Ok(response) => response,
             // The plugin is disabled.
             Err(Error::Refused { .. }) => return Ok(None),
             Err(error) => return Err(error),
         };
-        let age = answer.pointer(&format!("/configs/{name}/value_int")).and_then(Value::as_u64);
+        let age = response.pointer(&format!("/configs/{name}/value_int")).and_then(Value::as_u64);
         Ok(age.filter(|seconds| *seconds > 0))
     }
 
-    /// Files that lightningd cannot run without, by its configuration.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// The paths of the plugins without which lightningd refuses to run.
     pub(crate) async fn important_plugins(&self) -> Result<Vec<String>> {
         let name = "important-plugin";
-        let answer: Value = match self.cln.call(LIST_CONFIGS, json!({"config": name})).await {
-            Ok(answer) => answer,
-            // It is not configured at all.
+        let response: Value = match self.cln.call(LIST_CONFIGS, json!({"config": name})).await {
+            Ok(response) => response,
+            // The option is not set.
             Err(Error::Refused { .. }) => return Ok(Vec::new()),
             Err(error) => return Err(error),
         };
-        let config = answer.pointer(&format!("/configs/{name}"));
+        let config = response.pointer(&format!("/configs/{name}"));
         let values = config.and_then(|config| config.get("values_str")?.as_array());
         let paths = values.into_iter().flatten().filter_map(Value::as_str);
-        Ok(paths.map(|path| text(path, 4_096)).collect())
+        Ok(paths.map(|path| printable(path, 4_096)).collect())
     }
 }

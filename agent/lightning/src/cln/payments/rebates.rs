@@ -11,7 +11,7 @@ use crate::cln::client::Cln;
 use crate::cln::error::{Error, Result};
 use crate::cln::forward::Forward;
 use crate::cln::method::{AllowList, Kind, LIST_FORWARDS, LIST_PEER_CHANNELS, MIB, Method, read};
-use crate::cln::number::{Msat, channel_number};
+use crate::cln::number::{Msat, parse_channel_id};
 use crate::cln::socket::Timeouts;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -31,7 +31,7 @@ const LIST_PAYS: &str = "listpays";
 const WRONG_PARAMETERS: i64 = -32_602;
 /// A pending payment that no channel carries after this many seconds never left.
 const LOST_AFTER_S: u64 = 600;
-/// Most forwards of one reading.
+/// The limit on all pages of one query.
 const MAX_FORWARDS: usize = 10_000_000;
 
 static METHODS: [Method; 11] = [
@@ -56,11 +56,11 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
 /// One of our invoices.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Invoice {
-    /// Its unique label.
+    /// The invoice's unique label.
     pub label: String,
-    /// Its text, unless it is a BOLT 12 invoice.
+    /// The BOLT 11 text; `None` for a BOLT 12 invoice.
     pub bolt11: Option<String>,
-    /// Its state.
+    /// The invoice's state.
     pub status: InvoiceStatus,
 }
 
@@ -68,18 +68,18 @@ pub struct Invoice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum InvoiceStatus {
-    /// It can be paid.
+    /// The invoice can be paid.
     Unpaid,
-    /// It was paid.
+    /// The invoice was paid.
     Paid,
-    /// It expired unpaid.
+    /// The invoice has expired unpaid.
     Expired,
 }
 
 /// The terms of a BOLT 11 invoice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PaymentRequest {
-    /// The node that signed it.
+    /// The node that signed the invoice.
     pub payee: String,
     /// The payment hash.
     pub hash: String,
@@ -96,7 +96,7 @@ pub enum PayStatus {
     Unknown,
     /// An attempt may still succeed.
     Pending,
-    /// It is paid.
+    /// The payment has succeeded.
     Complete {
         /// The routing fee.
         fee_msat: u64,
@@ -178,14 +178,14 @@ struct Htlc {
 }
 
 impl Pays {
-    /// Whether it is pending, and only by attempts that began long ago.
+    /// Whether the payment is pending, and all its open attempts are older than [`LOST_AFTER_S`].
     fn is_stale(&self, now_s: u64) -> bool {
         let is_old = |at_s: u64| now_s.saturating_sub(at_s) >= LOST_AFTER_S;
         let mut open = self.pays.iter().filter(|pay| pay.status != "failed");
         self.status() == PayStatus::Pending && open.all(|pay| pay.created_at.is_some_and(is_old))
     }
 
-    /// Each run of a paying plugin has an entry of its own.
+    /// Combines the entries, of which each run of a paying plugin has its own.
     fn status(&self) -> PayStatus {
         if let Some(paid) = self.pays.iter().find(|pay| pay.status == "complete") {
             let amounts = paid.amount_sent_msat.zip(paid.amount_msat);
@@ -201,35 +201,30 @@ impl Pays {
     }
 }
 
-/// A client of one node that issues invoices and may pay anybody.
+/// A client of one node that issues invoices, and can pay any invoice.
 #[derive(Debug)]
 pub struct Rebates {
     cln: Cln,
 }
 
 impl Rebates {
-    /// A client of the node behind a socket; nothing is dialled until something is asked.
+    /// Creates a client for the node's socket, without connecting.
     #[must_use]
     pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
-        Self { cln: Cln::new(socket, limits).calling(AllowList(&METHODS)) }
+        Self { cln: Cln::new(socket, limits).with_allow_list(AllowList(&METHODS)) }
     }
 
     /// Our open channels.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn channels(&self) -> Result<Vec<Channel>> {
         self.cln.list_channels().await
     }
 
     /// The aliases by which our node forwards, by the ids of the confirmed channels.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn local_aliases(&self) -> Result<BTreeMap<u64, u64>> {
         let listed: AliasedChannels = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
         let ids = |channel: AliasedChannel| {
-            channel_number(&channel.short_channel_id?).zip(channel_number(&channel.alias?.local?))
+            parse_channel_id(&channel.short_channel_id?)
+                .zip(parse_channel_id(&channel.alias?.local?))
         };
         Ok(listed.channels.into_iter().filter_map(ids).collect())
     }
@@ -237,9 +232,10 @@ impl Rebates {
     /// The forwards that settled at or after a Unix second, oldest first.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] over ten million; those of any read.
+    /// [`Error::TooLarge`] over ten million.
     pub async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
-        let (mut after, mut forwards) = (self.cln.settled_before(since_s).await?, Vec::new());
+        let mut after = self.cln.settled_before(since_s).await?;
+        let mut forwards = Vec::new();
         while forwards.len() <= MAX_FORWARDS {
             let page = self.cln.settled_after(after).await?;
             forwards.extend(page.forwards);
@@ -254,7 +250,7 @@ impl Rebates {
     /// Creates an invoice and returns its BOLT 11 text.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the label or the preimage has an invoice already; those of any read.
+    /// [`Error::Refused`] if the label or the preimage has an invoice already.
     pub async fn add_invoice(
         &self,
         label: &str,
@@ -274,9 +270,6 @@ impl Rebates {
     }
 
     /// An invoice by its hash.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn invoice(&self, hash: &str) -> Result<Option<Invoice>> {
         let listed: Invoices = self.cln.call(LIST_INVOICES, json!({"payment_hash": hash})).await?;
         Ok(listed.invoices.into_iter().next())
@@ -285,8 +278,8 @@ impl Rebates {
     /// Deletes an invoice if it is unpaid, which is the only way to cancel it.
     ///
     /// # Errors
-    /// [`Error::Refused`] if it is paid, expired or unknown; [`Error::Ambiguous`] if the answer is
-    /// lost.
+    /// [`Error::Refused`] if it is paid, expired or unknown; [`Error::Ambiguous`] if the response
+    /// is lost.
     pub async fn delete_unpaid_invoice(&self, label: &str) -> Result<()> {
         let params = json!({"label": label, "status": "unpaid"});
         self.cln.call::<IgnoredAny>(DELETE_INVOICE, params).await.map(drop)
@@ -296,7 +289,7 @@ impl Rebates {
     /// get around the limits of [`Rebates::pay`].
     ///
     /// # Errors
-    /// [`Error::Invalid`] or [`Error::Refused`] for any other text; those of any read.
+    /// [`Error::Invalid`] or [`Error::Refused`] for any other text.
     pub async fn decode(&self, invoice: &str) -> Result<PaymentRequest> {
         let raw: Decoded = self.cln.call(DECODE, json!({"string": invoice})).await?;
         if !raw.valid || raw.r#type != "bolt11 invoice" {
@@ -312,9 +305,6 @@ impl Rebates {
 
     /// A channel whose pending splice-out leaves less than `msat` to send. lightningd could still
     /// choose it for a payment of that amount.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn channel_emptied_by_splice(&self, msat: u64) -> Result<Option<u64>> {
         let is_emptied = |reading: &ChannelReading| {
             let is_splice_out =
@@ -357,7 +347,7 @@ impl Rebates {
     /// seconds. Returns the hop that has failed, if any; [`Rebates::payment`] has the state.
     ///
     /// # Errors
-    /// [`Error::Ambiguous`] when the payment may have left; those of any read.
+    /// [`Error::Ambiguous`] when the payment may have left.
     pub async fn pay_over(
         &self,
         invoice: &str,
@@ -371,28 +361,25 @@ impl Rebates {
             "route": route(hops)?, "payment_hash": hash, "payment_secret": secret,
             "bolt11": invoice, "amount_msat": hops.last().map(|hop| hop.amount_msat),
         });
-        let mut answer = self.cln.ask::<IgnoredAny>(SEND_PAY, params).await?;
-        if answer.is_ok() {
+        let mut response = self.cln.try_call::<IgnoredAny>(SEND_PAY, params).await?;
+        if response.is_ok() {
             let params = json!({ "payment_hash": hash, "timeout": wait_s });
-            answer = self.cln.ask(WAIT_SEND_PAY, params).await?;
+            response = self.cln.try_call(WAIT_SEND_PAY, params).await?;
         }
 
-        Ok(answer.err().and_then(|refusal| match failed(&refusal) {
+        Ok(response.err().and_then(|rpc_error| match failed(&rpc_error) {
             Course::Failed { at, .. } => Some(at),
             _ => None,
         }))
     }
 
     /// The state of a payment.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn payment(&self, hash: &str) -> Result<PayStatus> {
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let pays = self.pays(hash).await?;
         // lightningd stores a payment before its HTLC, and after a crash between the two lists it
         // as pending for ever.
-        if !pays.is_stale(now_s) || self.carries(hash).await? {
+        if !pays.is_stale(now_s) || self.has_htlc(hash).await? {
             return Ok(pays.status());
         }
         // Its HTLC may have been settled between the two readings.
@@ -404,7 +391,8 @@ impl Rebates {
         self.cln.call(LIST_PAYS, json!({"payment_hash": hash})).await
     }
 
-    async fn carries(&self, hash: &str) -> Result<bool> {
+    /// Whether any channel has a pending HTLC with this hash.
+    async fn has_htlc(&self, hash: &str) -> Result<bool> {
         let all: AllChannels = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
         let mut htlcs = all.channels.iter().flat_map(|channel| &channel.htlcs);
         Ok(htlcs.any(|htlc| htlc.payment_hash == hash))

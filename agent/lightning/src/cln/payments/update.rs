@@ -28,8 +28,7 @@ impl ChannelUpdate {
     /// Reads the hex of a failure that is about a policy. `None` for other failures, and without
     /// a complete update: BOLT 4 makes it optional.
     pub(super) fn from_failure(hex: &str) -> Option<Self> {
-        let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-        let message: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+        let message = hex::decode(hex).ok()?;
         let mut rest = message.as_slice();
         let details_bytes = match u16::from_be_bytes(take(&mut rest)?) {
             // amount_below_minimum and fee_insufficient repeat the HTLC's amount,
@@ -40,10 +39,12 @@ impl ChannelUpdate {
             0x100e => 0,
             _ => return None,
         };
+
         rest = rest.get(details_bytes..)?;
         let length = u16::from_be_bytes(take(&mut rest)?);
         let update = rest.get(..length.into())?;
         rest = update.strip_prefix(&MESSAGE_TYPE).unwrap_or(update).get(HEADER_BYTES..)?;
+
         let [flags] = take(&mut rest)?;
         let policy = Policy {
             time_lock_delta: u16::from_be_bytes(take(&mut rest)?).into(),

@@ -44,7 +44,7 @@ pub struct Event {
     /// A channel's account, `wallet` or `external`.
     #[serde(alias = "account_id")]
     pub account: String,
-    /// Its kind.
+    /// The kind of the event.
     #[serde(alias = "primary_tag")]
     pub tag: Tag,
     /// Unix seconds.
@@ -91,14 +91,14 @@ struct Events {
     events: Vec<Event>,
 }
 
-/// Which events to list. The node has no pages of them.
+/// A filter on the bookkeeper's events, which the node cannot return in pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventQuery<'a> {
-    /// All.
+    /// All events.
     All,
-    /// Those of one account.
+    /// The events of one account.
     Account(&'a str),
-    /// Those of one payment hash or transaction; since Core Lightning 24.08.
+    /// The events of one payment hash or transaction; since Core Lightning 24.08.
     Payment(&'a str),
 }
 
@@ -124,6 +124,7 @@ impl Records {
             Err(Error::Refused { reason, .. }) if reason.contains("not found") => Vec::new(),
             listed => listed?.events,
         };
+
         events.retain(|event| match query {
             EventQuery::All => true,
             EventQuery::Account(account) => event.account == account,
@@ -181,6 +182,7 @@ impl Records {
             event.account == channel.account
                 && matches!(event.tag, Tag::ChannelOpen | Tag::ChannelClose)
         };
+
         let mut pending = vec![channel.funding_txid.clone()];
         pending.extend(channel.last_txid.clone().filter(|_| !channel.is_open));
         let mut seen = BTreeSet::new();
@@ -198,6 +200,7 @@ impl Records {
                 events.push(event);
             }
         }
+
         if events.is_empty() {
             events = self.events(EventQuery::Account(&channel.account)).await?;
             events.retain(is_wanted);

@@ -2,7 +2,8 @@
 
 use super::{LIST_SEND_PAYS, Records};
 use crate::cln::error::Result;
-use crate::cln::number::{Msat, text};
+use crate::cln::number::Msat;
+use debal_text::printable;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -10,9 +11,9 @@ use std::collections::BTreeMap;
 /// The pending parts of one payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingPayment {
-    /// Their amount, with routing fees.
+    /// The total of the parts, with routing fees.
     pub amount_msat: u64,
-    /// When the first began, in Unix seconds.
+    /// The time at which the first part began, in Unix seconds.
     pub created_s: u64,
 }
 
@@ -40,7 +41,7 @@ impl Parts {
             }
 
             let empty = PendingPayment { amount_msat: 0, created_s: part.created_at };
-            let payment = by_hash.entry(text(&part.payment_hash, 64)).or_insert(empty);
+            let payment = by_hash.entry(printable(&part.payment_hash, 64)).or_insert(empty);
             payment.amount_msat = payment.amount_msat.saturating_add(part.amount_sent_msat.0);
             payment.created_s = payment.created_s.min(part.created_at);
         }

@@ -1,62 +1,62 @@
-//! The words of the chain.
+//! The requests and responses of the chain process.
 
 use serde::{Deserialize, Serialize};
 
-/// What the chain can be asked.
+/// A request to the chain.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub enum ChainRequest {
-    /// Height of the newest block.
+    /// Returns the height.
     Tip {},
-    /// Answers once the chain is above this height, or after some seconds: the height.
+    /// Returns the height once it exceeds `above`, or after a few seconds.
     Wait {
         /// The height.
         above: u32,
     },
-    /// One block, hex.
+    /// Returns one block, in hex.
     Block {
-        /// Its height.
+        /// The block's height.
         height: u32,
     },
-    /// Takes a transaction for the next block.
+    /// Adds a transaction to the mempool.
     Submit {
-        /// Hex.
+        /// The transaction, in hex.
         transaction: String,
     },
-    /// Ids of the transactions that wait for a block.
+    /// Lists the ids of the transactions in the mempool.
     Waiting {},
-    /// Makes blocks.
+    /// Mines blocks.
     Mine {
-        /// How many.
+        /// The number of blocks.
         blocks: u32,
     },
     /// Pays from the miner's coins.
     Fund {
-        /// To whom.
+        /// The outputs to create.
         outputs: Vec<TreasuryOutput>,
     },
-    /// Unspent coins of a script.
+    /// Lists the unspent coins of a script.
     Coins {
-        /// Hex.
+        /// The script, in hex.
         script: String,
     },
-    /// Values of these outputs, nothing for one that is spent or was never there.
+    /// Returns the value of each output, or `null` if it is spent or unknown.
     Unspent {
-        /// `txid:output` each.
+        /// The outputs, each as `txid:output`.
         outputs: Vec<String>,
     },
-    /// What exists, and what was refused.
+    /// Returns a [`ChainAudit`].
     Audit {},
     /// End the process.
     Stop {},
 }
 
-/// A payment of the miner.
+/// An output that the miner pays.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreasuryOutput {
-    /// Script, hex.
+    /// The script, in hex.
     pub script: String,
-    /// Satoshi.
+    /// The value.
     pub sat: u64,
 }
 
@@ -65,22 +65,22 @@ pub struct TreasuryOutput {
 pub struct Coin {
     /// `txid:output`.
     pub output: String,
-    /// Satoshi.
+    /// The value.
     pub sat: u64,
 }
 
-/// Answer of `audit`.
+/// The response to `audit`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainAudit {
-    /// Newest block.
+    /// The block height.
     pub height: u32,
-    /// Made by blocks so far.
+    /// The total that blocks have created.
     pub minted_sat: u64,
-    /// In all unspent outputs.
+    /// The total of all unspent outputs.
     pub unspent_sat: u64,
-    /// Paid to miners by transactions.
+    /// The total of all transaction fees.
     pub fees_sat: u64,
-    /// Transactions that were refused, with the rule they broke; the last hundred.
+    /// The last hundred refused transactions, each with the rule that it broke.
     pub refused: Vec<String>,
     /// Whether scripts are verified.
     pub verifies_scripts: bool,

@@ -1,4 +1,4 @@
-//! Thirty-two bytes as hex, for the types that must not print themselves.
+//! Serialises 32-byte hashes and secrets as hex, for use with `#[serde(with = "hex32")]`.
 
 use debal_crypto::bytes::{decode_hex, encode_hex};
 use debal_crypto::{LockHash, Secret};
@@ -7,9 +7,9 @@ use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
 /// A type of 32 bytes.
 pub trait Bytes32: Sized {
-    /// Its bytes.
+    /// Returns the bytes.
     fn bytes(&self) -> &[u8; 32];
-    /// From its bytes.
+    /// Wraps the bytes.
     fn from_bytes(bytes: [u8; 32]) -> Self;
 }
 
@@ -40,14 +40,12 @@ impl Bytes32 for PaymentSecret {
     }
 }
 
-/// # Errors
-/// The serializer's.
+/// Writes the value as 64 hex digits.
 pub fn serialize<T: Bytes32, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_str(&encode_hex(value.bytes()))
 }
 
-/// # Errors
-/// Text that is not 64 hex digits; the text is not repeated, it may be a secret.
+/// Reads 64 hex digits. The error does not quote the text, which may be a secret.
 pub fn deserialize<'de, T: Bytes32, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
     let text = String::deserialize(from)?;
     decode_hex(&text).map(T::from_bytes).map_err(|_| D::Error::custom("not 64 hex digits"))

@@ -1,7 +1,7 @@
-//! The words between a `debal-ldk` process and whoever asks it: one JSON object a line.
+//! The control protocol of a `debal-ldk` process, which has one JSON object on each line.
 //!
-//! The first line of a connection is the token. Each request is answered by `{"ok": …}` or
-//! `{"error": …}`. Amounts are msat unless their name says satoshi; hashes and secrets are hex.
+//! The first line of a connection is the token. The response to each request is `{"ok": …}` or
+//! `{"error": …}`. Amounts are in msat unless their name says sat, and hashes and secrets are hex.
 
 mod chain;
 pub mod hex32;
@@ -18,41 +18,40 @@ use debal_types::{Height, PaymentSecret};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
-/// Longest request a process reads.
+/// The size limit of a request.
 pub const MAX_REQUEST_BYTES: usize = 1 << 20;
-/// Longest answer a client reads: a block with many transactions.
+/// The size limit of a response. The largest is a block with many transactions.
 pub(crate) const MAX_ANSWER_BYTES: usize = 16 << 20;
-/// What a node's transaction that funds a channel pays the miner: one input, two outputs, more than
-/// a satoshi a byte.
+/// The fee of a funding transaction with one input and two outputs, at over 1 sat per byte.
 pub const FUNDING_FEE_SAT: u64 = 400;
 
-/// What a node can be asked.
+/// A request to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub enum NodeRequest {
-    /// Who it is.
+    /// Return the node's [`NodeInfo`].
     Info {},
-    /// Its open channels.
+    /// List the open channels.
     Channels {},
-    /// Claim a held leg.
+    /// Settle a held HTLC.
     Claim {
-        /// What opens it.
+        /// The preimage.
         #[serde(with = "hex32")]
         secret: Secret,
     },
-    /// Give a held leg back.
+    /// Fail a held HTLC back.
     GiveBack {
-        /// Its hash.
+        /// The payment hash.
         #[serde(with = "hex32")]
         hash: LockHash,
     },
-    /// Both legs under a hash.
+    /// Return the state of both HTLCs under a hash.
     State {
         /// The hash.
         #[serde(with = "hex32")]
         hash: LockHash,
     },
-    /// Every leg that it ever had.
+    /// List the HTLCs under all hashes.
     Legs {
         /// Only those that are held or in flight.
         open: bool,
@@ -64,71 +63,71 @@ pub enum NodeRequest {
     },
     /// Connect to a peer, now and whenever the connection is lost.
     Connect {
-        /// Its key.
+        /// The peer's key.
         peer: NodeKey,
-        /// Where it listens.
+        /// The peer's address.
         address: SocketAddr,
     },
     /// Open a channel from the node's own coins.
     Open {
-        /// With whom.
+        /// The peer's key.
         peer: NodeKey,
-        /// Its capacity.
+        /// The channel's capacity.
         capacity_sat: u64,
-        /// What the peer owns from the start.
+        /// The amount that is pushed to the peer.
         peer_msat: u64,
     },
-    /// Set what the node asks for payments that leave it over a channel.
+    /// Set the node's forwarding policy for a channel.
     Policy {
         /// The channel.
         channel: ChannelId,
-        /// Fixed part.
+        /// The base fee.
         base_msat: u32,
-        /// Millionths of the amount.
+        /// The proportional fee, in parts per million.
         ppm: u32,
         /// Blocks between the incoming and the outgoing HTLC; LDK takes 48 at least.
         cltv: u16,
     },
-    /// What the node knows of the network by gossip.
+    /// List the channels that the node knows from gossip.
     Network {},
-    /// An invoice for a payment of any number of hops; it is claimed when it comes.
+    /// Create an invoice, which is settled as soon as it is paid.
     Invoice {
-        /// Exactly so much.
+        /// The exact amount.
         amount_msat: u64,
     },
     /// Pay an invoice: the node finds routes, learns from failures, and may split.
     Pay {
-        /// What to pay.
+        /// The invoice.
         invoice: Invoice,
-        /// Time for new routes.
+        /// The time for which new routes are tried.
         limit_ms: u64,
-        /// Most fee.
+        /// The fee limit.
         max_fee_msat: u64,
     },
     /// Pay an invoice along exactly this route.
     PayRoute {
-        /// What to pay; the node's own makes it a circular payment.
+        /// The invoice. The node's own makes this a circular payment.
         invoice: Invoice,
         /// The route.
         hops: Vec<Hop>,
     },
-    /// What went through its hands.
+    /// Return the node's [`LedgerFields`].
     Ledger {},
     /// End the process after everything is on disk.
     Stop {},
 }
 
-/// [`Hold`] as it travels.
+/// The wire form of [`Hold`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldFields {
     /// Payment hash.
     #[serde(with = "hex32")]
     pub hash: LockHash,
-    /// By this channel.
+    /// The incoming channel.
     pub channel: ChannelId,
-    /// Exactly so much.
+    /// The exact amount.
     pub amount_msat: Msat,
-    /// Not expiring before.
+    /// The minimum expiry height.
     pub expiry: Height,
 }
 
@@ -138,45 +137,45 @@ impl From<Hold> for HoldFields {
     }
 }
 
-/// Answer of `hold`.
+/// The response to `hold`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ready {
-    /// For the leg's payer.
+    /// The payment secret that the payer must include.
     #[serde(with = "hex32")]
     pub payment_secret: PaymentSecret,
 }
 
-/// Answer of `info`.
+/// The response to `info`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Key.
+    /// The node's public key.
     pub key: NodeKey,
-    /// Name.
+    /// The node's alias.
     pub alias: String,
     /// LDK and its version.
     pub implementation: String,
     /// Always `regtest`.
     pub chain: String,
-    /// Newest block.
+    /// The block height.
     pub height: Height,
-    /// Whether it follows the chain.
+    /// Whether the node is synced to the chain.
     pub synced: bool,
-    /// Where peers reach it.
+    /// The address for Lightning peers.
     pub peers_at: SocketAddr,
     /// The script that its coins are paid to, hex.
     pub wallet_script: String,
 }
 
-/// Answer of `channels`.
+/// The response to `channels`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelList {
-    /// Newest block when they were read.
+    /// The block height at which the channels were read.
     pub height: Height,
-    /// Ascending by id.
+    /// The channels, in ascending order of id.
     pub channels: Vec<ChannelFields>,
 }
 
-/// One open channel; the words of [`crate::node::LightningChannel`].
+/// One open channel, with the fields of [`crate::node::LightningChannel`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub struct ChannelFields {
@@ -193,27 +192,27 @@ pub struct ChannelFields {
     pub funding: String,
 }
 
-/// Answer of `state`.
+/// The response to `state`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StateFields {
-    /// The leg that pays the node.
+    /// The incoming HTLC.
     pub incoming: IncomingFields,
-    /// The leg that it pays.
+    /// The outgoing HTLC.
     pub outgoing: OutgoingFields,
 }
 
-/// One of the answers of `legs`: both legs under a hash.
+/// One entry in the response to `legs`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LegFields {
     /// The hash.
     #[serde(with = "hex32")]
     pub hash: LockHash,
-    /// How they stand.
+    /// The state of both HTLCs.
     #[serde(flatten)]
     pub state: StateFields,
 }
 
-/// [`Incoming`] as it travels.
+/// The wire form of [`Incoming`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "snake_case")]
 #[allow(missing_docs)]
@@ -225,7 +224,7 @@ pub enum IncomingFields {
     GivenBack,
 }
 
-/// [`Outgoing`] as it travels.
+/// The wire form of [`Outgoing`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "snake_case")]
 #[allow(missing_docs)]
@@ -262,27 +261,27 @@ impl From<StateFields> for LegState {
     }
 }
 
-/// Answer of `open`: the channel is on its way to a block.
+/// The response to `open`. The funding transaction is not confirmed yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Opening {
     /// Transaction id and output that fund it.
     pub funding: String,
-    /// What the funding transaction pays the miner.
+    /// The fee of the funding transaction.
     pub chain_fee_sat: u64,
 }
 
-/// An invoice, without BOLT 11's letters around it.
+/// The fields of an invoice, without the BOLT 11 encoding.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Invoice {
-    /// Who is paid.
+    /// The payee's key.
     pub payee: NodeKey,
     /// Payment hash.
     #[serde(with = "hex32")]
     pub hash: LockHash,
-    /// What the payee's node demands.
+    /// The payment secret that the payer must include.
     #[serde(with = "hex32")]
     pub payment_secret: PaymentSecret,
-    /// Amount.
+    /// The amount.
     pub amount_msat: u64,
 }
 
@@ -291,47 +290,47 @@ pub struct Invoice {
 pub struct Hop {
     /// The channel.
     pub channel: ChannelId,
-    /// Its far end.
+    /// The node that receives the HTLC.
     pub to: NodeKey,
-    /// What `to` keeps for passing the payment on; 0 at the payee.
+    /// The forwarding fee of `to`; 0 at the payee.
     pub fee_msat: u64,
-    /// Blocks that `to` wants between its incoming and its outgoing HTLC; the payee: until expiry.
+    /// The CLTV delta of `to`, which at the payee is the final delta.
     pub cltv: u32,
 }
 
-/// How a payment ended.
+/// The result of a payment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Paid {
     /// Whether the payee has the amount.
     pub succeeded: bool,
-    /// Why not, in snake case.
+    /// The cause of a failure, in snake case.
     pub reason: Option<String>,
-    /// Fees paid to the nodes between.
+    /// The routing fees.
     pub fee_msat: u64,
-    /// Most hops of a part that arrived.
+    /// The length of the longest route that succeeded.
     pub hops: u64,
     /// Parts that arrived.
     pub parts: u64,
     /// Parts sent, failed ones included.
     pub attempts: u64,
-    /// How likely the payer took its first route to be, millionths.
+    /// The payer's estimate that its first route would succeed, in parts per million.
     pub chance_ppm: u64,
-    /// Where parts failed, in their order; the last sixteen.
+    /// The last sixteen failures of parts, in order.
     pub failures: Vec<HopFailure>,
 }
 
-/// Where one part of a payment failed.
+/// The place and cause of one part's failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HopFailure {
-    /// Position in the route, from 0; none if the payee refused or nobody can tell.
+    /// The position in the route, from 0; `None` if the payee refused, or if it is unknown.
     pub hop: Option<u32>,
     /// The channel that did not carry it.
     pub channel: Option<ChannelId>,
-    /// In the node's words.
+    /// The node's error message.
     pub reason: String,
 }
 
-/// Answer of `network`.
+/// The response to `network`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Network {
     /// Announced channels.
@@ -343,23 +342,23 @@ pub struct Network {
 pub struct Announced {
     /// The channel.
     pub channel: ChannelId,
-    /// Its ends.
+    /// The keys of both ends.
     pub ends: [NodeKey; 2],
-    /// Fixed fee and millionths that each end asks, once it has told.
+    /// Each end's base fee in msat and rate in ppm, once it has announced them.
     pub fees: [Option<(u32, u32)>; 2],
 }
 
-/// Answer of `ledger`: what a node did since it was made, over restarts too. Sums over all nodes
-/// must match.
+/// The response to `ledger`: the node's totals since its creation, across restarts. The sums over
+/// all nodes must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedgerFields {
-    /// Amounts and fees of its own payments, legs included.
+    /// The amounts and fees of the node's own payments, including legs.
     pub paid_msat: u64,
-    /// Of these, fees.
+    /// The part of `paid_msat` that is routing fees.
     pub fees_paid_msat: u64,
-    /// Amounts it was paid.
+    /// The amounts that the node has received.
     pub received_msat: u64,
-    /// Fees it earned by passing payments on.
+    /// The fees that the node has earned by forwarding.
     pub fees_earned_msat: u64,
     /// Channels that were closed.
     pub closed: Vec<Closed>,
@@ -368,25 +367,25 @@ pub struct LedgerFields {
 /// A closed channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Closed {
-    /// LDK's id of it, hex.
+    /// LDK's id of the channel, in hex.
     pub channel: String,
     /// The other end.
     pub peer: Option<NodeKey>,
-    /// Closed without the peer's consent, by either side.
+    /// Whether either side force-closed the channel.
     pub by_force: bool,
-    /// In LDK's words.
+    /// LDK's reason for the close.
     pub reason: String,
-    /// What was this node's.
+    /// This node's balance at the close.
     pub local_msat: Option<u64>,
 }
 
-/// Why a process did not do what it was asked.
+/// The reason why a process refused a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Refusal {
     /// There is no such channel.
     UnknownChannel {
-        /// The channel asked for.
+        /// The requested channel.
         channel: ChannelId,
     },
     /// The hash was used before.
@@ -395,9 +394,9 @@ pub enum Refusal {
         #[serde(with = "hex32")]
         hash: LockHash,
     },
-    /// Nothing left the node.
+    /// The payment was not sent.
     NotSent {
-        /// Why.
+        /// The cause.
         message: String,
     },
     /// Nothing is held.
@@ -406,13 +405,13 @@ pub enum Refusal {
         #[serde(with = "hex32")]
         hash: LockHash,
     },
-    /// It went back.
+    /// The HTLC was already failed back.
     GivenBack {
         /// The hash.
         #[serde(with = "hex32")]
         hash: LockHash,
     },
-    /// It is claimed.
+    /// The HTLC was already settled.
     Claimed {
         /// The hash.
         #[serde(with = "hex32")]
@@ -420,7 +419,7 @@ pub enum Refusal {
     },
     /// Anything else.
     Refused {
-        /// What is wrong, and what would help.
+        /// The error message.
         message: String,
     },
 }
@@ -454,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_words_are_refused() {
+    fn unknown_operations_and_fields_are_refused() {
         for line in [r#"{"op":"dance"}"#, r#"{"op":"info","why":1}"#, "[]", "{}"] {
             assert!(serde_json::from_str::<NodeRequest>(line).is_err(), "{line}");
         }

@@ -6,7 +6,7 @@ use debal_types::PaymentSecret;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
-/// A request; [`crate::ldk::LdkNode`] has a method for each, which names its answer.
+/// A request; [`crate::ldk::LdkNode`] has a method for each, which names its response.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 #[allow(missing_docs)]
@@ -90,11 +90,11 @@ pub struct History {
     pub pending: Vec<Vec<RouteHtlc>>,
     /// The number of failed ones.
     pub failed: u64,
-    /// The amounts of the BOLT 11 invoices that it paid.
+    /// The amounts of the BOLT 11 invoices that the node paid.
     pub invoices_paid_msat: u64,
-    /// Their routing fees.
+    /// The routing fees of those payments.
     pub invoice_fees_msat: u64,
-    /// The amounts of its own BOLT 11 invoices that were paid.
+    /// The amounts that the node received for its own BOLT 11 invoices.
     pub invoices_received_msat: u64,
 }
 
@@ -158,7 +158,7 @@ pub struct GraphEdge {
     pub channel: ChannelId,
     /// The value of its funding output.
     pub capacity_sat: u64,
-    /// Its ends, the smaller key first.
+    /// The keys of both ends, the smaller one first.
     pub ends: [NodeKey; 2],
     /// The policy of each end.
     pub policies: [Option<ChannelPolicy>; 2],
@@ -237,7 +237,7 @@ pub enum FailureCause {
 /// The terms of a BOLT 11 invoice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvoiceTerms {
-    /// The node that signed it.
+    /// The node that signed the invoice.
     pub payee: NodeKey,
     /// The payment hash.
     #[serde(with = "hex32")]
@@ -252,11 +252,11 @@ pub struct InvoiceTerms {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InvoiceStatus {
-    /// It can be paid.
+    /// The invoice can be paid.
     Open,
-    /// It was paid.
+    /// The invoice was paid.
     Paid,
-    /// It was cancelled or has expired.
+    /// The invoice was cancelled or has expired.
     Cancelled,
 }
 

@@ -43,14 +43,14 @@ struct Event<'a> {
 impl Page<'_> {
     fn decode(self) -> Option<lnrpc::ForwardingHistoryResponse> {
         // Old nodes fill only the fields that are skipped here.
-        let filled = |text: &str| text.parse().ok().filter(|number| *number > 0);
+        let non_zero = |text: &str| text.parse().ok().filter(|number| *number > 0);
         let event = |event: Event<'_>| {
             Some(lnrpc::ForwardingEvent {
-                timestamp_ns: filled(event.timestamp_ns)?,
+                timestamp_ns: non_zero(event.timestamp_ns)?,
                 chan_id_in: event.chan_id_in.parse().ok()?,
                 chan_id_out: event.chan_id_out.parse().ok()?,
-                amt_in_msat: filled(event.amt_in_msat)?,
-                amt_out_msat: filled(event.amt_out_msat)?,
+                amt_in_msat: non_zero(event.amt_in_msat)?,
+                amt_out_msat: non_zero(event.amt_out_msat)?,
                 fee_msat: event.fee_msat.parse().ok()?,
                 ..Default::default()
             })
@@ -128,7 +128,11 @@ impl Graph<'_> {
 
 impl Edge<'_> {
     fn decode(self) -> Option<lnrpc::ChannelEdge> {
-        let policy = |it: Option<Policy<'_>>| it.map_or(Some(None), |it| it.decode().map(Some));
+        // The outer `None` is a parse failure, and the inner one a missing policy.
+        let policy = |raw: Option<Policy<'_>>| match raw {
+            Some(raw) => raw.decode().map(Some),
+            None => Some(None),
+        };
         Some(lnrpc::ChannelEdge {
             channel_id: self.channel_id.parse().ok()?,
             chan_point: self.chan_point,
@@ -160,7 +164,7 @@ impl Policy<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::lnd::json::{Reply, Shapes};
+    use crate::lnd::json::{Reply, Schema};
     use crate::lnd::permission::{DESCRIBE_GRAPH, FORWARDING_HISTORY};
     use crate::lnd::proto::lnrpc;
 
@@ -169,13 +173,13 @@ mod tests {
     where
         A: prost::Message + Default + PartialEq + std::fmt::Debug + 'static,
     {
-        let shapes = Shapes::of(method).unwrap();
-        let direct = shapes.reply(usual.as_bytes()).unwrap();
+        let schema = Schema::of(method).unwrap();
+        let direct = schema.reply(usual.as_bytes()).unwrap();
         assert!(matches!(direct, Reply::Decoded(_)));
-        let general = Reply::Encoded(shapes.answer(usual.as_bytes()).unwrap());
+        let general = Reply::Encoded(schema.to_protobuf(usual.as_bytes()).unwrap());
         assert_eq!(direct.decode::<A>().unwrap(), general.decode::<A>().unwrap());
         for (old, new) in changes {
-            let reply = shapes.reply(usual.replace(old, new).as_bytes()).unwrap();
+            let reply = schema.reply(usual.replace(old, new).as_bytes()).unwrap();
             assert!(matches!(reply, Reply::Encoded(_)), "{new}");
         }
     }

@@ -1,9 +1,10 @@
-//! How much a channel can carry now, by the rules LND applies to its own payments.
+//! Computes how much a channel can send and receive, by the rules that lnd applies to its own
+//! payments.
 //!
-//! It rounds against us: what it says can be sent, can be sent unless a peer acts meanwhile.
+//! All rounding is conservative, so these amounts can be sent unless the peer changes the channel.
 
 use super::id::PaymentHash;
-use crate::lnd::convert::Reading;
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::Result;
 use crate::lnd::permission::LIST_CHANNELS;
 use crate::lnd::proto::lnrpc;
@@ -12,26 +13,26 @@ use crate::lnd::types::{Channel, HtlcLimits};
 /// Weight of one more HTLC in a commitment transaction.
 const HTLC_WEIGHT: u64 = 172;
 
-/// An HTLC that is open in a channel, whoever's payment it belongs to.
+/// A pending HTLC in a channel, of any payment or forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChannelHtlc {
     /// The payment's hash.
     pub hash: PaymentHash,
-    /// From the peer to us.
+    /// Whether the peer has offered the HTLC to us.
     pub incoming: bool,
-    /// How much, satoshis.
+    /// The amount.
     pub amount_sat: u64,
-    /// The height it expires at.
+    /// The expiry height.
     pub expiry: u32,
 }
 
 /// The alias ids of a channel (`option_scid_alias`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Aliases {
-    /// Those that our node assigned.
+    /// The aliases that our node assigned.
     pub local: Vec<u64>,
-    /// The one that the peer assigned. On a private or unconfirmed channel the peer may forward to
-    /// us by no other id.
+    /// The alias that the peer assigned. On a private or unconfirmed channel, the peer may forward
+    /// to us by no other id.
     pub peer: Option<u64>,
 }
 
@@ -42,37 +43,40 @@ impl Aliases {
     }
 }
 
-/// An open channel and what a payment over it has to leave.
+/// An open channel, with the data that determine how much it can carry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenChannel {
     /// The channel.
     pub channel: Channel,
     /// Weight of its commitment transaction.
     pub commit_weight: u64,
-    /// What the commitment transaction pays, satoshis per 1,000 weight units.
+    /// The fee rate of the commitment transaction, in sat per 1,000 weight units.
     pub sat_per_kw: u64,
-    /// HTLCs in it, both ways.
+    /// The pending HTLCs in both directions.
     pub htlcs: Vec<ChannelHtlc>,
 }
 
 impl OpenChannel {
     pub(super) fn read(raw: &lnrpc::Channel) -> Result<Self> {
-        let reading = Reading(LIST_CHANNELS);
+        let parser = ResponseParser(LIST_CHANNELS);
         let htlcs = raw.pending_htlcs.iter().filter_map(|htlc| {
-            let hash = PaymentHash(htlc.hash_lock.as_slice().try_into().ok()?);
-            let (incoming, expiry) = (htlc.incoming, htlc.expiration_height);
-            let amount_sat = u64::try_from(htlc.amount).ok()?;
-            Some(ChannelHtlc { hash, incoming, amount_sat, expiry })
+            Some(ChannelHtlc {
+                hash: PaymentHash(htlc.hash_lock.as_slice().try_into().ok()?),
+                incoming: htlc.incoming,
+                amount_sat: u64::try_from(htlc.amount).ok()?,
+                expiry: htlc.expiration_height,
+            })
         });
         Ok(Self {
             htlcs: htlcs.collect(),
             channel: Channel::read(raw)?,
-            commit_weight: reading.unsigned(raw.commit_weight, "weight")?,
-            sat_per_kw: reading.unsigned(raw.fee_per_kw, "fee rate")?,
+            commit_weight: parser.unsigned(raw.commit_weight, "weight")?,
+            sat_per_kw: parser.unsigned(raw.fee_per_kw, "fee rate")?,
         })
     }
 
-    /// The id that both ends and the graph have for it: the confirmed one, once there is one.
+    /// The id under which both ends and the graph know the channel: the confirmed one, if it has
+    /// one.
     #[must_use]
     pub fn public_id(&self) -> u64 {
         self.channel.confirmed_id.unwrap_or(self.channel.channel_id)
@@ -138,6 +142,8 @@ impl OpenChannel {
     pub fn in_flight_room_msat(&self, incoming: bool) -> u64 {
         let limits = if incoming { self.channel.remote_limits } else { self.channel.local_limits };
         let offered = self.channel.pending.iter().filter(|htlc| htlc.incoming == incoming);
+
+        // lnd reports whole satoshis, so each amount is rounded up.
         let (count, in_flight_sat) = offered.fold((0_u32, 0_u64), |(count, sum), htlc| {
             (count.saturating_add(1), sum.saturating_add(htlc.amount_sat).saturating_add(1))
         });
@@ -149,12 +155,13 @@ impl OpenChannel {
 
     /// The amount that the side with this balance can still offer the other.
     fn room(&self, balance_sat: u64, limits: HtlcLimits, pays_fees: bool) -> u64 {
-        // LND keeps twice the fee of a commitment with two more HTLCs; what it pays now is in
-        // nobody's balance.
+        // lnd makes the funder keep twice the fee of a commitment with two more HTLCs. The current
+        // commitment fee has already been deducted from the balance.
         let weight = self.commit_weight.saturating_add(2 * HTLC_WEIGHT);
         let buffer_sat = self.sat_per_kw.saturating_mul(2).saturating_mul(weight) / 1_000 + 1;
         let kept_sat = buffer_sat.saturating_sub(self.channel.balance.commit_fee_sat);
         let kept_sat = if pays_fees { kept_sat } else { 0 };
+
         let free_sat = balance_sat.saturating_sub(limits.reserve_sat).saturating_sub(kept_sat);
         free_sat.saturating_mul(1_000)
     }
@@ -191,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn who_pays_the_commitment_fee_keeps_twice_of_it() {
+    fn the_funder_keeps_twice_the_commitment_fee() {
         // 2 * 2,500 * (1,116 + 344) / 1,000 = 7,300, of which 2,810 are paid already.
         let opened = channel(true);
         assert_eq!(opened.can_send_msat(), (596_530 - 10_000 - 7_301 + 2_810) * 1_000);

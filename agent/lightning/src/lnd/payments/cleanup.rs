@@ -1,4 +1,4 @@
-//! Deleting failed payments and cancelled invoices, which otherwise stay in LND's database.
+//! Deleting failed payments and cancelled invoices, which otherwise stay in lnd's database.
 //!
 //! Both methods are optional: they are not in [`super::allow_list`].
 
@@ -11,9 +11,9 @@ impl Payments {
     /// Deletes a payment if it has failed, and otherwise does nothing.
     ///
     /// # Errors
-    /// [`crate::lnd::Error::Denied`] if the macaroon lacks `DeletePayment`; those of any read.
+    /// [`crate::lnd::Error::Denied`] if the macaroon lacks `DeletePayment`.
     pub async fn delete_failed_payment(&self, hash: PaymentHash) -> Result<()> {
-        // LND would also delete a payment that succeeded, and with it the proof of payment.
+        // lnd would also delete a payment that succeeded, and with it the proof of payment.
         let state = self.payment(hash).await?.map(|payment| payment.state);
         if matches!(state, Some(PaymentState::Failed(_))) {
             let request = lnrpc::DeletePaymentRequest { payment_hash: hash.0.to_vec() };
@@ -22,11 +22,11 @@ impl Payments {
         Ok(())
     }
 
-    /// Deletes a cancelled invoice. LND refuses to delete any other.
+    /// Deletes a cancelled invoice. lnd refuses to delete any other.
     ///
     /// # Errors
     /// [`crate::lnd::Error::Unimplemented`] before 0.20; [`crate::lnd::Error::Denied`] if the
-    /// macaroon lacks `DeleteCanceledInvoice`; those of any read.
+    /// macaroon lacks `DeleteCanceledInvoice`.
     pub async fn delete_cancelled_invoice(&self, hash: PaymentHash) -> Result<()> {
         let request = lnrpc::DelCanceledInvoiceReq { invoice_hash: hash.to_string() };
         let lnrpc::DelCanceledInvoiceResp {} = self.lnd.call(DELETE_INVOICE, &request).await?;

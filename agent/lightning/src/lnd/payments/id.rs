@@ -1,11 +1,12 @@
-//! Hashes and secrets of payments.
+//! Payment hashes, preimages and payment addresses.
 //!
-//! A preimage and a payment address must never be printed: who knows one can take or use up a
-//! payment.
+//! The last two are secrets with which a payment can be claimed or an invoice used up, so their
+//! `Debug` output hides them.
 
-use crate::lnd::convert::{read_hex, text, write_hex};
+use crate::lnd::convert::{read_hex, write_hex};
 use crate::lnd::error::{Error, Result};
 use crate::lnd::proto::lnrpc;
+use debal_text::printable;
 use std::fmt;
 use std::str::FromStr;
 
@@ -36,7 +37,7 @@ impl FromStr for PaymentHash {
     type Err = Error;
 
     fn from_str(value: &str) -> Result<Self> {
-        let wrong = || format!("{:?} is not a payment hash of 64 hex digits", text(value, 80));
+        let wrong = || format!("{:?} is not a payment hash of 64 hex digits", printable(value, 80));
         read_hex(value).map(Self).ok_or_else(|| Error::Invalid(wrong()))
     }
 }
@@ -54,13 +55,13 @@ macro_rules! secret {
                 Self(bytes)
             }
 
-            /// The bytes, for those who may know them.
+            /// Returns the secret bytes.
             #[must_use]
             pub const fn expose(&self) -> &[u8; 32] {
                 &self.0
             }
 
-            /// From an answer's bytes; `None` unless there are 32.
+            /// Converts a field of a response; `None` unless it has 32 bytes.
             pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
                 bytes.try_into().map(Self).ok()
             }
@@ -75,12 +76,12 @@ macro_rules! secret {
 }
 
 secret! {
-    /// What opens a payment's hash.
+    /// The preimage of a payment hash.
     Preimage
 }
 
 secret! {
-    /// What a payer has to show the payee's node beside the hash.
+    /// The payment secret of BOLT 11, which the payer must include in the last hop.
     PaymentAddress
 }
 

@@ -1,7 +1,7 @@
-//! The methods that payments need, and no others.
+//! The allow-list of the [`super::Payments`] client.
 //!
-//! They can spend: a macaroon for them is a key to the node's channels. Nothing may be added that
-//! sends on chain, opens or closes a channel, or lets LND choose a route.
+//! A macaroon for these methods can spend the node's channel balances. Do not add a method that
+//! spends on chain, opens or closes a channel, or lets lnd choose a route.
 
 use crate::lnd::permission::{
     AllowList, DESCRIBE_GRAPH, ESTIMATE_FEE, GET_CHAN_INFO, GET_INFO, GET_NODE_INFO, Kind,
@@ -16,7 +16,7 @@ pub(crate) const SETTLE_INVOICE: &str = "/invoicesrpc.Invoices/SettleInvoice";
 pub(crate) const CANCEL_INVOICE: &str = "/invoicesrpc.Invoices/CancelInvoice";
 pub(crate) const SEND_TO_ROUTE: &str = "/routerrpc.Router/SendToRouteV2";
 pub(crate) const SEND_TO_ROUTE_METHOD: Method = Method {
-    patience: UNTIL_ENDED,
+    timeout_factor: UNTIL_ENDED,
     ..write(SEND_TO_ROUTE, "/v2/router/route/send", "send to a route")
 };
 pub(crate) const TRACK_PAYMENT: &str = "/routerrpc.Router/TrackPaymentV2";
@@ -24,7 +24,8 @@ pub(crate) const QUERY_MISSION_CONTROL: &str = "/routerrpc.Router/QueryMissionCo
 pub(crate) const DELETE_PAYMENT: &str = "/lnrpc.Lightning/DeletePayment";
 pub(crate) const DELETE_INVOICE: &str = "/lnrpc.Lightning/DeleteCanceledInvoice";
 
-/// SendToRouteV2 answers when the payment has ended; a payee may hold it for two weeks.
+/// A timeout factor that amounts to no timeout. `SendToRouteV2` responds only when the payment has
+/// ended, and a payee may hold it for two weeks.
 const UNTIL_ENDED: u32 = 100_000;
 
 pub(super) const fn repeatable(
@@ -36,7 +37,7 @@ pub(super) const fn repeatable(
     Method { kind: Kind::Repeatable, permission: Permission::InvoicesWrite, ..method }
 }
 
-/// Cleanup is optional, so it is not part of a bake line: LND refuses to bake a method it lacks.
+/// A cleanup method is optional, and is not baked, because lnd refuses to bake a method it lacks.
 const fn cleanup(name: &'static str, path: &'static str, permission: Permission) -> Method {
     let method = read(name, Route::Delete(path), permission, "delete our failed attempts");
     Method { kind: Kind::Repeatable, baked: false, ..method }
@@ -45,7 +46,7 @@ const fn cleanup(name: &'static str, path: &'static str, permission: Permission)
 use Permission::{InfoRead, InvoicesRead, MessageWrite, OffchainRead, OnchainRead};
 use Route::{Get, Post};
 
-/// Every method of [`super::Payments`], in the order of a bake line.
+/// Every method of [`super::Payments`], in the order of the printed `bakemacaroon` command.
 static METHODS: [Method; 17] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
     large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "channel balances"), 64 * MIB, 4),
@@ -98,7 +99,6 @@ static METHODS: [Method; 17] = [
     cleanup(DELETE_INVOICE, "/v1/invoices", Permission::InvoicesWrite),
 ];
 
-/// The table as a list that transports look into.
 pub(crate) const PAYMENTS: AllowList = AllowList(&METHODS);
 
 /// Full names of the methods a [`super::Payments`] needs, with what each is for.
@@ -109,13 +109,13 @@ pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lnd::json::Shapes;
+    use crate::lnd::json::Schema;
     use crate::lnd::permission::FEES;
 
     #[test]
     fn the_two_lists_share_reads_only_and_every_method_is_described() {
         for (name, _) in allow_list() {
-            assert!(Shapes::of(name).is_ok(), "{name}");
+            assert!(Schema::of(name).is_ok(), "{name}");
             let shared = FEES.find(name).is_ok();
             assert_eq!(
                 shared,

@@ -1,4 +1,4 @@
-//! Mission control: what LND's payments have found about the balances between other nodes.
+//! Reads lnd's mission control, which records the results of past payments between node pairs.
 
 use super::Payments;
 use super::method::QUERY_MISSION_CONTROL;
@@ -21,7 +21,8 @@ pub struct PairResult {
     pub at_s: u64,
 }
 
-/// A failure without an amount is left out: LND records so what was not caused by a balance.
+/// A pair's last success and last failure. lnd records a failure that was not caused by a balance
+/// without an amount, and such a failure is left out.
 fn results(pair: &routerrpc::PairHistory) -> [Option<PairResult>; 2] {
     let positive = |value: i64| u64::try_from(value).ok().filter(|value| *value > 0);
     let history = pair.history.unwrap_or_default();
@@ -44,13 +45,12 @@ impl Payments {
     /// The results that mission control holds.
     ///
     /// # Errors
-    /// [`crate::lnd::Error::Denied`] if the macaroon lacks `QueryMissionControl`; those of any
-    /// read.
+    /// [`crate::lnd::Error::Denied`] if the macaroon lacks `QueryMissionControl`.
     pub async fn mission_control(&self) -> Result<Vec<PairResult>> {
         let request = routerrpc::QueryMissionControlRequest {};
-        let answer: routerrpc::QueryMissionControlResponse =
+        let response: routerrpc::QueryMissionControlResponse =
             self.lnd.call(QUERY_MISSION_CONTROL, &request).await?;
-        Ok(answer.pairs.iter().flat_map(results).flatten().collect())
+        Ok(response.pairs.iter().flat_map(results).flatten().collect())
     }
 }
 

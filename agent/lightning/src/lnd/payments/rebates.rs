@@ -1,6 +1,6 @@
-//! Ordinary invoices and their payment over routes of LND's choice, in a client of their own.
+//! Ordinary invoices and their payment over routes of lnd's choice, in a client of their own.
 //!
-//! LND refuses to pay a hash that is in flight or paid, and tries a failed one again.
+//! lnd refuses to pay a hash that is in flight or paid, and tries a failed one again.
 
 use super::method::{
     CANCEL_INVOICE, LOOKUP_INVOICE, SEND_TO_ROUTE_METHOD, TRACK_PAYMENT, repeatable,
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::lnd::client::Lnd;
 use crate::lnd::config::Config;
-use crate::lnd::convert::Reading;
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::history::{Forward, HistoryQuery};
 use crate::lnd::permission::Permission::{InvoicesRead, OffchainRead};
@@ -28,7 +28,7 @@ const SEND_PAYMENT: &str = "/routerrpc.Router/SendPaymentV2";
 
 /// The feature bits of an AMP invoice, which can be paid any number of times.
 const AMP_BITS: [u32; 2] = [30, 31];
-/// The end of every history query. LND counts nanoseconds in an `i64`, which ends in 2262.
+/// The end of every history query. lnd counts nanoseconds in an `i64`, which ends in 2262.
 const FAR_FUTURE_S: u64 = 9_000_000_000;
 
 static METHODS: [Method; 9] = [
@@ -57,7 +57,7 @@ pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
 /// The terms of a BOLT 11 invoice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PaymentRequest {
-    /// The node that signed it.
+    /// The node that signed the invoice.
     pub payee: NodeKey,
     /// The payment hash.
     pub hash: PaymentHash,
@@ -72,23 +72,23 @@ impl PaymentRequest {
         if AMP_BITS.iter().any(|bit| raw.features.contains_key(bit)) {
             return Err(Error::Invalid("an AMP invoice can be paid more than once".into()));
         }
-        // LND does not apply `cltv_limit` to a blinded path of one hop, and follows the paths
+        // lnd does not apply `cltv_limit` to a blinded path of one hop, and follows the paths
         // whether or not their feature bit is set.
         if !raw.blinded_paths.is_empty() {
             return Err(Error::Invalid("an invoice with blinded paths is not paid".into()));
         }
-        let reading = Reading(DECODE_INVOICE);
-        let created_s = reading.unsigned(raw.timestamp, "time")?;
+        let parser = ResponseParser(DECODE_INVOICE);
+        let created_s = parser.unsigned(raw.timestamp, "time")?;
         Ok(Self {
-            payee: reading.parsed(&raw.destination, "node key")?,
-            hash: reading.parsed(&raw.payment_hash, "payment hash")?,
-            amount_msat: reading.unsigned(raw.num_msat, "amount")?,
-            expires_s: created_s.saturating_add(reading.unsigned(raw.expiry, "expiry")?),
+            payee: parser.parsed(&raw.destination, "node key")?,
+            hash: parser.parsed(&raw.payment_hash, "payment hash")?,
+            amount_msat: parser.unsigned(raw.num_msat, "amount")?,
+            expires_s: created_s.saturating_add(parser.unsigned(raw.expiry, "expiry")?),
         })
     }
 }
 
-/// A client of one node that issues invoices and may pay anybody.
+/// A client of one node that issues invoices, and can pay any invoice.
 #[derive(Debug)]
 pub struct Rebates {
     calls: Payments,
@@ -98,7 +98,7 @@ fn signed<T: TryFrom<u64>>(value: u64) -> Result<T> {
     T::try_from(value).map_err(|_| Error::Invalid(format!("{value} is out of range")))
 }
 
-/// The node's `max-cltv-expiry`, which LND reveals only in the text of this refusal.
+/// The node's `max-cltv-expiry`, which lnd reveals only in the text of this refusal.
 fn allowed_cltv_limit(error: &Error) -> Option<i32> {
     let Error::Refused { reason, .. } = error else { return None };
     let (_, limit) = reason.strip_prefix("total time lock of ")?.split_once("max allowed ")?;
@@ -106,18 +106,15 @@ fn allowed_cltv_limit(error: &Error) -> Option<i32> {
 }
 
 impl Rebates {
-    /// Prepares a client; nothing is dialled yet.
+    /// Creates a client, without connecting.
     ///
     /// # Errors
     /// [`Error::Invalid`] without a usable address.
     pub fn new(config: Config) -> Result<Self> {
-        Lnd::calling(config, REBATES).map(|lnd| Self { calls: Payments { lnd } })
+        Lnd::with_allow_list(config, REBATES).map(|lnd| Self { calls: Payments { lnd } })
     }
 
     /// All open channels, with their alias ids.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn channels(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
         self.calls.list_channels_with_aliases().await
     }
@@ -125,7 +122,7 @@ impl Rebates {
     /// The forwards that settled at or after a Unix second, oldest first.
     ///
     /// # Errors
-    /// Those of [`crate::lnd::ForwardPages::collect`].
+    /// The errors of [`crate::lnd::ForwardPages::collect`].
     pub async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
         let query = HistoryQuery::between(since_s, FAR_FUTURE_S);
         self.calls.lnd.forwarding_history(query).collect().await
@@ -134,7 +131,7 @@ impl Rebates {
     /// Adds an invoice and returns its BOLT 11 text.
     ///
     /// # Errors
-    /// [`Error::Refused`] if its hash has an invoice already; those of any read.
+    /// [`Error::Refused`] if its hash has an invoice already.
     pub async fn add_invoice(
         &self,
         preimage: &Preimage,
@@ -148,14 +145,12 @@ impl Rebates {
             expiry: expiry_s.into(),
             value_msat: signed(amount_msat)?,
         };
-        let answer: lnrpc::AddInvoiceResponse = self.calls.lnd.call(ADD_INVOICE, &request).await?;
-        Ok(answer.payment_request)
+        let response: lnrpc::AddInvoiceResponse =
+            self.calls.lnd.call(ADD_INVOICE, &request).await?;
+        Ok(response.payment_request)
     }
 
     /// The state and the BOLT 11 text of an invoice; `None` if the node has none.
-    ///
-    /// # Errors
-    /// Those of any read.
     pub async fn invoice(&self, hash: PaymentHash) -> Result<Option<(InvoiceState, String)>> {
         let record = self.calls.invoice_record(hash).await?;
         Ok(record.map(|raw| (InvoiceState::read(&raw), raw.payment_request)))
@@ -164,7 +159,7 @@ impl Rebates {
     /// Cancels an invoice.
     ///
     /// # Errors
-    /// Those of [`Payments::cancel_invoice`].
+    /// The errors of [`Payments::cancel_invoice`].
     pub async fn cancel_invoice(&self, hash: PaymentHash) -> Result<()> {
         self.calls.cancel_invoice(hash).await
     }
@@ -172,8 +167,8 @@ impl Rebates {
     /// Decodes an invoice for the node's chain.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a text that is none, [`Error::Invalid`] for an AMP invoice or one
-    /// with blinded paths; those of any read.
+    /// [`Error::Refused`] if the text is not an invoice, and [`Error::Invalid`] for an AMP invoice
+    /// or one with blinded paths.
     pub async fn decode(&self, invoice: &str) -> Result<PaymentRequest> {
         let request = lnrpc::PayReqString { pay_req: invoice.to_owned() };
         PaymentRequest::read(&self.calls.lnd.call(DECODE_INVOICE, &request).await?)
@@ -200,7 +195,7 @@ impl Rebates {
         };
         let started = self.start(&request).await;
         match started.as_ref().err().and_then(allowed_cltv_limit) {
-            // LND checks the limit before it records the payment. A limit of 0 would mean none.
+            // lnd checks the limit before it records the payment. A limit of 0 would mean none.
             Some(allowed) if (1..request.cltv_limit).contains(&allowed) => {
                 request.cltv_limit = allowed;
                 self.start(&request).await
@@ -214,25 +209,25 @@ impl Rebates {
         &self,
         request: &routerrpc::SendPaymentRequest,
     ) -> Result<BoxStream<'static, Result<Payment>>> {
-        let mut updates = self.calls.follow(SEND_PAYMENT, request, Payment::read).await?;
+        let mut updates = self.calls.subscribe(SEND_PAYMENT, request, Payment::read).await?;
         let Some(first) = updates.next().await.transpose()? else {
             return Ok(stream::empty().boxed());
         };
         Ok(stream::iter([Ok(first)]).chain(updates).boxed())
     }
 
-    /// Pays an invoice over a route that LND's own graph lacks.
+    /// Pays an invoice over a route that lnd's own graph lacks.
     ///
     /// # Errors
-    /// Those of [`Payments::send_to_route`].
+    /// The errors of [`Payments::send_to_route`].
     pub async fn send_to_route(&self, hash: PaymentHash, route: &Route) -> Result<Outcome> {
         self.calls.send_to_route(hash, route).await
     }
 
-    /// A payment as it stands now.
+    /// The current state of a payment; see [`Payments::payment`].
     ///
     /// # Errors
-    /// Those of [`Payments::payment`].
+    /// The errors of [`Payments::payment`].
     pub async fn payment(&self, hash: PaymentHash) -> Result<Option<Payment>> {
         self.calls.payment(hash).await
     }

@@ -1,32 +1,31 @@
-//! Payments over given channels: what to send, and how it ended.
+//! Sends a payment over an explicit route, and reports its outcome.
 //!
-//! A route is written as the HTLCs it consists of, so that fees and timelocks cannot contradict
-//! each other. LND must never choose a channel: the first hop names it, and LND keeps to it.
+//! A route is a list of HTLCs, from which the fees and CLTV deltas are derived, so they cannot
+//! contradict each other. The first hop names its channel, and lnd uses no other.
 
 use super::Payments;
 use super::id::{PaymentAddress, PaymentHash, Preimage};
 use super::method::SEND_TO_ROUTE;
-use crate::lnd::convert::Reading;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::proto::{lnrpc, routerrpc};
 use debal_types::NodeKey;
 use std::fmt;
 
-/// Most hops an onion has room for.
+/// The number of hops for which an onion has room.
 const MAX_HOPS: usize = 20;
-/// The record that carries a label to the payee. Odd: who does not know it lets it pass.
-const LABEL: u64 = 1_145_389_633;
+/// The type of the custom TLV record with a payment's label. It is odd, so a payee may ignore it.
+const LABEL_RECORD_TYPE: u64 = 1_145_389_633;
 
 /// One HTLC of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hop {
-    /// The channel that carries it.
+    /// The channel that carries the HTLC.
     pub channel: u64,
-    /// The node that receives it.
+    /// The node that receives the HTLC.
     pub to: NodeKey,
-    /// How much it carries. What a node receives more than it passes on is its fee.
+    /// The amount. A node's fee is the difference between this and the next hop's amount.
     pub amount_msat: u64,
-    /// The height it expires at.
+    /// The expiry height.
     pub expiry: u32,
 }
 
@@ -39,18 +38,18 @@ pub struct Route {
 }
 
 impl Route {
-    /// A route to the invoice with this payment address; it may lead back to the payer.
+    /// Creates a route to the invoice with this payment address. The route may be circular.
     ///
     /// # Errors
-    /// [`Error::Invalid`] without a hop, with more than 20, or if an amount or an expiry grows on
-    /// the way.
+    /// [`Error::Invalid`] without hops or with more than 20, if the last amount is zero, or if an
+    /// amount or an expiry increases along the route.
     pub fn new(hops: Vec<Hop>, address: PaymentAddress) -> Result<Self> {
-        let falls = |pair: &[Hop]| match pair {
+        let never_increases = |pair: &[Hop]| match pair {
             [one, next] => one.amount_msat >= next.amount_msat && one.expiry >= next.expiry,
             _ => true,
         };
-        let positive = hops.last().is_some_and(|last| last.amount_msat > 0);
-        if !positive || hops.len() > MAX_HOPS || !hops.windows(2).all(falls) {
+        let has_amount = hops.last().is_some_and(|last| last.amount_msat > 0);
+        if !has_amount || hops.len() > MAX_HOPS || !hops.windows(2).all(never_increases) {
             let why = "a route must have 1 to 20 hops, and amounts and expiries must not increase \
                 along it";
             return Err(Error::Invalid(why.into()));
@@ -58,27 +57,26 @@ impl Route {
         Ok(Self { hops, address, label: None })
     }
 
-    /// The same with a label that the node keeps with the payment. The payee sees it too.
+    /// Adds a label that the node stores with the payment. The payee sees it too.
     #[must_use]
     pub fn labelled(self, label: [u8; 32]) -> Self {
         Self { label: Some(label), ..self }
     }
 
-    /// Its HTLCs.
+    /// The route's HTLCs.
     #[must_use]
     pub fn hops(&self) -> &[Hop] {
         &self.hops
     }
 
-    /// What the nodes on the way keep.
+    /// The total routing fee.
     #[must_use]
     pub fn fee_msat(&self) -> u64 {
-        let [first, last] = [self.hops.first(), self.hops.last()];
         let amount = |hop: Option<&Hop>| hop.map_or(0, |hop| hop.amount_msat);
-        amount(first).saturating_sub(amount(last))
+        amount(self.hops.first()).saturating_sub(amount(self.hops.last()))
     }
 
-    /// LND's form: each hop says what its node passes on.
+    /// Converts the route to lnd's form, in which each hop has the amount that its node forwards.
     fn request(&self, hash: PaymentHash) -> Result<routerrpc::SendToRouteRequest> {
         let msat = |amount: u64| {
             i64::try_from(amount).map_err(|_| Error::Invalid("the amount is out of range".into()))
@@ -86,6 +84,7 @@ impl Route {
         let (Some(first), Some(last)) = (self.hops.first(), self.hops.last()) else {
             return Err(Error::Invalid("the route has no hops".into()));
         };
+
         let next = self.hops.iter().skip(1).chain([last]);
         let hops = self.hops.iter().zip(next).enumerate().map(|(index, (hop, next))| {
             let is_last = index + 1 == self.hops.len();
@@ -99,7 +98,7 @@ impl Route {
                 custom_records: self
                     .label
                     .filter(|_| is_last)
-                    .map(|label| (LABEL, label.to_vec()))
+                    .map(|label| (LABEL_RECORD_TYPE, label.to_vec()))
                     .into_iter()
                     .collect(),
                 mpp_record: is_last.then(|| lnrpc::MppRecord {
@@ -108,6 +107,7 @@ impl Route {
                 }),
             })
         });
+
         let route = lnrpc::Route {
             total_time_lock: first.expiry,
             hops: hops.collect::<Result<_>>()?,
@@ -120,37 +120,37 @@ impl Route {
 
 /// The label of a payment that was sent with one.
 pub(super) fn label_of(route: &lnrpc::Route) -> Option<[u8; 32]> {
-    route.hops.last()?.custom_records.get(&LABEL)?.as_slice().try_into().ok()
+    route.hops.last()?.custom_records.get(&LABEL_RECORD_TYPE)?.as_slice().try_into().ok()
 }
 
-/// A channel's policy as the node that refused a payment told it.
+/// The channel policy that a node sent with its failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PolicyTold {
-    /// The channel, in the direction away from the node that refused.
+pub struct ReportedPolicy {
+    /// The outgoing channel of the node that failed the payment.
     pub channel: u64,
-    /// Fixed fee.
+    /// The base fee.
     pub base_fee_msat: u32,
-    /// Proportional fee, millionths.
+    /// The proportional fee, in parts per million.
     pub fee_rate_ppm: u32,
-    /// Blocks between the incoming and the outgoing expiry.
+    /// The CLTV delta: the blocks between the incoming and the outgoing expiry.
     pub time_lock_delta: u32,
-    /// Smallest HTLC.
+    /// The smallest HTLC.
     pub min_htlc_msat: u64,
-    /// Largest HTLC; 0 if it did not say.
+    /// The largest HTLC; 0 if the update has none.
     pub max_htlc_msat: u64,
-    /// It takes no payments now.
+    /// Whether the channel is disabled.
     pub disabled: bool,
 }
 
-/// Why a payment came back.
+/// The reason why a payment failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteFailure {
     /// BOLT 4's name, such as `TEMPORARY_CHANNEL_FAILURE`.
     pub code: String,
-    /// Which node refused: 0 is the payer itself, 1 the first hop's receiver.
+    /// The position of the failing node: 0 is our own node, and 1 is the first peer.
     pub at: u32,
-    /// The policy that the refusal came with.
-    pub policy: Option<PolicyTold>,
+    /// The policy that came with the failure, if any.
+    pub policy: Option<ReportedPolicy>,
 }
 
 impl fmt::Display for RouteFailure {
@@ -167,7 +167,7 @@ impl RouteFailure {
         let Some(raw) = raw else {
             return Self { code: "FAILED".into(), at: 0, policy: None };
         };
-        let policy = raw.channel_update.as_ref().map(|update| PolicyTold {
+        let policy = raw.channel_update.as_ref().map(|update| ReportedPolicy {
             channel: update.chan_id,
             base_fee_msat: update.base_fee,
             fee_rate_ppm: update.fee_rate,
@@ -181,22 +181,22 @@ impl RouteFailure {
     }
 }
 
-/// How a payment ended.
+/// The final result of a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The payee took it.
+    /// The payment has succeeded.
     Paid {
-        /// What opened it.
+        /// The preimage.
         preimage: Preimage,
     },
-    /// It is back with us for good.
+    /// The payment has failed, and its HTLCs are resolved.
     Failed(RouteFailure),
     /// The node has a payment under this hash already; nothing new was sent.
     Known,
 }
 
-/// LND's words when it has a payment under the hash: it then sends nothing.
-const KNOWN: [&str; 12] = [
+/// lnd's error messages for a hash that has a payment already. It sends nothing in that case.
+const DUPLICATE_PAYMENT_ERRORS: [&str; 12] = [
     "attempted value exceeds payment amount",
     "attempted value doesn't match payment amount",
     "invoice is already paid",
@@ -212,48 +212,44 @@ const KNOWN: [&str; 12] = [
 ];
 
 impl Payments {
-    /// Sends a payment over exactly these channels and waits until it has ended, which takes as
-    /// long as the payee holds it. Dropping the future does not call the payment back: LND goes on,
-    /// and [`Payments::payment`] tells what became of it.
+    /// Sends a payment over exactly this route, and waits for as long as the payee holds it.
+    /// Dropping the future does not cancel the payment, whose state [`Payments::payment`] returns.
     ///
-    /// LND itself sends a *failed* payment again if it is asked to: it is the caller who must never
-    /// use a hash twice.
+    /// lnd accepts the hash of a *failed* payment again, so the caller must not reuse a hash.
     ///
     /// # Errors
-    /// [`Error::Ambiguous`] when it is not certain that nothing was sent, also when LND shuts down
-    /// meanwhile. Every other error is certain: nothing was sent.
+    /// [`Error::Ambiguous`] if the payment may have been sent, as when lnd shuts down meanwhile.
+    /// After any other error, nothing was sent.
     pub async fn send_to_route(&self, hash: PaymentHash, route: &Route) -> Result<Outcome> {
         let request = route.request(hash)?;
-        let answer: lnrpc::HtlcAttempt = match self.lnd.call(SEND_TO_ROUTE, &request).await {
-            Ok(answer) => answer,
-            Err(Error::Refused { reason, .. }) if KNOWN.iter().any(|w| reason.contains(w)) => {
+        let response: lnrpc::HtlcAttempt = match self.lnd.call(SEND_TO_ROUTE, &request).await {
+            Ok(response) => response,
+            Err(Error::Refused { reason, .. })
+                if DUPLICATE_PAYMENT_ERRORS.iter().any(|message| reason.contains(message)) =>
+            {
                 return Ok(Outcome::Known);
             }
-            // Most words say nothing about what LND had done by then ("htlcswitch shutting down").
+            // Other messages, such as "htlcswitch shutting down", do not show whether it was sent.
             Err(Error::Refused { reason, .. } | Error::NotFound { reason }) => {
                 return Err(Error::Ambiguous { method: SEND_TO_ROUTE, reason });
             }
             Err(error) => return Err(error),
         };
-        let unread = |what: &str| Error::Ambiguous {
+
+        let unexpected = |what: &str| Error::Ambiguous {
             method: SEND_TO_ROUTE,
             reason: format!("unexpected payment status: {what}"),
         };
-        match answer.status() {
-            lnrpc::htlc_attempt::HtlcStatus::Succeeded => Preimage::read(&answer.preimage)
+        match response.status() {
+            lnrpc::htlc_attempt::HtlcStatus::Succeeded => Preimage::read(&response.preimage)
                 .map(|preimage| Outcome::Paid { preimage })
-                .ok_or_else(|| unread("the payment succeeded, but has no preimage")),
+                .ok_or_else(|| unexpected("the payment succeeded, but has no preimage")),
             lnrpc::htlc_attempt::HtlcStatus::Failed => {
-                Ok(Outcome::Failed(RouteFailure::read(answer.failure.as_ref())))
+                Ok(Outcome::Failed(RouteFailure::read(response.failure.as_ref())))
             }
-            lnrpc::htlc_attempt::HtlcStatus::InFlight => Err(unread("in flight")),
+            lnrpc::htlc_attempt::HtlcStatus::InFlight => Err(unexpected("in flight")),
         }
     }
-}
-
-/// Complaints about an answer name the call that follows payments.
-pub(super) const fn reading() -> Reading {
-    Reading(super::method::TRACK_PAYMENT)
 }
 
 #[cfg(test)]
@@ -269,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn each_hop_says_what_its_node_passes_on() {
+    fn each_hop_has_the_amount_that_its_node_forwards() {
         let route = route(&[hop(1, 1_030, 900), hop(2, 1_010, 860), hop(3, 1_000, 820)]).unwrap();
         assert_eq!(route.fee_msat(), 30);
         let sent = route.request(PaymentHash([9; 32])).unwrap().route.unwrap();
@@ -297,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_that_nobody_would_carry_is_refused_here() {
+    fn an_invalid_route_is_refused_before_it_is_sent() {
         let grows = [hop(1, 1_000, 900), hop(2, 1_001, 860)];
         let lasts = [hop(1, 1_000, 860), hop(2, 1_000, 900)];
         for hops in [&[][..], &grows, &lasts, &[hop(1, 0, 9)], &[hop(1, 5, 9); 21]] {

@@ -1,57 +1,58 @@
-//! What became of a payment, also after a restart of either side.
+//! Tracks a payment by its hash, also after a restart of the node or of the agent.
 //!
-//! Nothing here may take "the node knows of none" for a failure: a payment that was just asked for
-//! is unknown until it is on the node's disk.
+//! lnd does not know a payment until it has stored it, so an unknown payment may still be sent.
 
 use super::Payments;
 use super::id::{PaymentHash, Preimage};
 use super::method::TRACK_PAYMENT;
-use super::route::{RouteFailure, label_of, reading};
-use crate::lnd::convert::read_hex;
+use super::route::{RouteFailure, label_of};
+use crate::lnd::convert::{ResponseParser, read_hex};
 use crate::lnd::error::{Error, Result};
 use crate::lnd::proto::lnrpc::payment::PaymentStatus;
 use crate::lnd::proto::{lnrpc, routerrpc};
 use futures::stream::{BoxStream, StreamExt as _};
 
-/// Where a payment stands.
+/// The state of a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PaymentState {
-    /// On the node's disk; no HTLC has left.
+    /// The node has stored the payment, but has sent no HTLC.
     Initiated,
-    /// On its way, or held by the payee.
+    /// The payment is in flight, or held by the payee.
     InFlight,
-    /// The payee took it.
+    /// The payment has succeeded.
     Paid {
-        /// What opened it.
+        /// The preimage.
         preimage: Preimage,
     },
-    /// It is back with us for good.
+    /// The payment has failed, and its HTLCs are resolved.
     Failed(RouteFailure),
 }
 
 /// A payment as the node has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payment {
-    /// Where it stands.
+    /// The payment's state.
     pub state: PaymentState,
-    /// What the payee gets.
+    /// The amount for the payee.
     pub value_msat: u64,
-    /// What the nodes on the way got; 0 until it is paid.
+    /// The routing fee; 0 until the payment has succeeded.
     pub fee_msat: u64,
-    /// What it was labelled with; see [`super::Route::labelled`].
+    /// The label from [`super::Route::labelled`].
     pub label: Option<[u8; 32]>,
 }
 
 impl Payment {
     pub(super) fn read(raw: &lnrpc::Payment) -> Result<Self> {
+        let parser = ResponseParser(TRACK_PAYMENT);
         let preimage = || read_hex(&raw.payment_preimage).map(Preimage::new);
         let failure = || raw.htlcs.iter().rev().find_map(|attempt| attempt.failure.as_ref());
+
         let state = match raw.status() {
             PaymentStatus::Initiated => PaymentState::Initiated,
             PaymentStatus::InFlight => PaymentState::InFlight,
             PaymentStatus::Succeeded => PaymentState::Paid {
                 preimage: preimage()
-                    .ok_or_else(|| reading().wrong("the payment succeeded, but has no preimage"))?,
+                    .ok_or_else(|| parser.invalid("the payment succeeded, but has no preimage"))?,
             },
             PaymentStatus::Failed => {
                 let mut failure = RouteFailure::read(failure());
@@ -61,37 +62,35 @@ impl Payment {
                 }
                 PaymentState::Failed(failure)
             }
-            PaymentStatus::Unknown => return Err(reading().wrong("the payment has no status")),
+            PaymentStatus::Unknown => return Err(parser.invalid("the payment has no status")),
         };
+
         Ok(Self {
             state,
-            value_msat: reading().unsigned(raw.value_msat, "amount")?,
-            fee_msat: reading().unsigned(raw.fee_msat, "fee")?,
+            value_msat: parser.unsigned(raw.value_msat, "amount")?,
+            fee_msat: parser.unsigned(raw.fee_msat, "fee")?,
             label: raw.htlcs.last().and_then(|attempt| label_of(attempt.route.as_ref()?)),
         })
     }
 }
 
 impl Payments {
-    /// A payment now and after each change, until it has ended.
+    /// Streams a payment's current state and each change, until it has ended.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the node knows of none (yet); those of any read. The stream ends
-    /// after its first error.
+    /// [`Error::NotFound`] if the node does not know the payment yet. The stream ends after its
+    /// first error.
     pub async fn track_payment(
         &self,
         hash: PaymentHash,
     ) -> Result<BoxStream<'static, Result<Payment>>> {
         let payment_hash = hash.0.to_vec();
         let request = routerrpc::TrackPaymentRequest { payment_hash, no_inflight_updates: false };
-        self.follow(TRACK_PAYMENT, &request, Payment::read).await
+        self.subscribe(TRACK_PAYMENT, &request, Payment::read).await
     }
 
-    /// A payment as it stands now. `None`: the node knows of none, **yet**; it never means that
-    /// a payment failed.
-    ///
-    /// # Errors
-    /// Those of any read.
+    /// The current state of a payment. `None` means that the node does not know it **yet**, and
+    /// never that it has failed.
     pub async fn payment(&self, hash: PaymentHash) -> Result<Option<Payment>> {
         let mut updates = match self.track_payment(hash).await {
             Ok(updates) => updates,

@@ -22,6 +22,7 @@ impl Lnd {
             }
             closed => closed?,
         };
+
         let mut ids = BTreeSet::new();
         for channel in open.channels {
             if !channel.custom_channel_data.is_empty() {

@@ -22,7 +22,7 @@ const ANCHOR_SAT: i64 = 330;
 /// Our part of a transaction's fee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fee {
-    /// It is known.
+    /// The amount is known.
     Paid {
         /// Negative for a sweep that gained an anchor output for less than its value.
         msat: i64,
@@ -48,26 +48,26 @@ pub struct ChainFee {
     pub at_s: u64,
     /// The reason for the transaction.
     pub purpose: Purpose,
-    /// Our part.
+    /// Our part of the fee.
     pub fee: Fee,
 }
 
 /// A channel whose close is fully resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClosedRecord {
-    /// Its confirmed id.
+    /// The confirmed short channel id.
     pub id: u64,
     /// The other ids under which lnd has recorded its forwards.
     pub aliases: Vec<u64>,
     /// The peer.
     pub peer: NodeKey,
-    /// Its capacity.
+    /// The channel's capacity.
     pub capacity_sat: u64,
     /// Our output of the closing transaction.
     pub settled_sat: u64,
     /// The block of the closing transaction.
     pub height: u32,
-    /// Whether we opened it.
+    /// Whether we opened the channel.
     pub is_opener: bool,
 }
 
@@ -85,19 +85,22 @@ pub struct Chain {
 }
 
 impl Lnd {
-    /// `open` has the id of each open channel.
+    /// Reads the closed channels and the on-chain fees. `open` has the id of each open channel.
     pub(crate) async fn chain(&self, open: &BTreeMap<ChannelPoint, u64>) -> Result<Chain> {
         let mut closes: Closes =
             self.call(CLOSED_CHANNELS, &lnrpc::ClosedChannelsRequest {}).await?;
         closes.channels.retain(|close| {
             !matches!(close.close_type(), ClosureType::FundingCanceled | ClosureType::Abandoned)
         });
+
         let request = lnrpc::GetTransactionsRequest { start_height: 0, end_height: -1 };
         let wallet: Transactions = self.call(GET_TRANSACTIONS, &request).await?;
+
         let mut index = Index::new(&closes.channels, &wallet.transactions);
         for (point, id) in open {
             index.funded.entry(point.txid.to_string()).or_default().push(*id);
         }
+
         let fees = index.fees();
         let closed = closes.channels.iter().filter_map(closed_record).collect();
         Ok(Chain { closed, fees, block_times_s: index.block_times_s, labelled: labelled(&wallet) })
@@ -165,6 +168,7 @@ impl<'a> Index<'a> {
                 index.resolved.insert(outpoint, channel_id(close));
             }
         }
+
         for transaction in wallet {
             let txid = transaction.tx_hash.as_str();
             let close = index.closed_by.get(txid);
@@ -227,6 +231,7 @@ impl<'a> Index<'a> {
                 Fee::Unknown
             });
         };
+
         let is_open_to_both = close.close_type() == ClosureType::CooperativeClose
             && is_replaceable(&transaction.raw_tx_hex);
         match self.cost_msat(transaction) {
@@ -239,54 +244,67 @@ impl<'a> Index<'a> {
     }
 
     fn fees(&self) -> Vec<ChainFee> {
+        let mut fees = self.closing_fees();
+        for (txid, transaction) in &self.confirmed {
+            if !self.closed_by.contains_key(txid) {
+                fees.extend(self.wallet_fees(transaction));
+            }
+        }
+        fees
+    }
+
+    /// Our fees for closing transactions.
+    fn closing_fees(&self) -> Vec<ChainFee> {
         let mut fees = Vec::new();
         for (txid, close) in &self.closed_by {
             let Some(fee) = self.closing_fee(close) else { continue };
+
             let recorded_s = self.confirmed.get(txid).map(|found| found.time_stamp.unsigned_abs());
             // The sweep of a peer's commitment follows within a few blocks.
             let later = self.block_times_s.range(close.close_height..).next();
             let nearest_s = later.or(self.block_times_s.last_key_value()).map(|(_, at_s)| *at_s);
             let at_s = recorded_s.or(nearest_s).unwrap_or(0);
+
             let purpose = Purpose::Closing(channel_id(close));
             fees.push(ChainFee { txid: (*txid).to_owned(), at_s, purpose, fee });
         }
-        for (txid, transaction) in &self.confirmed {
-            if self.closed_by.contains_key(txid) {
-                continue;
-            }
-            let swept = self.swept(transaction);
-            let mut msat = Some(transaction.total_fees.saturating_mul(1_000));
-            let purposes = if !swept.is_empty() {
-                msat = self.cost_msat(transaction);
-                swept.into_iter().map(Purpose::Closing).collect()
-            } else if let Some(funded) = self.funded.get(*txid) {
-                funded.iter().copied().map(Purpose::Opening).collect()
-            } else {
-                vec![Purpose::Wallet]
-            };
-            if msat != Some(0) {
-                share(transaction, msat, purposes, &mut fees);
-            }
-        }
         fees
+    }
+
+    /// The fee of a sweep, a funding or any other transaction that does not close a channel.
+    fn wallet_fees(&self, transaction: &Transaction) -> Vec<ChainFee> {
+        let swept = self.swept(transaction);
+        let mut msat = Some(transaction.total_fees.saturating_mul(1_000));
+        let purposes = if !swept.is_empty() {
+            msat = self.cost_msat(transaction);
+            swept.into_iter().map(Purpose::Closing).collect()
+        } else if let Some(funded) = self.funded.get(&transaction.tx_hash) {
+            funded.iter().copied().map(Purpose::Opening).collect()
+        } else {
+            vec![Purpose::Wallet]
+        };
+
+        if msat == Some(0) { Vec::new() } else { split_fee(transaction, msat, purposes) }
     }
 }
 
-fn share(
+/// Divides a fee equally among its purposes. The amount is `None` if it is unknown.
+fn split_fee(
     transaction: &Transaction,
     mut left_msat: Option<i64>,
     purposes: Vec<Purpose>,
-    fees: &mut Vec<ChainFee>,
-) {
-    for (sharing, purpose) in (1..=purposes.len() as i64).rev().zip(purposes) {
+) -> Vec<ChainFee> {
+    let mut fees = Vec::new();
+    for (shares_left, purpose) in (1..=purposes.len() as i64).rev().zip(purposes) {
         let fee = left_msat.as_mut().map_or(Fee::Unknown, |left_msat| {
-            let msat = *left_msat / sharing;
+            let msat = *left_msat / shares_left;
             *left_msat -= msat;
             Fee::Paid { msat }
         });
         let at_s = transaction.time_stamp.unsigned_abs();
         fees.push(ChainFee { txid: transaction.tx_hash.clone(), at_s, purpose, fee });
     }
+    fees
 }
 
 #[cfg(test)]

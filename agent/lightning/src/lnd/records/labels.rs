@@ -1,18 +1,18 @@
 //! The wallet's transactions that have a label. Only a program with lnd's macaroon can set one.
 
 use super::Records;
-use crate::lnd::convert::text;
 use crate::lnd::error::Result;
 use crate::lnd::permission::GET_TRANSACTIONS;
 use crate::lnd::proto::lnrpc::GetTransactionsRequest;
 use crate::lnd::proto::records::{Transaction, Transactions};
+use debal_text::printable;
 
 const LABEL_MAX_CHARS: usize = 100;
 
 /// A transaction with a label.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LabelledTransaction {
-    /// Its id.
+    /// The transaction id.
     pub txid: String,
     /// The beginning of its label.
     pub label: String,
@@ -24,14 +24,14 @@ pub struct LabelledTransaction {
     pub change_sat: i64,
     /// Zero unless the wallet owns all inputs.
     pub fee_sat: u64,
-    /// The number of its inputs.
+    /// The number of inputs.
     pub inputs: usize,
 }
 
 pub(super) fn labelled(wallet: &Transactions) -> Vec<LabelledTransaction> {
     let read = |raw: &Transaction| LabelledTransaction {
-        txid: text(&raw.tx_hash, 64),
-        label: text(&raw.label, LABEL_MAX_CHARS),
+        txid: printable(&raw.tx_hash, 64),
+        label: printable(&raw.label, LABEL_MAX_CHARS),
         at_s: raw.time_stamp.unsigned_abs(),
         is_confirmed: raw.num_confirmations > 0,
         change_sat: raw.amount,
@@ -42,7 +42,7 @@ pub(super) fn labelled(wallet: &Transactions) -> Vec<LabelledTransaction> {
 }
 
 impl Records {
-    /// Those from a block on, and the unconfirmed ones.
+    /// The labelled transactions from `from_height` on, including unconfirmed ones.
     pub async fn labelled_transactions(
         &self,
         from_height: u32,

@@ -13,13 +13,13 @@ pub use payments::{Held, ListQuery, Page, Payment, Receipt, Received, Selection,
 
 use crate::lnd::client::Lnd;
 use crate::lnd::config::Config;
-use crate::lnd::convert::{Reading, named};
+use crate::lnd::convert::{ResponseParser, non_empty_alias};
 use crate::lnd::error::Result;
 use crate::lnd::permission::Permission::{InfoRead, InvoicesRead, OffchainRead, OnchainRead};
 use crate::lnd::permission::Route::Get;
 use crate::lnd::permission::{
     AllowList, CLOSED_CHANNELS, GET_INFO, GET_NODE_INFO, GET_TRANSACTIONS, LIST_CHANNELS, MIB,
-    Method, Permission, large, read, recorded,
+    Method, Permission, large, read, with_records_proto,
 };
 use crate::lnd::proto::{lnrpc, records};
 use crate::lnd::types::{ChannelPoint, Identity};
@@ -35,7 +35,7 @@ pub const PENDING_CHANNELS: &str = "/lnrpc.Lightning/PendingChannels";
 pub const LIST_TRANSACTIONS: &str = GET_TRANSACTIONS;
 
 const fn list(name: &'static str, path: &'static str, permission: Permission) -> Method {
-    recorded(large(read(name, Get(path), permission, "the books"), 64 * MIB, 4))
+    with_records_proto(large(read(name, Get(path), permission, "the books"), 64 * MIB, 4))
 }
 
 pub(crate) const PAYMENTS: Method = list(LIST_PAYMENTS, "/v1/payments", OffchainRead);
@@ -56,19 +56,19 @@ pub(crate) const RECORDS: AllowList = AllowList(&METHODS);
 /// An open channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenRecord {
-    /// Its confirmed id, or an alias until it has one.
+    /// The confirmed short channel id, or an alias until there is one.
     pub id: u64,
     /// The other ids under which lnd records its forwards.
     pub aliases: Vec<u64>,
     /// The id that the peer has chosen. It is unique only among that peer's channels.
     pub peers_id: u64,
-    /// Its funding output.
+    /// The funding output.
     pub point: ChannelPoint,
     /// The peer.
     pub peer: NodeKey,
     /// The peer's alias; empty if it has none.
     pub alias: String,
-    /// Its capacity.
+    /// The channel's capacity.
     pub capacity_sat: u64,
     /// Our balance, without `commitment_sat`.
     pub local_sat: u64,
@@ -95,23 +95,24 @@ impl OpenRecord {
     }
 
     fn read(raw: records::Channel) -> Result<Self> {
-        let reading = Reading(LIST_CHANNELS);
-        let capacity_sat = reading.unsigned(raw.capacity, "capacity")?;
+        let parser = ResponseParser(LIST_CHANNELS);
+        let capacity_sat = parser.unsigned(raw.capacity, "capacity")?;
         let balances = [raw.local_balance, raw.remote_balance, raw.unsettled_balance];
         let rest_sat =
             balances.map(i64::unsigned_abs).into_iter().fold(capacity_sat, u64::saturating_sub);
         let confirmed = Some(raw.zero_conf_confirmed_scid).filter(|id| *id != 0);
+
         Ok(Self {
             id: confirmed.unwrap_or(raw.chan_id),
             aliases: raw.alias_scids.iter().copied().chain([raw.chan_id]).collect(),
             peers_id: raw.peer_scid_alias,
-            point: reading.parsed(&raw.channel_point, "channel point")?,
-            peer: reading.parsed(&raw.remote_pubkey, "node key")?,
-            alias: named(&raw.peer_alias)
+            point: parser.parsed(&raw.channel_point, "channel point")?,
+            peer: parser.parsed(&raw.remote_pubkey, "node key")?,
+            alias: non_empty_alias(&raw.peer_alias)
                 .filter(|alias| !alias.starts_with("unable to lookup peer alias"))
                 .unwrap_or_default(),
             capacity_sat,
-            local_sat: reading.unsigned(raw.local_balance, "local balance")?,
+            local_sat: parser.unsigned(raw.local_balance, "local balance")?,
             commitment_sat: if raw.initiator { rest_sat } else { 0 },
             is_active: raw.active,
             is_private: raw.private,
@@ -126,7 +127,7 @@ impl OpenRecord {
 pub struct OpeningRecord {
     /// The peer's key, unless the node gives an invalid one.
     pub peer: Option<NodeKey>,
-    /// Its capacity.
+    /// The channel's capacity.
     pub capacity_sat: u64,
     /// Our balance.
     pub local_sat: u64,
@@ -137,9 +138,9 @@ pub struct OpeningRecord {
 /// A node's announcement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Announcement {
-    /// Its alias; empty if it has none.
+    /// The node's alias; empty if it has none.
     pub alias: String,
-    /// Its addresses, as it has announced them.
+    /// The node's announced addresses.
     pub addresses: Vec<String>,
 }
 
@@ -150,9 +151,9 @@ pub struct Records {
 }
 
 impl Records {
-    /// Prepares a client; nothing is dialled yet.
+    /// Creates a client, without connecting.
     pub fn new(config: Config) -> Result<Self> {
-        Lnd::calling(config, RECORDS).map(|lnd| Self { lnd })
+        Lnd::with_allow_list(config, RECORDS).map(|lnd| Self { lnd })
     }
 
     /// The node's key, network and height.
@@ -172,12 +173,12 @@ impl Records {
         let listed: records::PendingChannels =
             self.lnd.call(PENDING_CHANNELS, &records::PendingChannelsRequest {}).await?;
 
-        let reading = Reading(PENDING_CHANNELS);
+        let parser = ResponseParser(PENDING_CHANNELS);
         let read = |raw: records::PendingChannel| {
             Ok(OpeningRecord {
                 peer: raw.remote_node_pub.parse().ok(),
-                capacity_sat: reading.unsigned(raw.capacity, "capacity")?,
-                local_sat: reading.unsigned(raw.local_balance, "local balance")?,
+                capacity_sat: parser.unsigned(raw.capacity, "capacity")?,
+                local_sat: parser.unsigned(raw.local_balance, "local balance")?,
                 is_opener: raw.initiator() == lnrpc::channel_close_record::Initiator::Local,
             })
         };
@@ -196,7 +197,7 @@ impl Records {
         let info: lnrpc::NodeInfo = self.lnd.call(GET_NODE_INFO, &request).await?;
         let node = info.node.unwrap_or_default();
         Ok(Announcement {
-            alias: named(&node.alias).unwrap_or_default(),
+            alias: non_empty_alias(&node.alias).unwrap_or_default(),
             addresses: node.addresses.into_iter().map(|address| address.addr).collect(),
         })
     }
@@ -205,12 +206,12 @@ impl Records {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lnd::json::Shapes;
+    use crate::lnd::json::Schema;
 
     #[test]
     fn every_method_can_be_called_over_rest() {
         for method in &METHODS {
-            assert!(Shapes::of_method(method).is_ok(), "{}", method.name);
+            assert!(Schema::of_method(method).is_ok(), "{}", method.name);
         }
     }
 }

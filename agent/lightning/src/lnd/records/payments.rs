@@ -2,23 +2,24 @@
 
 use super::{LIST_INVOICES, LIST_PAYMENTS, Records};
 use crate::lnd::client::Lnd;
-use crate::lnd::convert::{Reading, text};
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::Result;
 use crate::lnd::proto::lnrpc::htlc_attempt::HtlcStatus;
 use crate::lnd::proto::lnrpc::invoice::InvoiceState;
 use crate::lnd::proto::lnrpc::payment::PaymentStatus;
 use crate::lnd::proto::lnrpc::{InvoiceHtlcState, Route};
 use crate::lnd::proto::records;
+use debal_text::printable;
 use debal_types::NodeKey;
 
 const PAYMENTS_PER_PAGE: u64 = 250;
 const INVOICES_PER_PAGE: u64 = 1_000;
 const MEMO_MAX_CHARS: usize = 300;
-/// lnd pays no longer invoice.
+/// lnd refuses to pay a longer invoice.
 const INVOICE_MAX_CHARS: usize = 7_089;
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// A part of a list.
+/// One page of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
     /// Oldest first.
@@ -39,18 +40,18 @@ pub enum Selection {
     PendingInvoices,
 }
 
-/// Which payments or invoices to list.
+/// The selection of payments or invoices to list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ListQuery {
-    /// Those after this index.
+    /// List the records after this index.
     pub offset: u64,
-    /// Those before it instead, or the newest if it is 0.
+    /// List the records before `offset` instead, or the newest ones if it is 0.
     pub is_reversed: bool,
     /// A smaller page than the usual one.
     pub limit: Option<u64>,
     /// Only the payments begun since this Unix second.
     pub since_s: u64,
-    /// Their states.
+    /// The states to include.
     pub selection: Selection,
 }
 
@@ -63,23 +64,23 @@ impl ListQuery {
 /// A payment that the node has sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payment {
-    /// Its place in the list.
+    /// The index in the node's list.
     pub index: u64,
-    /// Its hash, in hex.
+    /// The payment hash, in hex.
     pub hash: String,
-    /// When it began, Unix seconds.
+    /// The time at which the payment began, in Unix seconds.
     pub created_s: u64,
     /// Whether more HTLCs may settle.
     pub is_pending: bool,
-    /// Its settled HTLCs.
+    /// The settled HTLCs.
     pub htlcs: Vec<Settled>,
-    /// Its HTLCs in flight, as they are in the node's own channels.
+    /// The HTLCs in flight, as they are in the node's own channels.
     pub in_flight: Vec<Held>,
     /// The amount for the payee.
     pub amount_msat: u64,
     /// `None` without an attempt. lnd deletes those of a payment that has failed.
     pub payee: Option<NodeKey>,
-    /// Its BOLT 11 invoice; empty if it has none.
+    /// The BOLT 11 invoice; empty if the payment has none.
     pub invoice: String,
 }
 
@@ -124,19 +125,19 @@ impl Settled {
 /// An invoice of the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
-    /// Its place in the list.
+    /// The index in the node's list.
     pub index: u64,
-    /// Its hash, in hex.
+    /// The payment hash, in hex.
     pub hash: String,
     /// The beginning of its memo.
     pub memo: String,
-    /// When it was created, Unix seconds.
+    /// The time at which the invoice was created, in Unix seconds.
     pub created_s: u64,
     /// Whether it is open or accepted.
     pub is_pending: bool,
     /// The expiry of an AMP invoice. lnd lists it as settled, although it can be paid again.
     pub reusable_until_s: Option<u64>,
-    /// Its settled HTLCs.
+    /// The settled HTLCs.
     pub htlcs: Vec<Received>,
     /// The HTLCs that it has accepted, and neither settled nor cancelled.
     pub held: Vec<Held>,
@@ -147,7 +148,7 @@ pub struct Receipt {
 pub struct Held {
     /// The node's channel.
     pub channel: u64,
-    /// Its amount.
+    /// The amount.
     pub amount_msat: u64,
     /// The block at which it expires.
     pub expiry: u32,
@@ -162,7 +163,7 @@ pub struct Received {
     pub at_s: u64,
     /// The incoming channel.
     pub channel: u64,
-    /// Its amount.
+    /// The amount.
     pub amount_msat: u64,
 }
 
@@ -182,18 +183,19 @@ fn payment(raw: records::Payment) -> Payment {
         let resolved_s = htlc.resolve_time_ns.max(0).unsigned_abs() / SECOND_NS;
         Settled::read(htlc.route.as_ref()?, resolved_s.max(created_s))
     };
+
     let in_flight = raw.htlcs.iter().filter(|htlc| htlc.status() == HtlcStatus::InFlight);
     let last_hop = raw.htlcs.iter().find_map(|htlc| htlc.route.as_ref()?.hops.last());
     Payment {
         index: raw.payment_index,
-        hash: text(&raw.payment_hash, 64),
+        hash: printable(&raw.payment_hash, 64),
         created_s,
         is_pending: !matches!(raw.status(), PaymentStatus::Succeeded | PaymentStatus::Failed),
         htlcs: settled.filter_map(read).collect(),
         in_flight: in_flight.filter_map(first_htlc).collect(),
         amount_msat: raw.value_msat.unsigned_abs(),
         payee: last_hop.and_then(|hop| hop.pub_key.parse().ok()),
-        invoice: text(&raw.payment_request, INVOICE_MAX_CHARS),
+        invoice: printable(&raw.payment_request, INVOICE_MAX_CHARS),
     }
 }
 
@@ -212,12 +214,14 @@ fn receipt(raw: records::Invoice) -> Receipt {
     let mut htlcs: Vec<Received> = settled.map(read).collect();
     // lnd lists them in the random order of a map.
     htlcs.sort_by_key(|htlc| (htlc.at_s, htlc.channel, htlc.amount_msat));
+
     let accepted = raw.htlcs.iter().filter(|htlc| htlc.state() == InvoiceHtlcState::Accepted);
     let held = accepted.map(|htlc| Held {
         channel: htlc.chan_id,
         amount_msat: htlc.amt_msat,
         expiry: htlc.expiry_height.unsigned_abs(),
     });
+
     let created_s = raw.creation_date.unsigned_abs();
     // The invoice of a spontaneous AMP payment has no payment request.
     let is_reusable =
@@ -225,7 +229,7 @@ fn receipt(raw: records::Invoice) -> Receipt {
     Receipt {
         index: raw.add_index,
         hash: hash_text(&raw.r_hash),
-        memo: text(&raw.memo, MEMO_MAX_CHARS),
+        memo: printable(&raw.memo, MEMO_MAX_CHARS),
         created_s,
         is_pending: matches!(raw.state(), InvoiceState::Open | InvoiceState::Accepted),
         reusable_until_s: is_reusable.then(|| created_s.saturating_add(raw.expiry.unsigned_abs())),
@@ -248,8 +252,9 @@ fn page<T>(
             next > query.offset
         }
     };
+
     if !next.is_none_or(advances) {
-        return Err(Reading(method).wrong("pagination did not advance"));
+        return Err(ResponseParser(method).invalid("pagination did not advance"));
     }
     Ok(Page { next, items })
 }

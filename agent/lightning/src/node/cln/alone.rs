@@ -1,5 +1,7 @@
-//! One agent beside one Core Lightning node: whoever uses its socket is on its machine, so a lock
-//! on the socket's directory tells them apart. The operating system releases it with the process.
+//! Ensures that only one agent uses a Core Lightning node.
+//!
+//! Every user of the node's socket is on the same machine, so a lock on the socket's directory is
+//! enough. The operating system releases it when the process ends.
 
 use crate::node::Occupied;
 use fs4::{FileExt, TryLockError};
@@ -9,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// As many symbolic links as Linux follows.
 const LINKS_MAX: usize = 40;
 
-/// The socket itself. It need not exist, because lightningd may be stopped.
+/// Resolves symbolic links to the socket, which need not exist while lightningd is stopped.
 fn follow_links(socket: &Path) -> PathBuf {
     let mut path = socket.to_owned();
     for _ in 0..LINKS_MAX {
@@ -20,18 +22,17 @@ fn follow_links(socket: &Path) -> PathBuf {
     path
 }
 
-/// Locks the node's directory for as long as the answer lives.
-pub(super) fn alone(socket: &Path) -> Occupied {
+/// Locks the node's directory until the result is dropped.
+pub(super) fn lock_node(socket: &Path) -> Occupied {
     let socket = follow_links(socket);
-    let directory = socket.parent();
-    let here = Path::new(".");
-    let directory =
-        directory.map_or(here, |path| if path.as_os_str().is_empty() { here } else { path });
+    let parent = socket.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let directory = parent.unwrap_or(Path::new("."));
+
     let locked = File::open(directory).map_err(TryLockError::Error);
     let locked = locked.and_then(|file| FileExt::try_lock(&file).map(|()| file));
     match locked {
         Ok(file) => Occupied::Ours(Box::pin(async move {
-            // Holding the open file is holding the lock.
+            // The lock lasts for as long as the file is open.
             let _file = file;
             std::future::pending::<String>().await
         })),
@@ -61,11 +62,11 @@ mod tests {
         symlink(path("links/relative"), path("chained")).unwrap();
         symlink("node", path("directory")).unwrap();
         symlink(path("other/lightning-rpc"), path("links/other")).unwrap();
-        let first = alone(&path("links/relative"));
+        let first = lock_node(&path("links/relative"));
         assert!(matches!(first, Occupied::Ours(_)));
         for socket in ["node/lightning-rpc", "chained", "directory/lightning-rpc"] {
-            assert!(matches!(alone(&path(socket)), Occupied::Taken(_)), "{socket}");
+            assert!(matches!(lock_node(&path(socket)), Occupied::Taken(_)), "{socket}");
         }
-        assert!(matches!(alone(&path("links/other")), Occupied::Ours(_)));
+        assert!(matches!(lock_node(&path("links/other")), Occupied::Ours(_)));
     }
 }

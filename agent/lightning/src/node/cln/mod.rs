@@ -1,4 +1,4 @@
-//! Core Lightning as a member's node.
+//! Implements [`MemberNode`] for Core Lightning.
 
 mod alone;
 
@@ -24,7 +24,7 @@ impl std::fmt::Debug for ClnNode {
 }
 
 impl ClnNode {
-    /// A node by its socket; nothing is dialled yet.
+    /// Creates a client for the node's socket, without connecting.
     #[must_use]
     pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
         let calls = Arc::new(Payments::new(socket.clone(), limits));
@@ -32,8 +32,8 @@ impl ClnNode {
     }
 }
 
-/// What a failed call means to the caller of the port. Nothing that pays comes through here.
-pub(crate) fn port_error(error: crate::cln::Error) -> Error {
+/// Converts the error of a call that moves no funds, and so cannot be ambiguous.
+pub(crate) fn to_node_error(error: crate::cln::Error) -> Error {
     use crate::cln::Error as Cln;
     match error {
         Cln::Refused { reason, .. } | Cln::Invalid(reason) => Error::Refused(reason),
@@ -46,7 +46,7 @@ fn key(text: &str) -> Result<NodeKey> {
     text.parse().map_err(|_| Error::Refused(format!("{text:?} is not a node's public key")))
 }
 
-fn shown(open: &OpenChannel) -> Result<LightningChannel> {
+fn to_channel(open: &OpenChannel) -> Result<LightningChannel> {
     Ok(LightningChannel {
         channel: ChannelId(open.channel_id),
         peer: key(&open.peer)?,
@@ -63,12 +63,12 @@ fn shown(open: &OpenChannel) -> Result<LightningChannel> {
 #[async_trait]
 impl MemberNode for ClnNode {
     async fn info(&self) -> Result<LightningNode> {
-        let identity = self.calls.get_info().await.map_err(port_error)?;
+        let identity = self.calls.get_info().await.map_err(to_node_error)?;
         Ok(LightningNode {
             key: key(&identity.node)?,
             alias: identity.alias,
             implementation: format!("core lightning {}", identity.version_text),
-            // The others say `mainnet`.
+            // Use the name that lnd has for this network.
             chain: if identity.network == "bitcoin" { "mainnet".into() } else { identity.network },
             height: Height(identity.block_height),
             synced: identity.synced_to_chain,
@@ -76,18 +76,18 @@ impl MemberNode for ClnNode {
     }
 
     async fn channels(&self) -> Result<Channels> {
-        let height = Height(self.calls.get_info().await.map_err(port_error)?.block_height);
-        let open = self.calls.list_channels().await.map_err(port_error)?;
-        let mut channels = open.iter().map(shown).collect::<Result<Vec<_>>>()?;
+        let height = Height(self.calls.get_info().await.map_err(to_node_error)?.block_height);
+        let open = self.calls.list_channels().await.map_err(to_node_error)?;
+        let mut channels = open.iter().map(to_channel).collect::<Result<Vec<_>>>()?;
         channels.sort_by_key(|channel| channel.channel);
         Ok(Channels { height, channels })
     }
 
     async fn occupy(&self, _: &str) -> Result<Occupied> {
-        Ok(alone::alone(&self.socket))
+        Ok(alone::lock_node(&self.socket))
     }
 
     async fn sign(&self, text: &str) -> Result<String> {
-        self.calls.sign_message(text).await.map_err(port_error)
+        self.calls.sign_message(text).await.map_err(to_node_error)
     }
 }

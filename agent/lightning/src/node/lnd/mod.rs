@@ -1,4 +1,4 @@
-//! lnd as a member's node.
+//! Implements [`MemberNode`] for lnd.
 
 mod post;
 
@@ -20,8 +20,8 @@ pub fn hold_expiry_delta(version: Version) -> u32 {
 /// One lnd node.
 pub struct LndNode {
     calls: Arc<Payments>,
-    /// The mark that this agent has set beside lnd.
-    post: post::Post,
+    /// The marker invoice that keeps other agents away from this node.
+    lock: post::MarkerLock,
 }
 
 impl std::fmt::Debug for LndNode {
@@ -31,17 +31,17 @@ impl std::fmt::Debug for LndNode {
 }
 
 impl LndNode {
-    /// A node by its address, certificate and macaroon; nothing is dialled yet.
+    /// Creates a client, without connecting.
     ///
     /// # Errors
-    /// [`crate::lnd::Error::Invalid`] without any address, or for one that is none.
+    /// [`crate::lnd::Error::Invalid`] without a valid address.
     pub fn new(config: Config) -> crate::lnd::Result<Self> {
-        Ok(Self { calls: Arc::new(Payments::new(config)?), post: post::Post::default() })
+        Ok(Self { calls: Arc::new(Payments::new(config)?), lock: post::MarkerLock::default() })
     }
 }
 
-/// What a failed call means to the caller of the port. Nothing that pays comes through here.
-pub(crate) fn port_error(error: crate::lnd::Error) -> Error {
+/// Converts the error of a call that moves no funds, and so cannot be ambiguous.
+pub(crate) fn to_node_error(error: crate::lnd::Error) -> Error {
     use crate::lnd::Error as Lnd;
     match error {
         Lnd::Denied { method, .. } => Error::Forbidden { call: method },
@@ -56,7 +56,7 @@ const fn msat(sat: u64) -> Msat {
     Msat(sat.saturating_mul(1_000))
 }
 
-fn shown(open: &OpenChannel) -> LightningChannel {
+fn to_channel(open: &OpenChannel) -> LightningChannel {
     let channel = &open.channel;
     LightningChannel {
         channel: ChannelId(open.public_id()),
@@ -74,7 +74,7 @@ fn shown(open: &OpenChannel) -> LightningChannel {
 #[async_trait]
 impl MemberNode for LndNode {
     async fn info(&self) -> Result<LightningNode> {
-        let identity = self.calls.get_info().await.map_err(port_error)?;
+        let identity = self.calls.get_info().await.map_err(to_node_error)?;
         Ok(LightningNode {
             key: identity.node,
             alias: identity.alias,
@@ -86,19 +86,19 @@ impl MemberNode for LndNode {
     }
 
     async fn channels(&self) -> Result<Channels> {
-        let height = Height(self.calls.get_info().await.map_err(port_error)?.block_height);
-        let open = self.calls.list_channels().await.map_err(port_error)?;
-        let mut channels: Vec<LightningChannel> = open.iter().map(shown).collect();
+        let height = Height(self.calls.get_info().await.map_err(to_node_error)?.block_height);
+        let open = self.calls.list_channels().await.map_err(to_node_error)?;
+        let mut channels: Vec<LightningChannel> = open.iter().map(to_channel).collect();
         channels.sort_by_key(|channel| channel.channel);
         Ok(Channels { height, channels })
     }
 
     async fn occupy(&self, agent: &str) -> Result<Occupied> {
-        self.post.take(Arc::clone(&self.calls), agent).await
+        self.lock.acquire(Arc::clone(&self.calls), agent).await
     }
 
     async fn vacate(&self) {
-        self.post.leave(&self.calls).await;
+        self.lock.release(&self.calls).await;
     }
 
     async fn sign(&self, text: &str) -> Result<String> {
@@ -107,7 +107,7 @@ impl MemberNode for LndNode {
             crate::lnd::Error::Denied { .. } => Error::Refused(
                 "this macaroon does not allow signing; see `debal permissions join`".into(),
             ),
-            other => port_error(other),
+            other => to_node_error(other),
         })
     }
 }

@@ -22,7 +22,8 @@ async fn shaped(shape: Shape) -> Fake {
 
 #[tokio::test]
 async fn only_the_pinned_certificate_is_accepted() {
-    let (fake, stranger) = (usual().await, usual().await);
+    let fake = usual().await;
+    let stranger = usual().await;
     for transport in BOTH {
         let pinned = Certificate::from_pem(stranger.certificate_pem().as_bytes()).unwrap();
         let settings = Config { certificate: pinned, ..config(&fake, fake.least_macaroon()) };
@@ -65,7 +66,8 @@ async fn a_copy_of_the_certificate_without_its_key_is_refused() {
 
 #[tokio::test]
 async fn a_certificate_that_the_node_renewed_is_read_again_from_its_file() {
-    let (old, new) = (usual().await, usual().await);
+    let old = usual().await;
+    let new = usual().await;
     let file = std::env::temp_dir().join(format!("debal-lnd-{}.cert", std::process::id()));
     for transport in BOTH {
         std::fs::write(&file, old.certificate_pem()).unwrap();

@@ -1,4 +1,4 @@
-//! The fallback falls back, both ways, and says so.
+//! Failover between gRPC and REST, in both directions, and how it is reported.
 
 use crate::lnd_node::writes::update;
 use crate::lnd_node::{BOTH, LIMIT, both, config, impatient, limits, other, usual, wire};

@@ -1,4 +1,4 @@
-//! What breaks between client and node, and that no write is ever sent twice.
+//! Faults between the client and the node, under which no write may be sent twice.
 
 use crate::lnd_node::writes::{own, update};
 use crate::lnd_node::{BOTH, LIMIT, both, config, impatient, only, only_with, other, usual, wire};

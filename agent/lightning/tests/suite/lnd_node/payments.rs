@@ -32,7 +32,8 @@ fn client(fake: &Fake, preferred: Transport, fallback: bool) -> Payments {
         (transport == preferred || fallback).then(|| address.parse().unwrap())
     };
     let prefer = if preferred == Transport::Grpc { Prefer::Grpc } else { Prefer::Rest };
-    let (grpc, rest) = (of(Transport::Grpc, fake.grpc()), of(Transport::Rest, fake.rest()));
+    let grpc = of(Transport::Grpc, fake.grpc());
+    let rest = of(Transport::Rest, fake.rest());
     Payments::new(Config { grpc, rest, prefer, ..config }).unwrap()
 }
 

@@ -1,4 +1,4 @@
-//! What the node says is what the caller gets, over both transports alike.
+//! Reads return the node's data, and give the same results over both transports.
 
 use crate::lnd_node::{BOTH, only, usual};
 use debal_lightning::lnd::{
@@ -134,7 +134,8 @@ async fn what_the_graph_does_not_know_is_not_found() {
 #[tokio::test]
 async fn a_history_of_thousands_is_read_page_by_page_with_inclusive_edges() {
     let node = sample(&Sample { forwards: 4_321, ..Sample::default() });
-    let (first, last) = (node.forwards[0].timestamp, 1_720_000_000);
+    let first = node.forwards[0].timestamp;
+    let last = 1_720_000_000;
     let fake = Fake::start(node).await;
     for transport in BOTH {
         let lnd = only(&fake, transport);

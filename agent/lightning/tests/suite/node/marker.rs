@@ -85,7 +85,8 @@ async fn the_agents_mark_has_no_known_preimage_and_is_cancelled_if_paid() {
     let lab = Scripted::start().await;
     let Ok(Occupied::Ours(stands)) = lab.node.occupy("first").await else { panic!() };
     let stands = tokio::spawn(stands);
-    let (seed, calls) = (mark_seed(&lab).await, lab.calls());
+    let seed = mark_seed(&lab).await;
+    let calls = lab.calls();
     let payable = PaymentHash(Secret::new(seed).lock_hash().0);
     assert_eq!(calls.lookup_invoice(payable).await.unwrap(), None);
     lab.edit(seed, |mark| mark.set_state(invoice::InvoiceState::Accepted));

@@ -1,11 +1,13 @@
 //! The messages by which listed nodes form their group, as one of them receives them.
 #![no_main]
 
-use debal_types::NodeKey;
 use debal_fuzz::group::{crypto, identity, now, profile};
 use debal_fuzz::{seed, step, steps};
-use debal_protocol::group::list::{Formation, ListEffect, MemberList, Position, Situation, list_of};
-use debal_protocol::group::{Charter, Group, };
+use debal_protocol::group::list::{
+    Formation, ListEffect, MemberList, Position, Situation, list_of,
+};
+use debal_protocol::group::{Charter, Group};
+use debal_types::NodeKey;
 use std::sync::LazyLock;
 
 static CHARTER: LazyLock<Charter> =

@@ -1,10 +1,10 @@
 //! Summaries, loans, refreshes, plans, consents, reports and statements, as a member receives them.
 #![no_main]
 
+use debal_fuzz::{seed, step, steps};
 use debal_protocol::cycles::participant::*;
 use debal_protocol::cycles::*;
-use debal_fuzz::{seed, step, steps};
-use debal_types::{NodeKey, ChannelId, Now};
+use debal_types::{ChannelId, NodeKey, Now};
 use std::collections::BTreeMap;
 
 const START_MS: u64 = 1_800_000_000_000;

@@ -1,11 +1,11 @@
 //! Agreements on private channels and their descriptions, as a member of a triangle receives them.
 #![no_main]
 
+use debal_fuzz::{seed, step, steps};
 use debal_protocol::cycles::participant::{Participant, Payload};
 use debal_protocol::cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
-use debal_protocol::cycles::{Extension, Member, };
-use debal_fuzz::{seed, step, steps};
-use debal_types::{NodeKey, ChannelId, Now};
+use debal_protocol::cycles::{Extension, Member};
+use debal_types::{ChannelId, NodeKey, Now};
 
 const START_MS: u64 = 1_800_000_000_000;
 const EPOCH_MS: u64 = 600_000;

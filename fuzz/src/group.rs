@@ -7,7 +7,7 @@ use debal_crypto::{
     VrfError, VrfKey, VrfOutput, VrfPreout, VrfProof,
 };
 use debal_protocol::group::{Charter, Crypto, Effect, Group, Invitation, Profile};
-use debal_types::Now;
+use debal_types::{NodeKey, Now};
 use std::sync::{Arc, LazyLock};
 
 /// The length of an epoch.
@@ -68,7 +68,7 @@ pub fn identity(member: u8) -> NodeId {
     SUITES[usize::from(member)].node()
 }
 
-/// The clocks, this long after the founding.
+/// The clock readings at `elapsed_ms` after the group was founded.
 pub fn now(elapsed_ms: u64) -> Now {
     Now { tick_ms: elapsed_ms, wall_ms: START_MS + elapsed_ms }
 }
@@ -83,7 +83,7 @@ pub fn profile(member: u8, charter: &Charter) -> Profile {
 pub struct Received {
     /// The sender.
     pub from: u8,
-    /// Gossip, or else a direct message.
+    /// Whether it was gossip or a direct message.
     pub is_gossip: bool,
     /// The message.
     pub bytes: Vec<u8>,
@@ -91,17 +91,17 @@ pub struct Received {
 
 /// The traces of an honest epoch in which member 3 joins, is promoted, and leaves.
 pub struct HonestRun {
-    /// The state of member 0 before it.
+    /// The state of member 0 before the epoch.
     pub snapshot: Vec<u8>,
     /// The invitation of member 3.
     pub invitation: Invitation,
-    /// In order.
+    /// The messages that member 0 received, in order.
     pub received: Vec<Received>,
     /// The certificate of the election.
     pub certificate: String,
 }
 
-/// Runs that epoch.
+/// Runs the epoch that [`HonestRun`] describes.
 pub fn honest_run() -> HonestRun {
     let charter = Charter::new("ring", EPOCH_MS, START_MS, identity(0)).unwrap();
     let founders = (0..3).map(|member| (crypto(member), profile(member, &charter)));

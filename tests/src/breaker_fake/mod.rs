@@ -1,10 +1,8 @@
-//! A scripted circuit breaker for tests: gRPC in plain text on loopback, by tonic's server half.
-//!
-//! It must never be a dependency of anything but tests.
+//! A scripted circuit breaker for tests. It serves plaintext gRPC on loopback with tonic.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod raw;
+pub(crate) mod raw;
 
 /// The service's messages.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
@@ -28,22 +26,22 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tonic::Status;
 
-/// What goes wrong with one call.
+/// A fault to inject into one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The connection is lost before anything is done.
+    /// The connection closes before the call takes effect.
     CutBefore,
-    /// The connection is lost after the call took effect.
+    /// The connection closes after the call has taken effect.
     CutAfter,
-    /// The call takes effect and its answer is garbage.
+    /// The call takes effect, but its response cannot be decoded.
     Garbage,
-    /// Nothing is ever answered; nothing is done.
+    /// The call has no effect and gets no response.
     Hang,
-    /// An error instead of an answer; nothing is done.
+    /// The call has no effect and returns this error.
     Refuse(&'static str),
 }
 
-/// What the service knows.
+/// The state that the server shares with the test.
 #[derive(Debug, Default)]
 struct Service {
     node_key: String,
@@ -76,24 +74,24 @@ impl Fake {
         Self { service, address, task }
     }
 
-    /// Where it is, as `host:port`.
+    /// The service's address, as `host:port`.
     pub fn address(&self) -> String {
         self.address.to_string()
     }
 
-    /// Breaks the next call of a method.
+    /// Injects a fault into the next call of a method.
     pub fn fail(&self, method: &'static str, fault: Fault) {
         self.service.lock().unwrap().faults.push((method, fault));
     }
 
-    /// The limits of peers that have their own: rate, pending, mode.
+    /// The rate limit, pending limit and mode of each peer that has limits of its own.
     pub fn limits(&self) -> BTreeMap<String, (i64, i64, i32)> {
         let service = self.service.lock().unwrap();
         let shown = |limit: &Limit| (limit.max_hourly_rate, limit.max_pending, limit.mode);
         service.limits.iter().map(|(peer, limit)| (peer.clone(), shown(limit))).collect()
     }
 
-    /// Names of every call so far, in order.
+    /// The method names of all calls so far, in order.
     pub fn calls(&self) -> Vec<String> {
         self.service.lock().unwrap().calls.clone()
     }
@@ -127,7 +125,6 @@ async fn serve(service: Arc<Mutex<Service>>, stream: TcpStream) {
     }
 }
 
-/// One call.
 #[derive(Clone)]
 struct Call {
     service: Arc<Mutex<Service>>,
@@ -179,12 +176,13 @@ impl Service {
         let wrong = |_| Status::invalid_argument("no such message");
         match method {
             "GetInfo" => {
-                let (node_key, version) = (self.node_key.clone(), "v0.5.1".to_owned());
+                let node_key = self.node_key.clone();
+                let version = "v0.5.1".to_owned();
                 return Ok(GetInfoResponse { node_key, version }.encode_to_vec());
             }
             "ListLimits" => {
                 let own = self.limits.iter().map(|(node, limit)| (node, Some(*limit)));
-                // The service also lists peers that it only counts.
+                // The real service also lists peers for which it has counters but no limit.
                 let counted = "03".repeat(33);
                 let all = own.chain([(&counted, None)]);
                 let limits = all.map(|(node, limit)| NodeLimit { node: node.clone(), limit });

@@ -1,13 +1,10 @@
-//! Passes encoded messages through tonic.
-//!
-//! It must never look into a message.
+//! A tonic codec that passes encoded messages through unchanged.
 
 use hyper::body::Buf as _;
 use prost::bytes::BufMut as _;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-/// The codec of bytes as they are.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Raw;
 

@@ -1,6 +1,5 @@
-//! What the scripted node answers to each method, in lightningd's shapes.
-//!
-//! A parameter it does not know must never pass.
+//! The scripted node's response to each method, in lightningd's format. Unknown parameters are
+//! refused.
 
 use crate::cln_fake::model::{Node, OpenChannel};
 use crate::cln_fake::setchannel::set_channel;
@@ -9,11 +8,11 @@ use serde_json::{Map, Value, json};
 /// A result, or an error with its code.
 pub(crate) type Answer = Result<Value, (i64, String)>;
 
-/// JSON-RPC: wrong parameters.
+/// The JSON-RPC error code for invalid parameters.
 pub(crate) const WRONG_PARAMETERS: i64 = -32_602;
 
 /// Refuses parameters that the method does not have.
-pub(crate) fn known<'a>(
+pub(crate) fn check_parameters<'a>(
     params: &'a Value,
     names: &[&str],
 ) -> Result<&'a Map<String, Value>, (i64, String)> {
@@ -27,9 +26,9 @@ pub(crate) fn known<'a>(
 
 pub(crate) fn answer(node: &mut Node, method: &str, params: &Value) -> Answer {
     match method {
-        "getinfo" => known(params, &[]).map(|_| info(node)),
+        "getinfo" => check_parameters(params, &[]).map(|_| info(node)),
         "listpeerchannels" => {
-            let params = known(params, &["id"])?;
+            let params = check_parameters(params, &["id"])?;
             let peer = params.get("id").and_then(Value::as_str);
             let asked = |it: &&OpenChannel| peer.is_none_or(|peer| peer == it.peer);
             let channels = node.channels.iter().filter(asked);
@@ -39,14 +38,14 @@ pub(crate) fn answer(node: &mut Node, method: &str, params: &Value) -> Answer {
         "listforwards" => forwards(node, params),
         "listchannels" => halves(node, params),
         "listnodes" => {
-            let params = known(params, &["id"])?;
+            let params = check_parameters(params, &["id"])?;
             let key = params.get("id").and_then(Value::as_str);
             let asked = node.nodes.iter().filter(|(id, _)| key.is_none_or(|key| key == *id));
             let found = asked.map(|(id, alias)| json!({"nodeid": id, "alias": alias}));
             Ok(json!({"nodes": found.collect::<Vec<_>>()}))
         }
         "feerates" => {
-            let params = known(params, &["style"])?;
+            let params = check_parameters(params, &["style"])?;
             if params.get("style") != Some(&json!("perkw")) {
                 return Err((WRONG_PARAMETERS, "style: should be 'perkb' or 'perkw'".to_owned()));
             }
@@ -56,7 +55,7 @@ pub(crate) fn answer(node: &mut Node, method: &str, params: &Value) -> Answer {
                                 "max_acceptable": 100_000}}))
         }
         "bkpr-listincome" if node.bookkeeper => {
-            let params = known(params, &["consolidate_fees", "start_time", "end_time"])?;
+            let params = check_parameters(params, &["consolidate_fees", "start_time", "end_time"])?;
             let second = |name: &str| params.get(name).and_then(Value::as_u64);
             let span = second("start_time").unwrap_or(0)..=second("end_time").unwrap_or(u64::MAX);
             let within = |event: &&Value| span.contains(&event["timestamp"].as_u64().unwrap());
@@ -81,12 +80,12 @@ fn info(node: &Node) -> Value {
     info
 }
 
-/// An amount as this node's version writes it.
+/// An amount in the format of this node's version.
 pub(crate) fn msat(node: &Node, amount: u64) -> Value {
     if node.texts { format!("{amount}msat").into() } else { amount.into() }
 }
 
-/// Whether the node is at least of a version; one without a number is a build of today.
+/// Whether the node has at least this version. A version without a number counts as the newest.
 fn at_least(node: &Node, version: (u32, u32)) -> bool {
     let mut parts = node.version.trim_start_matches('v').split(['.', '-', 'r']).map(str::parse);
     match (parts.next(), parts.next()) {
@@ -96,37 +95,37 @@ fn at_least(node: &Node, version: (u32, u32)) -> bool {
 }
 
 fn listed(node: &Node, channel: &OpenChannel) -> Value {
-    let mut shown = told(node, channel);
+    let mut shown = channel_fields(node, channel);
     if !at_least(node, (25, 2)) {
-        // Until then only the limit of the other direction was told.
+        // Earlier versions report only the limit of the other direction.
         shown.as_object_mut().unwrap().remove("their_max_htlc_value_in_flight_msat");
     }
     shown
 }
 
-fn told(node: &Node, channel: &OpenChannel) -> Value {
-    let in_force = json!({
+fn channel_fields(node: &Node, channel: &OpenChannel) -> Value {
+    let policy = json!({
         "fee_base_msat": msat(node, channel.base_msat),
         "fee_proportional_millionths": channel.ppm,
         "cltv_expiry_delta": node.cltv_delta,
         "htlc_minimum_msat": msat(node, channel.least_msat),
         "htlc_maximum_msat": msat(node, channel.most_msat),
     });
-    let mut updates = json!({"local": in_force});
+    let mut updates = json!({"local": policy});
     if let Some(remote) = &channel.remote {
         updates["remote"] = remote.clone();
     }
-    let under_way = |direction: &str| -> u64 {
+    let in_flight_msat = |direction: &str| -> u64 {
         let some = channel.htlcs.iter().filter(|htlc| htlc["direction"] == direction);
         some.filter_map(|htlc| htlc["amount_msat"].as_u64()).sum()
     };
     let reserve = channel.reserve_msat;
-    // Unlike the short id and the funding transaction, it survives a splice.
+    // Unlike the short id and the funding transaction, the channel id survives a splice.
     let index = node.channels.iter().position(|other| other.scid == channel.scid).unwrap();
     let channel_id = format!("{:064x}", 0xc0 + index);
-    let spendable = channel.to_us_msat.saturating_sub(under_way("out") + reserve);
+    let spendable = channel.to_us_msat.saturating_sub(in_flight_msat("out") + reserve);
     let theirs = channel.total_msat - channel.to_us_msat;
-    let receivable = theirs.saturating_sub(under_way("in") + reserve);
+    let receivable = theirs.saturating_sub(in_flight_msat("in") + reserve);
     json!({
         "spendable_msat": msat(node, spendable), "receivable_msat": msat(node, receivable),
         "peer_id": channel.peer, "peer_connected": channel.connected,
@@ -152,7 +151,7 @@ fn told(node: &Node, channel: &OpenChannel) -> Value {
 
 fn forwards(node: &Node, params: &Value) -> Answer {
     let names = ["status", "in_channel", "out_channel", "index", "start", "limit"];
-    let params = known(params, &names)?;
+    let params = check_parameters(params, &names)?;
     let number = |name: &str| params.get(name).and_then(Value::as_u64);
     if params.get("index").is_none() && (number("start").is_some() || number("limit").is_some()) {
         return Err((WRONG_PARAMETERS, "Can only specify {start} with {index}".to_owned()));
@@ -175,7 +174,7 @@ fn forwards(node: &Node, params: &Value) -> Answer {
     Ok(json!({"forwards": numbered.collect::<Vec<_>>()}))
 }
 
-/// Forwards in the order in which they changed last; one that never changed is not among them.
+/// The forwards in the order of their last update, without those that were never updated.
 fn updated(node: &Node, params: &Map<String, Value>) -> Value {
     let number = |name: &str| params.get(name).and_then(Value::as_u64);
     let start = number("start").unwrap_or(0);
@@ -193,7 +192,7 @@ fn updated(node: &Node, params: &Map<String, Value>) -> Value {
 }
 
 fn halves(node: &Node, params: &Value) -> Answer {
-    let params = known(params, &["short_channel_id", "source", "destination"])?;
+    let params = check_parameters(params, &["short_channel_id", "source", "destination"])?;
     if params.len() > 1 {
         let message = "Can only specify one of `short_channel_id`, `source` or `destination`";
         return Err((WRONG_PARAMETERS, message.to_owned()));

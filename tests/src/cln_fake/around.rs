@@ -1,8 +1,8 @@
-//! Payments over several hops that come back to the scripted node that sent them.
+//! Circular payments of a scripted node.
 //!
-//! The nodes between are only names in the graph: they take what they announced to ask, and pass on
-//! what they were told, unless a test gives them a policy that the graph does not show or makes the
-//! last one a thief ([`Network::tamper`]).
+//! The intermediate nodes exist only in the graph. They charge their announced fees and forward the
+//! requested amount, unless a test gives them an unannounced policy or lets the last one alter the
+//! HTLC ([`Network::tamper`]).
 
 use crate::cln_fake::model::{Node, OWN_KEY, OpenChannel, PEERS, sample};
 use crate::cln_fake::pay::{Network, State};
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// The channel between the two peers of [`circle`].
 pub const BETWEEN: &str = "700000x1x1";
 
-/// Changes what lightningd tells its plugins about an HTLC that came back.
+/// Alters the `htlc_accepted` parameters of a circular payment's returning HTLC.
 pub(crate) type Tamper = Box<dyn Fn(&mut Value) + Send>;
 
 /// The behaviour of other nodes that `listchannels` does not show.
@@ -22,7 +22,7 @@ pub(crate) struct Hidden {
     fee_ppm: BTreeMap<(String, String), u64>,
     /// Inbound fee rates, by channel and receiver.
     inbound_ppm: BTreeMap<(String, String), i64>,
-    /// By the channel that a route ends in: the one that the peer takes instead.
+    /// The parallel channel that the peer uses instead of a route's last channel.
     parallel: BTreeMap<String, String>,
     pub(crate) omits_raw_message: bool,
 }
@@ -34,7 +34,7 @@ impl Hidden {
     }
 }
 
-/// A failure on the way.
+/// A failure at an intermediate node.
 #[derive(Clone)]
 pub(crate) struct Failure {
     /// The index of the node that failed the HTLC.
@@ -83,7 +83,7 @@ pub fn circle() -> Node {
 }
 
 impl Network {
-    /// What the last node on a way does to an HTLC before it reaches its payer again.
+    /// Lets the last intermediate node alter each HTLC before it returns to the payer.
     pub fn tamper(&self, tamper: impl Fn(&mut Value) + Send + 'static) {
         self.with(|state| state.tamper = Some(Box::new(tamper)));
     }
@@ -109,12 +109,12 @@ impl Network {
     }
 }
 
-/// What a hop carries, and how long it may.
-fn figures(hop: &Value) -> (u64, u64) {
+/// A hop's amount in msat, and its CLTV delay.
+fn amount_and_delay(hop: &Value) -> (u64, u64) {
     (hop["amount_msat"].as_u64().unwrap(), hop["delay"].as_u64().unwrap())
 }
 
-/// A `channel_update` after its length, without a valid signature.
+/// A length-prefixed `channel_update` in hex, without a valid signature.
 fn channel_update(half: &Value, ppm: u64) -> String {
     let number = |name: &str| half[name].as_u64().unwrap_or_default();
     let update = format!(
@@ -130,15 +130,15 @@ fn channel_update(half: &Value, ppm: u64) -> String {
 }
 
 impl State {
-    /// Who gives a payment back on its way, and why; `None` if it gets to its last hop.
-    pub(crate) fn stops(&self, payer: &str, route: &[Value]) -> Option<Failure> {
-        let stops = |node: &mut Node| {
+    /// The first failure at an intermediate node, or `None` if the payment reaches its last hop.
+    pub(crate) fn first_failure(&self, payer: &str, route: &[Value]) -> Option<Failure> {
+        let find_failure = |node: &mut Node| {
             route.windows(2).zip(1..).find_map(|(pair, at)| {
                 let (name, raw_message) = self.refusal(node, &pair[0], &pair[1])?;
                 Some(Failure { at, name, raw_message })
             })
         };
-        self.node(payer, stops).unwrap()
+        self.node(payer, find_failure).unwrap()
     }
 
     /// The failure, if any, of the node between two hops.
@@ -148,14 +148,14 @@ impl State {
         into: &Value,
         out: &Value,
     ) -> Option<(&'static str, Option<String>)> {
-        let (came, until) = figures(into);
-        let (goes, after) = figures(out);
-        let is = |half: &&Value| {
+        let (in_msat, in_delay) = amount_and_delay(into);
+        let (out_msat, out_delay) = amount_and_delay(out);
+        let is_outgoing_half = |half: &&Value| {
             half["short_channel_id"] == out["channel"]
                 && half["source"] == into["id"]
                 && half["destination"] == out["id"]
         };
-        let Some(half) = node.halves.iter().find(is) else {
+        let Some(half) = node.halves.iter().find(is_outgoing_half) else {
             return Some(("WIRE_UNKNOWN_NEXT_PEER", None));
         };
         let number = |name: &str| half[name].as_u64().unwrap();
@@ -163,15 +163,16 @@ impl State {
         let side = |hop: &Value| (text(&hop["channel"]), text(&into["id"]));
         let ppm = self.hidden.fee_ppm.get(&side(out)).copied();
         let ppm = ppm.unwrap_or_else(|| number("fee_per_millionth"));
-        let fee = number("base_fee_millisatoshi") + goes * ppm / 1_000_000;
+        let fee = number("base_fee_millisatoshi") + out_msat * ppm / 1_000_000;
         let inbound_ppm = self.hidden.inbound_ppm.get(&side(into)).copied().unwrap_or(0);
-        let fee = fee.saturating_add_signed((goes + fee).cast_signed() * inbound_ppm / 1_000_000);
+        let fee =
+            fee.saturating_add_signed((out_msat + fee).cast_signed() * inbound_ppm / 1_000_000);
         let update = channel_update(half, ppm);
-        if came < goes + fee {
-            Some(("WIRE_FEE_INSUFFICIENT", Some(format!("100c{came:016x}{update}"))))
-        } else if until < after + number("delay") {
-            Some(("WIRE_INCORRECT_CLTV_EXPIRY", Some(format!("100d{until:08x}{update}"))))
-        } else if node.thin.get(&text(&out["channel"])).is_some_and(|most| *most < goes) {
+        if in_msat < out_msat + fee {
+            Some(("WIRE_FEE_INSUFFICIENT", Some(format!("100c{in_msat:016x}{update}"))))
+        } else if in_delay < out_delay + number("delay") {
+            Some(("WIRE_INCORRECT_CLTV_EXPIRY", Some(format!("100d{in_delay:08x}{update}"))))
+        } else if node.thin.get(&text(&out["channel"])).is_some_and(|most| *most < out_msat) {
             Some(("WIRE_TEMPORARY_CHANNEL_FAILURE", Some(format!("1007{update}"))))
         } else {
             None

@@ -1,46 +1,44 @@
-//! What can be broken on request.
-//!
-//! A fault happens exactly once, on the call it was set for; it must never leak into another.
+//! The faults that a test can inject. Each fault affects exactly one call.
 
 use std::time::Duration;
 
-/// How the socket greets connections.
+/// The state of the node's socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Door {
-    /// Normally.
+    /// The socket accepts connections.
     Open,
-    /// There is no socket.
+    /// The socket file does not exist.
     Absent,
-    /// There is a socket and nobody listens.
+    /// The socket file exists, but nothing listens on it.
     Stale,
 }
 
-/// What goes wrong with one call.
+/// A fault to inject into one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The connection is lost before anything is done.
+    /// The connection closes before the call takes effect.
     CutBefore,
-    /// The connection is lost after the call took effect.
+    /// The connection closes after the call has taken effect.
     CutAfter,
-    /// The connection is lost in the middle of the answer.
+    /// The connection closes in the middle of the response.
     CutWithin,
-    /// The answer takes this long.
+    /// The response is delayed by this time.
     Slow(Duration),
-    /// Nothing is ever answered; nothing is done.
+    /// The call has no effect and gets no response.
     Hang,
-    /// The call takes effect and is never answered.
+    /// The call takes effect, but gets no response.
     HangAfter,
-    /// The call takes effect and its answer is garbage.
+    /// The call takes effect, but its response cannot be parsed.
     Garbage,
-    /// The call takes effect and its answer never ends.
+    /// The call takes effect, but its response never ends.
     Endless,
-    /// The call takes effect and the answer is another request's.
+    /// The call takes effect, but its response has the id of another request.
     Stranger,
-    /// This error instead of an answer; nothing is done.
+    /// The call has no effect, and returns this error code and message.
     Refuse(i64, &'static str),
 }
 
-/// The faults that wait for their call.
+/// The pending faults, each with its method and the number of calls until it is due.
 #[derive(Default)]
 pub(crate) struct Faults(Vec<(&'static str, u32, Fault)>);
 
@@ -50,7 +48,7 @@ impl Faults {
         self.0.push((method, nth, fault));
     }
 
-    /// Counts a call; the fault set for it, if any.
+    /// Counts a call, and returns the fault that is due for it.
     pub(crate) fn take(&mut self, method: &str) -> Option<Fault> {
         let mut due = None;
         for (index, (name, left, _)) in self.0.iter_mut().enumerate() {

@@ -1,12 +1,9 @@
-//! A scripted node for tests: it speaks Core Lightning's JSON-RPC on a unix socket, from one
-//! model.
+//! A scripted Core Lightning for tests. It serves JSON-RPC on a Unix socket from a [`Node`], and
+//! shares no code with the client under test.
 //!
-//! It shares no code with the client it tests. It must never be a dependency of anything but
-//! tests.
-//!
-//! What it is strict about is what lightningd is strict about: unknown parameters, ids that are no
-//! channel, numbers over 32 bits, limits that contradict each other. What it breaks, it breaks on
-//! request ([`Fault`], [`Door`]), and every call is recorded by its name ([`Fake::calls`]).
+//! Like lightningd, it refuses unknown parameters, ids that name no channel, numbers over 32 bits,
+//! and contradictory limits. A test can inject faults ([`Fault`], [`Door`]), and read the name of
+//! every call ([`Fake::calls`]).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -33,7 +30,7 @@ use std::sync::{Arc, Mutex};
 /// Sees a call's method and parameters, and may return its result.
 type Interceptor = Arc<dyn Fn(&str, &Value) -> Option<Value> + Send + Sync>;
 
-/// What the server shares with the test.
+/// The state that the server shares with the test.
 pub(crate) struct Inner {
     node: Mutex<Node>,
     faults: Mutex<Faults>,
@@ -54,7 +51,7 @@ pub struct Fake {
 }
 
 impl Fake {
-    /// Starts a node; needs a tokio runtime.
+    /// Starts a node on the current tokio runtime.
     pub fn start(node: Node) -> Self {
         Self::start_in(&Network::default(), node)
     }
@@ -109,12 +106,12 @@ impl Fake {
         self.set_channel_fields(&channel.scid, serde_json::json!({ "inflight": [funding] }));
     }
 
-    /// Where its socket is.
+    /// The path of the node's socket.
     pub fn socket(&self) -> PathBuf {
         self.directory.path().join("lightning-rpc")
     }
 
-    /// The directory of its files, as plugins know it.
+    /// The node's directory, as plugins see it.
     pub fn directory(&self) -> &std::path::Path {
         self.directory.path()
     }
@@ -124,7 +121,8 @@ impl Fake {
         change(&mut self.inner.node.lock().unwrap())
     }
 
-    /// Breaks the `nth` call (1 is the next one) of `method`, or of any method if it is empty.
+    /// Injects a fault into the `nth` call of `method`, where 1 is the next call. An empty name
+    /// matches any method.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
         self.inner.faults.lock().unwrap().add(method, nth, fault);
     }
@@ -138,7 +136,7 @@ impl Fake {
         *self.inner.interceptor.lock().unwrap() = Some(Arc::new(interceptor));
     }
 
-    /// Opens the socket, or takes it away: a node that is down or starting.
+    /// Opens or closes the socket, to simulate a node that is down or starting.
     pub fn door(&self, door: Door) {
         let mut listening = self.listening.lock().unwrap();
         if let Some(task) = listening.take() {
@@ -150,7 +148,7 @@ impl Fake {
                 *listening = Some(server::listen(Arc::clone(&self.inner), &self.socket()))
             }
             Door::Absent => {}
-            // A socket's file outlives the process that made it.
+            // The socket file remains after the listener is dropped.
             Door::Stale => drop(std::os::unix::net::UnixListener::bind(self.socket()).unwrap()),
         }
     }

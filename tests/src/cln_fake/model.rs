@@ -1,96 +1,94 @@
-//! The state of the scripted node.
-//!
-//! It holds what lightningd would say; it must never hold what a test expects.
+//! The state of the scripted node, from which its responses are built.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Its key.
+/// The sample node's key.
 pub const OWN_KEY: &str = "02aa00000000000000000000000000000000000000000000000000000000000001";
-/// Its peers' keys.
+/// The keys of the sample node's peers.
 pub const PEERS: [&str; 2] = [
     "02bb00000000000000000000000000000000000000000000000000000000000002",
     "03cc00000000000000000000000000000000000000000000000000000000000003",
 ];
 
-/// A channel of ours.
+/// One of the node's channels.
 #[derive(Clone, Debug)]
 pub struct OpenChannel {
-    /// `CHANNELD_NORMAL` and its like.
+    /// The channel state, such as `CHANNELD_NORMAL`.
     pub state: &'static str,
-    /// Its short id.
+    /// The short channel id.
     pub scid: String,
     /// The peer's key.
     pub peer: String,
-    /// Whether the peer is there.
+    /// Whether the peer is connected.
     pub connected: bool,
-    /// Not announced.
+    /// Whether the channel is unannounced.
     pub private: bool,
-    /// `local` or `remote`.
+    /// The side that opened the channel: `local` or `remote`.
     pub opener: &'static str,
-    /// Its funding transaction.
+    /// The id of the funding transaction.
     pub funding_txid: String,
-    /// Total, msat.
+    /// The capacity.
     pub total_msat: u64,
-    /// Ours, msat.
+    /// The local balance.
     pub to_us_msat: u64,
-    /// What each side must keep, msat.
+    /// The channel reserve of each side.
     pub reserve_msat: u64,
-    /// The most that the peer lets our HTLCs have under way together, msat.
+    /// The peer's limit on the total of our HTLCs in flight.
     pub in_flight_msat: u64,
-    /// The smallest HTLC the peer takes, msat.
+    /// The smallest HTLC that the peer accepts.
     pub peer_least_msat: u64,
-    /// Fee per forward, msat.
+    /// Our base fee.
     pub base_msat: u64,
-    /// Fee rate, ppm.
+    /// Our fee rate.
     pub ppm: u64,
-    /// Smallest HTLC, msat.
+    /// Our `htlc_minimum_msat`.
     pub least_msat: u64,
-    /// Largest HTLC, msat.
+    /// Our `htlc_maximum_msat`.
     pub most_msat: u64,
-    /// What the peer announces, if anything.
+    /// The peer's policy, if it has announced one.
     pub remote: Option<Value>,
-    /// HTLCs under way.
+    /// The HTLCs in flight.
     pub htlcs: Vec<Value>,
-    /// When it changed its state, from its funding on.
+    /// The channel's state changes since its funding.
     pub changes: Vec<Value>,
 }
 
 /// The scripted node.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// Its key.
+    /// The node's key.
     pub key: String,
-    /// Version text.
+    /// The version string.
     pub version: String,
-    /// Height of its chain.
+    /// The block height.
     pub block_height: u32,
-    /// Whether it follows the chain.
+    /// Whether the node is synced to the chain.
     pub synced: bool,
     /// The node-wide time lock delta.
     pub cltv_delta: u32,
-    /// Whether amounts are texts that end in `msat`, as they once were.
+    /// Whether amounts are strings that end in `msat`, as in old versions.
     pub texts: bool,
     /// Whether the bookkeeper plugin runs.
     pub bookkeeper: bool,
     /// Our channels.
     pub channels: Vec<OpenChannel>,
-    /// Names of nodes by key.
+    /// The aliases of nodes, by key.
     pub nodes: BTreeMap<String, String>,
-    /// Halves of the graph's channels.
+    /// The graph, with one entry for each direction of a channel.
     pub halves: Vec<Value>,
-    /// What strangers' channels can carry, msat, where that is little; by short id.
+    /// The liquidity in msat of other nodes' channels, by short id. An absent channel has enough.
     pub thin: BTreeMap<String, u64>,
     /// Forwards by number, from 1, without `created_index`.
     pub forwards: BTreeMap<u64, Value>,
-    /// Sat per 1,000 weight by blocks.
+    /// Fee estimates in sat per 1,000 weight units, by confirmation target.
     pub estimates: BTreeMap<u32, u32>,
-    /// The bookkeeper's income.
+    /// The bookkeeper's income events.
     pub income: Vec<Value>,
 }
 
 impl Node {
-    /// The channel with this number.
+    /// The channel at this index.
     pub fn channel(&mut self, index: usize) -> &mut OpenChannel {
         &mut self.channels[index]
     }
@@ -109,7 +107,7 @@ impl Node {
         self.halves.extend(halves);
     }
 
-    /// A settled forward from the first channel to the second.
+    /// Adds a settled forward from the first channel to the second.
     pub fn settle(&mut self, number: u64, at_s: u64, out_msat: u64, fee_msat: u64) {
         let forward = json!({
             "in_channel": self.channels[0].scid, "out_channel": self.channels[1].scid,
@@ -122,12 +120,12 @@ impl Node {
     }
 }
 
-/// The number of the sample's channel.
+/// The numeric short id of the sample's channel at this index.
 pub fn chan_id(index: u64) -> u64 {
     (800_000 << 40) | ((101 + index) << 16) | 1
 }
 
-/// How a channel came into use.
+/// The state changes of a channel that has opened normally.
 fn opened() -> Vec<Value> {
     let change = |at: &str, state: &str| {
         json!({
@@ -141,7 +139,8 @@ fn opened() -> Vec<Value> {
     ]
 }
 
-/// Three channels: two with one peer, of which one is private; the last one's peer is away.
+/// A node with three channels: a public and a private one with the first peer, and one with a peer
+/// that is offline.
 pub fn sample() -> Node {
     let policy = |ppm: u64| {
         json!({

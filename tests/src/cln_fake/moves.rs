@@ -1,6 +1,6 @@
 //! The node's moves, and the bookkeeper's events that derive from them.
 
-use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, known};
+use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, check_parameters};
 use serde_json::{Value, json};
 
 const CHANNEL_TAGS: [&str; 5] = ["invoice", "routed", "lease_fee", "pushed", "journal_entry"];
@@ -18,7 +18,7 @@ const MOVE_FIELDS: [(&str, &str); 5] = [
 pub struct Accounts {
     /// As `bkpr-listaccountevents` shows them, in the order in which they were recorded.
     pub events: Vec<Value>,
-    /// Whether it has the lists of v25.09.
+    /// Whether the node has the lists of moves that v25.09 added.
     pub lists_moves: bool,
     /// The most events in one response so far. lightningd needs about 2 kB for each.
     pub largest_response: usize,
@@ -40,7 +40,8 @@ impl Accounts {
     }
 
     fn moves(&self, params: &Value, in_channels: bool) -> Result<Vec<Value>, (i64, String)> {
-        if !known(params, &["index", "start", "limit"])?.is_empty() && params["index"] != "created"
+        if !check_parameters(params, &["index", "start", "limit"])?.is_empty()
+            && params["index"] != "created"
         {
             return Err((WRONG_PARAMETERS, "Can only specify {start} with {index}".to_owned()));
         }
@@ -64,7 +65,7 @@ impl Accounts {
     }
 
     fn account_events(&self, params: &Value) -> Result<Vec<Value>, (i64, String)> {
-        known(params, &["account", "payment_id"])?;
+        check_parameters(params, &["account", "payment_id"])?;
         let account = params.get("account");
         let id = params["payment_id"].as_str();
         let is_selected = |event: &&Value| {

@@ -1,11 +1,13 @@
 //! Payments between scripted nodes, and the plugins that hold them.
 //!
-//! What lightningd was seen to do, it does: it asks its plugins one after the other about an
-//! incoming HTLC, makes no checks of its own on what a plugin claims, asks again after a restart,
-//! and passes an HTLC on when the plugin that held it dies. Lock order: the network, then one node.
+//! This follows lightningd's observed behaviour. An incoming HTLC is offered to each plugin in
+//! turn, and a plugin's claim is not checked against an invoice. The HTLC is offered again after a
+//! restart, and passes to the next plugin if the one that holds it dies.
+//!
+//! The network's lock is always taken before a node's.
 
 use crate::cln_fake::Inner;
-use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, known};
+use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, check_parameters};
 use crate::cln_fake::around::{Failure, Hidden, Tamper};
 use crate::cln_fake::model::{Node, OWN_KEY, PEERS, sample};
 use serde_json::{Value, json};
@@ -15,13 +17,13 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// A plugin as lightningd sees it: a message in, messages out.
+/// A plugin, as lightningd sees it.
 pub trait Plugin: Send {
-    /// Takes a request or a notification.
+    /// Handles a request or a notification, and returns the messages that the plugin writes.
     fn handle(&mut self, message: &Value) -> Vec<Value>;
 }
 
-/// Makes the plugins of a node anew at each of its starts, by their files.
+/// Creates a node's plugins, each with its file name, whenever the node starts.
 type Install = Box<dyn Fn() -> Vec<(String, Box<dyn Plugin>)> + Send>;
 
 /// Nodes that can pay each other.
@@ -36,11 +38,12 @@ struct Shared {
 #[derive(Default)]
 pub(crate) struct State {
     nodes: BTreeMap<String, Member>,
+    /// By the payer's key and the payment hash.
     payments: BTreeMap<(String, String), Payment>,
-    /// Answers of plugins to calls, by the call's number.
+    /// The plugins' responses to calls, by request id.
     answers: BTreeMap<u64, Value>,
     calls: u64,
-    /// What the last node of a circular payment does to it.
+    /// Alters the returning HTLC of a circular payment.
     pub(crate) tamper: Option<Tamper>,
     pub(crate) hidden: Hidden,
 }
@@ -55,21 +58,24 @@ struct Member {
 #[derive(Clone)]
 struct Payment {
     payee: String,
-    /// It arrives by this channel.
+    /// The channel on which the payment arrives.
     scid: String,
-    /// It left by this one, with its fees.
-    left: (String, u64),
+    /// The channel on which the payment left.
+    first_scid: String,
+    /// The amount on that channel, including fees.
+    sent_msat: u64,
     hops: usize,
-    /// Who gave it back, for payments over several hops.
-    erring: usize,
+    /// The index of the node that failed the payment.
+    erring_index: usize,
     raw_message: Option<String>,
     htlc_id: u64,
     amount_msat: u64,
     expiry: u32,
     secret: Value,
     created_at: u64,
-    /// The plugin that was asked last.
-    at: usize,
+    /// The index of the plugin to which the HTLC was offered last.
+    plugin_index: usize,
+    /// The preimage, or the error code and message. `None` while the payment is pending.
     end: Option<Result<String, (i64, String)>>,
 }
 
@@ -103,16 +109,17 @@ impl State {
         Some(answer)
     }
 
-    /// What plugins said: answers to calls are kept, answers to hooks take effect.
-    fn hear(&mut self, node: &str, messages: Vec<Value>) {
+    /// Stores the plugins' responses to calls, and applies their responses to hooks.
+    fn handle_messages(&mut self, node: &str, messages: Vec<Value>) {
         for message in messages {
             if let Some(call) = message["id"].as_u64() {
                 self.answers.insert(call, message);
             } else if let Some(hook) = message["id"].as_str() {
                 let mut parts = hook.split(' ');
-                let (payer, hash) = (parts.next().unwrap(), parts.next().unwrap());
+                let payer = parts.next().unwrap();
+                let hash = parts.next().unwrap();
                 let plugin: usize = parts.next().unwrap().parse().unwrap();
-                self.answered(
+                self.apply_hook_result(
                     node,
                     (payer.to_owned(), hash.to_owned()),
                     plugin,
@@ -122,27 +129,35 @@ impl State {
         }
     }
 
-    fn answered(&mut self, node: &str, place: (String, String), plugin: usize, result: &Value) {
+    fn apply_hook_result(
+        &mut self,
+        node: &str,
+        payment_id: (String, String),
+        plugin: usize,
+        result: &Value,
+    ) {
         match result["result"].as_str().unwrap() {
-            "continue" => self.ask(node, &place, plugin + 1),
+            "continue" => self.offer_htlc(node, &payment_id, plugin + 1),
             "resolve" => {
                 let preimage = result["payment_key"].as_str().unwrap().to_owned();
-                assert_eq!(hash_of(&preimage), place.1, "lightningd dies of a wrong preimage");
-                self.end(&place, Ok(preimage));
+                assert_eq!(hash_of(&preimage), payment_id.1, "lightningd dies of a wrong preimage");
+                self.end(&payment_id, Ok(preimage));
             }
-            _ => self
-                .end(&place, Err((204, "WIRE_TEMPORARY_NODE_FAILURE (reply from remote)".into()))),
+            _ => self.end(
+                &payment_id,
+                Err((204, "WIRE_TEMPORARY_NODE_FAILURE (reply from remote)".into())),
+            ),
         }
     }
 
-    /// Asks the plugins about an HTLC, from this one on.
-    fn ask(&mut self, node: &str, place: &(String, String), plugin: usize) {
-        let payment = self.payments.get_mut(place).unwrap();
-        payment.at = plugin;
+    /// Offers an HTLC to the plugins, starting at index `plugin`.
+    fn offer_htlc(&mut self, node: &str, payment_id: &(String, String), plugin: usize) {
+        let payment = self.payments.get_mut(payment_id).unwrap();
+        payment.plugin_index = plugin;
         let payment = payment.clone();
         let height = self.node(node, |node| node.block_height).unwrap();
         let params = json!({
-            "peer_id": place.0, "onion": {
+            "peer_id": payment_id.0, "onion": {
                 "payload": "", "type": "tlv", "forward_msat": payment.amount_msat,
                 "total_msat": payment.amount_msat, "outgoing_cltv_value": payment.expiry,
                 "payment_secret": payment.secret, "next_onion": "", "shared_secret": "",
@@ -151,10 +166,10 @@ impl State {
                 "short_channel_id": payment.scid, "id": payment.htlc_id,
                 "amount_msat": payment.amount_msat, "cltv_expiry": payment.expiry,
                 "cltv_expiry_relative": i64::from(payment.expiry) - i64::from(height),
-                "payment_hash": place.1,
+                "payment_hash": payment_id.1,
             },
         });
-        let id = format!("{} {} {plugin}", place.0, place.1);
+        let id = format!("{} {} {plugin}", payment_id.0, payment_id.1);
         let mut message =
             json!({"jsonrpc": "2.0", "id": id, "method": "htlc_accepted", "params": params});
         if let Some(tamper) = self.tamper.as_ref().filter(|_| payment.hops > 1) {
@@ -164,16 +179,18 @@ impl State {
         match member.plugins.get_mut(plugin) {
             Some((_, plugin)) => {
                 let messages = plugin.handle(&message);
-                self.hear(node, messages);
+                self.handle_messages(node, messages);
             }
             // lightningd itself has no invoice for it.
-            None => self.end(place, Err((203, "WIRE_INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS".into()))),
+            None => {
+                self.end(payment_id, Err((203, "WIRE_INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS".into())))
+            }
         }
     }
 
-    /// A payment has ended: its HTLC leaves the channel, and the money moves if it is paid.
-    fn end(&mut self, place: &(String, String), end: Result<String, (i64, String)>) {
-        let payment = self.payments.get_mut(place).unwrap();
+    /// Ends a payment: removes its HTLCs, and moves the balances if it has succeeded.
+    fn end(&mut self, payment_id: &(String, String), end: Result<String, (i64, String)>) {
+        let payment = self.payments.get_mut(payment_id).unwrap();
         if payment.end.is_some() {
             return;
         }
@@ -181,43 +198,56 @@ impl State {
         let paid = preimage.is_some();
         payment.end = Some(end);
         let payment = payment.clone();
-        for (key, receives) in [(&place.0, false), (&payment.payee, true)] {
+        for (key, receives) in [(&payment_id.0, false), (&payment.payee, true)] {
             self.node(key, |node| {
-                let (left, sent_msat) = &payment.left;
-                let scid = if receives { &payment.scid } else { left };
+                let scid = if receives { &payment.scid } else { &payment.first_scid };
                 let channel = node.channels.iter_mut().find(|it| it.scid == *scid).unwrap();
-                channel.htlcs.retain(|htlc| htlc["payment_hash"] != place.1.as_str());
+                channel.htlcs.retain(|htlc| htlc["payment_hash"] != payment_id.1.as_str());
                 match (paid, receives) {
                     (true, true) => channel.to_us_msat += payment.amount_msat,
-                    (true, false) => channel.to_us_msat -= sent_msat,
+                    (true, false) => channel.to_us_msat -= payment.sent_msat,
                     (false, _) => {}
                 }
             });
         }
         if let Some(preimage) = preimage {
-            let told = json!({
-                "payment_hash": place.1, "payment_preimage": preimage, "status": "complete",
+            let notification = json!({
+                "payment_hash": payment_id.1, "payment_preimage": preimage, "status": "complete",
             });
-            self.notify(&place.0, "sendpay_success", &json!({"sendpay_success": told}));
+            self.notify(
+                &payment_id.0,
+                "sendpay_success",
+                &json!({"sendpay_success": notification}),
+            );
         }
     }
 
-    /// Tells a node's plugins of something.
+    /// Sends a notification to each plugin of a node.
     fn notify(&mut self, node: &str, method: &str, params: &Value) {
         let message = json!({"jsonrpc": "2.0", "method": method, "params": params});
         for plugin in 0..self.nodes[node].plugins.len() {
-            let said = self.nodes.get_mut(node).unwrap().plugins[plugin].1.handle(&message);
-            self.hear(node, said);
+            let messages = self.nodes.get_mut(node).unwrap().plugins[plugin].1.handle(&message);
+            self.handle_messages(node, messages);
         }
+    }
+
+    /// The payer's block height and the short id of the hop's channel, if that can send the amount.
+    fn first_channel(&self, payer: &str, hop: &Value, sent_msat: u64) -> Option<(u32, String)> {
+        self.node(payer, |node| {
+            let channel = node.channels.iter().find(|it| hop["channel"] == it.scid.as_str())?;
+            let free_msat = channel.to_us_msat.saturating_sub(channel.reserve_msat);
+            let can_send = channel.connected && channel.peer == hop["id"] && free_msat >= sent_msat;
+            can_send.then_some((node.block_height, channel.scid.clone()))
+        })?
     }
 
     fn send(&mut self, payer: &str, params: &Value) -> Answer {
         let names = ["route", "payment_hash", "payment_secret", "groupid", "label"];
-        known(params, &names)?;
+        check_parameters(params, &names)?;
         let hash = params["payment_hash"].as_str().unwrap_or_default().to_owned();
-        let place = (payer.to_owned(), hash.clone());
-        // Of the same group nothing is ever sent twice.
-        match self.payments.get(&place).map(|payment| &payment.end) {
+        let payment_id = (payer.to_owned(), hash.clone());
+        // lightningd never sends a payment of the same group twice.
+        match self.payments.get(&payment_id).map(|payment| &payment.end) {
             Some(Some(Err(_))) => return Err((201, "Already have a payment that failed".into())),
             Some(_) => return Ok(json!({"payment_hash": hash, "status": "pending"})),
             None => {}
@@ -232,15 +262,8 @@ impl State {
                 "over several hops the scripted node pays itself".into(),
             ));
         }
-        let (sent_msat, scid) = (hop["amount_msat"].as_u64().unwrap(), &hop["channel"]);
-        let found = self.node(payer, |node| {
-            let height = node.block_height;
-            let channel = node.channels.iter().find(|it| *scid == it.scid.as_str())?;
-            let free = channel.to_us_msat.saturating_sub(channel.reserve_msat);
-            let room = channel.connected && channel.peer == hop["id"] && free >= sent_msat;
-            room.then_some((height, channel.scid.clone()))
-        });
-        let Some(Some((height, scid))) = found else {
+        let sent_msat = hop["amount_msat"].as_u64().unwrap();
+        let Some((height, scid)) = self.first_channel(payer, hop, sent_msat) else {
             return Err((204, "WIRE_TEMPORARY_CHANNEL_FAILURE: first peer not ready".into()));
         };
         let payee = last["id"].as_str().unwrap().to_owned();
@@ -249,21 +272,23 @@ impl State {
         let payment = Payment {
             payee: payee.clone(),
             scid: self.hidden.arrival(last["channel"].as_str().unwrap()),
-            left: (scid, sent_msat),
+            first_scid: scid,
+            sent_msat,
             hops: route.len(),
-            erring: route.len(),
+            erring_index: route.len(),
             raw_message: None,
             htlc_id: self.calls,
             amount_msat,
             expiry: height + 1 + u32::try_from(last["delay"].as_u64().unwrap()).unwrap(),
             secret: params["payment_secret"].clone(),
             created_at: std::time::UNIX_EPOCH.elapsed().unwrap().as_secs(),
-            at: 0,
+            plugin_index: 0,
             end: None,
         };
-        if let Some(Failure { at, name, raw_message }) = self.stops(payer, route) {
+        if let Some(Failure { at, name, raw_message }) = self.first_failure(payer, route) {
             let end = Some(Err((204, format!("{name} (reply from remote)"))));
-            self.payments.insert(place, Payment { end, erring: at, raw_message, ..payment });
+            self.payments
+                .insert(payment_id, Payment { end, erring_index: at, raw_message, ..payment });
             return Ok(json!({"payment_hash": hash, "status": "pending"}));
         }
         for (key, direction) in [(payer, "out"), (payee.as_str(), "in")] {
@@ -271,18 +296,18 @@ impl State {
                 "direction": direction, "id": payment.htlc_id, "amount_msat": amount_msat,
                 "expiry": payment.expiry, "payment_hash": hash, "state": "SENT_ADD_ACK_REVOCATION",
             });
-            let scid = if direction == "in" { &payment.scid } else { &payment.left.0 };
+            let scid = if direction == "in" { &payment.scid } else { &payment.first_scid };
             self.node(key, |node| {
                 let channel = node.channels.iter_mut().find(|it| it.scid == *scid).unwrap();
                 channel.htlcs.push(htlc);
             });
         }
-        self.payments.insert(place.clone(), payment);
-        self.ask(&payee, &place, 0);
+        self.payments.insert(payment_id.clone(), payment);
+        self.offer_htlc(&payee, &payment_id, 0);
         Ok(json!({"payment_hash": hash, "status": "pending"}))
     }
 
-    fn waited(&self, payer: &str, hash: &str) -> Option<Answer> {
+    fn payment_result(&self, payer: &str, hash: &str) -> Option<Answer> {
         let Some(payment) = self.payments.get(&(payer.to_owned(), hash.to_owned())) else {
             return Some(Err((208, "Never attempted payment part 0 for".into())));
         };
@@ -314,7 +339,7 @@ impl Network {
         answer
     }
 
-    /// Gives a node important plugins, made anew at each of its starts, and starts them.
+    /// Starts a node's important plugins. `install` creates them again at each restart.
     pub fn install(
         &self,
         key: &str,
@@ -324,7 +349,7 @@ impl Network {
         self.restart(key);
     }
 
-    /// Starts a node's plugins again; lightningd then asks about every HTLC it still has.
+    /// Restarts a node's plugins, and offers them every pending HTLC again.
     pub fn restart(&self, key: &str) {
         self.with(|state| {
             let member = state.nodes.get_mut(key).unwrap();
@@ -333,15 +358,15 @@ impl Network {
             let open = |(_, payment): &(&(String, String), &Payment)| {
                 payment.payee == key && payment.end.is_none()
             };
-            let open = state.payments.iter().filter(open).map(|(place, _)| place.clone());
-            for place in open.collect::<Vec<_>>() {
-                state.ask(key, &place, 0);
+            let open = state.payments.iter().filter(open).map(|(payment_id, _)| payment_id.clone());
+            for payment_id in open.collect::<Vec<_>>() {
+                state.offer_htlc(key, &payment_id, 0);
             }
         });
     }
 
-    /// A plugin dies: what it held is offered to the next one. lightningd, which cannot run without
-    /// it, ends after that; [`Network::restart`] brings both back.
+    /// Kills a plugin, whose held HTLCs pass to the next one. A real lightningd would then exit, so
+    /// a test continues with [`Network::restart`].
     pub fn kill_plugin(&self, key: &str, plugin: usize) {
         self.with(|state| {
             struct Dead;
@@ -351,15 +376,16 @@ impl Network {
                 }
             }
             state.nodes.get_mut(key).unwrap().plugins[plugin].1 = Box::new(Dead);
-            let held = |it: &Payment| it.payee == key && it.at == plugin && it.end.is_none();
+            let held =
+                |it: &Payment| it.payee == key && it.plugin_index == plugin && it.end.is_none();
             let held = state.payments.iter().filter(|(_, it)| held(it));
-            for place in held.map(|(place, _)| place.clone()).collect::<Vec<_>>() {
-                state.ask(key, &place, plugin + 1);
+            for payment_id in held.map(|(payment_id, _)| payment_id.clone()).collect::<Vec<_>>() {
+                state.offer_htlc(key, &payment_id, plugin + 1);
             }
         });
     }
 
-    /// More blocks for every node, one after the other.
+    /// Mines blocks one at a time, and notifies the plugins of every node.
     pub fn mine(&self, blocks: u32) {
         for _ in 0..blocks {
             self.with(|state| {
@@ -375,7 +401,7 @@ impl Network {
         }
     }
 
-    /// Until `found` finds something, or the time is over.
+    /// Calls `found` after each change until it returns a value. Returns `None` after `limit`.
     async fn until<T>(
         &self,
         limit: Duration,
@@ -394,14 +420,15 @@ impl Network {
     }
 }
 
-/// What lightningd adds to the error of a payment that came back.
-pub(crate) fn data(inner: &Inner, params: &Value) -> Value {
+/// The `data` field of the error for a failed payment.
+pub(crate) fn error_data(inner: &Inner, params: &Value) -> Value {
     let key = inner.node.lock().unwrap().key.clone();
     let hash = params["payment_hash"].as_str().unwrap_or_default().to_owned();
     inner.network.with(|state| match state.payments.get(&(key, hash)) {
-        Some(Payment { end: Some(Err((_, text))), erring, raw_message, .. }) => {
+        Some(Payment { end: Some(Err((_, text))), erring_index, raw_message, .. }) => {
             let mut data = json!({
-                "erring_index": erring, "failcodename": text.split(' ').next(), "status": "failed",
+                "erring_index": erring_index, "failcodename": text.split(' ').next(),
+                "status": "failed",
             });
             if let Some(message) = raw_message.clone().filter(|_| !state.hidden.omits_raw_message) {
                 data["raw_message"] = message.into();
@@ -413,9 +440,9 @@ pub(crate) fn data(inner: &Inner, params: &Value) -> Value {
 }
 
 /// Longer than any test.
-const FOR_EVER: Duration = Duration::from_secs(3_600);
+const NO_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// A call of this module or of a plugin; `None` if it is another's.
+/// Handles a payment method or a plugin's method. Returns `None` for any other.
 pub(crate) async fn answer(inner: &Inner, method: &str, params: &Value) -> Option<Answer> {
     let network = &inner.network;
     let key = inner.node.lock().unwrap().key.clone();
@@ -423,23 +450,24 @@ pub(crate) async fn answer(inner: &Inner, method: &str, params: &Value) -> Optio
     Some(match method {
         "sendpay" => network.with(|state| state.send(&key, params)),
         "waitsendpay" => {
-            let limit = params["timeout"].as_u64().map_or(FOR_EVER, Duration::from_secs);
-            let ended = network.until(limit, |state| state.waited(&key, &hash)).await;
+            let limit = params["timeout"].as_u64().map_or(NO_TIMEOUT, Duration::from_secs);
+            let ended = network.until(limit, |state| state.payment_result(&key, &hash)).await;
             let timed_out = "Timed out while waiting".to_owned();
             ended.unwrap_or(Err((200, timed_out)))
         }
         "askrene-listlayers" => Ok(json!({"layers": *inner.layers.lock().unwrap()})),
         "delpay" => network.with(|state| {
-            let place = (key, hash);
-            let status = match state.payments.get(&place).and_then(|payment| payment.end.as_ref()) {
-                Some(Ok(_)) => "complete",
-                Some(Err(_)) => "failed",
-                None => "none",
-            };
+            let payment_id = (key, hash);
+            let status =
+                match state.payments.get(&payment_id).and_then(|payment| payment.end.as_ref()) {
+                    Some(Ok(_)) => "complete",
+                    Some(Err(_)) => "failed",
+                    None => "none",
+                };
             if params["status"] != status {
                 return Err((208, "No payment for that payment_hash".to_owned()));
             }
-            state.payments.remove(&place);
+            state.payments.remove(&payment_id);
             Ok(json!({"payments": []}))
         }),
         "listsendpays" => network.with(|state| {
@@ -476,11 +504,11 @@ async fn call_plugin(inner: &Inner, key: &str, method: &str, params: &Value) -> 
         let message = json!({"jsonrpc": "2.0", "id": call, "method": method, "params": params});
         let member = state.nodes.get_mut(key).unwrap();
         let (_, plugin) = member.plugins.get_mut(number - 1)?;
-        let said = plugin.handle(&message);
-        state.hear(key, said);
+        let messages = plugin.handle(&message);
+        state.handle_messages(key, messages);
         Some(call)
     })?;
-    let answer = inner.network.until(FOR_EVER, |state| state.answers.remove(&call)).await?;
+    let answer = inner.network.until(NO_TIMEOUT, |state| state.answers.remove(&call)).await?;
     Some(match answer.get("result") {
         Some(result) => Ok(result.clone()),
         None => {

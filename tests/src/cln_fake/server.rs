@@ -1,6 +1,4 @@
-//! The socket: requests in, answers out, faults in between.
-//!
-//! It must never answer a request that it did not record.
+//! Serves the Unix socket. Each request is recorded, and then answered or given its fault.
 
 use crate::cln_fake::fault::Fault;
 use crate::cln_fake::{Inner, answer, pay};
@@ -68,7 +66,7 @@ async fn dispatch(inner: &Inner, method: &str, params: &Value) -> answer::Answer
     Ok(result)
 }
 
-/// Answers one request; whether the connection lives on.
+/// Answers one request, and returns whether the connection stays open.
 async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool {
     let method = request["method"].as_str().unwrap_or_default().to_owned();
     let fault = inner.faults.lock().unwrap().take(&method);
@@ -94,13 +92,13 @@ async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool 
         Err((code, message)) => {
             let mut error = json!({"code": code, "message": message});
             if method == "waitsendpay" {
-                error["data"] = pay::data(inner, &request["params"]);
+                error["data"] = pay::error_data(inner, &request["params"]);
             }
             json!({"jsonrpc": "2.0", "id": id, "error": error})
         }
     };
     let text = format!("{whole}\n\n");
-    let said = match fault {
+    let response_text = match fault {
         Some(Fault::CutAfter) => return false,
         Some(Fault::CutWithin) => {
             let _ = stream.write_all(&text.as_bytes()[..text.len() / 2]).await;
@@ -115,5 +113,5 @@ async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool 
         }
         _ => text,
     };
-    stream.write_all(said.as_bytes()).await.is_ok()
+    stream.write_all(response_text.as_bytes()).await.is_ok()
 }

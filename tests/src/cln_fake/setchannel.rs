@@ -1,18 +1,18 @@
-//! `setchannel` with lightningd's own checks.
+//! `setchannel`, with lightningd's own checks.
 //!
-//! It must never be kinder than lightningd: `all` and a peer's key change many channels at once.
+//! As in lightningd, the id `all` or a peer's key changes several channels at once.
 
-use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, known, msat};
+use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, check_parameters, msat};
 use crate::cln_fake::model::Node;
 use serde_json::{Map, Value, json};
 
-/// lightningd's general error.
+/// lightningd's general error code.
 const GENERAL: i64 = -1;
 
 pub(crate) fn set_channel(node: &mut Node, params: &Value) -> Answer {
     let names =
         ["id", "feebase", "feeppm", "htlcmin", "htlcmax", "enforcedelay", "ignorefeelimits"];
-    let params = known(params, &names)?;
+    let params = check_parameters(params, &names)?;
     let wrong = |what: &str| (WRONG_PARAMETERS, what.to_owned());
     let id = params.get("id").ok_or_else(|| wrong("missing required parameter: id"))?;
     let id = id.as_str().unwrap_or_default();

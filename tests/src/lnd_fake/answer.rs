@@ -1,7 +1,8 @@
-//! One call against the model: record, faults, wallet, macaroon, then the answer.
+//! Handles one call: records it, applies its fault, checks the wallet and the macaroon, and
+//! responds.
 //!
-//! Both interfaces come through here with encoded messages, so they cannot differ in what they
-//! say. A refused call must change nothing.
+//! gRPC and REST both pass encoded messages to this module, so their responses cannot differ. A
+//! refused call changes nothing.
 
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::fault::{Fault, Recorded, Wire};
@@ -10,34 +11,34 @@ use crate::lnd_fake::proto::{lnrpc, routerrpc, walletrpc};
 use crate::lnd_fake::{lists, pay, policy};
 use prost::Message;
 
-/// An error as LND answers it.
+/// An error that LND returns, with its gRPC status code.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
     pub(crate) code: u32,
     pub(crate) message: String,
 }
 
-/// Most of LND's errors: no code of their own.
+/// An error with the code `Unknown`, which most of LND's errors have.
 pub(crate) fn unknown(message: &str) -> Refusal {
     Refusal { code: 2, message: message.to_owned() }
 }
 
-/// Code 3.
+/// An error with the code `InvalidArgument`.
 pub(crate) fn invalid(message: &str) -> Refusal {
     Refusal { code: 3, message: message.to_owned() }
 }
 
-/// What an interface does with a call.
+/// The way in which an interface ends a call.
 pub(crate) enum Outcome {
-    /// Answers.
+    /// Sends this response.
     Answer(Result<Vec<u8>, Refusal>),
-    /// Loses the connection.
+    /// Closes the connection.
     Cut,
-    /// Never answers.
+    /// Never responds.
     Silence,
-    /// HTTP 500 and nothing else.
+    /// Sends HTTP 500 without a body.
     Bare500,
-    /// Something that is no message.
+    /// Sends bytes that cannot be decoded.
     Garbage,
 }
 
@@ -62,13 +63,13 @@ const SERVED: [(&str, (&str, &str), u32); 16] = [
 ];
 
 /// Records a call and takes the fault set for it.
-fn admitted(inner: &Inner, wire: Wire, method: &str) -> Option<Fault> {
+fn record_call(inner: &Inner, wire: Wire, method: &str) -> Option<Fault> {
     inner.calls.lock().unwrap().push(Recorded { method: method.to_owned(), wire });
     inner.faults.lock().unwrap().take(method)
 }
 
-/// Whether the node serves this method to this macaroon now.
-fn authorised(inner: &Inner, method: &str, macaroon: &[&[u8]]) -> Result<(), Refusal> {
+/// Checks that the node can serve this method now, and that the macaroon permits it.
+fn authorise(inner: &Inner, method: &str, macaroon: &[&[u8]]) -> Result<(), Refusal> {
     let has_lists = inner.lists.lock().unwrap().is_some();
     let lists = lists::SERVED.iter().filter(|_| has_lists);
     let node = inner.node.lock().unwrap();
@@ -116,7 +117,7 @@ fn closed_asset_channel(chan_id: u64) -> Vec<u8> {
     response
 }
 
-/// One unary call.
+/// Handles a unary call.
 pub(crate) async fn unary(
     inner: &Inner,
     wire: Wire,
@@ -124,7 +125,7 @@ pub(crate) async fn unary(
     macaroon: &[&[u8]],
     request: &[u8],
 ) -> Outcome {
-    let fault = admitted(inner, wire, method);
+    let fault = record_call(inner, wire, method);
     match fault {
         Some(Fault::CutBefore) => return Outcome::Cut,
         Some(Fault::Hang) => return Outcome::Silence,
@@ -137,7 +138,7 @@ pub(crate) async fn unary(
         Some(Fault::Slow(delay)) => tokio::time::sleep(delay).await,
         Some(Fault::CutAfter | Fault::Garbage | Fault::CutStream(_)) | None => {}
     }
-    let answer = authorised(inner, method, macaroon).and_then(|()| {
+    let answer = authorise(inner, method, macaroon).and_then(|()| {
         let credentials = || inner.credentials.lock().unwrap();
         if let Some(id) = *inner.closed_asset_channel.lock().unwrap()
             && method == "/lnrpc.Lightning/ClosedChannels"
@@ -175,14 +176,14 @@ pub(crate) async fn unary(
     }
 }
 
-/// Opening a stream: where it is to be cut, if at all.
+/// Opens a stream. Returns the number of messages after which a fault cuts it, if any.
 pub(crate) async fn subscribe(
     inner: &Inner,
     wire: Wire,
     method: &str,
     macaroon: &[&[u8]],
 ) -> Result<Option<usize>, Outcome> {
-    let fault = admitted(inner, wire, method);
+    let fault = record_call(inner, wire, method);
     match fault {
         Some(Fault::CutBefore | Fault::CutAfter) => return Err(Outcome::Cut),
         Some(Fault::Hang) => return Err(Outcome::Silence),
@@ -191,7 +192,7 @@ pub(crate) async fn subscribe(
         Some(Fault::Slow(delay)) => tokio::time::sleep(delay).await,
         _ => {}
     }
-    authorised(inner, method, macaroon).map_err(|refusal| Outcome::Answer(Err(refusal)))?;
+    authorise(inner, method, macaroon).map_err(|refusal| Outcome::Answer(Err(refusal)))?;
     Ok(match fault {
         Some(Fault::CutStream(after)) => Some(after),
         _ => None,
@@ -345,7 +346,8 @@ fn history(
 }
 
 fn transactions(node: &Node, request: &lnrpc::GetTransactionsRequest) -> lnrpc::TransactionDetails {
-    let (start, end) = (request.start_height, request.end_height);
+    let start = request.start_height;
+    let end = request.end_height;
     let unconfirmed = end == -1;
     let whole = start == 0 && end == 0;
     let end = if unconfirmed || whole { i32::MAX } else { end };
@@ -371,7 +373,7 @@ fn estimate(
     Ok(walletrpc::EstimateFeeResponse { sat_per_kw, min_relay_fee_sat_per_kw })
 }
 
-/// The greeting of the HTLC stream.
+/// The first event of the HTLC stream, which confirms the subscription.
 pub(crate) fn greeting() -> routerrpc::HtlcEvent {
     let event = routerrpc::htlc_event::Event::SubscribedEvent(routerrpc::SubscribedEvent {});
     routerrpc::HtlcEvent { event: Some(event), ..Default::default() }

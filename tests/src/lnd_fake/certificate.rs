@@ -1,6 +1,6 @@
-//! A certificate of LND's kind: ECDSA P-256, self-signed, marked as an authority.
+//! Generates a certificate like LND's: ECDSA P-256, self-signed, and marked as an authority.
 //!
-//! It must keep that mark: clients that cannot take it are what it is there to catch.
+//! Standard verifiers refuse that mark on a server, so the tests need it to catch such a client.
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
@@ -14,19 +14,19 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 
-/// What the certificate says.
+/// The properties of a generated certificate.
 #[derive(Clone, Debug)]
 pub struct Shape {
-    /// Names and addresses.
+    /// The DNS names and IP addresses.
     pub names: Vec<String>,
-    /// First year of its validity.
+    /// The first year in which the certificate is valid.
     pub from_year: i32,
-    /// It ends when this year begins.
+    /// The certificate expires when this year begins.
     pub until_year: i32,
-    /// Shows this PEM instead of its own, without having its key: an impostor who copied the
+    /// A PEM certificate to present without having its key, like an impostor who has copied the
     /// public file.
     pub copied: Option<String>,
-    /// It is marked as an authority, as LND's own is.
+    /// Whether the certificate is marked as an authority, as LND's is.
     pub authority: bool,
 }
 
@@ -37,7 +37,7 @@ impl Default for Shape {
     }
 }
 
-/// The PEM and an acceptor each for gRPC and REST.
+/// Returns the certificate's PEM, and the TLS acceptors for gRPC and REST.
 pub(crate) fn make(shape: &Shape) -> (String, [TlsAcceptor; 2]) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(shape.names.clone()).unwrap();
@@ -65,7 +65,7 @@ pub(crate) fn make(shape: &Shape) -> (String, [TlsAcceptor; 2]) {
         #[allow(deprecated, reason = "ring stays; see decision 015")]
         let provider = Arc::new(ring::default_provider());
         let signer = provider.key_provider.load_private_key(secret).unwrap();
-        // Not compared with each other: an impostor's do not belong together.
+        // The key is not checked against the certificate, because an impostor's does not match.
         let pair = CertifiedKey::new(vec![shown.clone()], signer);
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

@@ -1,6 +1,4 @@
-//! What can be broken on request, and the record of what was asked.
-//!
-//! A fault happens exactly once, on the call it was set for; it must never leak into another.
+//! The faults that a test can inject, and the record of calls. Each fault affects exactly one call.
 
 use std::time::Duration;
 
@@ -13,50 +11,50 @@ pub enum Wire {
     Rest = 1,
 }
 
-/// A call that arrived.
+/// A call that the node has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recorded {
-    /// Full name with the leading slash.
+    /// The method's full name, with the leading slash.
     pub method: String,
-    /// By which interface.
+    /// The interface that received the call.
     pub wire: Wire,
 }
 
-/// How an interface greets connections.
+/// The way in which an interface treats new connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Door {
-    /// Normally.
+    /// Serves them.
     Open,
     /// Closes them at once.
     Refuse,
-    /// Accepts and then says nothing, not even TLS.
+    /// Accepts them, but never begins the TLS handshake.
     Hang,
 }
 
-/// What goes wrong with one call.
+/// A fault to inject into one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The connection is lost before anything is done.
+    /// The connection closes before the call takes effect.
     CutBefore,
-    /// The connection is lost after the call took effect.
+    /// The connection closes after the call has taken effect.
     CutAfter,
-    /// The answer takes this long.
+    /// The response is delayed by this time.
     Slow(Duration),
-    /// Nothing is ever answered; nothing is done.
+    /// The call has no effect and gets no response.
     Hang,
-    /// An internal error (code 13) instead of an answer; nothing is done.
+    /// The call has no effect, and returns an internal error (code 13).
     Internal,
-    /// These words with code 2, as most of LND's errors; nothing is done.
+    /// The call has no effect, and returns this message with code 2, like most of LND's errors.
     Refuse(&'static str),
-    /// HTTP 500 without LND's JSON (REST), or an empty status 500 (gRPC); nothing is done.
+    /// The call has no effect, and returns HTTP 500 without LND's JSON or a gRPC message.
     Bare500,
-    /// The call takes effect and its answer is garbage.
+    /// The call takes effect, but its response cannot be decoded.
     Garbage,
-    /// A stream is cut after so many messages.
+    /// The connection of a stream closes after this many messages.
     CutStream(usize),
 }
 
-/// The faults that wait for their call.
+/// The pending faults, each with its method and the number of calls until it is due.
 #[derive(Default)]
 pub(crate) struct Faults(Vec<(&'static str, u32, Fault)>);
 
@@ -66,7 +64,7 @@ impl Faults {
         self.0.push((method, nth, fault));
     }
 
-    /// Counts a call; the fault set for it, if any.
+    /// Counts a call, and returns the fault that is due for it.
     pub(crate) fn take(&mut self, method: &str) -> Option<Fault> {
         let mut due = None;
         for (index, (name, left, fault)) in self.0.iter_mut().enumerate() {

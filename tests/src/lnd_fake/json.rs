@@ -1,6 +1,7 @@
-//! LND's JSON on the serving side: proto names, every scalar, 64-bit numbers as text.
+//! Converts between protobuf messages and LND's JSON, which has the proto field names, all scalar
+//! fields, and 64-bit numbers as strings.
 //!
-//! Requests are read as strictly as LND reads them: an unknown field is an error.
+//! As in LND, an unknown field in a request is an error.
 
 use prost::Message as _;
 use prost_reflect::{
@@ -15,14 +16,14 @@ static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(bytes).unwrap()
 });
 
-/// A method by its full name.
-pub(crate) fn described(name: &str) -> MethodDescriptor {
+/// Looks up a method's descriptor by its full name.
+pub(crate) fn descriptor(name: &str) -> MethodDescriptor {
     let (service, method) = name.trim_start_matches('/').split_once('/').unwrap();
     let service = POOL.get_service_by_name(service).unwrap();
     service.methods().find(|found| found.name() == method).unwrap()
 }
 
-/// A JSON request as the encoded message.
+/// Encodes a JSON request as protobuf.
 pub(crate) fn request(method: &MethodDescriptor, json: Value) -> Result<Vec<u8>, String> {
     let options = DeserializeOptions::new().deny_unknown_fields(true);
     DynamicMessage::deserialize_with_options(method.input(), json, &options)
@@ -30,7 +31,7 @@ pub(crate) fn request(method: &MethodDescriptor, json: Value) -> Result<Vec<u8>,
         .map_err(|error| error.to_string())
 }
 
-/// A query or path parameter as the JSON value its field takes.
+/// Converts a query or path parameter to the JSON type of its field.
 pub(crate) fn parameter(
     method: &MethodDescriptor,
     name: &str,
@@ -44,7 +45,7 @@ pub(crate) fn parameter(
     }
 }
 
-/// An encoded answer as JSON.
+/// Converts an encoded response to JSON.
 pub(crate) fn answer(method: &MethodDescriptor, bytes: &[u8]) -> Value {
     let message = DynamicMessage::decode(method.output(), bytes).unwrap();
     let options = SerializeOptions::new()
@@ -57,7 +58,7 @@ pub(crate) fn answer(method: &MethodDescriptor, bytes: &[u8]) -> Value {
     value
 }
 
-/// Unset messages are `null`, except those of which only one can be set.
+/// Adds `null` for each unset message field, unless it belongs to a `oneof`.
 fn fill(value: &mut Value, shape: &MessageDescriptor) {
     let Some(object) = value.as_object_mut() else { return };
     for field in shape.fields() {

@@ -16,7 +16,7 @@ pub(crate) const SERVED: [(&str, (&str, &str), u32); 2] =
 pub struct Lists {
     /// The index of a deleted payment is not used again.
     pub payments: Vec<records::Payment>,
-    /// They replace [`crate::lnd_fake::Node::closed`], whose type lacks the aliases and the opener.
+    /// Replaces [`crate::lnd_fake::Node::closed`], whose type lacks the aliases and the opener.
     pub closed: Vec<records::Close>,
     /// The circular payments that clients have settled, until a test takes them.
     pub new_circular: Vec<lnrpc::Route>,
@@ -88,7 +88,7 @@ impl Lists {
         });
     }
 
-    /// `None` for a method that lists none of these.
+    /// Answers a request for one of these lists. Returns `None` for any other method.
     pub(crate) fn answer(&self, method: &str, request: &[u8]) -> Option<Result<Vec<u8>, Refusal>> {
         Some(match method {
             LIST_PAYMENTS => read(request).map(|query| self.payment_page(query).encode_to_vec()),

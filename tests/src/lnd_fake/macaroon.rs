@@ -1,6 +1,6 @@
-//! Macaroons: shaped like LND's, checked against a list of what was baked.
+//! Bakes macaroons in LND's format.
 //!
-//! No cryptography: a macaroon that is not on the list is a forgery.
+//! The macaroons have no valid signature. The node keeps a list of them, and refuses any other.
 
 /// The methods of the least-privilege list.
 pub const LEAST: [&str; 14] = [
@@ -20,7 +20,7 @@ pub const LEAST: [&str; 14] = [
     "/walletrpc.WalletKit/EstimateFee",
 ];
 
-/// What `admin.macaroon` grants.
+/// The permissions of `admin.macaroon`.
 pub(crate) const ADMIN: &[(&str, &str)] = &[
     ("address", "read"),
     ("address", "write"),
@@ -49,7 +49,7 @@ struct Baked {
     expired: bool,
 }
 
-/// Everything baked so far.
+/// All macaroons that have been baked.
 #[derive(Default)]
 pub(crate) struct Credentials(Vec<Baked>);
 
@@ -68,7 +68,7 @@ impl Credentials {
         }
     }
 
-    /// LND's check: the coarse permission, or the method by name.
+    /// Like LND, accepts a macaroon that grants either the coarse permission or the method by name.
     pub(crate) fn check(
         &self,
         bytes: &[u8],
@@ -101,7 +101,7 @@ fn field(bytes: &mut Vec<u8>, kind: u8, content: &[u8]) {
     bytes.extend_from_slice(content);
 }
 
-/// Version 2 of the binary form; the identifier carries the operations.
+/// Encodes a macaroon in version 2 of the binary format. Its identifier lists the permissions.
 fn encoded(nonce: u8, grants: &[(String, String)]) -> Vec<u8> {
     let mut identifier = vec![3];
     field(&mut identifier, 0x0a, &[nonce; 16]);

@@ -1,11 +1,9 @@
-//! A scripted node for tests: it speaks LND's gRPC and REST over TLS on loopback, from one model.
+//! A scripted LND for tests. It serves gRPC and REST over TLS on loopback from a [`Node`], and
+//! shares no code with the client under test.
 //!
-//! It shares no code with the client it tests, and its gRPC is tonic's. It must never be a
-//! dependency of anything but tests: its wallet is a data structure and its macaroons are a list.
-//!
-//! What it is strict about is what LND is strict about: macaroons per method, unknown JSON fields,
-//! the rules of a policy update, version by version. What it breaks, it breaks on request
-//! ([`Fault`], [`Door`]), and every call is recorded by its full name ([`Fake::calls`]).
+//! Like LND, it checks the macaroon of each method, refuses unknown JSON fields, and validates a
+//! policy update by the rules of its version. A test can inject faults ([`Fault`], [`Door`]), and
+//! read the full name of every call ([`Fake::calls`]).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -24,7 +22,7 @@ mod sample;
 mod server;
 mod stream;
 
-/// LND's messages: the model is made of them.
+/// LND's protobuf messages, of which a [`Node`] consists.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 pub mod proto {
     pub mod lnrpc {
@@ -58,7 +56,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{broadcast, watch};
 
-/// What the servers share.
+/// The state that the servers share with the test.
 pub(crate) struct Inner {
     node: Mutex<Node>,
     credentials: Mutex<Credentials>,
@@ -100,7 +98,7 @@ impl Fake {
         change(self.inner.lists.lock().unwrap().get_or_insert_default())
     }
 
-    /// Starts a node with a certificate of another shape.
+    /// Starts a node whose certificate has these properties.
     pub async fn start_with(node: Node, shape: Shape) -> Self {
         Self::start_as(&Network::default(), node, shape).await
     }
@@ -126,12 +124,12 @@ impl Fake {
         Self { inner, addresses, certificate_pem, tasks: vec![grpc, rest] }
     }
 
-    /// Where gRPC is served, as `host:port`.
+    /// The gRPC address, as `host:port`.
     pub fn grpc(&self) -> String {
         self.addresses[0].to_string()
     }
 
-    /// Where REST is served, as `host:port`.
+    /// The REST address, as `host:port`.
     pub fn rest(&self) -> String {
         self.addresses[1].to_string()
     }
@@ -157,7 +155,7 @@ impl Fake {
         self.bake(&uris)
     }
 
-    /// From now on a macaroon's time is over.
+    /// Makes a macaroon expire.
     pub fn expire(&self, macaroon: &[u8]) {
         self.inner.credentials.lock().unwrap().expire(macaroon);
     }
@@ -167,24 +165,25 @@ impl Fake {
         change(&mut self.inner.node.lock().unwrap())
     }
 
-    /// Breaks the `nth` call (1 is the next one) of `method`, or of any method if it is empty.
+    /// Injects a fault into the `nth` call of `method`, where 1 is the next call. An empty name
+    /// matches any method.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
         self.inner.faults.lock().unwrap().add(method, nth, fault);
     }
 
-    /// Opens, closes or hangs one of the interfaces; its connections are cut.
+    /// Sets how an interface treats new connections, and closes its existing ones.
     pub fn door(&self, wire: Wire, door: Door) {
         self.inner.doors[wire as usize].send_replace(door);
     }
 
-    /// The network it is in.
+    /// The network that the node belongs to.
     pub fn network(&self) -> &Network {
         &self.inner.network
     }
 
     /// Sends an HTLC event to every subscriber.
     pub fn emit(&self, event: proto::routerrpc::HtlcEvent) {
-        // Nobody listening is not a failure of the node.
+        // Sending fails only if there is no subscriber.
         let _ = self.inner.live.send(event);
     }
 

@@ -1,79 +1,77 @@
-//! The state of the scripted node.
-//!
-//! It holds what LND would say, in LND's own messages; it must never hold what a test expects.
+//! The state of the scripted node, in LND's own message types.
 
 use crate::lnd_fake::proto::{lnrpc, routerrpc};
 use std::collections::BTreeMap;
 
-/// How far the node has started, as far as calls notice.
+/// The node's startup state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wallet {
-    /// Waits for its password.
+    /// The wallet waits for its password.
     Locked,
     /// The RPC server is starting.
     Starting,
-    /// Ready.
+    /// The node serves calls.
     Ready,
 }
 
 /// An open channel and both policies.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OpenChannel {
-    /// As `ListChannels` shows it.
+    /// The channel as `ListChannels` shows it.
     pub channel: lnrpc::Channel,
     /// Our policy; without one the whole fee report fails.
     pub ours: Option<lnrpc::RoutingPolicy>,
     /// The peer's policy, if it ever announced one.
     pub theirs: Option<lnrpc::RoutingPolicy>,
-    /// Whether the graph knows it.
+    /// Whether the channel is in the node's graph.
     pub in_graph: bool,
-    /// Whether the fee report lists it.
+    /// Whether the fee report lists the channel.
     pub in_fee_report: bool,
 }
 
 /// The scripted node.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// Version text; decides what the node understands.
+    /// The version string, which determines the methods and fields that the node supports.
     pub version: String,
-    /// Its key.
+    /// The node's key.
     pub key: String,
-    /// Its name.
+    /// The node's alias.
     pub alias: String,
-    /// Height of its chain.
+    /// The block height.
     pub block_height: u32,
     /// Unix seconds by the node's clock, for `last_update`.
     pub clock_s: u32,
-    /// How far it has started.
+    /// The startup state.
     pub wallet: Wallet,
-    /// So many of the next `GetInfo` answers say that it does not follow the chain: after every
-    /// block its parts need a moment to reach the tip.
+    /// The number of upcoming `GetInfo` responses that report the node as not synced. A real node
+    /// does so for a moment after each block.
     pub behind_answers: u32,
-    /// Own channels that the graph takes for dead, by id.
+    /// The ids of own channels that the graph has marked as zombies.
     pub zombies: Vec<u64>,
     /// `accept-positive-inbound-fees`.
     pub accept_positive_inbound: bool,
     /// Open channels.
     pub channels: Vec<OpenChannel>,
-    /// Channel points not confirmed yet.
+    /// The channel points of unconfirmed channels.
     pub pending: Vec<String>,
     /// Closed channels.
     pub closed: Vec<lnrpc::ChannelCloseSummary>,
     /// Nodes of the graph by key, counted as `GetNodeInfo` counts them.
     pub nodes: BTreeMap<String, lnrpc::NodeInfo>,
-    /// Channels of others.
+    /// The channels between other nodes.
     pub foreign_edges: Vec<lnrpc::ChannelEdge>,
     /// Settled forwards, oldest first.
     pub forwards: Vec<lnrpc::ForwardingEvent>,
-    /// Earned in the last day, week and month, satoshis.
+    /// The fee income of the last day, week and month.
     pub earned_sat: [u64; 3],
     /// The wallet's transactions.
     pub transactions: Vec<lnrpc::Transaction>,
     /// Satoshis per 1,000 weight units by confirmation target.
     pub fee_estimates: BTreeMap<i32, i64>,
-    /// Size of the network.
+    /// The response to `GetNetworkInfo`.
     pub network: lnrpc::NetworkInfo,
-    /// HTLC events every subscriber gets after the greeting.
+    /// The HTLC events that every subscriber gets after its subscription is confirmed.
     pub htlc_events: Vec<routerrpc::HtlcEvent>,
 }
 
@@ -105,7 +103,9 @@ impl Node {
 
     /// An open channel as the graph shows it.
     pub(crate) fn edge(&self, open: &OpenChannel) -> lnrpc::ChannelEdge {
-        let (peer, ours, theirs) = (&open.channel.remote_pubkey, &open.ours, &open.theirs);
+        let peer = &open.channel.remote_pubkey;
+        let ours = &open.ours;
+        let theirs = &open.theirs;
         let we_are_first = self.key < *peer;
         let (node1, node2) = if we_are_first { (&self.key, peer) } else { (peer, &self.key) };
         let (one, two) = if we_are_first { (ours, theirs) } else { (theirs, ours) };

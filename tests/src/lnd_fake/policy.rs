@@ -1,6 +1,4 @@
-//! LND's own validation of the two writes.
-//!
-//! The refusals and their order are the node's; nothing may be more lenient here than there.
+//! `UpdateChannelPolicy` and `UpdateChanStatus`, with LND's own checks in LND's order.
 
 use crate::lnd_fake::answer::{Refusal, invalid, unknown};
 use crate::lnd_fake::model::{Node, OpenChannel};
@@ -10,7 +8,7 @@ use crate::lnd_fake::proto::{lnrpc, routerrpc};
 
 /// Smallest non-zero fee ratio.
 const MIN_FEE_RATE: f64 = 1e-6;
-/// `max-cltv-expiry` of a node that was not told otherwise.
+/// The default of `max-cltv-expiry`.
 const MAX_CLTV: u32 = 2016;
 
 fn outpoint(point: &lnrpc::ChannelPoint) -> Result<String, Refusal> {
@@ -36,7 +34,8 @@ fn rate(request: &lnrpc::PolicyUpdateRequest) -> Result<u32, Refusal> {
         return Ok(request.fee_rate_ppm);
     }
     if request.fee_rate < MIN_FEE_RATE {
-        let (rate, least) = (request.fee_rate, MIN_FEE_RATE);
+        let rate = request.fee_rate;
+        let least = MIN_FEE_RATE;
         return Err(unknown(&format!("fee rate of {rate} is too small, min fee rate is {least}")));
     }
     Ok((request.fee_rate * 1e6).round() as u32)
@@ -60,8 +59,8 @@ fn check_delta(delta: u32, version: (u32, u32)) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Puts a channel back into the graph, if that is asked for.
-fn put_back(open: &mut OpenChannel, asked: bool) -> bool {
+/// Recreates a channel's missing graph edge, if the request asks for that.
+fn recreate_edge(open: &mut OpenChannel, asked: bool) -> bool {
     if asked {
         open.in_graph = true;
         // lnd's default minimum, and no maximum.
@@ -70,7 +69,7 @@ fn put_back(open: &mut OpenChannel, asked: bool) -> bool {
     asked
 }
 
-/// Applies an update, or says why not.
+/// Handles `UpdateChannelPolicy`.
 pub(crate) fn update(
     node: &mut Node,
     mut request: lnrpc::PolicyUpdateRequest,
@@ -104,42 +103,46 @@ pub(crate) fn update(
             )));
         }
     }
-    let (mut failed, mut found, clock_s) = (Vec::new(), false, node.clock_s);
+    let mut failed = Vec::new();
+    let mut found = false;
+    let clock_s = node.clock_s;
     for open in &mut node.channels {
         if target.as_ref().is_some_and(|target| *target != open.channel.channel_point) {
             continue;
         }
         found = true;
-        if !open.in_graph && !put_back(open, request.create_missing_edge && version >= (0, 18)) {
-            let (reason, words) = (lnrpc::UpdateFailure::Unknown, "could not update policies");
-            failed.push(failure(&open.channel.channel_point, reason, words));
+        let may_create = request.create_missing_edge && version >= (0, 18);
+        if !open.in_graph && !recreate_edge(open, may_create) {
+            let reason = lnrpc::UpdateFailure::Unknown;
+            let message = "could not update policies";
+            failed.push(failure(&open.channel.channel_point, reason, message));
             continue;
         }
-        match changed(open, &request, rate) {
+        match updated_policy(open, &request, rate) {
             Ok(mut policy) => {
                 policy.last_update = clock_s;
                 open.ours = Some(policy);
             }
-            Err(words) => {
+            Err(message) => {
                 let reason = lnrpc::UpdateFailure::InvalidParameter;
-                failed.push(failure(&open.channel.channel_point, reason, &words));
+                failed.push(failure(&open.channel.channel_point, reason, &message));
             }
         }
     }
     if let Some(target) = target.filter(|_| !found) {
         let pending = node.pending.contains(&target);
-        let (reason, words) = if pending {
+        let (reason, message) = if pending {
             (lnrpc::UpdateFailure::Pending, "not yet confirmed")
         } else {
             (lnrpc::UpdateFailure::NotFound, "not found")
         };
-        failed.push(failure(&target, reason, words));
+        failed.push(failure(&target, reason, message));
     }
     Ok(lnrpc::PolicyUpdateResponse { failed_updates: failed })
 }
 
-/// The new policy of one channel, or why it cannot be.
-fn changed(
+/// Returns a channel's policy after the update, or the reason that it is invalid.
+fn updated_policy(
     open: &OpenChannel,
     request: &lnrpc::PolicyUpdateRequest,
     rate: u32,
@@ -161,7 +164,8 @@ fn changed(
         policy.inbound_fee_base_msat = inbound.base_fee_msat;
         policy.inbound_fee_rate_milli_msat = inbound.fee_rate_ppm;
     }
-    let (min, max) = (policy.min_htlc as u64, policy.max_htlc_msat);
+    let min = policy.min_htlc as u64;
+    let max = policy.max_htlc_msat;
     if min < limits.min_htlc_msat {
         let least = limits.min_htlc_msat;
         return Err(format!("min htlc amount of {min} is below min htlc parameter of {least}"));
@@ -175,7 +179,7 @@ fn changed(
     Ok(policy)
 }
 
-fn failure(point: &str, reason: lnrpc::UpdateFailure, words: &str) -> lnrpc::FailedUpdate {
+fn failure(point: &str, reason: lnrpc::UpdateFailure, message: &str) -> lnrpc::FailedUpdate {
     let (txid, index) = point.split_once(':').unwrap_or((point, "0"));
     let outpoint = lnrpc::OutPoint {
         txid_bytes: Vec::new(),
@@ -185,11 +189,11 @@ fn failure(point: &str, reason: lnrpc::UpdateFailure, words: &str) -> lnrpc::Fai
     lnrpc::FailedUpdate {
         outpoint: Some(outpoint),
         reason: reason.into(),
-        update_error: words.to_owned(),
+        update_error: message.to_owned(),
     }
 }
 
-/// Switches a channel in our direction.
+/// Handles `UpdateChanStatus`, which enables or disables our direction of a channel.
 pub(crate) fn status(
     node: &mut Node,
     request: &routerrpc::UpdateChanStatusRequest,

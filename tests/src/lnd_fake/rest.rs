@@ -1,6 +1,6 @@
-//! REST as LND's gateway serves it: routes, parameters, errors by HTTP status, JSON lines.
+//! Serves REST like LND's gateway, with errors as HTTP statuses and streams as JSON lines.
 //!
-//! The routes are written down here once more, independently of any client.
+//! The routes are listed here again, so that they are independent of any client's.
 
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::answer::{self, Outcome, Refusal};
@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
-/// Verb, path and method; a last path segment in braces is a parameter.
+/// The HTTP verb, REST path and gRPC method of each call. A last segment in braces is a parameter.
 const ROUTES: [(&str, &str, &str); 16] = [
     ("GET", "/v1/state", "/lnrpc.State/GetState"),
     ("GET", "/v1/getinfo", "/lnrpc.Lightning/GetInfo"),
@@ -39,7 +39,7 @@ const ROUTES: [(&str, &str, &str); 16] = [
     ("GET", "/v2/wallet/estimatefee/{conf_target}", "/walletrpc.WalletKit/EstimateFee"),
 ];
 
-/// The method a request is for, and the parameters its path carries.
+/// Returns a request's gRPC method, and the parameters in its path.
 fn route(verb: &str, path: &str) -> Option<(&'static str, Vec<(&'static str, String)>)> {
     for (want, template, method) in ROUTES.iter().chain(&pay::ROUTES) {
         if *want != verb {
@@ -59,7 +59,7 @@ fn route(verb: &str, path: &str) -> Option<(&'static str, Vec<(&'static str, Str
     None
 }
 
-fn whole(status: u16, body: Vec<u8>) -> Response<Body> {
+fn json_response(status: u16, body: Vec<u8>) -> Response<Body> {
     let mut response = Response::new(Full::new(Bytes::from(body)).boxed_unsync());
     *response.status_mut() = hyper::StatusCode::from_u16(status).unwrap();
     response.headers_mut().insert("content-type", "application/json".parse().unwrap());
@@ -77,7 +77,7 @@ fn error(refusal: &Refusal) -> Response<Body> {
     let body = serde_json::json!({
         "code": refusal.code, "message": refusal.message, "details": []
     });
-    whole(status, body.to_string().into_bytes())
+    json_response(status, body.to_string().into_bytes())
 }
 
 /// The request's parameters or body as an encoded message.
@@ -87,27 +87,29 @@ fn read(
     query: &str,
     body: &[u8],
 ) -> Result<Vec<u8>, Refusal> {
-    let described = json::described(method);
-    let broken = |message: String| answer::invalid(&message);
+    let descriptor = json::descriptor(method);
+    let invalid_request = |message: String| answer::invalid(&message);
     if !body.is_empty() {
-        let value = serde_json::from_slice(body).map_err(|error| broken(error.to_string()))?;
-        return json::request(&described, value).map_err(broken);
+        let value =
+            serde_json::from_slice(body).map_err(|error| invalid_request(error.to_string()))?;
+        return json::request(&descriptor, value).map_err(invalid_request);
     }
     let mut object = Map::new();
     let pairs = query.split('&').filter(|pair| !pair.is_empty());
     let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     let parameters = parameters.iter().map(|(name, value)| (*name, value.as_str()));
     for (name, value) in parameters.chain(pairs) {
-        let value = json::parameter(&described, name, value).map_err(broken)?;
+        let value = json::parameter(&descriptor, name, value).map_err(invalid_request)?;
         object.insert(name.to_owned(), value);
     }
-    json::request(&described, Value::Object(object)).map_err(broken)
+    json::request(&descriptor, Value::Object(object)).map_err(invalid_request)
 }
 
-async fn concluded(method: &str, outcome: Outcome, cut: &Notify) -> Response<Body> {
+async fn respond(method: &str, outcome: Outcome, cut: &Notify) -> Response<Body> {
     match outcome {
         Outcome::Answer(Ok(bytes)) => {
-            whole(200, json::answer(&json::described(method), &bytes).to_string().into_bytes())
+            let body = json::answer(&json::descriptor(method), &bytes);
+            json_response(200, body.to_string().into_bytes())
         }
         Outcome::Answer(Err(refusal)) => error(&refusal),
         Outcome::Cut => {
@@ -115,8 +117,8 @@ async fn concluded(method: &str, outcome: Outcome, cut: &Notify) -> Response<Bod
             std::future::pending().await
         }
         Outcome::Silence => std::future::pending().await,
-        Outcome::Bare500 => whole(500, b"<html>oops</html>".to_vec()),
-        Outcome::Garbage => whole(200, b"{\"channels\": [".to_vec()),
+        Outcome::Bare500 => json_response(500, b"<html>oops</html>".to_vec()),
+        Outcome::Garbage => json_response(200, b"{\"channels\": [".to_vec()),
     }
 }
 
@@ -135,21 +137,21 @@ async fn handle(inner: Arc<Inner>, cut: Arc<Notify>, request: Request<Incoming>)
         Ok(message) => message,
         Err(refusal) => return error(&refusal),
     };
-    if method != "/routerrpc.Router/SubscribeHtlcEvents" && !pay::streams(method) {
+    if method != "/routerrpc.Router/SubscribeHtlcEvents" && !pay::is_stream(method) {
         let outcome = answer::unary(&inner, Wire::Rest, method, &macaroons, &message).await;
-        return concluded(method, outcome, &cut).await;
+        return respond(method, outcome, &cut).await;
     }
     match answer::subscribe(&inner, Wire::Rest, method, &macaroons).await {
-        Err(outcome) => concluded(method, outcome, &cut).await,
+        Err(outcome) => respond(method, outcome, &cut).await,
         Ok(cut_after) => {
-            let described = json::described(method);
+            let descriptor = json::descriptor(method);
             let messages =
                 match crate::lnd_fake::stream::of(&inner, method, &message, cut_after, cut) {
                     Ok(messages) => messages,
                     Err(refusal) => return error(&refusal),
                 };
             let lines = messages.map(move |bytes| {
-                let line = serde_json::json!({"result": json::answer(&described, &bytes)});
+                let line = serde_json::json!({"result": json::answer(&descriptor, &bytes)});
                 Ok(Frame::data(Bytes::from(format!("{line}\n"))))
             });
             Response::new(StreamBody::new(lines).boxed_unsync())
@@ -168,7 +170,8 @@ pub(crate) fn service(
     Future = impl Future<Output = Result<Response<Body>, Infallible>> + Send,
 > {
     hyper::service::service_fn(move |request| {
-        let (inner, cut) = (Arc::clone(&inner), Arc::clone(&cut));
+        let inner = Arc::clone(&inner);
+        let cut = Arc::clone(&cut);
         async move { Ok(handle(inner, cut, request).await) }
     })
 }

@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 
 /// The node's key.
 pub const OWN_KEY: &str = "02f65142b499062d0a9387840698435c572c3731bfdab2a8043b31237ca63d046e";
-/// Its peers: one below and one above the node's own key.
+/// The peers' keys. One sorts below the node's own key, and one above.
 pub const PEERS: [&str; 2] = [
     "02d2730f107e6780fc6170ff137c38d44b1442493c4b786fa20c53138708dfadce",
     "03aa730f107e6780fc6170ff137c38d44b1442493c4b786fa20c53138708dfadce",
 ];
 
-/// How to vary the sample.
+/// The options of the sample node.
 #[derive(Clone, Debug)]
 pub struct Sample {
-    /// Version text.
+    /// The version string.
     pub version: &'static str,
     /// Settled forwards, one a second, ending at second 1,720,000,000.
     pub forwards: u64,

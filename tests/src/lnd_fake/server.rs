@@ -1,7 +1,7 @@
-//! Listeners, TLS and the life of connections.
+//! Accepts TLS connections for both interfaces.
 //!
-//! A connection ends when its interface's door changes or a fault cuts it; nothing outlives the
-//! [`crate::lnd_fake::Fake`].
+//! A connection closes when its interface's [`Door`] changes, when a fault cuts it, or when the
+//! [`crate::lnd_fake::Fake`] is dropped.
 
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::fault::{Door, Wire};
@@ -23,7 +23,8 @@ pub(crate) async fn listen(
     let accepting = async move {
         loop {
             let Ok((stream, _)) = listener.accept().await else { continue };
-            // As Go does for LND: without it every answer waits for a delayed acknowledgement.
+            // Go sets this for LND too. Without it, every response waits for a delayed
+            // acknowledgement.
             if stream.set_nodelay(true).is_err() {
                 continue;
             }
@@ -60,10 +61,10 @@ async fn serve(
     stream: TcpStream,
     cut: Arc<Notify>,
 ) {
-    // A client that does not like the certificate leaves here.
+    // The handshake fails if the client refuses the certificate.
     let Ok(stream) = acceptor.accept(stream).await else { return };
     let stream = TokioIo::new(stream);
-    // How a connection ends is the client's business.
+    // Connection errors are ignored, because the tests check them in the client.
     match wire {
         Wire::Grpc => {
             let service = crate::lnd_fake::grpc::service(inner, cut);

@@ -1,6 +1,5 @@
-//! The stream of HTLC events: the greeting, what is scripted, then what is emitted.
-//!
-//! It never ends by itself: a stream ends with its connection.
+//! The stream of HTLC events. It sends the confirmation of the subscription, the node's scripted
+//! events, and then those that the test emits. It ends only with its connection.
 
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::answer::{Refusal, greeting};
@@ -27,8 +26,8 @@ pub(crate) fn of(
     cut_after: Option<usize>,
     cut: Arc<Notify>,
 ) -> Result<BoxStream<'static, Vec<u8>>, Refusal> {
-    if crate::lnd_fake::pay::streams(method) {
-        let watched = crate::lnd_fake::pay::opened(inner, method, request)?;
+    if crate::lnd_fake::pay::is_stream(method) {
+        let watched = crate::lnd_fake::pay::watch(inner, method, request)?;
         return Ok(crate::lnd_fake::pay::updates(inner, watched, cut_after, cut).boxed());
     }
     Ok(events(inner, cut_after, cut).boxed())
@@ -40,16 +39,16 @@ pub(crate) fn events(
     cut_after: Option<usize>,
     cut: Arc<Notify>,
 ) -> impl Stream<Item = Vec<u8>> + Send + use<> {
-    // Old nodes do not greet: the first thing their stream carries is an event.
+    // Old versions do not confirm the subscription.
     let greets = inner.node.lock().unwrap().version() >= (0, 15);
     let mut ready: VecDeque<HtlcEvent> = greets.then(greeting).into_iter().collect();
-    // Subscribed before the scripted events are read: nothing falls in between.
+    // Subscribe before reading the scripted events, so that no event is missed.
     let live = inner.live.subscribe();
     ready.extend(inner.node.lock().unwrap().htlc_events.iter().cloned());
     let feed = Feed { ready, live, left: cut_after, cut };
     futures::stream::unfold(feed, |mut feed| async move {
         if feed.left == Some(0) {
-            // What was sent is given time to leave: a cut connection would drop it.
+            // Let the sent events leave first, because closing the connection would drop them.
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
             feed.cut.notify_one();
             std::future::pending::<()>().await;

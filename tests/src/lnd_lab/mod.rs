@@ -1,8 +1,7 @@
-//! Real lnd nodes on a private btcd chain: two with two channels between them, or a ring of any
-//! size in which every node's channels are lopsided.
+//! Real lnd nodes on a private btcd chain: a pair with two channels, or a ring of any size with
+//! unbalanced channels.
 //!
-//! Everything listens on 127.0.0.1 only and ends with the [`Lab`]. It must never touch a node that
-//! it did not start.
+//! All processes listen on 127.0.0.1 only, and end when the [`Lab`] is dropped.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -12,17 +11,17 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Capacity of each channel, satoshis.
+/// The capacity of each channel.
 pub const CAPACITY_SAT: u64 = 1_000_000;
 /// Longest wait for one step, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Where `tests/lnd/build.sh` puts the programs; `None` if it did not run.
+/// The directory in which `tests/lnd/build.sh` puts the programs, or `None` if it has not run.
 pub fn programs() -> Option<PathBuf> {
     debal_nodes::lnd::programs().ok()
 }
 
-/// Ports nobody uses: from `DEBAL_TEST_PORTS` on, or any that are free.
+/// Returns unused ports, starting at `DEBAL_TEST_PORTS` if that is set.
 fn ports(count: usize) -> Vec<u16> {
     if let Ok(first) = std::env::var("DEBAL_TEST_PORTS") {
         let first: u16 = first.parse().unwrap();
@@ -31,42 +30,45 @@ fn ports(count: usize) -> Vec<u16> {
     debal_lightning::ports::reserve_many(count).unwrap()
 }
 
-/// A channel to open.
 #[derive(Clone, Copy)]
-struct Wanted {
+struct ChannelToOpen {
     from: usize,
     to: usize,
-    /// What the other end starts with.
+    /// The other end's initial balance.
     pushed_sat: u64,
 }
 
-/// Nodes, their chain and their directory, which ends last.
+/// The nodes and their chain. Their directory is dropped last.
 pub struct Lab {
     ground: Ground,
     nodes: usize,
-    channels: Vec<Wanted>,
+    channels: Vec<ChannelToOpen>,
     directory: tempfile::TempDir,
 }
 
 impl Lab {
     /// Starts two nodes with two channels, each half full; both are usable when it returns.
     pub fn start(programs: &Path) -> Self {
-        let half = Wanted { from: 0, to: 1, pushed_sat: CAPACITY_SAT / 2 };
+        let half = ChannelToOpen { from: 0, to: 1, pushed_sat: CAPACITY_SAT / 2 };
         Self::with(programs, 2, vec![half, half])
     }
 
-    /// Starts a ring: each node has most of the channel to the next one, and little of the one from
-    /// the node before. One cycle mends all.
+    /// Starts a ring in which each node owns most of its channel to the next one. A single cycle
+    /// can balance all channels.
     pub fn ring(programs: &Path, nodes: usize) -> Self {
-        let channel = |from| Wanted { from, to: (from + 1) % nodes, pushed_sat: CAPACITY_SAT / 10 };
+        let channel =
+            |from| ChannelToOpen { from, to: (from + 1) % nodes, pushed_sat: CAPACITY_SAT / 10 };
         Self::with(programs, nodes, (0..nodes).map(channel).collect())
     }
 
     /// Starts four nodes with two circular routes for node 0: over nodes 1 and 2, where the channel
     /// between them is depleted, and the longer one over 1, 3 and 2.
     pub fn detour(programs: &Path) -> Self {
-        let channel =
-            |from, to, percent| Wanted { from, to, pushed_sat: CAPACITY_SAT * percent / 100 };
+        let channel = |from, to, percent| ChannelToOpen {
+            from,
+            to,
+            pushed_sat: CAPACITY_SAT * percent / 100,
+        };
         let channels = [
             channel(0, 1, 10),
             channel(0, 2, 90),
@@ -77,7 +79,7 @@ impl Lab {
         Self::with(programs, 4, channels.into())
     }
 
-    fn with(programs: &Path, nodes: usize, channels: Vec<Wanted>) -> Self {
+    fn with(programs: &Path, nodes: usize, channels: Vec<ChannelToOpen>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let ports = ports(Ground::ports(nodes));
         let ground = Ground::start(programs, directory.path(), nodes, ports, &[]).unwrap();
@@ -90,12 +92,12 @@ impl Lab {
         self.ground.node_ports(node)
     }
 
-    /// `lncli` on one node; `None` if it refuses.
+    /// Runs `lncli` on one node. Returns `None` if the command fails.
     pub fn try_cli(&self, node: usize, arguments: &[&str]) -> Option<Value> {
         self.ground.cli(node, arguments).ok()
     }
 
-    /// More blocks; returns when all nodes know them.
+    /// Mines blocks, and waits until all nodes have them.
     pub fn mine(&self, blocks: u32) {
         self.ground.chain(&["generate", &blocks.to_string()]).expect("btcd makes blocks");
         let height: u64 = self.ground.chain(&["getblockcount"]).unwrap().parse().unwrap();
@@ -120,23 +122,24 @@ impl Lab {
         let keys: Vec<String> = (0..self.nodes).map(|node| self.key(node)).collect();
         self.share_coins();
         for wanted in &self.channels {
-            let Wanted { from, to, pushed_sat } = *wanted;
-            // Refused once they are connected, which is as good.
-            let place = format!("{}@127.0.0.1:{}", keys[to], self.node_ports(to)[2]);
-            self.try_cli(from, &["connect", &place]);
-            let (all, pushed) = (CAPACITY_SAT.to_string(), pushed_sat.to_string());
+            let ChannelToOpen { from, to, pushed_sat } = *wanted;
+            // This fails if they are already connected, which is fine.
+            let address = format!("{}@127.0.0.1:{}", keys[to], self.node_ports(to)[2]);
+            self.try_cli(from, &["connect", &address]);
+            let all = CAPACITY_SAT.to_string();
+            let pushed = pushed_sat.to_string();
             until("an opened channel", || {
                 self.try_cli(from, &["openchannel", "--sat_per_vbyte=2", &keys[to], &all, &pushed])
             });
             self.mine(6);
         }
         self.until_usable();
-        (0..self.nodes).for_each(|node| self.until_priced(node));
+        (0..self.nodes).for_each(|node| self.wait_for_policies(node));
     }
 
-    /// A channel can be used before it is in its node's graph, and its policies come later yet.
-    /// In between, lnd refuses even its fee report.
-    fn until_priced(&self, node: usize) {
+    /// Waits until the node's channels have their policies. A channel is usable before that, but
+    /// lnd refuses its fee report in the meantime.
+    fn wait_for_policies(&self, node: usize) {
         until("both policies of every channel", || {
             let own = self.try_cli(node, &["listchannels"])?;
             let graph = self.try_cli(node, &["describegraph", "--include_unannounced"])?;
@@ -151,7 +154,8 @@ impl Lab {
         });
     }
 
-    /// The first node has the coins of all blocks; whoever else opens a channel gets some.
+    /// Sends coins from the first node, which has mined them all, to the others that open a
+    /// channel.
     fn share_coins(&self) {
         until("coins", || {
             let balance = self.try_cli(0, &["walletbalance"])?;
@@ -190,9 +194,10 @@ impl Lab {
             // Left alone, lnd may take a minute to be connected again after a restart.
             if asked.elapsed() > Duration::from_secs(2) {
                 asked = Instant::now();
-                for Wanted { from, to, .. } in &self.channels {
-                    let place = format!("{}@127.0.0.1:{}", self.key(*to), self.node_ports(*to)[2]);
-                    self.try_cli(*from, &["connect", &place]);
+                for ChannelToOpen { from, to, .. } in &self.channels {
+                    let address =
+                        format!("{}@127.0.0.1:{}", self.key(*to), self.node_ports(*to)[2]);
+                    self.try_cli(*from, &["connect", &address]);
                 }
             }
             None
@@ -204,7 +209,7 @@ impl Lab {
         self.without(node, || {});
     }
 
-    /// The same, with something done while the node is away.
+    /// Like [`Self::restart`], but calls `meanwhile` while the node is down.
     pub fn without(&mut self, node: usize, meanwhile: impl FnOnce()) {
         self.ground.end(node);
         meanwhile();
@@ -225,12 +230,13 @@ impl Lab {
     /// Pays the next node of a ring directly.
     pub fn pay_next(&self, node: usize, sat: u64) {
         let next = self.key((node + 1) % self.nodes);
-        let (to, amount) = (format!("--dest={next}"), format!("--amt={sat}"));
+        let to = format!("--dest={next}");
+        let amount = format!("--amt={sat}");
         let pay = ["sendpayment", "--keysend", "--force", "--json", "--timeout=30s", &to, &amount];
         self.ground.cli(node, &pay).expect("a direct payment");
     }
 
-    /// What a client needs, with a macaroon that grants exactly `grants`.
+    /// A client's configuration for a node, with a macaroon that grants exactly `grants`.
     pub fn config(&self, node: usize, grants: &[&str]) -> Config {
         let directory = self.ground.node_directory(node);
         let file = self.directory.path().join(format!("node{node}.macaroon"));

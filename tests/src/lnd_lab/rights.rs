@@ -1,6 +1,7 @@
-//! Each task does all it has to with exactly the line that is printed for it, and nothing beyond.
+//! Checks that the macaroon which is printed for a task allows the calls of that task, and denies
+//! the others.
 //!
-//! The scripted lnd and the real one are held to the same.
+//! The same check runs against the scripted lnd and the real one.
 
 use debal_lightning::lnd::payments::{HoldInvoice, PaymentHash, Payments};
 use debal_lightning::lnd::{Config, Error, HistoryQuery, Lnd, PolicyUpdate, StatusAction};
@@ -8,17 +9,17 @@ use debal_lightning::node::permission::{Task, bake_macaroon};
 use futures::StreamExt as _;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// What a task's line grants, as `lncli bakemacaroon` takes it.
+/// The permissions in a task's `lncli bakemacaroon` command.
 pub fn grants(task: Task) -> Vec<String> {
     let line = bake_macaroon(&[task]);
     line.split(' ').filter(|word| word.starts_with("uri:")).map(str::to_owned).collect()
 }
 
-fn denied<T: std::fmt::Debug>(answer: Result<T, Error>) {
+fn assert_denied<T: std::fmt::Debug>(answer: Result<T, Error>) {
     assert!(matches!(answer, Err(Error::Denied { .. })), "{answer:?}");
 }
 
-async fn reads(lnd: &Lnd) {
+async fn assert_can_read(lnd: &Lnd) {
     lnd.get_info().await.unwrap();
     lnd.fee_report().await.unwrap();
     lnd.get_network_info().await.unwrap();
@@ -30,10 +31,10 @@ async fn reads(lnd: &Lnd) {
     drop(lnd.subscribe_htlc_events().await.unwrap());
 }
 
-/// `config` gives what a client needs, with a macaroon that grants exactly this task's line.
+/// Runs the check. `config` returns a client's configuration with exactly a task's permissions.
 pub async fn each_task_has_its_rights(config: impl Fn(Task) -> Config) {
     let fees = Lnd::new(config(Task::Fees)).unwrap();
-    reads(&fees).await;
+    assert_can_read(&fees).await;
     let own = fees.get_info().await.unwrap().node;
     let channel = fees.list_channels().await.unwrap().remove(0);
     let edge = fees.get_chan_info(channel.channel_id).await.unwrap();
@@ -51,11 +52,11 @@ pub async fn each_task_has_its_rights(config: impl Fn(Task) -> Config) {
     fees.update_chan_status(&channel.point, StatusAction::Auto).await.unwrap();
 
     let observe = Lnd::new(config(Task::Observe)).unwrap();
-    reads(&observe).await;
-    denied(observe.update_channel_policy(&update).await);
-    denied(observe.update_chan_status(&channel.point, StatusAction::Auto).await);
+    assert_can_read(&observe).await;
+    assert_denied(observe.update_channel_policy(&update).await);
+    assert_denied(observe.update_chan_status(&channel.point, StatusAction::Auto).await);
 
-    // A hash serves once in a node's life.
+    // A node accepts each payment hash only once.
     static USED: AtomicU8 = AtomicU8::new(1);
     let hash = PaymentHash([USED.fetch_add(1, Ordering::Relaxed); 32]);
     let memo = "a test of rights".to_owned();
@@ -63,8 +64,8 @@ pub async fn each_task_has_its_rights(config: impl Fn(Task) -> Config) {
     let join = Payments::new(config(Task::Join)).unwrap();
     assert!(!join.sign_message(b"debal").await.unwrap().is_empty());
     assert!(!join.list_channels().await.unwrap().is_empty());
-    denied(join.payment(hash).await);
-    denied(join.add_hold_invoice(&invoice).await);
+    assert_denied(join.payment(hash).await);
+    assert_denied(join.add_hold_invoice(&invoice).await);
 
     let settle = Payments::new(config(Task::Settle)).unwrap();
     settle.get_info().await.unwrap();
@@ -76,5 +77,5 @@ pub async fn each_task_has_its_rights(config: impl Fn(Task) -> Config) {
     assert_eq!(first, Some(Ok(known)));
     settle.cancel_invoice(hash).await.unwrap();
     assert_eq!(settle.payment(hash).await, Ok(None));
-    denied(settle.sign_message(b"debal").await);
+    assert_denied(settle.sign_message(b"debal").await);
 }

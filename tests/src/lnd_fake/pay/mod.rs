@@ -1,9 +1,8 @@
-//! Invoices that are held, and payments over given channels, between scripted nodes.
+//! Hold invoices, and payments along given routes, between scripted nodes.
 //!
-//! What LND was seen to do, it does: it takes more than was asked for and by any channel, sends a
-//! failed payment again if asked to, fails held payments 12 blocks before they expire (18 from
-//! 0.21), and knows a payment only once it is on disk. It must never check for a client what LND
-//! does not.
+//! This follows LND's observed behaviour, and checks nothing that LND leaves to its client. An
+//! invoice accepts an overpayment, on any channel. A failed payment can be sent again. A held HTLC
+//! is failed 12 blocks before it expires (18 since 0.21). A payment is unknown until it is stored.
 
 mod network;
 mod rules;
@@ -34,7 +33,7 @@ pub(crate) const SERVED: [(&str, (&str, &str), u32); 10] = [
     (DELETE_INVOICE, ("invoices", "write"), 20),
 ];
 
-/// Verb, path and method.
+/// The HTTP verb, REST path and gRPC method of each call.
 pub(crate) const ROUTES: [(&str, &str, &str); 10] = [
     ("GET", "/v1/invoice/{r_hash_str}", "/lnrpc.Lightning/LookupInvoice"),
     ("POST", "/v1/signmessage", "/lnrpc.Lightning/SignMessage"),
@@ -54,8 +53,8 @@ const SUBSCRIBE_INVOICE: &str = "/invoicesrpc.Invoices/SubscribeSingleInvoice";
 const TRACK_PAYMENT: &str = "/routerrpc.Router/TrackPaymentV2";
 pub(crate) const SEND_TO_ROUTE: &str = "/routerrpc.Router/SendToRouteV2";
 
-/// Whether the method answers with a stream of this module.
-pub(crate) fn streams(method: &str) -> bool {
+/// Whether the method is one of this module's streaming calls.
+pub(crate) fn is_stream(method: &str) -> bool {
     [SUBSCRIBE_INVOICE, TRACK_PAYMENT].contains(&method)
 }
 
@@ -68,13 +67,14 @@ fn hash(bytes: &[u8]) -> Result<[u8; 32], Refusal> {
     bytes.try_into().map_err(|_| wrong())
 }
 
-/// One unary call of this module; `None` if it is another's.
+/// Handles a unary call of this module. Returns `None` for any other method.
 pub(crate) fn dispatch(
     inner: &Inner,
     method: &str,
     request: &[u8],
 ) -> Option<Result<Vec<u8>, Refusal>> {
-    let (network, key) = (&inner.network, inner.node.lock().unwrap().key.clone());
+    let network = &inner.network;
+    let key = inner.node.lock().unwrap().key.clone();
     Some(match method {
         "/lnrpc.Lightning/SignMessage" => {
             read(request).map(|request: lnrpc::SignMessageRequest| {
@@ -137,7 +137,7 @@ fn list_circular(inner: &Inner, key: &str, hash: [u8; 32]) {
     }
 }
 
-/// Starts a payment; its hash is what to wait for.
+/// Starts a payment, and returns its hash.
 pub(crate) fn send(inner: &Inner, request: &[u8]) -> Result<[u8; 32], Refusal> {
     let request: routerrpc::SendToRouteRequest = read(request)?;
     let route = request.route.ok_or_else(|| invalid("unable to send, no routes provided"))?;
@@ -147,7 +147,7 @@ pub(crate) fn send(inner: &Inner, request: &[u8]) -> Result<[u8; 32], Refusal> {
     Ok(hash)
 }
 
-/// The answer to a payment, once it has ended.
+/// Waits for a payment to end, and returns the encoded attempt.
 pub(crate) async fn ended(inner: &Inner, hash: [u8; 32]) -> Vec<u8> {
     let key = inner.node.lock().unwrap().key.clone();
     let mut changes = inner.network.changes();
@@ -161,8 +161,8 @@ pub(crate) async fn ended(inner: &Inner, hash: [u8; 32]) -> Vec<u8> {
     }
 }
 
-/// A stream's first message, or why there is none.
-pub(crate) fn opened(inner: &Inner, method: &str, request: &[u8]) -> Result<Watched, Refusal> {
+/// Parses a request for a stream, and returns the invoice or payment to watch.
+pub(crate) fn watch(inner: &Inner, method: &str, request: &[u8]) -> Result<Watched, Refusal> {
     let key = inner.node.lock().unwrap().key.clone();
     let hash = match method {
         SUBSCRIBE_INVOICE => {
@@ -178,7 +178,8 @@ pub(crate) fn opened(inner: &Inner, method: &str, request: &[u8]) -> Result<Watc
     Ok(watched)
 }
 
-/// What a stream tells of.
+/// The invoice or payment on which a stream reports.
+#[derive(Clone)]
 pub(crate) struct Watched {
     invoice: bool,
     key: String,
@@ -186,8 +187,8 @@ pub(crate) struct Watched {
 }
 
 impl Watched {
-    /// Its state now, and whether nothing follows.
-    fn now(&self, network: &Network) -> Option<(Vec<u8>, bool)> {
+    /// Returns the encoded state, and whether it is final.
+    fn current_state(&self, network: &Network) -> Option<(Vec<u8>, bool)> {
         if self.invoice {
             let invoice = network.invoice(&self.key, self.hash).ok()?;
             use lnrpc::invoice::InvoiceState::{Canceled, Settled};
@@ -201,8 +202,8 @@ impl Watched {
     }
 }
 
-/// The state now and after each change, until it is final. After `cut_after` messages the
-/// connection is cut.
+/// Streams the current state and each change, until the state is final. The connection closes after
+/// `cut_after` messages.
 pub(crate) fn updates(
     inner: &Arc<Inner>,
     watched: Watched,
@@ -212,15 +213,18 @@ pub(crate) fn updates(
     let network = inner.network.clone();
     let changes = network.changes();
     let start = (changes, None::<Vec<u8>>, false, cut_after);
-    futures::stream::unfold(start, move |(mut changes, told, over, left)| {
-        let (now, cut) = (watched.now(&network), Arc::clone(&cut));
-        let (network, watched) = (network.clone(), watched.clone());
+    futures::stream::unfold(start, move |(mut changes, last_sent, is_finished, until_cut)| {
+        let now = watched.current_state(&network);
+        let cut = Arc::clone(&cut);
+        let network = network.clone();
+        let watched = watched.clone();
         async move {
-            if over {
+            if is_finished {
                 return None;
             }
-            if left == Some(0) {
-                // What was sent is given time to leave: a cut connection would drop it.
+            if until_cut == Some(0) {
+                // Let the sent messages leave first, because closing the connection would drop
+                // them.
                 tokio::time::sleep(std::time::Duration::from_millis(20)).await;
                 cut.notify_one();
                 std::future::pending::<()>().await;
@@ -228,20 +232,14 @@ pub(crate) fn updates(
             let mut now = now;
             loop {
                 if let Some((message, last)) =
-                    now.filter(|(message, _)| told.as_ref() != Some(message))
+                    now.filter(|(message, _)| last_sent.as_ref() != Some(message))
                 {
-                    let left = left.map(|left| left - 1);
-                    return Some((message.clone(), (changes, Some(message), last, left)));
+                    let until_cut = until_cut.map(|until_cut| until_cut - 1);
+                    return Some((message.clone(), (changes, Some(message), last, until_cut)));
                 }
                 changes.changed().await.ok()?;
-                now = watched.now(&network);
+                now = watched.current_state(&network);
             }
         }
     })
-}
-
-impl Clone for Watched {
-    fn clone(&self) -> Self {
-        Self { invoice: self.invoice, key: self.key.clone(), hash: self.hash }
-    }
 }

@@ -1,6 +1,7 @@
-//! The network that scripted nodes share: their invoices, their payments, their channels' money.
+//! The invoices, payments and channel balances of a network of scripted nodes.
 //!
-//! A payment is decided at once, on the network's own lock. Lock order: the network, then one node.
+//! A payment is routed in one step, under the network's lock. That lock is always taken before a
+//! node's.
 
 use super::rules::{MAX_CLTV, failure};
 use crate::lnd_fake::Inner;
@@ -18,8 +19,8 @@ use tokio::sync::watch;
 
 type Hash = [u8; 32];
 
-/// Nodes that can pay each other. Every [`crate::lnd_fake::Fake`] is in one; alone unless it was
-/// started in another's.
+/// Nodes that can pay each other. A [`crate::lnd_fake::Fake`] has a network of its own, unless it
+/// was started in an existing one.
 #[derive(Clone)]
 pub struct Network(Arc<Shared>);
 
@@ -32,15 +33,16 @@ struct Shared {
 struct State {
     nodes: BTreeMap<String, Weak<Inner>>,
     invoices: BTreeMap<(String, Hash), lnrpc::InvoiceRecord>,
-    payments: BTreeMap<(String, Hash), Paying>,
+    payments: BTreeMap<(String, Hash), OutgoingPayment>,
     refusals: BTreeMap<u64, lnrpc::Failure>,
-    /// What satoshis cannot say, by node, channel and side.
-    below_sat: BTreeMap<(String, u64, bool), i64>,
+    /// The msat remainder of each balance, by node, channel and side. LND's messages have whole
+    /// sat.
+    remainders_msat: BTreeMap<(String, u64, bool), i64>,
 }
 
-struct Paying {
+struct OutgoingPayment {
     payment: lnrpc::Payment,
-    /// Payee's key while the payment is held there.
+    /// The key of the node that holds the payment.
     payee: String,
 }
 
@@ -62,9 +64,9 @@ impl State {
         Some(answer)
     }
 
-    /// Changes one side of a channel, as `key` sees it, by so many msat.
-    fn shift(&mut self, key: &str, channel: u64, ours: bool, msat: i64) {
-        let below = self.below_sat.entry((key.to_owned(), channel, ours)).or_default();
+    /// Adds `msat` to one side of a channel of the node `key`.
+    fn add_balance(&mut self, key: &str, channel: u64, ours: bool, msat: i64) {
+        let below = self.remainders_msat.entry((key.to_owned(), channel, ours)).or_default();
         let total = *below + msat;
         *below = total.rem_euclid(1_000);
         let sat = total.div_euclid(1_000);
@@ -75,11 +77,11 @@ impl State {
         });
     }
 
-    /// Puts an HTLC into a channel, as `key` sees it, or takes it out.
-    fn pending(&self, key: &str, channel: u64, htlc: lnrpc::Htlc, there: bool) {
+    /// Adds an HTLC to a channel of the node `key`, or removes it.
+    fn set_htlc(&self, key: &str, channel: u64, htlc: lnrpc::Htlc, is_pending: bool) {
         self.node(key, |node| {
             let channel = &mut node.channel(channel).channel;
-            if there {
+            if is_pending {
                 channel.unsettled_balance += htlc.amount;
                 channel.pending_htlcs.push(htlc);
             } else {
@@ -91,8 +93,8 @@ impl State {
         });
     }
 
-    /// Why the payer's own node or one on the way refuses.
-    fn refused(&self, payer: &str, route: &lnrpc::Route) -> Option<lnrpc::Failure> {
+    /// The failure, if any, at the payer's own node or at an intermediate one.
+    fn route_failure(&self, payer: &str, route: &lnrpc::Route) -> Option<lnrpc::Failure> {
         for (index, hop) in route.hops.iter().enumerate() {
             if let Some(refusal) = self.refusals.get(&hop.chan_id) {
                 let failure_source_index = index as u32;
@@ -118,9 +120,10 @@ impl State {
         Some(failure(code, 0))
     }
 
-    /// The payee's node holds what fits its invoice by LND's rules.
-    fn delivered(&mut self, hash: Hash, route: &lnrpc::Route) -> Result<(), lnrpc::Failure> {
-        let (last, at) = (route.hops.last().unwrap(), route.hops.len() as u32);
+    /// Holds the HTLC at the payee, if it matches an open invoice by LND's rules.
+    fn hold_at_payee(&mut self, hash: Hash, route: &lnrpc::Route) -> Result<(), lnrpc::Failure> {
+        let last = route.hops.last().unwrap();
+        let at = route.hops.len() as u32;
         let payee = last.pub_key.clone();
         let known = self.node(&payee, |node| {
             (
@@ -153,9 +156,17 @@ impl State {
         Ok(())
     }
 
-    /// The HTLCs that both ends of a payment see: first and last hop.
-    fn ends(&mut self, payer: &str, payee: &str, hash: Hash, route: &lnrpc::Route, there: bool) {
-        let (first, last) = (&route.hops[0], route.hops.last().unwrap());
+    /// Adds or removes a payment's HTLCs on its first and last hop, and adjusts the balances.
+    fn set_end_htlcs(
+        &mut self,
+        payer: &str,
+        payee: &str,
+        hash: Hash,
+        route: &lnrpc::Route,
+        is_pending: bool,
+    ) {
+        let first = &route.hops[0];
+        let last = route.hops.last().unwrap();
         let htlc = |incoming, msat: i64, expiration_height| lnrpc::Htlc {
             incoming,
             amount: msat / 1_000,
@@ -163,48 +174,54 @@ impl State {
             expiration_height,
         };
         let out = htlc(false, route.total_amt_msat, route.total_time_lock);
-        let sign = if there { -1 } else { 1 };
-        self.pending(payer, first.chan_id, out, there);
-        self.shift(payer, first.chan_id, true, sign * route.total_amt_msat);
-        self.pending(payee, last.chan_id, htlc(true, last.amt_to_forward_msat, last.expiry), there);
-        self.shift(payee, last.chan_id, false, sign * last.amt_to_forward_msat);
+        let sign = if is_pending { -1 } else { 1 };
+        self.set_htlc(payer, first.chan_id, out, is_pending);
+        self.add_balance(payer, first.chan_id, true, sign * route.total_amt_msat);
+        self.set_htlc(
+            payee,
+            last.chan_id,
+            htlc(true, last.amt_to_forward_msat, last.expiry),
+            is_pending,
+        );
+        self.add_balance(payee, last.chan_id, false, sign * last.amt_to_forward_msat);
     }
 
-    /// A held payment ends at its payee.
+    /// Settles a held payment with `preimage`, or fails it if there is none.
     fn end(&mut self, payee: &str, hash: Hash, preimage: Option<Hash>) {
-        let held = |((_, of), paying): &(&(String, Hash), &mut Paying)| {
+        let held = |((_, of), outgoing): &(&(String, Hash), &mut OutgoingPayment)| {
             *of == hash
-                && paying.payee == payee
-                && paying.payment.status() == PaymentStatus::InFlight
+                && outgoing.payee == payee
+                && outgoing.payment.status() == PaymentStatus::InFlight
         };
-        let Some(((payer, _), paying)) = self.payments.iter_mut().find(held) else { return };
+        let Some(((payer, _), outgoing)) = self.payments.iter_mut().find(held) else { return };
         let payer = payer.clone();
-        let attempt = paying.payment.htlcs.last_mut().unwrap();
+        let attempt = outgoing.payment.htlcs.last_mut().unwrap();
         let route = attempt.route.clone().unwrap();
         match preimage {
             Some(preimage) => {
                 attempt.set_status(HtlcStatus::Succeeded);
                 attempt.preimage = preimage.to_vec();
-                paying.payment.payment_preimage = hex(&preimage);
-                paying.payment.fee_msat = route.total_fees_msat;
-                paying.payment.set_status(PaymentStatus::Succeeded);
+                outgoing.payment.payment_preimage = hex(&preimage);
+                outgoing.payment.fee_msat = route.total_fees_msat;
+                outgoing.payment.set_status(PaymentStatus::Succeeded);
             }
             None => {
                 let at = route.hops.len() as u32;
                 attempt.set_status(HtlcStatus::Failed);
                 attempt.failure = Some(failure(FailureCode::IncorrectOrUnknownPaymentDetails, at));
-                paying.payment.set_status(PaymentStatus::Failed);
+                outgoing.payment.set_status(PaymentStatus::Failed);
             }
         }
-        self.ends(&payer, payee, hash, &route, false);
+        self.set_end_htlcs(&payer, payee, hash, &route, false);
         if preimage.is_some() {
-            let (first, last) = (&route.hops[0], route.hops.last().unwrap());
+            let first = &route.hops[0];
+            let last = route.hops.last().unwrap();
             for (key, channel, payer_side, msat) in [
                 (payer.as_str(), first.chan_id, true, route.total_amt_msat),
                 (payee, last.chan_id, false, last.amt_to_forward_msat),
             ] {
-                self.shift(key, channel, payer_side, -msat);
-                self.shift(key, channel, !payer_side, msat);
+                self.add_balance(key, channel, payer_side, -msat);
+                self.add_balance(key, channel, !payer_side, msat);
             }
         }
     }
@@ -230,7 +247,7 @@ impl Network {
         answer
     }
 
-    /// More blocks for every node. What is held too near its expiry goes back.
+    /// Mines blocks on every node, and fails the held payments that are too near their expiry.
     pub fn mine(&self, blocks: u32) {
         self.with(|state| {
             let deadlines: Vec<(String, u32)> = state
@@ -256,7 +273,7 @@ impl Network {
                 };
                 let late: Vec<Hash> = state.invoices.iter().filter_map(late).collect();
                 for hash in late {
-                    cancelled(state, &key, hash);
+                    cancel_invoice(state, &key, hash);
                 }
             }
         });
@@ -270,18 +287,18 @@ impl Network {
         edit: impl FnOnce(lnrpc::InvoiceRecord) -> Option<lnrpc::InvoiceRecord>,
     ) {
         self.with(|state| {
-            let place = (key.to_owned(), hash);
-            let edited = edit(state.invoices.remove(&place).expect("an invoice"));
-            state.invoices.extend(edited.map(|invoice| (place, invoice)));
+            let record_key = (key.to_owned(), hash);
+            let edited = edit(state.invoices.remove(&record_key).expect("an invoice"));
+            state.invoices.extend(edited.map(|invoice| (record_key, invoice)));
         });
     }
 
-    /// From now on payments over this channel are refused with this, by the node before it.
+    /// Makes payments over this channel fail with `refusal`, at the node before it.
     pub fn refuse(&self, channel: u64, refusal: lnrpc::Failure) {
         self.with(|state| state.refusals.insert(channel, refusal));
     }
 
-    /// Payments over this channel pass again.
+    /// Undoes [`Self::refuse`].
     pub fn allow(&self, channel: u64) {
         self.with(|state| state.refusals.remove(&channel));
     }
@@ -290,30 +307,31 @@ impl Network {
         &self,
         key: &str,
         hash: Hash,
-        asked: &AddHoldInvoiceRequest,
+        request: &AddHoldInvoiceRequest,
     ) -> Result<Vec<u8>, Refusal> {
         self.with(|state| {
-            let (delta, least) = (asked.cltv_expiry, state.node(key, |node| node.min_cltv_delta()));
+            let delta = request.cltv_expiry;
+            let least = state.node(key, |node| node.min_cltv_delta());
             if let Some(least) = least.filter(|least| delta < u64::from(*least)) {
                 let text = format!("CLTV delta of {delta} must be greater than minimum of {least}");
                 return Err(unknown(&text));
             }
-            let place = (key.to_owned(), hash);
-            if state.invoices.contains_key(&place) {
+            let record_key = (key.to_owned(), hash);
+            if state.invoices.contains_key(&record_key) {
                 return Err(unknown("invoice with payment hash already exists"));
             }
             let seed = sha2::Sha256::new().chain_update(key).chain_update(hash);
             let payment_addr = seed.finalize().to_vec();
             let invoice = lnrpc::InvoiceRecord {
-                memo: asked.memo.clone(),
+                memo: request.memo.clone(),
                 r_hash: hash.to_vec(),
-                expiry: asked.expiry,
-                cltv_expiry: asked.cltv_expiry,
-                value_msat: asked.value_msat,
+                expiry: request.expiry,
+                cltv_expiry: request.cltv_expiry,
+                value_msat: request.value_msat,
                 payment_addr: payment_addr.clone(),
                 ..Default::default()
             };
-            state.invoices.insert(place, invoice);
+            state.invoices.insert(record_key, invoice);
             Ok(payment_addr)
         })
     }
@@ -348,7 +366,7 @@ impl Network {
                 None => Err(unknown("unable to locate invoice")),
                 Some(InvoiceState::Settled) => Err(unknown("invoice already settled")),
                 Some(_) => {
-                    cancelled(state, key, hash);
+                    cancel_invoice(state, key, hash);
                     Ok(())
                 }
             }
@@ -357,8 +375,8 @@ impl Network {
 
     pub(super) fn send(&self, key: &str, hash: Hash, route: lnrpc::Route) -> Result<(), Refusal> {
         self.with(|state| {
-            let place = (key.to_owned(), hash);
-            match state.payments.get(&place).map(|paying| paying.payment.status()) {
+            let record_key = (key.to_owned(), hash);
+            match state.payments.get(&record_key).map(|outgoing| outgoing.payment.status()) {
                 // A failed payment is sent again, as LND does.
                 None | Some(PaymentStatus::Failed) => {}
                 Some(PaymentStatus::Succeeded) => return Err(unknown("invoice is already paid")),
@@ -366,8 +384,8 @@ impl Network {
             }
             let route = Self::without_alias(state, key, route);
             let payee = route.hops.last().map(|hop| hop.pub_key.clone()).unwrap_or_default();
-            let refused = state.refused(key, &route);
-            let failed = refused.or_else(|| state.delivered(hash, &route).err());
+            let refused = state.route_failure(key, &route);
+            let failed = refused.or_else(|| state.hold_at_payee(hash, &route).err());
             let held = failed.is_none();
             let (status, paid) = if held {
                 (HtlcStatus::InFlight, PaymentStatus::InFlight)
@@ -387,9 +405,9 @@ impl Network {
                 htlcs: vec![attempt],
                 ..Default::default()
             };
-            state.payments.insert(place, Paying { payment, payee: payee.clone() });
+            state.payments.insert(record_key, OutgoingPayment { payment, payee: payee.clone() });
             if held {
-                state.ends(key, &payee, hash, &route, true);
+                state.set_end_htlcs(key, &payee, hash, &route, true);
             }
             Ok(())
         })
@@ -398,11 +416,11 @@ impl Network {
     pub(super) fn payment(&self, key: &str, hash: Hash) -> Result<lnrpc::Payment, Refusal> {
         let state = self.0.state.lock().unwrap();
         let found = state.payments.get(&(key.to_owned(), hash));
-        let found = found.map(|paying| paying.payment.clone());
+        let found = found.map(|outgoing| outgoing.payment.clone());
         found.ok_or_else(|| not_found("payment isn't initiated"))
     }
 
-    /// Like LND, it also deletes a payment that succeeded.
+    /// Deletes a payment. Like LND, this includes one that has succeeded.
     pub(super) fn delete_payment(&self, key: &str, hash: Hash) -> Result<(), Refusal> {
         if self.payment(key, hash)?.status() == PaymentStatus::InFlight {
             return Err(unknown("payment has inflight HTLCs"));
@@ -422,7 +440,7 @@ impl Network {
     /// How many payments and invoices a node has in its database.
     pub fn records(&self, key: &str) -> (usize, usize) {
         let state = self.0.state.lock().unwrap();
-        let own = |place: &&(String, Hash)| place.0 == key;
+        let own = |record_key: &&(String, Hash)| record_key.0 == key;
         (state.payments.keys().filter(own).count(), state.invoices.keys().filter(own).count())
     }
 
@@ -455,7 +473,7 @@ impl Network {
     }
 }
 
-fn cancelled(state: &mut State, key: &str, hash: Hash) {
+fn cancel_invoice(state: &mut State, key: &str, hash: Hash) {
     if let Some(invoice) = state.invoices.get_mut(&(key.to_owned(), hash)) {
         invoice.set_state(InvoiceState::Canceled);
         invoice.htlcs.iter_mut().for_each(|h| h.set_state(lnrpc::InvoiceHtlcState::Canceled));

@@ -1,10 +1,10 @@
-//! What LND's words are, and two nodes to try them on.
+//! LND's limits for payments, and a pair of nodes for payment tests.
 
 use crate::lnd_fake::model::Node;
 use crate::lnd_fake::proto::lnrpc;
 use crate::lnd_fake::sample::{OWN_KEY, PEERS, Sample, sample};
 
-/// Most blocks LND locks a payment for.
+/// The maximum number of blocks for which LND locks a payment.
 pub(super) const MAX_CLTV: u32 = 2_016;
 
 impl Node {
@@ -45,7 +45,7 @@ pub fn pair(shape: &Sample) -> [Node; 2] {
     [one, two]
 }
 
-/// A failure as an attempt carries it.
+/// The failure of an attempt, at the node with index `at`.
 pub(super) fn failure(code: lnrpc::FailureCode, at: u32) -> lnrpc::Failure {
     lnrpc::Failure { code: code.into(), channel_update: None, failure_source_index: at }
 }

@@ -22,7 +22,7 @@ public_bytes!(
     32
 );
 
-/// A proof that a pre-output is right. Randomised: two proofs of one pre-output may differ.
+/// A proof that a pre-output is correct. Proofs are randomised, so two of them may differ.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct VrfProof {
     challenge: [u8; 32],
@@ -105,7 +105,7 @@ impl RngCore for SeededRng {
 }
 impl CryptoRng for SeededRng {}
 
-/// The secret half of a VRF key. Never cloned, never printed; schnorrkel wipes it on drop.
+/// A secret VRF key, which is never cloned or printed. schnorrkel wipes it on drop.
 pub struct VrfSecret(Keypair);
 
 impl fmt::Debug for VrfSecret {

@@ -1,4 +1,4 @@
-//! One `debal` program at a time: its process, its commands, and the agent beside one node.
+//! Tests of a single `debal` program: its process, its commands, and the agent beside one node.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

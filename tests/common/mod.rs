@@ -68,7 +68,8 @@ impl Arguments for Vec<&str> {
     }
 }
 
-/// Dropping it kills the process, and prints the log if the test has failed.
+/// An agent's directory and process. Dropping it kills the process, and prints the log if the test
+/// has failed.
 pub struct Agent {
     pub program: PathBuf,
     /// Variables for the agent process, but not for commands.
@@ -91,7 +92,7 @@ impl Drop for Agent {
 }
 
 impl Agent {
-    /// An empty directory; nothing runs yet.
+    /// Creates an empty directory, without starting the agent.
     pub fn new() -> Self {
         Self::with_limit(Duration::from_secs(90))
     }
@@ -140,7 +141,7 @@ impl Agent {
         self.start_with(&[]);
     }
 
-    /// The same with `KEY=VALUE` settings.
+    /// Like [`Self::start`], with `KEY=VALUE` settings.
     pub fn start_with(&mut self, settings: &[&str]) {
         self.spawn_agent(settings);
         self.until("status", |_| true);
@@ -183,13 +184,13 @@ impl Agent {
         status
     }
 
-    /// As `debal stop`.
+    /// Stops the agent with `debal stop`.
     pub fn stop(&mut self) {
         self.text("stop");
         assert!(self.wait_for_exit().success());
     }
 
-    /// As `kill -9`.
+    /// Kills the agent with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             // It may have exited already.
@@ -229,7 +230,7 @@ impl Agent {
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     }
 
-    /// Repeats a command until it succeeds with JSON that is as wanted.
+    /// Repeats a command until it succeeds and its JSON meets the condition.
     #[track_caller]
     pub fn until(
         &self,

@@ -13,7 +13,7 @@ impl Agent {
         self.check_as(snapshot, line, line)
     }
 
-    /// The same for a command line with parts that differ from run to run.
+    /// Like [`Self::check`], for a command line with parts that differ from run to run.
     pub fn check_as(&self, snapshot: &mut Snapshot, subject: &str, line: &str) -> Value {
         let output = self.run_json(line);
         snapshot.check(subject, output_facts(&output));

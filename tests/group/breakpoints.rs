@@ -1,6 +1,6 @@
 //! A gRPC proxy between agents and their lnd nodes, which stops them at a named call.
 //!
-//! It serves each node's own certificate, so an agent cannot tell it from the node.
+//! The proxy serves each node's own certificate, so an agent cannot tell it from the node.
 
 use crate::harness::LIMIT;
 use debal_test_support::wait_for;

@@ -8,7 +8,7 @@ use debal_test_support::{needs, seed};
 const EPOCH_MS: u64 = 4_000;
 const MEMBERS: [usize; 3] = [0, 1, 2];
 
-/// Both sides of each call with which the opener changes its node.
+/// The moments before and after each call with which the opener changes its node.
 fn kill_points() -> Vec<Breakpoint> {
     let sides =
         |method| [Moment::Before, Moment::After].map(|moment| Breakpoint { moment, method });

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const EPOCH_MS: u64 = 4_000;
 const DEFAULT_EPOCH_MS: u64 = 600_000;
-/// The members; they share no channel.
+/// The two members, which share no channel.
 const PAIR: [usize; 2] = [0, 3];
 
 pub fn cycles(harness: &Harness, node: usize) -> Vec<Value> {
@@ -177,7 +177,8 @@ fn a_failed_cycle_is_replanned_within_the_first_epoch() {
 
     until_committed(&harness, 0);
     let all = cycles(&harness, 0);
-    let (failed, done) = (&all[first(&all, "rolled_back")], &all[first(&all, "committed")]);
+    let failed = &all[first(&all, "rolled_back")];
+    let done = &all[first(&all, "committed")];
     assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
     assert_eq!([&failed["epoch"], &done["epoch"]], [0, 0], "{all:#?}");
 
@@ -222,7 +223,8 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     let mut committed = until_committed(&harness, 0);
     let all = cycles(&harness, 0);
     println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["privacy"]));
-    let (failed, done) = (&all[first(&all, "rolled_back")], &all[first(&all, "committed")]);
+    let failed = &all[first(&all, "rolled_back")];
+    let done = &all[first(&all, "committed")];
     assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
     assert!(first(&all, "rolled_back") < first(&all, "committed"), "{all:#?}");
     let facts = ["members", "hops", "through_non_members", "scorer"].map(|field| &done[field]);

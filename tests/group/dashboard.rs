@@ -65,13 +65,13 @@ impl Operator {
         self.browser.visit(&self.page, view);
     }
 
-    /// Takes pictures on a phone, which must need no sideways scrolling, and on a desktop.
-    fn shoot(&mut self, name: &str) {
+    /// Takes screenshots at phone and desktop size. The phone must need no horizontal scrolling.
+    fn screenshot(&mut self, name: &str) {
         for width in [360, 1_280] {
             self.browser.resize(&self.page, width);
             let fits = format!("document.documentElement.scrollWidth <= {width}");
             self.browser.until(&self.page, &fits);
-            self.browser.shoot(&self.page, &format!("{name}-{width}"));
+            self.browser.screenshot(&self.page, &format!("{name}-{width}"));
         }
     }
 
@@ -81,7 +81,7 @@ impl Operator {
         self.click("#confirm [value=yes]");
     }
 
-    /// A pass may replace a proposal just before the click, which is then repeated.
+    /// Approves a proposal. The click is repeated if a pass has just replaced the proposal.
     fn approve(&mut self, title: &str) {
         let button = format!("document.querySelector('[aria-label^=\"Approve: {title}\"]')");
         let is_approved = "document.querySelector('#said').innerText.startsWith('Approved.')";
@@ -111,7 +111,7 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     operator.sees("#setup .choice:has(:checked)", "Observe");
     operator.click("#setup [value=suggest]");
     operator.click("#setup [value=router]");
-    operator.shoot("lnd-setup");
+    operator.screenshot("lnd-setup");
     operator.click("#setup [value=next]");
     operator.sees("#setup", "Suggested: ");
     operator.fill("#setup [data-unit]", "1k");
@@ -131,7 +131,7 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     assert!(saved.contains("\nbudget_day_sat = 1000\n"), "{saved}");
 }
 
-fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
+fn only_a_restriction_needs_no_password(operator: &mut Operator) {
     let save = |key: &str, value: &str| json!({ "op": "save_settings", "changes": { key: value } });
     for action in [
         save("rebalancing.budget_day_sat", "1001"),
@@ -197,7 +197,7 @@ fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
     assert_eq!(fee_ppm(harness, 1), "1200");
 }
 
-fn only_a_stricter_channel_setting_goes_without_the_password(operator: &mut Operator) {
+fn only_a_stricter_channel_setting_needs_no_password(operator: &mut Operator) {
     for value in ["true", ""] {
         operator.click("#channel .buttons :nth-child(5)");
         operator.fill("dialog[open] [name=never_source]", value);
@@ -224,7 +224,7 @@ fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
     for text in [&alias, harness.key(1), "sat of local balance at ", "At most 900 sat a day"] {
         operator.sees("#sure", text);
     }
-    operator.shoot("lnd-terms");
+    operator.screenshot("lnd-terms");
     operator.click("#sure [value=yes]");
     operator.confirm("Join the group ring.", PASSWORD);
     operator.sees("#group", "3 of 3 members online. Leader of epoch");
@@ -237,7 +237,7 @@ fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
     operator.sees("#election", "Next election in 0:0");
     operator.sees("#last-cycle", "Settled");
     operator.sees("#plan", "Bids");
-    operator.shoot("lnd-group");
+    operator.screenshot("lnd-group");
     let data_dir = harness.agents[0].path("data").display().to_string();
     println!("{}", harness.text(0, &["group", "status", "--data-dir", &data_dir]));
 }
@@ -275,7 +275,7 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     harness.until("the rule's fee", || fee_ppm(harness, 2) == "77");
     operator.visit("fees");
     operator.sees("#fees", "10 → 77 ppm");
-    operator.browser.shoot(&operator.page, "lnd-fees");
+    operator.browser.screenshot(&operator.page, "lnd-fees");
     assert_eq!(fee_ppm(harness, 1), "1200");
     operator.click("#held .items button");
     operator.confirm("again", PASSWORD);
@@ -295,7 +295,7 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     assert!(rules().contains("max_fee_ppm = 3000\n"));
 }
 
-/// Returns the invitation.
+/// Creates a group, and returns an invitation to it.
 fn create_a_group_and_invite(operator: &mut Operator) -> String {
     operator.fill("#create [name=group]", "friends");
     operator.click("#create button");
@@ -325,7 +325,7 @@ fn two_voters_remove_a_guest(operator: &mut Operator, harness: &Harness, invitat
     operator.visit("");
     operator.click("[data-id=third-voter] .main");
     operator.sees("#group .advice", "The group needs a third voter");
-    operator.shoot("lnd-voters");
+    operator.screenshot("lnd-voters");
     assert!(harness.text(1, &["group", "status"]).contains("needs a third voter"));
     harness.text(1, &["decline", "third-voter"]);
     assert!(!harness.json(1, &["status"])["todo"].to_string().contains("third-voter"));
@@ -392,16 +392,16 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     operator.fill("#word", PASSWORD);
     operator.click("#password button");
     operator.sees("#alerts", "tls.cert");
-    operator.browser.shoot(&operator.page, "lnd-down");
+    operator.browser.screenshot(&operator.page, "lnd-down");
     let lnd = harness.network.ground(|ground| ground.node_directory(0));
     std::os::unix::fs::symlink(lnd, harness.agents[0].path("lnd")).unwrap();
     harness.start_node(0);
     operator.browser.until(&operator.page, "document.querySelectorAll('.row').length === 2");
 
     first_visit(&mut operator, &harness);
-    only_a_restriction_goes_without_the_password(&mut operator);
+    only_a_restriction_needs_no_password(&mut operator);
     approve_and_set_a_fee(&mut operator, &harness);
-    only_a_stricter_channel_setting_goes_without_the_password(&mut operator);
+    only_a_stricter_channel_setting_needs_no_password(&mut operator);
     join_and_see_a_cycle(&mut operator, &mut harness);
     a_members_fee_limits_need_the_password(&mut operator);
 

@@ -28,7 +28,7 @@ pub fn ring(nodes: usize, ppm: u32) -> Vec<NewChannel> {
     (0..nodes).map(|from| channel(from, (from + 1) % nodes, CAPACITY_SAT / 10 * 9, ppm)).collect()
 }
 
-/// Dropping it ends every process that it started.
+/// The nodes and their agents. Dropping it ends every process that it started.
 pub struct Harness {
     journal_locks: std::sync::Mutex<Vec<std::fs::File>>,
     pub agents: Vec<Agent>,
@@ -59,7 +59,7 @@ impl Harness {
         }
     }
 
-    /// The same with channels that are not announced. Each node charges the rate of its first one.
+    /// Like [`Self::new`], with private channels. Each node charges the rate of its first channel.
     pub fn with_private_channels(nodes: usize, channels: &[NewChannel]) -> Self {
         let harness = Self::new(nodes, &[]);
         harness.runtime.block_on(harness.network.open_private(channels)).unwrap();
@@ -116,7 +116,7 @@ impl Harness {
         self.agents[node].until("status", |status| status["looked_unix_ms"].as_u64() > Some(now_ms))
     }
 
-    /// Writes a node's macaroon for `task`, less some methods.
+    /// Writes a node's macaroon for `task`, omitting the methods in `without`.
     pub fn bake(&self, node: usize, task: &str, without: &[&str]) {
         let printed = self.agents[node].json(&format!("permissions {task}"));
         let line = printed["bake_macaroon"].as_str().unwrap();
@@ -159,12 +159,12 @@ impl Harness {
         self.agents[node].start();
     }
 
-    /// As `kill -9`.
+    /// Kills a node's agent with SIGKILL.
     pub fn kill(&mut self, node: usize) {
         self.agents[node].kill();
     }
 
-    /// Shuts a node down in order.
+    /// Shuts a node down cleanly.
     pub fn stop_node(&self, node: usize) {
         self.lncli(node, &["stop"]);
         let log = self.network.ground(|ground| ground.node_directory(node)).with_extension("log");
@@ -222,7 +222,7 @@ impl Harness {
         self.json(node, &["group", "status"])
     }
 
-    /// These nodes announce no address, so the invitation is given one.
+    /// Returns an invitation with an explicit address, because these nodes announce none.
     pub fn invite(&self, node: usize) -> String {
         let address = format!("127.0.0.1:{}", self.network.ground(|it| it.node_ports(node)[2]));
         self.text(node, &["group", "invite", "--address", &address]).trim().to_owned()

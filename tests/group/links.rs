@@ -1,7 +1,7 @@
 //! Measurements on real lnd nodes: slow links, a wrong clock, and a peer that floods.
 //!
-//! They take minutes and depend on timing, so they run only with `DEBAL_MEASURE=1`. They need
-//! Linux, and the wrong clock needs libfaketime.
+//! These tests take minutes and depend on timing, so they run only with `DEBAL_MEASURE=1`. They
+//! need Linux, and the wrong clock needs libfaketime.
 
 use crate::common::Agent;
 use crate::cycles::{cycles, has_htlcs};
@@ -26,14 +26,15 @@ fn peak_memory_kb(agent: &Agent) -> u64 {
 /// Reconnects a channel's opener to its peer through a proxy.
 fn through_proxy(harness: &Harness, opener: usize, peer: usize) -> Proxy {
     let proxy = Proxy::to(harness.network.ground(|ground| ground.node_ports(peer)[2]));
-    let (key, address) = (harness.key(peer), format!("127.0.0.1:{}", proxy.port));
+    let key = harness.key(peer);
+    let address = format!("127.0.0.1:{}", proxy.port);
     let has = |command: &str, list: &str, field: &str, value: &str| {
         let listed =
             harness.network.ground(|it| it.cli(opener, &command.split(' ').collect::<Vec<_>>()));
         listed.unwrap()[list].as_array().unwrap().iter().any(|it| it[field] == value)
     };
     harness.until("a connection through the proxy", || {
-        // Either is refused while lnd is still busy with the other.
+        // lnd refuses the disconnection or the connection while it is still busy with the other.
         let _ = harness.network.ground(|it| it.cli(opener, &["disconnect", key]));
         let _ =
             harness.network.ground(|it| it.cli(opener, &["connect", &format!("{key}@{address}")]));
@@ -124,7 +125,8 @@ fn payment_time(harness: &Harness, runtime: &Runtime) -> Duration {
 #[test]
 fn payments_succeed_beside_agent_traffic_at_100_kb_per_s() {
     let mut harness = Harness::new(4, &ring(4, 100));
-    let (proxy, runtime) = (through_proxy(&harness, 0, 1), Runtime::new().unwrap());
+    let proxy = through_proxy(&harness, 0, 1);
+    let runtime = Runtime::new().unwrap();
     proxy.slow_down(Duration::from_millis(600), Some(100_000));
     let alone = payment_time(&harness, &runtime);
     for node in 0..4 {
@@ -133,7 +135,8 @@ fn payments_succeed_beside_agent_traffic_at_100_kb_per_s() {
     }
     // The shortest epoch: 600 times the default rate of messages.
     harness.form_group(&[0, 1, 2, 3], 1_000);
-    let (started, bytes_before) = (Instant::now(), proxy.link().bytes);
+    let started = Instant::now();
+    let bytes_before = proxy.link().bytes;
     let beside = payment_time(&harness, &runtime);
     let rate = (proxy.link().bytes - bytes_before) as f64 / started.elapsed().as_secs_f64();
     let factor = beside.as_secs_f64() / alone.as_secs_f64();
@@ -146,14 +149,16 @@ fn a_flood_from_a_non_member_needs_little_memory_and_ends_no_connection() {
     const MESSAGES: usize = 3_000;
     let channels = [channel(0, 1, 900_000, 100), channel(2, 0, 900_000, 100)];
     let mut harness = Harness::new(3, &channels);
-    let (proxy, runtime) = (through_proxy(&harness, 2, 0), Runtime::new().unwrap());
+    let proxy = through_proxy(&harness, 2, 0);
+    let runtime = Runtime::new().unwrap();
     for node in [0, 1] {
         harness.configure(node, "group", "");
         harness.start(node);
     }
     // The invitation has not expired, so non-members are heard at all.
     harness.form_group(&[0, 1], 2_000);
-    let (memory_kb, before) = (peak_memory_kb(&harness.agents[0]), proxy.link());
+    let memory_kb = peak_memory_kb(&harness.agents[0]);
+    let before = proxy.link();
     let peer = BASE64.encode(&HEXLOWER.decode(harness.key(0).as_bytes()).unwrap());
     for number in 0..MESSAGES {
         // Truncated, well-formed, and larger than a frame may be.
@@ -171,7 +176,8 @@ fn a_flood_from_a_non_member_needs_little_memory_and_ends_no_connection() {
         let status = harness.group_status(0);
         status["epoch"].as_u64() > epoch && !status["leader"].is_null()
     });
-    let (growth_kb, after) = (peak_memory_kb(&harness.agents[0]) - memory_kb, proxy.link());
+    let growth_kb = peak_memory_kb(&harness.agents[0]) - memory_kb;
+    let after = proxy.link();
     let sent_kb = (after.bytes - before.bytes) as u64 / 1_024;
     println!("{MESSAGES} messages, {sent_kb} kB: peak memory grew by {growth_kb} kB");
     assert!(growth_kb < sent_kb / 4);

@@ -183,7 +183,8 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
     }
     for node in AGENTS {
         wait_for_verdict(&harness, node, "2 of 4");
-        // Or the jump could release a payment that was sized before the agents knew each other.
+        // Otherwise the jump could release a payment that was sized before the agents knew each
+        // other.
         harness.text(node, &["set", "mode", "observe"]);
         wait_for_verdict(&harness, node, "observe mode");
         // A jump during the first pass would time out its reading of the node's payments.

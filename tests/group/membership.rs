@@ -16,7 +16,7 @@ fn count(status: &Value, field: &str, value: impl Into<Value>) -> usize {
 }
 
 /// Waits until `nodes` have one roster of so many voters, see each other and follow one of them.
-fn agreed(harness: &Harness, nodes: &[usize], voters: usize) -> Value {
+fn wait_for_agreement(harness: &Harness, nodes: &[usize], voters: usize) -> Value {
     harness.until("one roster and one leader", || {
         let all: Vec<_> = nodes.iter().map(|node| harness.group_status(*node)).collect();
         let first = &all[0];
@@ -52,14 +52,14 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     harness.configure(3, "group", "");
     harness.start(3);
     assert!(String::from_utf8(harness.run(3, &join).stderr).unwrap().contains("bucketed balances"));
-    agreed(&harness, &ALL, 2);
+    wait_for_agreement(&harness, &ALL, 2);
     // The founder cannot add voters by itself.
     let voted = harness.text(0, &["group", "promote", "--all"]);
     println!("{voted}");
     assert_eq!(voted.matches("promotion: 1/2").count(), 2);
     assert!(harness.agents[3].refusal(&["group", "promote", "--all"]).contains("is a guest"));
     harness.text(1, &["group", "promote", "--all"]);
-    let status = agreed(&harness, &ALL, 4);
+    let status = wait_for_agreement(&harness, &ALL, 4);
     assert_eq!(status["listening"], serde_json::json!([]));
     let shown = harness.text(1, &["group", "status"]);
     println!("{shown}");
@@ -82,9 +82,9 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     assert!(harness.text(2, &remove).contains("1 of the 3 votes"));
     harness.text(3, &remove);
     harness.start(1);
-    agreed(&harness, &[1, 2, 3], 4);
+    wait_for_agreement(&harness, &[1, 2, 3], 4);
     harness.text(1, &remove);
-    agreed(&harness, &[1, 2, 3], 3);
+    wait_for_agreement(&harness, &[1, 2, 3], 3);
     harness.start(0);
     harness.until("the founder to learn of it", || harness.group_status(0)["state"] == "none");
 
@@ -96,7 +96,7 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
             .refusal(&["group", "join", "--yes", &invitation])
             .contains("has been used")
     );
-    assert_eq!(count(&agreed(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
+    assert_eq!(count(&wait_for_agreement(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
 }
 
 fn lose_two_voters_for_two_epochs(harness: &mut Harness) {
@@ -108,11 +108,11 @@ fn lose_two_voters_for_two_epochs(harness: &mut Harness) {
                 harness.start(node);
             }
         }
-        agreed(harness, &ALL, 4);
+        wait_for_agreement(harness, &ALL, 4);
         harness.kill(0);
         harness.kill(1);
         harness.until("the two to lapse", || count(&harness.group_status(2), "lapsed", true) == 2);
-        agreed(harness, &[2, 3], 4);
+        wait_for_agreement(harness, &[2, 3], 4);
         if skipped_two_epochs_in_a_row(harness, 2) {
             break;
         }

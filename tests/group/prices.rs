@@ -72,7 +72,7 @@ fn shop_channel(harness: &Harness) -> Value {
     channels.find(|channel| channel["peer"] == harness.key(SHOP)).unwrap().clone()
 }
 
-/// From the node: the agent reports the balance of its last pass.
+/// Reads the balance from the node, because the agent reports that of its last pass.
 fn shop_balance_msat(harness: &Harness) -> i64 {
     let listed = harness.lncli(VICTIM, &["listchannels", "--peer", harness.key(SHOP)]);
     number(&listed["channels"][0]["local_balance"]) * 1_000

@@ -8,7 +8,7 @@ use debal_test_support::needs;
 use debal_types::ChannelId;
 
 const MEMBERS: [usize; 4] = [0, 1, 2, 3];
-/// It has a private channel with member 0, as a customer would.
+/// A node that has a private channel with member 0, as a customer would.
 const GUEST: usize = 4;
 
 /// Every id and name of a node's channels, in the hex of their encoding.
@@ -83,7 +83,7 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     }
     assert_eq!(percents(&harness, MEMBERS.len()), balanced);
 
-    // The opener's opposite has no route but over channels that are no longer shared.
+    // The member opposite the opener has routes only over channels that are no longer shared.
     let opener = MEMBERS.into_iter().find(|node| total(&harness, *node, "owed_to_us_msat") > 0);
     let opposite = (opener.unwrap() + 2) % MEMBERS.len();
     let owed_msat = total(&harness, opposite, "owed_by_us_msat");

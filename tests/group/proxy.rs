@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Copy, Default)]
 pub struct Link {
     pub round_trip: Duration,
-    /// In each direction; unlimited if absent.
+    /// The bandwidth in each direction. `None` means unlimited.
     pub bytes_per_s: Option<u32>,
-    /// Both directions together.
+    /// The bytes forwarded so far, in both directions together.
     pub bytes: usize,
     pub connections: usize,
 }
 
-/// Its threads end with the process.
+/// A running proxy, whose threads end with the process.
 pub struct Proxy {
     pub port: u16,
     link: Arc<Mutex<Link>>,

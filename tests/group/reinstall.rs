@@ -30,7 +30,7 @@ fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved()
     assert!(harness.log(CREDITOR).contains("has returned with a new identity"));
 
     let item = std::thread::scope(|scope| {
-        // It waits for the payment, which waits for the operator.
+        // The command waits for the payment, which needs the operator's approval.
         scope.spawn(|| harness.run(CREDITOR, &["rebates", "--settle"]));
         let item = harness.until("the debt in the to-do list", || {
             let todo = harness.json(DEBTOR, &["status"])["todo"].as_array().unwrap().clone();

@@ -38,7 +38,7 @@ fn shop_channel(harness: &Harness) -> Value {
     channels.find(|channel| channel["peer"] == harness.key(SHOP)).cloned().unwrap_or_default()
 }
 
-/// Pays the shop through the router; whether the payment succeeded.
+/// Pays the shop through the router, and returns whether the payment succeeded.
 fn pay(harness: &Harness, amount_sat: u64) -> bool {
     let channels = harness.lncli(CUSTOMER, &["listchannels", "--peer", harness.key(ROUTER)]);
     let via = format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());

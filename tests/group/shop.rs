@@ -33,7 +33,7 @@ fn read_request(stream: &TcpStream) -> Option<Value> {
 }
 
 impl Webhook {
-    /// It is down for `outage`, from the first warning on.
+    /// Starts a webhook that is down for `outage`, from the first warning on.
     fn start(outage: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

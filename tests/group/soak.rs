@@ -44,10 +44,10 @@ struct Soak {
     lowered_readings: usize,
 }
 
-/// What an agent's process holds.
+/// The resources that an agent's process uses.
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
-    /// Without the pages of its program, which the kernel drops and reloads as it likes.
+    /// Excludes the pages of the program, which the kernel drops and reloads at any time.
     heap_kb: u64,
     files: usize,
 }

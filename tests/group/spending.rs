@@ -59,7 +59,9 @@ fn top_shows(directory: &Path, text: &str) {
     script.args(["-qc", &line, "/dev/null"]).env("SHELL", "/bin/sh");
     script.env("DEBAL", CURRENT_PROGRAM).env("DEBAL_DATA_DIR", directory);
     let mut top = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut output, mut written, mut chunk) = (top.stdout.take().unwrap(), Vec::new(), [0; 4_096]);
+    let mut output = top.stdout.take().unwrap();
+    let mut written = Vec::new();
+    let mut chunk = [0; 4_096];
     while !screen(&written).contains(text) {
         let count = output.read(&mut chunk).unwrap();
         assert!(count > 0, "no {text:?} in {}", screen(&written));
@@ -72,7 +74,9 @@ fn top_shows(directory: &Path, text: &str) {
 
 /// The characters on a terminal. Only the cells that change are drawn, after a cursor move.
 fn screen(written: &[u8]) -> String {
-    let (mut cells, mut row, mut column) = (BTreeMap::new(), 0, 0);
+    let mut cells = BTreeMap::new();
+    let mut row = 0;
+    let mut column = 0;
     for part in String::from_utf8_lossy(written).split("\u{1b}[") {
         let Some(end) = part.find(|it: char| it.is_ascii_alphabetic()) else { continue };
         if let Some((y, x)) = part[..end].split_once(';').filter(|_| &part[end..=end] == "H") {

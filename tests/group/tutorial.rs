@@ -23,7 +23,8 @@ struct Reader {
 
 impl Reader {
     fn new(harness: &Harness) -> Self {
-        let (home, debal) = (harness.data_dir(0), Path::new(env!("CARGO_BIN_EXE_debal")));
+        let home = harness.data_dir(0);
+        let debal = Path::new(env!("CARGO_BIN_EXE_debal"));
         let (lnd, ports) = harness.network.ground(|it| (it.node_directory(0), it.node_ports(0)));
         let grpc = format!("127.0.0.1:{}", ports[0]);
         std::fs::create_dir_all(home.join("bin")).unwrap();
@@ -122,7 +123,7 @@ pub fn pay_through_node_0(harness: &Harness, count: usize) {
     pay_through_node_0_within(harness, count, 100);
 }
 
-/// The same with another fee limit for each payment.
+/// Like [`pay_through_node_0`], with another fee limit for each payment.
 pub fn pay_through_node_0_within(harness: &Harness, count: usize, fee_limit_sat: u64) {
     let fee_limit = format!("--fee_limit={fee_limit_sat}");
     let listed = harness.lncli(2, &["listchannels", "--peer", harness.key(0)]);

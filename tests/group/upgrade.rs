@@ -103,7 +103,7 @@ fn stored_state(harness: &Harness, dashboard: &Dashboard) -> Value {
     };
     let mut books = agent.json("profit --by node")[0].take();
     books.as_object_mut().unwrap().retain(|field, _| field.ends_with("_msat"));
-    // It is a mean over the time so far.
+    // This figure is a mean over the time so far, so it changes between readings.
     books["capital_msat"].take();
     json!({
         "mode": [status["mode"], status["rebalancing"]],
@@ -120,7 +120,7 @@ fn stored_state(harness: &Harness, dashboard: &Dashboard) -> Value {
     })
 }
 
-/// A later release may add fields.
+/// Asserts that `current` has every value of `released`. A later release may add fields.
 #[track_caller]
 fn assert_contains(current: &Value, released: &Value, path: &str) {
     match released {

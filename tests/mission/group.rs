@@ -17,7 +17,7 @@ const COMMAND: &str = "up --topology network.csv --goal balance --set rebalancin
 /// The launcher needs a customer. This one's payment fits no channel.
 const NO_TRAFFIC: &str = "sender,recipient,amount_sat\nalice,bob,100000000\n";
 /// A wait fails after this many epochs, which the launcher stretches on a busy machine.
-const PATIENCE_EPOCHS: u32 = 24;
+const TIMEOUT_EPOCHS: u32 = 24;
 
 pub struct Group {
     pub members: Vec<Member>,
@@ -38,7 +38,7 @@ impl Group {
             cluster.data_directories().into_iter().map(Member::new).collect();
 
         let epoch = Duration::from_millis(members[0].group_status().epoch_ms);
-        Self { members, patience: epoch * PATIENCE_EPOCHS, cluster }
+        Self { members, patience: epoch * TIMEOUT_EPOCHS, cluster }
     }
 
     /// Members with a balanced channel of 4,000,000 sat between every two of them.
@@ -134,7 +134,7 @@ pub fn settled_cycles<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<
 #[derive(PartialEq)]
 pub struct Election {
     pub epoch: u64,
-    /// Its node's key.
+    /// The key of the leader's node.
     pub leader: String,
 }
 

@@ -1,4 +1,4 @@
-//! What DEBAL claims to do, with one test for each claim.
+//! One end-to-end test for each claim that DEBAL makes.
 //!
 //! Every agent and every Lightning node (LDK, on regtest) is a process of its own. The tests wait
 //! for events, and take balances and payments from the nodes, never from the agents.
@@ -153,7 +153,7 @@ fn the_imbalance_falls() {
     });
 }
 
-/// It holds the cycles back, which would disturb the other tests.
+/// This test has its own group, because holding the cycles back would disturb the other tests.
 #[test]
 fn a_depleted_channel_announces_a_limit_until_a_cycle_refills_it() {
     let group = Group::fully_connected(&["alice", "bob", "carol"]);
@@ -222,7 +222,7 @@ mod under_faults {
             survivors.iter().find(|member| member.key.to_string() == election.leader)
         });
 
-        // Leaders rotate anyway. What counts is that the group still does its work.
+        // Leaders rotate anyway, so check that the group still does its work.
         group::pay(&[first, second, third, first], 1_600_000);
         group.wait_for("a cycle", || group::settled_cycles([first, second, third]).pop());
     }

@@ -62,7 +62,8 @@ fn subcommands(help: &str) -> impl Iterator<Item = &str> {
 
 /// The help of each flag, unwrapped.
 fn entries(help: &str) -> Vec<String> {
-    let (mut entries, mut open) = (Vec::<String>::new(), false);
+    let mut entries = Vec::<String>::new();
+    let mut open = false;
     for line in help.lines() {
         let text = line.trim_start();
         let indent = line.len() - text.len();

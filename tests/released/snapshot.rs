@@ -61,7 +61,7 @@ impl Snapshot {
         }
     }
 
-    /// The same for output that changes over time: polls until every released fact was observed.
+    /// Like [`Self::check`], but polls until every released fact was observed.
     pub fn poll(&mut self, subject: &str, observe: impl Fn() -> Facts) {
         let mut observed = observe();
         // Facts that come and go are not recorded.
@@ -83,7 +83,8 @@ impl Snapshot {
     pub fn finish(mut self) {
         let unchecked = self.released.keys().filter(|subject| !self.checked.contains(*subject));
         self.failures.extend(unchecked.map(|subject| format!("{subject}: not checked")));
-        let (path, failures) = (self.path.display(), self.failures.join("\n  "));
+        let path = self.path.display();
+        let failures = self.failures.join("\n  ");
         assert!(failures.is_empty(), "released, but removed or changed ({path}):\n  {failures}");
         if recording() {
             let lines = self.released.iter().map(|(subject, facts)| lines(subject, facts));
@@ -98,7 +99,8 @@ fn lines(subject: &str, facts: &Facts) -> String {
         let mut rests = facts.iter().filter_map(|other| other.strip_prefix(fact));
         !fact.starts_with('-') && rests.any(|rest| rest.starts_with([':', '=', '.', '[']))
     };
-    let (mut text, mut line) = (String::new(), format!("{subject} |"));
+    let mut text = String::new();
+    let mut line = format!("{subject} |");
     for fact in facts.iter().filter(|fact| !implied(fact)) {
         if line.len() + fact.len() >= 120 && !line.ends_with('|') {
             text += &std::mem::replace(&mut line, format!("\n{subject} |"));

@@ -1,7 +1,5 @@
-//! The commands that speak with a node, typed as an operator of Core Lightning types them, against
-//! a scripted node.
-//!
-//! It must never reach around the command line: files, flags, exit codes and what is printed.
+//! Runs the `debal fees` commands against a scripted Core Lightning, and checks their output, exit
+//! codes and files.
 
 use crate::fees::support::{LIMIT, fees_command};
 use debal_test_support::wait_for_async;
@@ -18,7 +16,7 @@ struct Operator {
 impl Operator {
     fn new() -> Self {
         let fake = Fake::start(sample());
-        // The sample's forwards are of 2024; the node settled them a minute ago instead.
+        // The sample's forwards date from 2024, so move them to a minute ago.
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
         fake.with(|node| {
             (1..=3).for_each(|n| node.settle(n, now.as_secs() - 60, 50_000_000, 51_000))
@@ -40,7 +38,7 @@ impl Operator {
         self.fake.with(|node| node.channels.iter().map(|channel| channel.ppm).collect())
     }
 
-    /// A command, with the socket where the command takes one.
+    /// Builds a command, and adds the node's socket if the command takes one.
     fn command(&self, words: &[&str]) -> Command {
         let mut command = fees_command(self.directory.path());
         command.args(words);
@@ -50,7 +48,7 @@ impl Operator {
         command
     }
 
-    /// Runs a command on another thread: the fake needs this one's runtime.
+    /// Runs a command on another thread, because the scripted node needs this thread's runtime.
     async fn run(&self, words: &[&str]) -> (i32, String, String) {
         let mut command = self.command(words);
         let output: Output =
@@ -66,7 +64,7 @@ impl Operator {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_looks_first_applies_looks_back_and_reports() {
+async fn an_operator_previews_applies_and_reviews_changes_and_writes_a_report() {
     let operator = Operator::new();
     let (code, shown, _) = operator.run(&["apply", "-c", "rules.conf", "--dry-run"]).await;
     assert!(code == 0 && shown.contains("500 -> 777"), "{shown}");
@@ -97,8 +95,8 @@ async fn a_recorded_node_evaluates_as_the_live_one_does() {
          [default]\nstrategy = proportional\nmin_fee_ppm = 100\nmax_fee_ppm = 600\n",
     );
     let words = ["snapshot", "--output", "state.json"];
-    let (code, said, err) = operator.run(&words).await;
-    assert_eq!((code, said.as_str()), (0, "3 channels recorded in state.json\n"), "{err}");
+    let (code, out, err) = operator.run(&words).await;
+    assert_eq!((code, out.as_str()), (0, "3 channels recorded in state.json\n"), "{err}");
     let evaluate = ["evaluate", "--state", "state.json", "-c", "rules.conf", "--json"];
     let (_, answer) = operator.json(&evaluate).await;
     let (_, dry) = operator.json(&["apply", "-c", "rules.conf", "--dry-run", "--json"]).await;
@@ -143,7 +141,7 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
     operator.fake.fail("setchannel", 2, Fault::Refuse(-1, "not this one"));
     let (code, shown, _) = operator.run(&apply).await;
     assert!(code == 1 && shown.contains("returned an error (code -1): not this one"), "{shown}");
-    // A directory is as good as the socket itself.
+    // The option also accepts the directory that contains the socket.
     let network = operator.path("lightning/regtest");
     std::fs::create_dir_all(&network).unwrap();
     std::os::unix::fs::symlink(operator.fake.socket(), network.join("lightning-rpc")).unwrap();
@@ -158,7 +156,7 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_stays_open() {
+async fn the_next_run_completes_an_update_that_a_kill_interrupted() {
     for takes_effect in [false, true] {
         let kill_at = async |nth: u32| {
             let operator = Operator::new();

@@ -1,13 +1,11 @@
-//! What the commands print, and their exit codes.
-//!
-//! It must never write outside of its scratch folder.
+//! The output and exit codes of the `debal fees` commands that need no node.
 
 use crate::fees::command;
 use serde_json::Value;
 
 const CHANNEL: &str = "800000x101x1";
 
-/// A scratch folder that goes away at the end.
+/// A temporary directory for a test's files.
 struct Files(tempfile::TempDir);
 
 impl Files {
@@ -21,7 +19,7 @@ impl Files {
         path.to_string_lossy().into_owned()
     }
 
-    /// The state of the first case of a topic.
+    /// Writes the node state of a topic's first test vector. Returns its path and the vector.
     fn state(&self, topic: &str) -> (String, Value) {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fees/tests/vectors");
         let text = std::fs::read_to_string(format!("{folder}/{topic}.json")).unwrap();
@@ -33,7 +31,7 @@ impl Files {
 }
 
 #[test]
-fn evaluate_answers_a_split_case_with_its_expectation() {
+fn evaluate_gives_a_test_vectors_expected_result_from_separate_files() {
     let files = Files::new();
     let (state, case) = files.state("ini");
     let rules = files.write("rules.conf", case["config"].as_str().unwrap());
@@ -86,7 +84,7 @@ fn invalid_input_has_its_own_exit_code() {
 }
 
 #[test]
-fn a_fault_is_told_and_the_channel_left_alone() {
+fn an_invalid_value_is_reported_and_its_channel_is_skipped() {
     let files = Files::new();
     let (state, _) = files.state("ini");
     let rules = files.write("r.conf", "[default]\nstrategy = static\nfee_ppm = 10.5\n");
@@ -100,7 +98,7 @@ fn a_fault_is_told_and_the_channel_left_alone() {
 }
 
 #[test]
-fn lint_names_the_place_and_the_nearest_name() {
+fn lint_reports_the_position_and_suggests_a_similar_name() {
     let files = Files::new();
     let rules = files.write("r.conf", "[a]\nchan.min_capcity = 5\nstrategy = static\n");
     let (code, out, _) = command(&["lint", &rules]);
@@ -156,7 +154,7 @@ fn test_channel_says_why_this_section_and_why_not_the_others() {
 }
 
 #[test]
-fn the_generated_file_is_sound_and_nothing_is_overwritten() {
+fn the_generated_file_passes_lint_and_overwrites_only_with_force() {
     let files = Files::new();
     let path = files.0.path().join("mine.conf").to_string_lossy().into_owned();
     assert_eq!(command(&["generate-config", &path]).0, 0);

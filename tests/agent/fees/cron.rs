@@ -1,7 +1,5 @@
-//! Commands as cron and systemd run them: from a directory where nobody can write, and read only if
-//! something was printed.
-//!
-//! It must never reach around the command line: files, flags, exit codes and what is printed.
+//! Runs `debal fees` as cron and systemd do. The working directory may be read-only, and cron sends
+//! mail whenever a command prints something.
 
 use crate::fees::support::{Operator, text};
 use debal_tests::lnd_fake::chan_id;
@@ -14,12 +12,12 @@ fn errors(output: &Output) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn questions_need_no_place_to_write_and_a_real_run_says_where_to_name_one() {
+async fn read_only_commands_need_no_writable_directory_and_apply_asks_for_one() {
     let operator = Operator::new().await;
     let rules = operator.path("rules.conf").display().to_string();
     let elsewhere = async |words: &[&str]| {
         let mut command = operator.command(words);
-        // Not even root can make a file there.
+        // Not even root can create a file there.
         command.current_dir("/proc");
         tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
     };
@@ -37,7 +35,7 @@ async fn questions_need_no_place_to_write_and_a_real_run_says_where_to_name_one(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cron_gets_mail_when_something_changed_and_else_none() {
+async fn a_cron_run_prints_nothing_unless_something_changed_or_was_skipped() {
     let operator = Operator::new().await;
     std::fs::write(operator.path("small.macaroon"), operator.fake.admin_macaroon()).unwrap();
     let run = ["charge-lnd", "-c", "rules.conf"];
@@ -47,27 +45,27 @@ async fn cron_gets_mail_when_something_changed_and_else_none() {
     assert_eq!((first.status.code(), errors(&first)), (Some(0), String::new()));
     let second = operator.run(&run).await;
     assert_eq!((text(&second), errors(&second)), (String::new(), String::new()));
-    // What is passed over is said once, whatever the number of channels.
+    // The skipped channels are reported in one line, however many there are.
     operator.rules("[default]\nstrategy = proportional\nmin_fee_ppm = 5\n");
-    let odd = operator.run(&run).await;
-    let why = errors(&odd);
-    assert_eq!((text(&odd), why.lines().count()), (String::new(), 1), "{why}");
+    let skipping = operator.run(&run).await;
+    let why = errors(&skipping);
+    assert_eq!((text(&skipping), why.lines().count()), (String::new(), 1), "{why}");
     assert!(why.contains("800000x101x1, 800001x101x1, 800002x101x1 skipped"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_rule_file_is_taken_back_at_once() {
+async fn the_last_run_of_a_wrong_rule_file_can_be_rolled_back_at_once() {
     let operator = Operator::new().await;
     assert_eq!(operator.run(&["apply", "-c", "rules.conf"]).await.status.code(), Some(0));
     operator.rules("[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 77700\n");
     assert_eq!(operator.run(&["apply", "-c", "rules.conf"]).await.status.code(), Some(0));
     let rate = || operator.fake.with(|node| node.policy(chan_id(1)).fee_rate_milli_msat);
-    let asked = text(&operator.run(&["rollback", "--last-run"]).await);
-    assert!(asked.contains("777 -> 77700") && asked.contains("3 to revert"), "{asked}");
+    let preview = text(&operator.run(&["rollback", "--last-run"]).await);
+    assert!(preview.contains("777 -> 77700") && preview.contains("3 to revert"), "{preview}");
     assert_eq!(rate(), 77_700);
     let done = operator.run(&["rollback", "--last-run", "--execute"]).await;
     assert_eq!((done.status.code(), rate()), (Some(0), 777), "{done:?}");
-    // The same file does not do it again; another one may.
+    // The reverted rule file is not applied again, but a changed one is.
     let again = operator.run(&["apply", "-c", "rules.conf"]).await;
     assert_eq!(rate(), 777, "{again:?}");
     let none = text(&operator.run(&["rollback", "--last-run"]).await);

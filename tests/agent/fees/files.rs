@@ -1,6 +1,5 @@
-//! Files as people save and write them: the right result, or the cause and the line.
-//!
-//! It must never write outside of its scratch folder.
+//! Rule files, lists and states as people write and save them. Each must give either the right
+//! result, or an error with its cause and line.
 
 use crate::fees::command;
 use serde_json::{Value, json};
@@ -8,7 +7,7 @@ use serde_json::{Value, json};
 const KEY: &str = "02f77e6ff4017430b4b1f29a6ed80644f915ca0f6d56ec04d8cd5b1f3f7ed46dfe";
 const OTHER: &str = "02698750a09b934337746f0973448167f364cae132e2f8b327ae4913e5b5445029";
 
-/// A scratch folder with a node of two peers, "Node #1" and "Foo, Bar", that goes away at the end.
+/// A temporary directory with the state of a node whose peers are "Node #1" and "Foo, Bar".
 struct Files(tempfile::TempDir);
 
 impl Files {
@@ -24,7 +23,7 @@ impl Files {
         path.to_string_lossy().into_owned()
     }
 
-    /// What `evaluate` makes of the two channels' rates, and what it says beside.
+    /// Runs `evaluate`, and returns the two channels' fee rates and the standard error.
     fn rates(&self, rules: &[u8]) -> (Vec<i64>, String) {
         let rules = self.write("rules.conf", rules);
         let state = self.0.path().join("state.json").to_string_lossy().into_owned();
@@ -60,7 +59,7 @@ fn state() -> Value {
 }
 
 #[test]
-fn rules_and_states_are_read_in_whatever_an_editor_saves_them() {
+fn rules_and_states_are_read_in_the_encodings_of_common_editors() {
     let files = Files::new();
     let text = "[a]\r\nstrategy = static\r\nfee_ppm = 250\r\n";
     let utf16 = |text: &str| -> Vec<u8> {
@@ -78,7 +77,7 @@ fn rules_and_states_are_read_in_whatever_an_editor_saves_them() {
 }
 
 #[test]
-fn a_list_entry_that_is_passed_over_is_told_once_with_its_cause() {
+fn an_ignored_list_entry_is_reported_once_with_its_cause() {
     let files = Files::new();
     files.write("friends.list", format!("{KEY} alice\n{OTHER}\n").as_bytes());
     let rules = "[friends]\nnode.id = file://friends.list\nstrategy = static\nfee_ppm = 25\n\
@@ -86,18 +85,18 @@ fn a_list_entry_that_is_passed_over_is_told_once_with_its_cause() {
                  [default]\nstrategy = static\nfee_ppm = 900\n";
     let (rates, err) = files.rates(rules.as_bytes());
     assert_eq!(rates, [900, 25]);
-    let told = "friends.list:1:1: ignored: the key 02f77e6f... is followed by 'alice'; start a \
+    let expected = "friends.list:1:1: ignored: the key 02f77e6f... is followed by 'alice'; start a \
                 comment with #\n";
-    assert_eq!(err, told);
+    assert_eq!(err, expected);
     let state = files.0.path().join("state.json").to_string_lossy().into_owned();
     let rules = files.0.path().join("rules.conf").to_string_lossy().into_owned();
     let (code, _, err) =
         command(&["test-channel", "800000x100x1", "--state", &state, "-c", &rules]);
-    assert_eq!((code, err.as_str()), (0, told));
+    assert_eq!((code, err.as_str()), (0, expected));
 }
 
 #[test]
-fn a_list_s_name_may_hold_what_looks_like_a_comment() {
+fn a_list_name_may_contain_comment_characters() {
     let files = Files::new();
     files.write("my list #1.txt", KEY.as_bytes());
     let rules = "[friends]\nnode.id = file://my list #1.txt # old friends\nstrategy = static\n\
@@ -106,7 +105,7 @@ fn a_list_s_name_may_hold_what_looks_like_a_comment() {
 }
 
 #[test]
-fn names_with_commas_and_hashes_stand_in_quotes_or_in_a_file() {
+fn names_with_commas_and_hashes_work_in_quotes_or_in_a_file() {
     let files = Files::new();
     files.write("names", b"# mine\nNode #1\n\nFoo, Bar\n");
     let rule = |name: &str| {
@@ -183,7 +182,7 @@ fn lint_names_the_cause_and_what_was_meant() {
 }
 
 #[test]
-fn a_refusal_has_its_reason() {
+fn an_invalid_htlc_limit_is_refused_with_its_reason() {
     let files = Files::new();
     let rules = "[low]\nchan.max_ratio = 0.2\nstrategy = static\nmin_htlc_msat = 5_000_000_000_000\n\
                  [default]\nstrategy = static\nmax_htlc_msat = -1\n";

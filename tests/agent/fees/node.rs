@@ -1,6 +1,5 @@
-//! The commands that speak with a node, typed as an operator types them, against a scripted LND.
-//!
-//! It must never reach around the command line: files, flags, exit codes and what is printed.
+//! Runs the `debal fees` commands against a scripted LND, and checks their output, exit codes and
+//! files.
 
 use crate::fees::support::{LIMIT, Operator, text};
 use debal_test_support::wait_for_async;
@@ -10,7 +9,7 @@ use serde_json::Value;
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_looks_first_applies_and_looks_back() {
+async fn an_operator_previews_applies_and_reviews_changes() {
     let operator = Operator::new().await;
     let dry = operator.run(&["apply", "-c", "rules.conf", "--dry-run"]).await;
     assert_eq!(dry.status.code(), Some(0), "{dry:?}");
@@ -48,9 +47,9 @@ async fn a_recorded_node_evaluates_as_the_node_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_are_written_as_their_names_end() {
+async fn a_reports_format_follows_its_file_extension() {
     let operator = Operator::new().await;
-    // The sample's forwards are of 2024; the node settles them a minute ago instead.
+    // The sample's forwards date from 2024, so move them to a minute ago.
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     operator.fake.with(|node| {
         for (forward, number) in node.forwards.iter_mut().zip(0..) {
@@ -125,14 +124,14 @@ async fn one_pass_of_the_daemon_does_what_apply_does_and_a_second_writer_is_refu
     let words = ["daemon", "-c", "rules.conf", "--watch", "--interval", "60"];
     let mut running =
         operator.command(&words).stderr(std::process::Stdio::piped()).spawn().unwrap();
-    let mut said = std::io::BufReader::new(running.stderr.take().unwrap());
-    // It holds the history from before its first pass until it ends.
+    let mut log = std::io::BufReader::new(running.stderr.take().unwrap());
+    // The daemon locks the history from before its first pass until it exits.
     let first = tokio::task::spawn_blocking(move || {
         let mut line = String::new();
-        std::io::BufRead::read_line(&mut said, &mut line).map(|_| line)
+        std::io::BufRead::read_line(&mut log, &mut line).map(|_| line)
     });
     assert!(first.await.unwrap().unwrap().starts_with("3 channels"));
-    // Questions are answered meanwhile.
+    // Read-only commands still work while the history is locked.
     let questions: [&[&str]; 4] = [
         &["apply", "-c", "rules.conf", "--dry-run"],
         &["test-channel", "800000x101x1", "-c", "rules.conf"],
@@ -153,7 +152,7 @@ async fn one_pass_of_the_daemon_does_what_apply_does_and_a_second_writer_is_refu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_stays_open() {
+async fn the_next_run_completes_an_update_that_a_kill_interrupted() {
     for fault in [Fault::Hang, Fault::Slow(std::time::Duration::from_secs(600))] {
         let kill_at = async |nth: u32| {
             let operator = Operator::new().await;

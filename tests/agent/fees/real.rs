@@ -1,10 +1,11 @@
-//! One suite of commands against any node: the scripted ones always, real ones if they are named.
+//! Runs one suite of commands against the scripted nodes, and against real ones if these are named.
 //!
-//! `DEBAL_TEST_LND` is an LND's directory (`DEBAL_TEST_LND_NETWORK`, `regtest`;
-//! `DEBAL_TEST_LND_GRPC`, `localhost:10009`; `DEBAL_TEST_LND_REST`, `localhost:8080`);
-//! `DEBAL_TEST_CLN` is a Core Lightning's `lightning-rpc` socket. Snapshot, evaluate, dry run and
-//! test-channel only read. On any network but mainnet one channel's rate is raised by 1 ppm and
-//! taken back: this must never leave a node at another policy than it had.
+//! `DEBAL_TEST_LND` names an LND's directory. `DEBAL_TEST_LND_NETWORK` defaults to `regtest`,
+//! `DEBAL_TEST_LND_GRPC` to `localhost:10009`, and `DEBAL_TEST_LND_REST` to `localhost:8080`.
+//! `DEBAL_TEST_CLN` names a Core Lightning's `lightning-rpc` socket.
+//!
+//! On mainnet the suite only reads. On other networks it also raises one channel's fee rate by 1
+//! ppm, and must then restore the original policy.
 
 use crate::fees::support::fees_command;
 use debal_fees::NodeState;
@@ -15,8 +16,8 @@ use debal_lightning::lnd::{Address, Certificate, Config, Lnd, Macaroon, Prefer, 
 use debal_test_support::{needs, report_skipped};
 use std::path::{Path, PathBuf};
 
-/// How a node is reached: by the commands, and from here for taking back.
-struct Reached {
+/// A node under test: the flags that connect a command to it, and a client to restore its policy.
+struct TestNode {
     flags: Vec<String>,
     node: Box<dyn FeeNode>,
     may_write: bool,
@@ -32,7 +33,8 @@ fn setting(name: &str, default: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| default.to_owned())
 }
 
-/// Runs a command; its output. The scripted nodes need this thread's runtime.
+/// Runs a command on another thread, because the scripted nodes need this thread's runtime. Returns
+/// its output.
 async fn command(directory: &Path, words: &[&str], flags: &[String]) -> String {
     let mut command = fees_command(directory);
     command.args(words).args(flags);
@@ -41,9 +43,10 @@ async fn command(directory: &Path, words: &[&str], flags: &[String]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-async fn suite(reached: &Reached) {
+async fn suite(tested: &TestNode) {
     let scratch = tempfile::tempdir().unwrap();
-    let (directory, flags) = (scratch.path(), &reached.flags[..]);
+    let directory = scratch.path();
+    let flags = &tested.flags[..];
     command(directory, &["snapshot", "--output", "state.json"], flags).await;
     let state = std::fs::read_to_string(directory.join("state.json")).unwrap();
     let state = NodeState::from_json(&state).unwrap();
@@ -54,7 +57,7 @@ async fn suite(reached: &Reached) {
         let answer = command(directory, &offline, &[]).await;
         let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
         assert_eq!(answer["channels"].as_object().unwrap().len(), state.channels.len());
-        // A dry run may report channels in error: that is its exit code's business.
+        // The exit code is not checked, because a dry run may report errors for some channels.
         let dry = ["apply", "-c", name, "--dry-run", "--json"];
         let mut dry_run = fees_command(directory);
         dry_run.args(dry).args(flags);
@@ -69,13 +72,13 @@ async fn suite(reached: &Reached) {
     };
     let id = channel.chan_id.to_string();
     command(directory, &["test-channel", &id, "-c", "starter.conf"], flags).await;
-    if !reached.may_write {
+    if !tested.may_write {
         report_skipped("the fee update, because the node is on mainnet");
         return;
     }
-    let before = reached.node.policy(channel.chan_id).await.unwrap().unwrap();
-    let dearer = before.fee_ppm + 1;
-    let rules = format!("[one]\nchan.id = {id}\nstrategy = static\nfee_ppm = {dearer}\n");
+    let before = tested.node.policy(channel.chan_id).await.unwrap().unwrap();
+    let raised_ppm = before.fee_ppm + 1;
+    let rules = format!("[one]\nchan.id = {id}\nstrategy = static\nfee_ppm = {raised_ppm}\n");
     std::fs::write(directory.join("one.conf"), &rules).unwrap();
     let applied = command(directory, &["apply", "-c", "one.conf", "--json"], flags).await;
     let applied: serde_json::Value = serde_json::from_str(&applied).unwrap();
@@ -84,26 +87,26 @@ async fn suite(reached: &Reached) {
     assert_eq!(changed.count(), 1, "{applied}");
     let history = FeeHistory::open(&directory.join("debal-fees.db")).unwrap();
     let change = history.confirmed(channel.chan_id, 1).unwrap().remove(0);
-    assert_eq!(change.new.fee_ppm, dearer);
-    let manager = FeeManager::new(reached.node.as_ref(), history, Pace::MANUAL);
+    assert_eq!(change.new.fee_ppm, raised_ppm);
+    let manager = FeeManager::new(tested.node.as_ref(), history, Pace::MANUAL);
     let now_s = change.ended_s.unwrap() + 1;
     let undone = manager.undo(&change, &channel.channel_point, "a test", now_s).await.unwrap();
     assert_eq!(undone.outcome, Outcome::Changed);
-    assert_eq!(reached.node.policy(channel.chan_id).await.unwrap().unwrap(), before);
+    assert_eq!(tested.node.policy(channel.chan_id).await.unwrap().unwrap(), before);
 }
 
-async fn lnd(config: Config, flags: &[&str], may_write: bool) -> Reached {
+async fn lnd(config: Config, flags: &[&str], may_write: bool) -> TestNode {
     let node = LndNode::connect(Lnd::new(config).unwrap(), false).await.unwrap();
     let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
-    Reached { flags, node: Box::new(node), may_write }
+    TestNode { flags, node: Box::new(node), may_write }
 }
 
-async fn cln(socket: PathBuf) -> Reached {
+async fn cln(socket: PathBuf) -> TestNode {
     let client = Cln::new(socket.clone(), debal_lightning::cln::Timeouts::default());
     let may_write = client.get_info().await.unwrap().network != "bitcoin";
     let node = Box::new(ClnNode::connect(client).await.unwrap());
     let flags = vec!["--cln-rpc".to_owned(), socket.to_string_lossy().into_owned()];
-    Reached { flags, node, may_write }
+    TestNode { flags, node, may_write }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -113,7 +116,8 @@ async fn every_command_works_on_a_scripted_lnd() {
             .await;
     let scratch = tempfile::tempdir().unwrap();
     let path = |name: &str| scratch.path().join(name).to_string_lossy().into_owned();
-    let (certificate, macaroon) = (path("tls.cert"), path("small.macaroon"));
+    let certificate = path("tls.cert");
+    let macaroon = path("small.macaroon");
     std::fs::write(&certificate, fake.certificate_pem()).unwrap();
     std::fs::write(&macaroon, fake.least_macaroon()).unwrap();
     let read = Certificate::read(certificate.as_ref()).unwrap();

@@ -1,7 +1,5 @@
-//! The daemon as a service: signals, live reload, metrics, failed forwards, its unit file; and
-//! `replay`, which reads what it wrote.
-//!
-//! Real processes; it must never wait for longer than something is to happen.
+//! Runs `debal fees daemon` as a service: signals, reloads, metrics, failed forwards and the
+//! systemd unit. Also tests `replay`, which reads the daemon's history.
 
 use crate::fees::support::{Operator, text};
 use clap::Parser;
@@ -22,13 +20,13 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
-/// Longer than anything that is waited for, also on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The longest wait for one condition, on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A running daemon and what it says, line by line.
+/// A running daemon and the lines of its standard error.
 struct Daemon {
     child: Child,
-    said: Receiver<String>,
+    log: Receiver<String>,
 }
 
 impl Daemon {
@@ -37,19 +35,19 @@ impl Daemon {
         let mut command = operator.command(&[&words, more].concat());
         let mut child = command.stderr(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(child.stderr.take().unwrap()).lines();
-        let (tell, said) = channel();
+        let (sender, log) = channel();
         std::thread::spawn(move || {
-            lines.map_while(Result::ok).try_for_each(|line| tell.send(line))
+            lines.map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
-        Self { child, said }
+        Self { child, log }
     }
 
-    /// Reads on until a line holds the words.
-    async fn says(&self, words: &str) -> String {
+    /// Returns the next line of the log that contains `words`.
+    async fn wait_for_line(&self, words: &str) -> String {
         let mut before = Vec::new();
         loop {
-            let line = tokio::task::block_in_place(|| self.said.recv_timeout(PATIENCE));
-            let line = line.unwrap_or_else(|_| panic!("never said '{words}': {before:?}"));
+            let line = tokio::task::block_in_place(|| self.log.recv_timeout(TIMEOUT));
+            let line = line.unwrap_or_else(|_| panic!("never logged '{words}': {before:?}"));
             if line.contains(words) {
                 return line;
             }
@@ -63,8 +61,8 @@ impl Daemon {
         assert!(kill.args(["-s", name, &id]).status().unwrap().success());
     }
 
-    /// Waits for its end; exit code and what it printed.
-    async fn ended(mut self) -> (Option<i32>, String) {
+    /// Waits for the daemon to exit, and returns its exit code and standard output.
+    async fn wait_for_exit(mut self) -> (Option<i32>, String) {
         tokio::task::block_in_place(|| {
             let code = self.child.wait().unwrap().code();
             let mut text = String::new();
@@ -77,7 +75,7 @@ impl Daemon {
 async fn scrape(address: &str, request: &str) -> String {
     tokio::task::block_in_place(|| {
         let mut stream = std::net::TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(request.as_bytes()).unwrap();
         let mut text = String::new();
         stream.read_to_string(&mut text).unwrap();
@@ -86,36 +84,36 @@ async fn scrape(address: &str, request: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hangup_reads_the_rules_at_once_and_a_bad_file_keeps_the_old_ones() {
+async fn sighup_reloads_the_rules_and_an_invalid_file_keeps_the_old_ones() {
     let operator = Operator::new().await;
     let daemon = Daemon::start(&operator, &[]);
-    daemon.says("3 channels, 3 changed").await;
+    daemon.wait_for_line("3 channels, 3 changed").await;
     operator.rules("[default]\nstrategy = static\nfee_ppm 1\n");
     daemon.signal("HUP");
-    let kept = daemon.says("keeping the previous rules").await;
+    let kept = daemon.wait_for_line("keeping the previous rules").await;
     assert!(kept.contains("rules.conf:3"), "{kept}");
-    daemon.says("3 channels").await;
+    daemon.wait_for_line("3 channels").await;
     operator.rules("[default]\nstrategy = static\nfee_ppm = 800\n");
     daemon.signal("HUP");
-    daemon.says("loaded the rules from rules.conf").await;
-    // The pace of a daemon: they changed a moment ago.
-    daemon.says("3 channels, 3 deferred").await;
+    daemon.wait_for_line("loaded the rules from rules.conf").await;
+    // The daemon defers these updates, because the channels changed a moment ago.
+    daemon.wait_for_line("3 channels, 3 deferred").await;
     daemon.signal("INT");
-    assert_eq!(daemon.ended().await, (Some(0), "stopped\n".to_owned()));
+    assert_eq!(daemon.wait_for_exit().await, (Some(0), "stopped\n".to_owned()));
     let status = text(&operator.run(&["status"]).await);
     assert!(status.contains("500 -> 777") && status.contains("open changes  0"), "{status}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_termination_ends_after_the_update_under_way_and_before_the_next() {
+async fn sigterm_finishes_the_current_update_and_starts_no_other() {
     let operator = Operator::new().await;
     operator.fake.fail(UPDATE, 2, Fault::Slow(Duration::from_secs(4)));
     let daemon = Daemon::start(&operator, &[]);
-    wait_for_async("the update", PATIENCE, async || operator.fake.count(UPDATE) >= 2).await;
+    wait_for_async("the update", TIMEOUT, async || operator.fake.count(UPDATE) >= 2).await;
     daemon.signal("TERM");
-    let line = daemon.says("3 channels").await;
+    let line = daemon.wait_for_line("3 channels").await;
     assert!(line.contains("2 changed, 1 not processed"), "{line}");
-    assert_eq!(daemon.ended().await, (Some(0), "stopped\n".to_owned()));
+    assert_eq!(daemon.wait_for_exit().await, (Some(0), "stopped\n".to_owned()));
     assert_eq!(operator.fake.count(UPDATE), 2);
     let (_, status) = operator.json(&["status", "--json"]).await;
     assert_eq!(status["open_changes"], serde_json::json!([]));
@@ -127,10 +125,10 @@ async fn a_termination_ends_after_the_update_under_way_and_before_the_next() {
 async fn metrics_count_what_happened_and_show_no_secret() {
     let operator = Operator::new().await;
     let daemon = Daemon::start(&operator, &["--metrics", "0"]);
-    let said = daemon.says("metrics at").await;
-    let address = said.split("http://").nth(1).unwrap().trim_end_matches("/metrics").to_owned();
-    assert!(address.starts_with("127.0.0.1:"), "loopback unless told otherwise: {said}");
-    daemon.says("3 channels, 3 changed").await;
+    let log = daemon.wait_for_line("metrics at").await;
+    let address = log.split("http://").nth(1).unwrap().trim_end_matches("/metrics").to_owned();
+    assert!(address.starts_with("127.0.0.1:"), "loopback unless told otherwise: {log}");
+    daemon.wait_for_line("3 channels, 3 changed").await;
     let text = scrape(&address, "GET /metrics HTTP/1.1\r\n\r\n").await;
     for line in [
         "debal_fees_decisions_total 3",
@@ -148,18 +146,18 @@ async fn metrics_count_what_happened_and_show_no_secret() {
     let names = [chan_id(0).to_string(), "800000x".to_owned(), "02d27".to_owned()];
     assert!(names.iter().all(|name| !text.contains(name)), "{text}");
     assert!(scrape(&address, "GET / HTTP/1.1\r\n\r\n").await.starts_with("HTTP/1.1 404"));
-    // A node that is gone shows.
+    // The metrics show that the node is unreachable.
     operator.fake.door(debal_tests::lnd_fake::Wire::Grpc, debal_tests::lnd_fake::Door::Refuse);
     daemon.signal("HUP");
-    daemon.says("pass failed").await;
+    daemon.wait_for_line("pass failed").await;
     let text = scrape(&address, "GET /metrics HTTP/1.1\r\n\r\n").await;
     assert!(text.contains("\ndebal_fees_node_reachable 0\n"), "{text}");
     daemon.signal("TERM");
-    assert_eq!(daemon.ended().await.0, Some(0));
+    assert_eq!(daemon.wait_for_exit().await.0, Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failed_forwards_reach_the_history_over_a_cut_and_a_kill() {
+async fn failed_forwards_are_recorded_despite_a_lost_connection_and_a_kill() {
     let operator = Operator::new().await;
     let failure = |htlc_in: u64| {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
@@ -182,21 +180,20 @@ async fn failed_forwards_reach_the_history_over_a_cut_and_a_kill() {
     operator.fake.with(|node| node.htlc_events = vec![failure(1), failure(2)]);
     operator.fake.fail("/routerrpc.Router/SubscribeHtlcEvents", 1, Fault::CutStream(2));
     let daemon = Daemon::start(&operator, &[]);
-    daemon.says("subscribed to failed forwards; the node").await;
-    daemon.says("retrying in 1 s").await;
-    daemon.says("resubscribed to failed forwards").await;
+    daemon.wait_for_line("subscribed to failed forwards; the node").await;
+    daemon.wait_for_line("retrying in 1 s").await;
+    daemon.wait_for_line("resubscribed to failed forwards").await;
     let failed = async || operator.json(&["status", "--json"]).await.1["failed"].clone();
-    wait_for_async("two failures", PATIENCE, async || failed().await["forwards_7d"] == 2).await;
+    wait_for_async("two failures", TIMEOUT, async || failed().await["forwards_7d"] == 2).await;
     operator.fake.emit(failure(3));
-    wait_for_async("the third failure", PATIENCE, async || failed().await["forwards_7d"] == 3)
-        .await;
+    wait_for_async("the third failure", TIMEOUT, async || failed().await["forwards_7d"] == 3).await;
     daemon.signal("KILL");
-    assert_eq!(daemon.ended().await.0, None);
+    assert_eq!(daemon.wait_for_exit().await.0, None);
     let daemon = Daemon::start(&operator, &[]);
-    let said = daemon.says("resubscribed to failed forwards").await;
-    assert!(said.contains("are lost") || said.contains("nothing was missed"), "{said}");
+    let log = daemon.wait_for_line("resubscribed to failed forwards").await;
+    assert!(log.contains("are lost") || log.contains("nothing was missed"), "{log}");
     daemon.signal("TERM");
-    assert_eq!(daemon.ended().await.0, Some(0));
+    assert_eq!(daemon.wait_for_exit().await.0, Some(0));
     assert_eq!(failed().await["forwards_7d"], 3, "told again, counted once");
 }
 
@@ -208,7 +205,7 @@ fn unit_words() -> Vec<String> {
 }
 
 #[test]
-fn the_units_command_line_is_one_that_is_understood() {
+fn the_systemd_units_command_line_is_valid() {
     let words = unit_words();
     assert_eq!(words[..2], ["debal", "fees"]);
     let args = Args::try_parse_from(
@@ -219,7 +216,7 @@ fn the_units_command_line_is_one_that_is_understood() {
     assert!(watch && metrics.is_some());
     assert!(access.memory.history.starts_with("${STATE_DIRECTORY}"));
     assert!(access.node.macaroon_path.unwrap().starts_with("${CREDENTIALS_DIRECTORY}"));
-    // What a reload reads must not be a copy made at the start.
+    // A reload must read the original file, and not a copy made at the start.
     assert!(args.common.config.unwrap().starts_with("/etc/debal-fees"));
 }
 
@@ -236,7 +233,7 @@ fn flags_are_understood_as_lnflow_users_type_them() {
 }
 
 #[test]
-fn the_unit_gives_no_right_that_is_not_needed() {
+fn the_systemd_unit_drops_unneeded_privileges() {
     let unit = include_str!("../../../packaging/debal-fees.service");
     for line in [
         "NoNewPrivileges=yes",
@@ -252,7 +249,7 @@ fn the_unit_gives_no_right_that_is_not_needed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replay_compares_fees_and_says_how_thin_its_ground_is() {
+async fn replay_warns_when_it_has_too_little_history() {
     let operator = Operator::new().await;
     let none = operator.run(&["replay"]).await;
     assert_eq!(none.status.code(), Some(1));
@@ -264,9 +261,9 @@ async fn replay_compares_fees_and_says_how_thin_its_ground_is() {
     assert!(thin.lines().all(|line| line.chars().count() <= 80), "{thin}");
 }
 
-/// Sixty days of one channel at 100, 200 and 400 ppm in turn, five days each, written down as a
-/// daemon does.
-fn sixty_days(operator: &Operator) {
+/// Records sixty days of history for one channel, whose rate cycles through 100, 200 and 400 ppm
+/// for five days each.
+fn record_sixty_days(operator: &Operator) {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     let start_s = now.as_secs() as i64 - 60 * DAY_S;
     let mut history = FeeHistory::open(&operator.path("debal-fees.db")).unwrap();
@@ -303,7 +300,8 @@ fn sixty_days(operator: &Operator) {
         let sample =
             SampleRow { channel, at_s, capacity_msat, outbound_msat, inbound_msat, active: true };
         history.add_samples(&[sample]).unwrap();
-        let (old, new) = (policy(fee_at(day - 1)), policy(fee_at(day)));
+        let old = policy(fee_at(day - 1));
+        let new = policy(fee_at(day));
         if old != new && day < 60 {
             history.record_foreign_change(channel, at_s, (old, new), "digest").unwrap();
         }
@@ -314,7 +312,7 @@ fn sixty_days(operator: &Operator) {
 #[tokio::test(flavor = "multi_thread")]
 async fn replay_of_a_recorded_past_prefers_what_earned_more_and_reads_only() {
     let operator = Operator::new().await;
-    sixty_days(&operator);
+    record_sixty_days(&operator);
     let estimates = |value: &serde_json::Value| -> BTreeMap<String, i64> {
         let rows = value["estimates"].as_array().unwrap();
         let of = |row: &serde_json::Value| {
@@ -335,7 +333,8 @@ async fn replay_of_a_recorded_past_prefers_what_earned_more_and_reads_only() {
     let best_fixed = best_fixed.map(|(_, mean)| *mean).max().unwrap();
     assert!(found["learned"] * 100 >= best_fixed * 98, "{found:?}");
     assert!(found["fixed 200"] > found["fixed 1600"], "{found:?}");
-    // The rules join in once a node was seen, and their limits bind what is learned.
+    // Once a node has been seen, the replay includes the rules, whose limits bound the learned
+    // rate.
     let rules = ["replay", "-c", "rules.conf", "--json"];
     assert_eq!(operator.run(&rules).await.status.code(), Some(1), "no node was seen yet");
     operator.rules("[default]\nstrategy = ignore\n");
@@ -358,7 +357,7 @@ async fn replay_of_a_recorded_past_prefers_what_earned_more_and_reads_only() {
 #[tokio::test(flavor = "multi_thread")]
 async fn test_channel_and_replay_use_the_learner_that_sets_fees() {
     let operator = Operator::new().await;
-    sixty_days(&operator);
+    record_sixty_days(&operator);
     let rules = debal_fees::learned::RULE_FILE;
     let mut replayed = Vec::new();
     for start in ["my_rates", "market_rates"] {

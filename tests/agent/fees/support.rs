@@ -1,6 +1,4 @@
-//! An operator at a directory of their own, and a scripted LND.
-//!
-//! It must never reach around the command line: files, flags and what is printed.
+//! The fixture of these tests: a scripted LND, and a directory in which to run commands against it.
 
 use debal_tests::lnd_fake::{Fake, Sample, sample};
 use serde_json::Value;
@@ -17,9 +15,9 @@ pub fn fees_command(directory: &Path) -> Command {
 /// Longest wait for a call to the node, on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
-/// The operator.
+/// A working directory with a rule file and the credentials of a scripted LND.
 pub struct Operator {
-    /// Their node.
+    /// The scripted LND.
     pub fake: Fake,
     directory: tempfile::TempDir,
 }
@@ -52,7 +50,7 @@ impl Operator {
         command
     }
 
-    /// Runs a command on another thread: the fake needs this one's runtime.
+    /// Runs a command on another thread, because the scripted node needs this thread's runtime.
     pub async fn run(&self, words: &[&str]) -> Output {
         let mut command = self.command(words);
         tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
@@ -65,7 +63,7 @@ impl Operator {
     }
 }
 
-/// What was printed.
+/// A command's standard output.
 pub fn text(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }

@@ -1,6 +1,4 @@
-//! Every public vector passes, by the command that anyone can run.
-//!
-//! It must never skip a case.
+//! Runs all public test vectors through the command line, without skipping any.
 
 use crate::fees::command;
 

@@ -1,4 +1,4 @@
-//! Whole command lines on files as people save them.
+//! Runs `debal import` on scripts and configuration files as people save them.
 
 mod properties;
 mod tools;
@@ -6,24 +6,29 @@ mod tools;
 use debal::import::run;
 use std::path::Path;
 
-/// Settings as regolancer's own example has them.
+/// Settings in the style of regolancer's own example.
 const REGOLANCER: &str = "# my node\nconnect = \"10.0.0.2\"\nmacaroon_dir = \".\"\n\
     macaroon_filename = \"admin.macaroon\"\n\"network\" = \"mainnet\"\n\"tlscert\" = \"./tls.cert\"\n\
     \"econ_ratio\" = 0.4\necon_ratio_max_ppm = 300\n\"amount\" = 10000\n\"probe_steps\" = 5\n\
     \"pfrom\" = 40\nlost_profit = true\n\"exclude_channels_in\" = [\n    # a big one\n    \
     \"821913529170526209\",\n]\n\"to\" = [\"03cde60a6323f7122d5178255766e38114b4722ede08f7c9e0c5df9b912cc201d6\"]\n";
 
-struct Ran {
+struct ImportOutput {
     code: u8,
     out: String,
     err: String,
 }
 
-fn import(words: &[&str]) -> Ran {
+fn import(words: &[&str]) -> ImportOutput {
     let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let code = run(&words, &mut out, &mut err, &|_| true);
-    Ran { code, out: String::from_utf8(out).unwrap(), err: String::from_utf8(err).unwrap() }
+    ImportOutput {
+        code,
+        out: String::from_utf8(out).unwrap(),
+        err: String::from_utf8(err).unwrap(),
+    }
 }
 
 fn file(directory: &Path, name: &str, bytes: &[u8]) -> String {
@@ -38,9 +43,9 @@ fn imported(texts: &[&str]) -> serde_json::Value {
     let write =
         |(at, text): (usize, &&str)| file(directory.path(), &at.to_string(), text.as_bytes());
     let files: Vec<String> = texts.iter().enumerate().map(write).collect();
-    let ran = import(&files.iter().map(String::as_str).chain(["--json"]).collect::<Vec<_>>());
-    assert_eq!(ran.code, 0, "{texts:?}: {}", ran.err);
-    serde_json::from_str(&ran.out).unwrap()
+    let output = import(&files.iter().map(String::as_str).chain(["--json"]).collect::<Vec<_>>());
+    assert_eq!(output.code, 0, "{texts:?}: {}", output.err);
+    serde_json::from_str(&output.out).unwrap()
 }
 
 fn commands(imported: &serde_json::Value) -> Vec<&str> {
@@ -52,7 +57,7 @@ fn config(imported: &serde_json::Value) -> toml::Table {
     imported["config"].as_str().unwrap().parse().unwrap()
 }
 
-fn narrow(text: &str, directory: &Path) {
+fn assert_fits_80_columns(text: &str, directory: &Path) {
     let directory = directory.display().to_string();
     let wide = text.lines().find(|line| line.chars().count() > 80 && !line.contains(&directory));
     assert_eq!(wide, None, "{text}");
@@ -91,7 +96,7 @@ fn a_call_is_the_same_however_the_script_starts_it() {
 }
 
 #[test]
-fn one_file_in_any_encoding_says_the_same() {
+fn a_file_gives_the_same_import_in_each_encoding() {
     let directory = tempfile::tempdir().unwrap();
     let utf16 = |text: &str| -> Vec<u8> {
         std::iter::once(0xfeff).chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect()
@@ -99,7 +104,7 @@ fn one_file_in_any_encoding_says_the_same() {
     let windows = REGOLANCER.replace('\n', "\r\n");
     let plain = import(&[&file(directory.path(), "config.toml", REGOLANCER.as_bytes())]);
     assert_eq!(plain.code, 0, "{}", plain.err);
-    narrow(&(plain.out.clone() + &plain.err), directory.path());
+    assert_fits_80_columns(&(plain.out.clone() + &plain.err), directory.path());
     for bytes in [format!("\u{feff}{windows}").into_bytes(), utf16(&windows)] {
         let again = import(&[&file(directory.path(), "config.toml", &bytes)]);
         assert_eq!((again.code, &again.out, &again.err), (0, &plain.out, &plain.err));
@@ -115,14 +120,14 @@ fn one_file_in_any_encoding_says_the_same() {
         assert!(plain.out.contains(words), "{words}: {}", plain.out);
     }
     for words in ["probe_steps = 5", "econ_ratio = 0.4", "--fee-ratio 0.4"] {
-        // The report is broken into columns.
-        let said = plain.err.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(words), "{words}: {said}");
+        // The report is wrapped, so a phrase can span two lines.
+        let report = plain.err.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(report.contains(words), "{words}: {report}");
     }
 }
 
 #[test]
-fn nothing_is_written_over_unless_that_is_said() {
+fn an_existing_file_is_overwritten_only_on_request() {
     let directory = tempfile::tempdir().unwrap();
     let from = file(directory.path(), "config.toml", REGOLANCER.as_bytes());
     let to = file(directory.path(), "debal.toml", b"mine");
@@ -142,7 +147,7 @@ fn a_crontab_and_a_list_of_exceptions_become_one_file() {
     let excepts = file(directory.path(), "excepts.json", b"[\"702776x1087x2\"]");
     let found = import(&[&cron, &excepts]);
     assert_eq!(found.code, 0, "{}", found.err);
-    narrow(&(found.out.clone() + &found.err), directory.path());
+    assert_fits_80_columns(&(found.out.clone() + &found.err), directory.path());
     for words in
         ["5 * * * *", "--amount 500000 --max-ppm 250", "--avoid 702776x1087x2", "--cln-rpc"]
     {
@@ -155,7 +160,7 @@ fn a_crontab_and_a_list_of_exceptions_become_one_file() {
 }
 
 #[test]
-fn a_file_that_nobody_knows_is_refused_with_what_is_looked_for() {
+fn an_unrecognised_file_is_refused_with_the_supported_formats() {
     let directory = tempfile::tempdir().unwrap();
     let cases: [(&[u8], &str); 8] = [
         (b"{\"amount\": 5,\n \"pfrom\" 3}", "line 2"),

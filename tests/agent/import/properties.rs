@@ -1,5 +1,5 @@
-//! Two rules on seeded calls of each tool, some of whose values cannot be read: the result is never
-//! more permissive than its source, and it contains every setting listed as kept.
+//! Property tests on random calls of each tool, with some unreadable values. The result is never
+//! more permissive than its source, and contains every setting that is listed as kept.
 
 use crate::import::{commands, config, imported};
 use serde_json::{Value, json};
@@ -8,21 +8,21 @@ const SEEDS: u64 = 400;
 
 /// The constraint that a setting puts on a runnable command.
 #[derive(Debug)]
-enum Demand {
-    /// The option is there with at most this value.
+enum Constraint {
+    /// The command has the option, with at most this value.
     AtMost(&'static str, f64),
     AtLeast(&'static str, f64),
-    /// The option is there with this value.
+    /// The command has the option, with exactly this value.
     Has(&'static str, String),
     /// No command may run.
     Held,
 }
 
-/// A call under construction.
+/// A random call of a tool, and the constraints that its import must meet.
 struct Case {
     state: u64,
     words: Vec<String>,
-    demands: Vec<Demand>,
+    constraints: Vec<Constraint>,
 }
 
 impl Case {
@@ -33,29 +33,29 @@ impl Case {
     }
 
     /// Adds a setting, now and then with a value that cannot be read.
-    fn add(&mut self, name: &str, value: &str, demand: Demand) {
+    fn add(&mut self, name: &str, value: &str, constraint: Constraint) {
         let unreadable = ["$LATER", "2,50", "`cat x`", "lots"].get(self.below(60) as usize);
         self.words.push(format!("{name}='{}'", unreadable.unwrap_or(&value)));
-        self.demands.push(if unreadable.is_some() { Demand::Held } else { demand });
+        self.constraints.push(if unreadable.is_some() { Constraint::Held } else { constraint });
     }
 
-    fn maybe(&mut self, name: &str, bound: u64, demand: fn(f64) -> Demand) {
+    fn maybe(&mut self, name: &str, bound: u64, constraint: fn(f64) -> Constraint) {
         if self.below(2) == 0 {
             let value = 1 + self.below(bound);
-            self.add(name, &value.to_string(), demand(value as f64));
+            self.add(name, &value.to_string(), constraint(value as f64));
         }
     }
 
-    fn maybe_share(&mut self, name: &str, demand: fn(f64) -> Demand) {
+    fn maybe_share(&mut self, name: &str, constraint: fn(f64) -> Constraint) {
         if self.below(2) == 0 {
             let value = (10 + self.below(980)) as f64 / 1_000.0;
-            self.add(name, &value.to_string(), demand(value));
+            self.add(name, &value.to_string(), constraint(value));
         }
     }
 
     fn channel(&mut self, name: &str, flag: &'static str) {
         let id = format!("800000x{}x0", self.below(1 << 20));
-        self.add(name, &id, Demand::Has(flag, id.clone()));
+        self.add(name, &id, Constraint::Has(flag, id.clone()));
     }
 
     fn channels(&mut self, names: &[(&str, &'static str)]) {
@@ -68,33 +68,36 @@ impl Case {
         self.channels(&[("--from", "--from"), ("--to", "--to"), ("--exclude", "--avoid")]);
         self.channels(&[("--exclude-from", "--not-from"), ("--exclude-to", "--not-to")]);
         if self.below(2) == 0 {
-            self.add("--fee-limit-ppm", "700", Demand::AtMost("--max-ppm", 700.0));
+            self.add("--fee-limit-ppm", "700", Constraint::AtMost("--max-ppm", 700.0));
         } else {
-            self.maybe_share("--econ-ratio", |ratio| Demand::AtMost("--fee-ratio", ratio));
-            self.maybe("--econ-ratio-max-ppm", 3_000, |ppm| Demand::AtMost("--max-ppm", ppm));
-            self.demands.push(Demand::AtMost("--fee-ratio", 1.0));
+            self.maybe_share("--econ-ratio", |ratio| Constraint::AtMost("--fee-ratio", ratio));
+            self.maybe("--econ-ratio-max-ppm", 3_000, |ppm| Constraint::AtMost("--max-ppm", ppm));
+            self.constraints.push(Constraint::AtMost("--fee-ratio", 1.0));
         }
-        self.add("--pto", "45", Demand::AtMost("--ceiling", 0.45));
-        self.maybe("--pfrom", 99, |part| Demand::AtLeast("--floor", 1.0 - part / 100.0));
-        self.maybe_share("--rel-amount-to", |part| Demand::AtMost("--ceiling", part));
-        self.maybe_share("--rel-amount-from", |part| Demand::AtLeast("--floor", 1.0 - part));
-        self.maybe("--amount", 900_000, |sat| Demand::AtMost("--amount", sat));
-        self.maybe("--exclude-channel-age", 9_000, |blocks| Demand::AtLeast("--min-age", blocks));
+        self.add("--pto", "45", Constraint::AtMost("--ceiling", 0.45));
+        self.maybe("--pfrom", 99, |part| Constraint::AtLeast("--floor", 1.0 - part / 100.0));
+        self.maybe_share("--rel-amount-to", |part| Constraint::AtMost("--ceiling", part));
+        self.maybe_share("--rel-amount-from", |part| Constraint::AtLeast("--floor", 1.0 - part));
+        self.maybe("--amount", 900_000, |sat| Constraint::AtMost("--amount", sat));
+        self.maybe("--exclude-channel-age", 9_000, |blocks| {
+            Constraint::AtLeast("--min-age", blocks)
+        });
         format!("0 * * * * regolancer -c node.invalid:1 {}", self.words.join(" "))
     }
 
     fn rebalance_lnd(&mut self) -> String {
         self.channel("--to", "--to");
         self.channels(&[("--exclude", "--avoid")]);
-        self.maybe("--amount", 900_000, |sat| Demand::AtMost("--amount", sat));
-        self.maybe("--fee-limit", 500, |sat| Demand::AtMost("--max-fee", sat));
-        self.maybe("--fee-ppm-limit", 3_000, |ppm| Demand::AtMost("--max-ppm", ppm));
-        self.maybe_share("--fee-factor", |ratio| Demand::AtMost("--fee-ratio", ratio));
-        self.add("--min-local", "700000", Demand::AtLeast("--floor", 700_000.0));
-        self.demands.extend([Demand::AtMost("--fee-ratio", 1.0), Demand::AtMost("--max-ppm", 2e3)]);
+        self.maybe("--amount", 900_000, |sat| Constraint::AtMost("--amount", sat));
+        self.maybe("--fee-limit", 500, |sat| Constraint::AtMost("--max-fee", sat));
+        self.maybe("--fee-ppm-limit", 3_000, |ppm| Constraint::AtMost("--max-ppm", ppm));
+        self.maybe_share("--fee-factor", |ratio| Constraint::AtMost("--fee-ratio", ratio));
+        self.add("--min-local", "700000", Constraint::AtLeast("--floor", 700_000.0));
+        self.constraints
+            .extend([Constraint::AtMost("--fee-ratio", 1.0), Constraint::AtMost("--max-ppm", 2e3)]);
         if self.below(8) == 0 {
             self.words.push("--exclude-private".to_owned());
-            self.demands.push(Demand::Held);
+            self.constraints.push(Constraint::Held);
         }
         format!("0 * * * * rebalance.py --grpc node.invalid:1 {}", self.words.join(" "))
     }
@@ -103,19 +106,21 @@ impl Case {
         if self.below(2) == 0 {
             self.words.push("direction=pull".to_owned());
             self.channel("scid", "--to");
-            self.maybe_share("target", |part| Demand::AtMost("--ceiling", part));
-            self.maybe_share("depleteuptopercent", |part| Demand::AtLeast("--floor", part));
-            self.maybe("outppm", 500, |ppm| Demand::AtMost("--max-source-rate", ppm));
+            self.maybe_share("target", |part| Constraint::AtMost("--ceiling", part));
+            self.maybe_share("depleteuptopercent", |part| Constraint::AtLeast("--floor", part));
+            self.maybe("outppm", 500, |ppm| Constraint::AtMost("--max-source-rate", ppm));
         } else {
             self.words.push("direction=push".to_owned());
             self.channel("scid", "--from");
-            self.maybe_share("target", |part| Demand::AtLeast("--floor", 1.0 - part));
-            self.maybe_share("depleteuptopercent", |part| Demand::AtMost("--ceiling", 1.0 - part));
-            self.maybe("outppm", 500, |ppm| Demand::AtLeast("--min-target-rate", ppm));
+            self.maybe_share("target", |part| Constraint::AtLeast("--floor", 1.0 - part));
+            self.maybe_share("depleteuptopercent", |part| {
+                Constraint::AtMost("--ceiling", 1.0 - part)
+            });
+            self.maybe("outppm", 500, |ppm| Constraint::AtLeast("--min-target-rate", ppm));
         }
-        self.add("maxppm", "300", Demand::AtMost("--max-ppm", 300.0));
-        self.maybe("maxhops", 6, |nodes| Demand::AtMost("--max-hops", nodes + 1.0));
-        self.maybe("onceamount", 900_000, |sat| Demand::AtMost("--amount", sat));
+        self.add("maxppm", "300", Constraint::AtMost("--max-ppm", 300.0));
+        self.maybe("maxhops", 6, |nodes| Constraint::AtMost("--max-hops", nodes + 1.0));
+        self.maybe("onceamount", 900_000, |sat| Constraint::AtMost("--amount", sat));
         format!("0 * * * * lightning-cli --testnet -k sling-job {}", self.words.join(" "))
     }
 
@@ -127,12 +132,12 @@ impl Case {
                 "ar_in_target": inbound, "ar_out_target": outbound, "ar_max_cost": cost,
                 "local_fee_rate": rate}})
         };
-        self.demands.extend([
-            Demand::AtMost("--max-ppm", most.min(rate * cost / 100) as f64),
-            Demand::AtMost("--ceiling", 1.0 - inbound as f64 / 100.0),
-            Demand::AtLeast("--floor", outbound as f64 / 100.0),
-            Demand::Has("--to", "1x0x0".to_owned()),
-            Demand::Has("--from", "2x0x0".to_owned()),
+        self.constraints.extend([
+            Constraint::AtMost("--max-ppm", most.min(rate * cost / 100) as f64),
+            Constraint::AtMost("--ceiling", 1.0 - inbound as f64 / 100.0),
+            Constraint::AtLeast("--floor", outbound as f64 / 100.0),
+            Constraint::Has("--to", "1x0x0".to_owned()),
+            Constraint::Has("--from", "2x0x0".to_owned()),
         ]);
         let fields = json!({"value": most.to_string()});
         let limit = json!({"model": "gui.localsettings", "pk": "AR-MaxFeeRate", "fields": fields});
@@ -140,14 +145,14 @@ impl Case {
     }
 }
 
-/// Each seed's source text, its demands and its import.
-fn cases() -> impl Iterator<Item = (String, Vec<Demand>, Value)> {
+/// Each seed's source text, its constraints and its import.
+fn cases() -> impl Iterator<Item = (String, Vec<Constraint>, Value)> {
     (0..SEEDS).map(|seed| {
-        let mut case = Case { state: seed, words: Vec::new(), demands: Vec::new() };
+        let mut case = Case { state: seed, words: Vec::new(), constraints: Vec::new() };
         let tools = [Case::regolancer, Case::rebalance_lnd, Case::sling, Case::lndg];
         let text = tools[seed as usize % tools.len()](&mut case);
         let result = imported(&[&text]);
-        (text, case.demands, result)
+        (text, case.constraints, result)
     })
 }
 
@@ -158,8 +163,9 @@ fn values<'a>(command: &'a str, flag: &'a str) -> impl Iterator<Item = &'a str> 
 
 #[test]
 fn no_import_is_more_permissive_than_its_source() {
-    let (mut running, mut held) = (0, 0);
-    for (text, demands, result) in cases() {
+    let mut running = 0;
+    let mut held = 0;
+    for (text, constraints, result) in cases() {
         let config = config(&result);
         let suggests = config.get("rebalancing").is_some_and(|table| table.get("mode").is_some());
         for command in commands(&result) {
@@ -174,16 +180,16 @@ fn no_import_is_more_permissive_than_its_source() {
             }
             running += 1;
             let numbers = |flag| values(command, flag).map(|value| value.parse::<f64>().unwrap());
-            for demand in &demands {
-                let met = match demand {
-                    Demand::AtMost(flag, most) => numbers(flag).any(|it| it <= most + 1e-9),
-                    Demand::AtLeast(flag, least) => numbers(flag).any(|it| it >= least - 1e-9),
-                    Demand::Has(flag, id) => values(command, flag).any(|it| it == id),
-                    Demand::Held => false,
+            for constraint in &constraints {
+                let met = match constraint {
+                    Constraint::AtMost(flag, most) => numbers(flag).any(|it| it <= most + 1e-9),
+                    Constraint::AtLeast(flag, least) => numbers(flag).any(|it| it >= least - 1e-9),
+                    Constraint::Has(flag, id) => values(command, flag).any(|it| it == id),
+                    Constraint::Held => false,
                 };
-                assert!(met, "{demand:?}\n{text}\n{command}");
+                assert!(met, "{constraint:?}\n{text}\n{command}");
                 if suggests {
-                    assert!(agent_meets(&config, demand), "{demand:?}\n{text}\n{config}");
+                    assert!(agent_meets(&config, constraint), "{constraint:?}\n{text}\n{config}");
                 }
             }
         }
@@ -191,28 +197,30 @@ fn no_import_is_more_permissive_than_its_source() {
     assert!(running > SEEDS / 2 && held > SEEDS / 20, "{running} run, {held} are held");
 }
 
-fn agent_meets(config: &toml::Table, demand: &Demand) -> bool {
+fn agent_meets(config: &toml::Table, constraint: &Constraint) -> bool {
     let number = |table: &str, key: &str| {
         let value = config.get(table).and_then(|table| table.get(key));
         value.and_then(|value| value.to_string().parse::<f64>().ok())
     };
     let is_on = |id: &str, key: &str| config["channels"][id][key].as_bool() == Some(true);
-    match demand {
-        Demand::AtMost("--max-ppm", most) => number("caps", "fee_max_ppm").unwrap() <= *most,
-        Demand::AtMost("--fee-ratio", most) => number("rebalancing", "fee_ratio").unwrap() <= *most,
-        Demand::AtMost("--ceiling", most) => {
+    match constraint {
+        Constraint::AtMost("--max-ppm", most) => number("caps", "fee_max_ppm").unwrap() <= *most,
+        Constraint::AtMost("--fee-ratio", most) => {
+            number("rebalancing", "fee_ratio").unwrap() <= *most
+        }
+        Constraint::AtMost("--ceiling", most) => {
             number("policy", "target").unwrap_or(0.5) <= most + 1e-9
         }
-        Demand::AtLeast("--floor", least) => {
+        Constraint::AtLeast("--floor", least) => {
             number("rebalancing", "floor").unwrap() >= least - 1e-9
         }
-        Demand::AtLeast("--min-age", least) => {
+        Constraint::AtLeast("--min-age", least) => {
             number("rebalancing", "min_age_blocks") >= Some(*least)
         }
-        Demand::Has("--not-from", id) => is_on(id, "never_source"),
-        Demand::Has("--not-to", id) => is_on(id, "never_target"),
+        Constraint::Has("--not-from", id) => is_on(id, "never_source"),
+        Constraint::Has("--not-to", id) => is_on(id, "never_target"),
         // The operator approves each amount.
-        Demand::AtMost("--amount", _) => true,
+        Constraint::AtMost("--amount", _) => true,
         _ => false,
     }
 }
@@ -224,8 +232,8 @@ fn what_is_listed_as_kept_is_in_the_result() {
         let all = commands(&result).join(" ") + " ";
         let settings = result["found"][0]["settings"].as_array().unwrap();
         for setting in settings.iter().filter(|setting| setting["fate"] == "kept") {
-            let (what, value) =
-                (setting["what"].as_str().unwrap(), setting["value"].as_str().unwrap());
+            let what = setting["what"].as_str().unwrap();
+            let value = setting["value"].as_str().unwrap();
             let there = match what.strip_prefix("lightning.") {
                 Some(key) => {
                     config(&result)["lightning"][key].as_str() == Some(value) && all.contains(value)

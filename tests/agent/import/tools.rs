@@ -22,7 +22,7 @@ fn regolancer_stops_where_it_stopped_and_the_agent_knows_its_exclusions() {
 }
 
 #[test]
-fn a_channel_that_only_a_run_would_tell_never_becomes_all_channels() {
+fn a_channel_that_is_computed_at_run_time_never_becomes_all_channels() {
     let script = "for sink in $(cat sinks.txt); do regolancer --to \"$sink\" -a 9 -F 1500; done";
     assert!(only(script).ends_with("--to CHANNEL REVIEW_FIRST"), "{}", only(script));
     for text in ["regolancer -f nowhere.toml -F 9", "[ -f go ] && regolancer -a 9 -F 9"] {
@@ -58,7 +58,8 @@ fn a_call_through_eval_keeps_its_fee_limit() {
 #[test]
 fn every_call_of_nested_loops_becomes_a_command() {
     let ids = |block: u32| (1..=24).map(|at| format!("{block}x{at}x0 ")).collect::<String>();
-    let (from, to) = (ids(800_000), ids(810_000));
+    let from = ids(800_000);
+    let to = ids(810_000);
     let call = "rebalance.py -f $a -t $b -a 70000 --fee-ppm-limit 90 --reckless";
     let script = format!("for a in {from}; do for b in {to}; do {call}; done; done");
     assert_eq!(commands(&imported(&[&script])).len(), 576);

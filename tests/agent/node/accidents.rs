@@ -1,6 +1,6 @@
-//! No accident widens a limit: a damaged configuration file, a restart, a second agent.
+//! Checks that no limit is lifted by a damaged configuration file, a restart or a second agent.
 
-use super::{found, now_s, wait_for_polls};
+use super::{lightning_table, now_s, wait_for_polls};
 use crate::common::{Agent, free_address};
 use debal_lightning::node::permission::Task;
 use debal_tests::lnd_fake::{Fake, lopsided};
@@ -13,7 +13,7 @@ const PAY: &str = "/routerrpc.Router/SendToRouteV2";
 /// A scripted lnd with a channel that is worth a rebalance, and the `[lightning]` table for it.
 async fn lnd(agent: &Agent) -> (Fake, String) {
     let fake = Fake::start(lopsided(now_s())).await;
-    let table = format!("[lightning]\n{}\n", found(&fake, agent.directory(), &Task::ALL));
+    let table = format!("[lightning]\n{}\n", lightning_table(&fake, agent.directory(), &Task::ALL));
     (fake, table)
 }
 
@@ -94,17 +94,17 @@ async fn a_pause_outlasts_a_crash_and_a_drain_and_holds_fees_too() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_finds_its_pause_again() {
-    let place = Agent::new();
-    let (_fake, lightning) = lnd(&place).await;
-    place.write("debal.toml", &lightning);
-    let start = || debal::Daemon::builder().config_file(place.path("debal.toml")).start();
+    let user = Agent::new();
+    let (_fake, lightning) = lnd(&user).await;
+    user.write("debal.toml", &lightning);
+    let start = || debal::Daemon::builder().config_file(user.path("debal.toml")).start();
     let daemon = start().await.unwrap();
     assert!(!daemon.status().paused);
     daemon.pause().unwrap();
     daemon.stop().await;
     // A command that another test is starting can briefly share the directory's lock.
     let daemon =
-        debal_test_support::wait_for_async("the lock", place.limit, async || start().await.ok())
+        debal_test_support::wait_for_async("the lock", user.limit, async || start().await.ok())
             .await;
     assert!(daemon.status().paused);
     daemon.resume().unwrap();

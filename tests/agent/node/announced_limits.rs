@@ -1,6 +1,6 @@
 //! Announced limits in the running agent: following, restoring, and the failures that it counts.
 
-use super::{found, now_s, real};
+use super::{lightning_table, now_s, real};
 use crate::common::{Agent, unix_time};
 use debal_lightning::node::permission::Task;
 use debal_test_support::{needs, wait_for};
@@ -37,7 +37,7 @@ impl Operator {
     async fn new() -> Self {
         let lnd = Fake::start(lopsided(now_s())).await;
         let agent = Agent::new();
-        let lightning = found(&lnd, agent.directory(), &Task::ALL);
+        let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
         Self { lnd, agent: configured(&lightning, agent) }
     }
 
@@ -91,7 +91,7 @@ async fn the_limit_follows_the_balance_and_its_refusals_count_as_failures() {
 
     let agent = &operator.agent;
     agent.until("status", |status| status["failed_forwards"]["week"] == 0);
-    // The balance could carry this one, so it is no lack of balance.
+    // The balance could carry this forward, so it does not count as a lack of balance.
     operator.refuse_above_limit(11, 450_000);
     operator.refuse_above_limit(12, 700_000);
     agent.until("status", |status| status["failed_forwards"]["week"] == 1);

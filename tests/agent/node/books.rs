@@ -79,7 +79,7 @@ impl History {
         history
     }
 
-    /// An hour away from the edge of any period of whole days.
+    /// A time `days` ago, an hour away from the boundary of any period of whole days.
     const fn ago(&self, days: u64) -> u64 {
         self.now_s - days * DAY_S - 3_600
     }

@@ -1,6 +1,6 @@
 //! Channels close, reopen and go offline between two passes, and every view follows the node.
 
-use super::{found, now_s};
+use super::{lightning_table, now_s};
 use crate::common::Agent;
 use crate::node::todo::chrome::Browser;
 use debal::daemon::ChannelId;
@@ -17,7 +17,7 @@ const STEPS: u64 = 10;
 async fn start() -> (Fake, Agent) {
     let lnd = Fake::start(lopsided(now_s())).await;
     let mut agent = Agent::new();
-    let lightning = found(&lnd, agent.directory(), &Task::ALL);
+    let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
     let settings = "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n[web]\n\
                     listen = '127.0.0.1:0'\n[rebalancing]\nmode = 'suggest'\n";
 

@@ -1,6 +1,6 @@
 //! The defaults neither spend nor leak more than the operator has chosen.
 
-use super::{found, now_s, wait_for_polls};
+use super::{lightning_table, now_s, wait_for_polls};
 use crate::common::Agent;
 use debal_lightning::node::permission::Task;
 use debal_tests::lnd_fake::{Fake, PEERS, lopsided};
@@ -12,7 +12,7 @@ const PAY: &str = "/routerrpc.Router/SendToRouteV2";
 async fn configured(settings: &str) -> (Fake, Agent) {
     let lnd = Fake::start(lopsided(now_s())).await;
     let agent = Agent::new();
-    let lightning = found(&lnd, agent.directory(), &Task::ALL);
+    let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
 
     let common = "[caps]\nfee_max_ppm = 5000\n[rebalancing]\ninterval_s = 1";
     agent.write("debal.toml", &format!("{common}\n{settings}\n[lightning]\n{lightning}\n"));

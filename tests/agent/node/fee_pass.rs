@@ -5,7 +5,7 @@ mod rollback;
 #[path = "fee_pass/start.rs"]
 mod start;
 
-use super::{fee_changes, found, now_s, wait_for_polls};
+use super::{fee_changes, lightning_table, now_s, wait_for_polls};
 use crate::common::Agent;
 use debal_fees_manager::history::{ChangeState, FeeHistory, Intent, Origin, Policy};
 use debal_lightning::node::permission::Task;
@@ -40,7 +40,7 @@ impl Operator {
         node.forwards = (1..=30 * 24).rev().map(sale).collect();
         let lnd = Fake::start(node).await;
         let agent = Agent::new();
-        let lightning = found(&lnd, agent.directory(), &Task::ALL);
+        let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
         agent.write("rules.conf", RULES);
         let operator = Self { lnd, agent, lightning };
         operator.record_increase(changed_s.try_into().unwrap());
@@ -219,11 +219,11 @@ async fn the_shipped_rules_leave_a_private_channel_alone_and_earlier_ones_cause_
     let mut node = lopsided(now_s());
     node.channels[1].channel.private = true;
     let lnd = Fake::start(node).await;
-    let place = tempfile::tempdir().unwrap();
-    let rules = place.path().join("learned-fees.conf");
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let rules = lnd_dir.path().join("learned-fees.conf");
     let shipped = include_str!("../../../agent/fees/examples/learned.conf");
     std::fs::write(&rules, shipped.split("[private]").next().unwrap()).unwrap();
-    let lightning = found(&lnd, place.path(), &Task::ALL);
+    let lightning = lightning_table(&lnd, lnd_dir.path(), &Task::ALL);
     let agent = super::start_with(&lightning, "", &[&format!("fees.rules={}", rules.display())]);
     let warns = |status: &serde_json::Value| status["warnings"].to_string().contains("private");
     agent.until("status", warns);

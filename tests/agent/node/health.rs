@@ -1,4 +1,4 @@
-//! The process without a log, without a response, and in a container's volume.
+//! The agent's health when it cannot log, does not respond, or runs from a container's volume.
 
 use crate::common::{Agent, free_address};
 use crate::node::{start, wait_for_polls};

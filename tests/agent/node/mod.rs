@@ -1,7 +1,7 @@
-//! `debal agent` beside one lnd, in no network: what it says, what it asks, what it pays.
+//! Runs `debal agent` beside one node, outside any group, and checks its reports, approvals and
+//! payments.
 //!
-//! First beside a scripted lnd, then beside real ones where `tests/lnd/build.sh` made them. It must
-//! never end a process that it did not start.
+//! Most tests use a scripted node. The others need the real lnd that `tests/lnd/build.sh` builds.
 
 mod accidents;
 mod announced_limits;
@@ -34,9 +34,9 @@ fn start(lightning: &str, rebalancing: &str) -> Agent {
     start_with(lightning, rebalancing, &[])
 }
 
-/// The same with rules that set every channel to 2,345 ppm.
-fn start_with_rules(lightning: &str, rebalancing: &str, place: &Path) -> Agent {
-    let rules = place.join("rules.conf");
+/// Like [`start`], with rules that set every channel to 2,345 ppm.
+fn start_with_rules(lightning: &str, rebalancing: &str, lnd_dir: &Path) -> Agent {
+    let rules = lnd_dir.join("rules.conf");
     std::fs::write(&rules, "[default]\nstrategy = static\nfee_ppm = 2345\nfee_pmm = 1\n").unwrap();
     start_with(lightning, rebalancing, &[&format!("fees.rules={}", rules.display())])
 }
@@ -75,14 +75,15 @@ fn now_s() -> u64 {
     unix_time().as_secs()
 }
 
-/// What a configuration says to find a scripted node, with exactly the rights of these tasks.
-fn found(fake: &Fake, place: &Path, tasks: &[Task]) -> String {
+/// Writes a scripted node's credentials into `lnd_dir`, with exactly the permissions of `tasks`.
+/// Returns the `[lightning]` table that uses them.
+fn lightning_table(fake: &Fake, lnd_dir: &Path, tasks: &[Task]) -> String {
     let line = bake_macaroon(tasks);
     let uris = line.split(' ').filter_map(|word| word.strip_prefix("uri:"));
     let grants: Vec<(&str, &str)> = uris.chain(books_methods()).map(|uri| ("uri", uri)).collect();
-    std::fs::write(place.join("tls.cert"), fake.certificate_pem()).unwrap();
-    std::fs::write(place.join("debal.macaroon"), fake.bake(&grants)).unwrap();
-    format!("grpc = \"{}\"\nlnddir = \"{}\"", fake.grpc(), place.display())
+    std::fs::write(lnd_dir.join("tls.cert"), fake.certificate_pem()).unwrap();
+    std::fs::write(lnd_dir.join("debal.macaroon"), fake.bake(&grants)).unwrap();
+    format!("grpc = \"{}\"\nlnddir = \"{}\"", fake.grpc(), lnd_dir.display())
 }
 
 /// The reads that `debal permissions` adds to an observer's.
@@ -92,12 +93,12 @@ fn books_methods<'a>() -> Vec<&'a str> {
         .collect()
 }
 
-/// An agent that may pay tests in the background whether lnd has these services.
+/// The calls with which an agent that may pay checks that lnd has the necessary services.
 const SERVICE_PROBES: [&str; 2] =
     ["/invoicesrpc.Invoices/SubscribeSingleInvoice", "/routerrpc.Router/TrackPaymentV2"];
 
 /// Asserts that every call is one that an observer may make, or one of `probes`.
-fn only_read(fake: &Fake, probes: &[&'static str]) {
+fn assert_only_reads(fake: &Fake, probes: &[&'static str]) {
     let mut reads = books_methods();
     reads.extend(Task::Observe.lnd_methods().into_iter().map(|(name, _)| name));
     reads.extend(probes);
@@ -109,7 +110,7 @@ fn only_read(fake: &Fake, probes: &[&'static str]) {
     }
 }
 
-/// Each of these waits for 15 to 20 seconds.
+/// Runs its checks concurrently, because each waits for 15 to 20 seconds.
 #[test]
 fn a_node_or_agent_that_fails_is_reported_after_its_timeout() {
     run_concurrently(&[
@@ -121,17 +122,18 @@ fn a_node_or_agent_that_fails_is_reported_after_its_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    // The rights to pay are there, and not used.
-    let lightning = found(&fake, place.path(), &Task::ALL);
+async fn a_default_agent_only_reads_and_reports_what_it_would_do() {
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    // The macaroon allows payments, but the agent must not make any.
+    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
     let agent = start(&lightning, "");
-    let told = agent.until(&["approvals"], |told| !told["would"][0].is_null());
+    let approvals = agent.until(&["approvals"], |approvals| !approvals["would"][0].is_null());
     assert_eq!(
-        (told["mode"].as_str(), told["approvals"].as_array().unwrap().len()),
+        (approvals["mode"].as_str(), approvals["approvals"].as_array().unwrap().len()),
         (Some("observe"), 0)
     );
-    let would = &told["would"][0];
+    let would = &approvals["would"][0];
     assert!(
         would["what"].as_str().unwrap().ends_with(" sat from alias-peer1 to alias-peer2"),
         "{would}"
@@ -139,28 +141,29 @@ async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() 
     assert!(would["gain_msat"].as_u64() > would["cost_msat"].as_u64(), "{would}");
     let status = agent.json(&["status"]);
     assert_eq!((&status["alias"], &status["mode"]), (&"home".into(), &"observe".into()));
-    let said = agent.refusal(&["approve", "r1"]);
-    assert!(said.contains("not awaiting approval"), "{said}");
+    let error = agent.refusal(&["approve", "r1"]);
+    assert!(error.contains("not awaiting approval"), "{error}");
     let why = agent.text(&["why", &chan_id(2).to_string()]);
     assert!(why.contains("reason     observe: Move ") && why.contains("next       "), "{why}");
     let why = agent.text(&["why", &debal_tests::lnd_fake::channel_point(0)]);
     assert!(why.contains("no rebalance needed, and "), "{why}");
     wait_for_polls(&agent, 3);
-    only_read(&fake, &[]);
+    assert_only_reads(&fake, &[]);
     agent.text("stop");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_suggested_refill_is_made_once_it_is_approved() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let lightning = found(&fake, place.path(), &[Task::Observe, Task::Settle]);
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let lightning = lightning_table(&fake, lnd_dir.path(), &[Task::Observe, Task::Settle]);
     let agent = start(&lightning, "mode = \"suggest\"");
-    let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
-    only_read(&fake, &SERVICE_PROBES);
-    let refill = &told["approvals"][0];
+    let approvals = agent.until(&["approvals"], |approvals| !approvals["approvals"][0].is_null());
+    assert_only_reads(&fake, &SERVICE_PROBES);
+    let refill = &approvals["approvals"][0];
     let id = refill["id"].as_str().unwrap();
     let before = fake.with(|node| node.channel(chan_id(2)).channel.local_balance);
-    // As the page does it.
+    // Approve through the control socket, as the dashboard does.
     let page = ControlClient::new(agent.path("control.sock"));
     let agreed = page.ask(ControlRequest::Approve { id: id.to_owned() }).await.unwrap();
     assert!(agreed["what"].as_str().unwrap().starts_with("Move "), "{agreed}");
@@ -172,15 +175,15 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
     assert!(status["fees_day_msat"].as_u64() <= refill["cost_msat"].as_u64(), "{status}");
     let moved = || fake.with(|node| node.channel(chan_id(2)).channel.local_balance) - before;
     wait_for("the payment", agent.limit, || moved() != 0);
-    let (moved, agreed) =
-        (u64::try_from(moved()).unwrap(), refill["amount_msat"].as_u64().unwrap());
+    let moved = u64::try_from(moved()).unwrap();
+    let agreed = refill["amount_msat"].as_u64().unwrap();
     // The lender keeps room for the fee.
     assert!(
         (agreed / 100 * 99..=agreed).contains(&(moved * 1_000)),
         "{moved} sat of {agreed} msat"
     );
-    // What it cost is in the books.
-    agent.until(&["profit"], |told| !told[0].is_null());
+    // The books include the rebalance's fee.
+    agent.until(&["profit"], |profit| !profit[0].is_null());
     let into = refill["to"].as_str().unwrap();
     let cycles = agent.until(&["cycles", "--channel", into], |rows| !rows[0].is_null());
     let sent = agent.json(&["payments", "--direction", "sent"]);
@@ -191,16 +194,17 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let lightning = found(&fake, place.path(), &Task::ALL);
-    let observer = start_with_rules(&lightning, "", place.path());
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
+    let observer = start_with_rules(&lightning, "", lnd_dir.path());
     let would = fee_changes(&observer, "would");
     observer.refusal(&["approve", would[0]["id"].as_str().unwrap()]);
     drop(observer);
 
-    let agent = start_with_rules(&lightning, "mode = \"suggest\"", place.path());
+    let agent = start_with_rules(&lightning, "mode = \"suggest\"", lnd_dir.path());
     let waiting = fee_changes(&agent, "approvals");
-    only_read(&fake, &SERVICE_PROBES);
+    assert_only_reads(&fake, &SERVICE_PROBES);
     assert!(agent.text(&["approvals"]).lines().all(|line| line.chars().count() <= 80));
     agent.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
     agent.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
@@ -221,9 +225,10 @@ async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_budget_that_holds_a_refill_up_is_an_event() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let lightning = found(&fake, place.path(), &Task::ALL);
+async fn a_budget_that_blocks_a_refill_is_reported_as_an_event() {
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
     let agent = start_with(&lightning, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
     let events = agent.until(&["events", "--kind", "budget"], |events| !events[0].is_null());
     assert!(events[0]["what"].as_str().unwrap().contains("this hour's budget"), "{events}");
@@ -231,16 +236,18 @@ async fn a_budget_that_holds_a_refill_up_is_an_event() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let lightning = found(&fake, place.path(), &Task::ALL);
-    let (damaged, channel) = (place.path().join("tls.cert"), chan_id(2).to_string());
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
+    let damaged = lnd_dir.path().join("tls.cert");
+    let channel = chan_id(2).to_string();
     for (file, cause) in
-        [(damaged, "not a model file"), (place.path().join("none"), "No such file")]
+        [(damaged, "not a model file"), (lnd_dir.path().join("none"), "No such file")]
     {
         let settings = format!("policy = \"learned\"\nmodel = {file:?}");
         let agent = start(&lightning, &settings);
-        let told = agent.until(&["why", &channel], |why| why["reason"] == "observe");
-        assert!(told["advice"].is_null(), "{told}");
+        let explanation = agent.until(&["why", &channel], |why| why["reason"] == "observe");
+        assert!(explanation["advice"].is_null(), "{explanation}");
         let log = agent.log();
         assert!(log.contains("falling back to the rule") && log.contains(cause), "{log}");
     }
@@ -252,8 +259,9 @@ fn local_sat(fake: &Fake, channel: u64) -> i64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let agent = start(&found(&fake, place.path(), &Task::ALL), "");
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let agent = start(&lightning_table(&fake, lnd_dir.path(), &Task::ALL), "");
     agent.until(&["status"], |status| status["alias"] == "home");
     let line = ["rebalance", "--from", "alias-peer1", "--to", "alias-peer2", "--amount", "100,000"];
     let before = local_sat(&fake, 2);
@@ -261,8 +269,10 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     assert!(through > 0 && local_sat(&fake, 2) == before + 100_000);
 
     // A run that names the node itself is not limited by the agent, but counted by it.
-    let (grpc, state) = (fake.grpc().to_string(), agent.path("state"));
-    let (lnd, state) = (place.path().to_str().unwrap(), state.to_str().unwrap());
+    let grpc = fake.grpc().to_string();
+    let state = agent.path("state");
+    let lnd = lnd_dir.path().to_str().unwrap();
+    let state = state.to_str().unwrap();
     let named = ["--max-ppm", "5000", "--grpc", &grpc, "--lnddir", lnd, "--state-dir", state];
     let spent = through + agent.json(&[&line[..], &named].concat())["fee_msat"].as_u64().unwrap();
     let page = ControlClient::new(agent.path("control.sock"));
@@ -282,24 +292,27 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     let id = ChannelId(chan_id(2));
     std::fs::write(&config, format!("{text}[channels.{id}]\nmanaged = false\n")).unwrap();
     agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
-    let said = agent.refusal(&line);
-    assert!(said.contains("unmanaged"), "{said}");
+    let error = agent.refusal(&line);
+    assert!(error.contains("unmanaged"), "{error}");
     assert_eq!(local_sat(&fake, 2), before + 200_000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let mut agent = start(&found(&fake, place.path(), &Task::ALL), "# a comment");
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let mut agent = start(&lightning_table(&fake, lnd_dir.path(), &Task::ALL), "# a comment");
     let status = agent.until(&["status"], |status| status["channels"][0]["fee_ppm"].is_i64());
     let ours = fake.with(|node| node.policy(chan_id(0)).fee_rate_milli_msat);
     assert_eq!(status["channels"][0]["fee_ppm"], ours);
     assert!(status["channels"][0]["peer_fee_ppm"].is_i64(), "{status}");
 
     let page = ControlClient::new(agent.path("control.sock"));
-    let (id, before) = (ChannelId(chan_id(2)).to_string(), local_sat(&fake, 2));
+    let id = ChannelId(chan_id(2)).to_string();
+    let before = local_sat(&fake, 2);
     let order = |dry_run| {
-        let (to, amount_sat) = (id.clone(), 100_000);
+        let to = id.clone();
+        let amount_sat = 100_000;
         page.ask(ControlRequest::RunRebalance {
             from: None,
             to,
@@ -353,11 +366,13 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_permission_is_reported_at_the_start_and_refuses_approval() {
-    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let agent = start(&found(&fake, place.path(), &[Task::Observe]), "mode = \"suggest\"");
-    let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
-    let said = agent.refusal(&["approve", told["approvals"][0]["id"].as_str().unwrap()]);
-    assert!(said.contains("does not allow payments"), "{said}");
+    let fake = Fake::start(lopsided(now_s())).await;
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let agent =
+        start(&lightning_table(&fake, lnd_dir.path(), &[Task::Observe]), "mode = \"suggest\"");
+    let approvals = agent.until(&["approvals"], |approvals| !approvals["approvals"][0].is_null());
+    let error = agent.refusal(&["approve", approvals["approvals"][0]["id"].as_str().unwrap()]);
+    assert!(error.contains("does not allow payments"), "{error}");
     agent.until(&["events", "--kind", "permission_missing"], |events| !events[0].is_null());
     assert!(agent.text("permissions rebalance").contains("SendToRouteV2"));
 }

@@ -19,7 +19,8 @@ struct Node {
 }
 
 impl Node {
-    /// Its channels were opened 200 days ago, all in one block and with the same output index.
+    /// Starts a node whose channels were opened 200 days ago, in one block and with the same output
+    /// index.
     fn start(lists_moves: bool) -> Self {
         let mut model = sample();
         model.forwards.clear();
@@ -48,7 +49,7 @@ impl Node {
         self.fake.accounts(|accounts| accounts.events.push(event));
     }
 
-    /// It earns one sat.
+    /// Adds a forward that earns one sat.
     fn forward(&self, number: u64, at_s: u64) {
         self.fake.with(|node| node.settle(number, at_s, 1_000, 1_000));
         let htlc = json!({ "payment_id": number.to_string(), "fees_msat": 1_000 });

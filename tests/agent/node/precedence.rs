@@ -1,7 +1,8 @@
-//! The table of `docs/spec/precedence.md`.
+//! Checks which agent, configuration and node a command chooses, as `docs/spec/precedence.md`
+//! specifies.
 
 use crate::common::{Agent, free_address};
-use crate::node::{found, now_s};
+use crate::node::{lightning_table, now_s};
 use debal_lightning::node::permission::Task;
 use debal_test_support::system_directory;
 use debal_tests::lnd_fake::{Fake, Fault, lopsided};
@@ -38,7 +39,7 @@ const CONFIG_COMMANDS: &[&str] =
     &["agent --check", "doctor", "permissions", "permissions --bake", "set", "limits"];
 /// Commands that use an agent's node, or one that is named.
 const NODE_COMMANDS: &[&str] = &[REBALANCE, "profit", "advise", "fees snapshot"];
-/// Commands that know no agent.
+/// Commands that never use an agent.
 const STANDALONE_COMMANDS: &[&str] = &["charge-lnd --dry-run -c rules.conf", "ring check ring.txt"];
 /// Commands that only read and write what their arguments name; and `top`, which needs a terminal.
 const OTHER_COMMANDS: &[&str] =
@@ -98,7 +99,7 @@ impl Shell {
         node.key = key.unwrap_or(node.key);
         let fake = Fake::start(node).await;
         std::fs::create_dir(self.home.path(directory)).unwrap();
-        found(&fake, &self.home.path(directory), &Task::ALL);
+        lightning_table(&fake, &self.home.path(directory), &Task::ALL);
         fake
     }
 
@@ -228,7 +229,7 @@ async fn variables_that_name_another_node_precede_the_installed_agent() {
     shell.create("debal", "debal.toml", "not TOML");
     assert!(NODE_COMMANDS.iter().all(|line| shell.reads(line, &other)));
 
-    // Nor do its books stand in for a node that is offline.
+    // The agent's books are not used in place of another node that is offline.
     let offline = free_address().to_string();
     shell.export("LND_GRPC_HOST", &offline);
     shell.assert_all_print(&["profit", "advise"], "--json", "{\"error\":");

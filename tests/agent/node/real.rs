@@ -1,4 +1,4 @@
-//! The same agent beside real lnd nodes, where `tests/lnd/build.sh` has made them.
+//! Runs the agent beside real lnd nodes, if `tests/lnd/build.sh` has built them.
 
 use super::{fee_changes, start, start_with_rules, wait_for_polls};
 use crate::common::Agent;
@@ -11,8 +11,8 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The `[lightning]` table for node 0 of a ring, with exactly the permissions of these tasks.
-pub fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
-    let file = place.join(format!("{}.macaroon", tasks.len()));
+pub fn real(lab: &lab::Lab, lnd_dir: &Path, tasks: &[Task]) -> String {
+    let file = lnd_dir.join(format!("{}.macaroon", tasks.len()));
     let line = bake_macaroon(tasks);
     let save = format!("--save_to={}", file.display());
     let rights = line.split(' ').filter(|word| word.starts_with("uri:"));
@@ -48,8 +48,8 @@ pub fn forward(lab: &lab::Lab, sat: u64) {
     });
 }
 
-/// Payments that node 0 tried, and invoices that it made.
-fn touched(lab: &lab::Lab) -> usize {
+/// The number of payments that node 0 has tried, plus the invoices that it has created.
+fn payments_and_invoices(lab: &lab::Lab) -> usize {
     let count = |words: &[&str], field: &str| {
         lab.try_cli(0, words).unwrap()[field].as_array().map_or(0, Vec::len)
     };
@@ -97,19 +97,19 @@ fn profit_counts_another_tools_rebalance(lab: &lab::Lab, agent: &Agent) {
 
 #[needs(lnd)]
 #[test]
-fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told() {
+fn the_agent_observes_a_real_node_with_a_read_only_macaroon_and_acts_when_allowed() {
     let lab = ring();
-    let place = tempfile::tempdir().unwrap();
+    let lnd_dir = tempfile::tempdir().unwrap();
     forward(&lab, 350_000);
     forward(&lab, 350_000);
     lab.pay_next(1, 400_000);
 
-    let lightning = real(&lab, place.path(), &[Task::Observe]);
+    let lightning = real(&lab, lnd_dir.path(), &[Task::Observe]);
     let watching = start(&lightning, "");
-    let told = watching.until(&["approvals"], |told| !told["would"][0].is_null());
-    let would = told["would"][0].clone();
+    let approvals = watching.until(&["approvals"], |approvals| !approvals["would"][0].is_null());
+    let would = approvals["would"][0].clone();
     wait_for_polls(&watching, 4);
-    assert_eq!(touched(&lab), 0, "an observer pays nothing and asks for no payment");
+    assert_eq!(payments_and_invoices(&lab), 0, "an observer pays nothing and asks for no payment");
     drop(watching);
 
     let local = |status: &Value| {
@@ -117,7 +117,7 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
         let found = channels.into_iter().find(|channel| channel["channel"] == would["to"]);
         found.and_then(|channel| channel["local_msat"].as_u64()).unwrap_or(0)
     };
-    let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
+    let lightning = real(&lab, lnd_dir.path(), &[Task::Observe, Task::Settle]);
     let mut acting = start(&lightning, "mode = \"act\"");
     let before = local(&acting.until(&["status"], |status| local(status) > 0));
     let after = acting.until(&["status"], |status| local(status) >= before.max(400_000_000));
@@ -128,8 +128,8 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
     assert_eq!(acting.json(&["payments", "--direction", "forwarded"])[1]["amount_sat"], 350_000);
     profit_counts_another_tools_rebalance(&lab, &acting);
 
-    let lightning = real(&lab, place.path(), &Task::ALL);
-    let asking = start_with_rules(&lightning, "mode = \"suggest\"", place.path());
+    let lightning = real(&lab, lnd_dir.path(), &Task::ALL);
+    let asking = start_with_rules(&lightning, "mode = \"suggest\"", lnd_dir.path());
     let changed = || {
         let report = lab.try_cli(0, &["feereport"]).unwrap();
         let channels = report["channel_fees"].as_array().unwrap();
@@ -146,11 +146,11 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
 #[needs(lnd)]
 #[test]
 fn only_one_agent_marks_a_node_that_deletes_cancelled_invoices() {
-    let place = tempfile::tempdir().unwrap();
+    let lnd_dir = tempfile::tempdir().unwrap();
     let ports = debal_lightning::ports::reserve_many(Ground::ports(1)).unwrap();
     let options = ["--gc-canceled-invoices-on-the-fly"];
     let ground =
-        Ground::start(&lab::programs().unwrap(), place.path(), 1, ports, &options).unwrap();
+        Ground::start(&lab::programs().unwrap(), lnd_dir.path(), 1, ports, &options).unwrap();
     let lightning = format!(
         "grpc = \"127.0.0.1:{}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"",
         ground.node_ports(0)[0],
@@ -180,14 +180,14 @@ fn only_one_agent_marks_a_node_that_deletes_cancelled_invoices() {
 #[test]
 fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     let lab = ring();
-    let place = tempfile::tempdir().unwrap();
+    let lnd_dir = tempfile::tempdir().unwrap();
     (0..4).for_each(|_| forward(&lab, 175_000));
     lab.pay_next(1, 400_000);
 
-    let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
+    let lightning = real(&lab, lnd_dir.path(), &[Task::Observe, Task::Settle]);
     let advised = start(&lightning, "policy = \"rule\"");
-    let told = advised.until(&["approvals"], |told| !told["would"][0].is_null());
-    let why = ["why", told["would"][0]["to"].as_str().unwrap()];
+    let approvals = advised.until(&["approvals"], |approvals| !approvals["would"][0].is_null());
+    let why = ["why", approvals["would"][0]["to"].as_str().unwrap()];
     // The first poll can miss the newest forward, and the advice depends on all four.
     let has_all = |why: &Value| why["fees"]["demand_out_msat_per_day"] == 4 * 175_000_000 / 7;
     let advice = advised.until(&why, has_all)["advice"].clone();
@@ -219,11 +219,12 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
         // A data directory would name an agent.
         command.env_remove("DEBAL_DATA_DIR");
         command.args(["rebalance", "--dry-run", "--to-half", "--max-ppm=1", "--network=regtest"]);
-        command.args(options).arg("--state-dir=.").current_dir(place.path());
+        command.args(options).arg("--state-dir=.").current_dir(lnd_dir.path());
         let done = command.env("LND_DIR", &directory).env("LND_GRPC_HOST", grpc).output().unwrap();
         assert!(matches!(done.status.code(), Some(0 | 4 | 5)), "{done:?}");
     };
-    let (grpc, lnddir) = (format!("127.0.0.1:{port}"), directory.to_str().unwrap());
+    let grpc = format!("127.0.0.1:{port}");
+    let lnddir = directory.to_str().unwrap();
     rebalance(&grpc, &[]);
     rebalance("not an address", &["--grpc", &grpc, "--lnddir", lnddir]);
 }

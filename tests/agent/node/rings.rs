@@ -1,6 +1,6 @@
 //! The commands that add, change, show and end the rings of a node.
 
-use super::{found, now_s};
+use super::{lightning_table, now_s};
 use crate::common::Agent;
 use debal_lightning::node::permission::Task;
 use debal_tests::lnd_fake::{Fake, lopsided};
@@ -136,7 +136,7 @@ fn an_edit_of_the_only_list_keeps_the_restrictions_and_needs_half_of_the_partner
 async fn the_doctor_warns_of_lists_that_can_fill_the_inbound_slots() {
     let agent = Agent::new();
     let fake = Fake::start(lopsided(now_s())).await;
-    let node = found(&fake, agent.directory(), &Task::ALL);
+    let node = lightning_table(&fake, agent.directory(), &Task::ALL);
     let command = format!("doctor --lnd-conf {}", agent.path("lnd.conf").display());
 
     for (partners, conf, warns) in
@@ -172,7 +172,7 @@ fn one_owner_saves_the_nodes_and_no_limit() {
 async fn a_running_agent_shows_all_rings_and_ends_the_named_one() {
     let mut agent = Agent::new();
     let fake = Fake::start(lopsided(now_s())).await;
-    let node = found(&fake, agent.directory(), &Task::ALL);
+    let node = lightning_table(&fake, agent.directory(), &Task::ALL);
     agent.write("debal.toml", &format!("[lightning]\n{node}\n"));
     agent.start();
     let status = agent.until("status", |status| status["node"].is_string());

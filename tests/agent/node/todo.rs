@@ -5,7 +5,7 @@
 pub(crate) mod chrome;
 
 use crate::common::{Agent, free_address};
-use crate::node::{found, now_s};
+use crate::node::{lightning_table, now_s};
 use debal::Daemon;
 use debal::daemon::{Error, Mode, Remedy, TodoItem, TodoKind};
 use debal_lightning::node::permission::Task;
@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// A daemon in suggest mode that proposes a rebalance, and a new fee for each channel.
 async fn start(user: &Agent, fake: &Fake) -> Daemon {
-    let lightning = found(fake, user.directory(), &Task::ALL);
+    let lightning = lightning_table(fake, user.directory(), &Task::ALL);
     user.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
     let settings = "[fees]\nrules = \"rules.conf\"\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000";
     user.write("debal.toml", &format!("{settings}\n[lightning]\n{lightning}\n"));
@@ -98,8 +98,8 @@ async fn a_program_runs_a_node_in_suggest_mode() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_limit_that_holds_a_gain_back_is_listed_with_a_command_that_lifts_it() {
     let fake = Fake::start(lopsided(now_s())).await;
-    let place = tempfile::tempdir().unwrap();
-    let lightning = found(&fake, place.path(), &Task::ALL);
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
     let agent = crate::node::start(&lightning, "mode = \"observe\"\nbudget_day_sat = 0");
     let only = |kind: &str| {
         let mut status = agent.until("status", |status| status["todo"][0]["kind"] == kind);
@@ -123,8 +123,11 @@ async fn a_channel_that_sold_only_on_one_day_long_ago_gets_one_small_trial() {
     }
     node.channel(chan_id(2)).channel.local_balance = 55_000;
     let fake = Fake::start(node).await;
-    let place = tempfile::tempdir().unwrap();
-    let agent = crate::node::start(&found(&fake, place.path(), &Task::ALL), "mode = \"suggest\"");
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let agent = crate::node::start(
+        &lightning_table(&fake, lnd_dir.path(), &Task::ALL),
+        "mode = \"suggest\"",
+    );
     let status = agent.until("status", |status| status["todo"][0]["kind"] == "rebalance");
     let trial = &status["todo"][0];
     assert_eq!(trial["remedy"]["amount_sat"], 100_000);

@@ -1,6 +1,6 @@
 //! An unattended agent: edited files, outages, changing channel ids, a second agent.
 
-use super::{found, local_sat, now_s, start, start_with_rules, wait_for_polls};
+use super::{lightning_table, local_sat, now_s, start, start_with_rules, wait_for_polls};
 use crate::common::Agent;
 use debal::daemon::ChannelId;
 use debal_lightning::node::permission::Task;
@@ -11,17 +11,17 @@ use serde_json::{Value, json};
 /// A scripted lnd whose channel 2 is worth a rebalance from channel 0.
 struct Node {
     fake: Fake,
-    place: tempfile::TempDir,
-    /// Its `[lightning]` table.
+    lnd_dir: tempfile::TempDir,
+    /// The `[lightning]` table for this node.
     table: String,
 }
 
 impl Node {
     async fn start() -> Self {
         let fake = Fake::start(lopsided(now_s())).await;
-        let place = tempfile::tempdir().unwrap();
-        let table = found(&fake, place.path(), &Task::ALL);
-        Self { fake, place, table }
+        let lnd_dir = tempfile::tempdir().unwrap();
+        let table = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
+        Self { fake, lnd_dir, table }
     }
 
     fn payments(&self) -> usize {
@@ -87,8 +87,8 @@ async fn only_one_of_two_agents_pays() {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 pub(super) async fn each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows() {
     let node = Node::start().await;
-    let macaroon = node.place.path().join("debal.macaroon");
-    let aside = node.place.path().join("aside");
+    let macaroon = node.lnd_dir.path().join("debal.macaroon");
+    let aside = node.lnd_dir.path().join("aside");
     std::fs::rename(&macaroon, &aside).unwrap();
     let agent = start(&node.table, "");
     assert!(events(&agent, "node_away", 1)[0].contains("no debal.macaroon"));
@@ -187,7 +187,7 @@ async fn fee_commands_use_the_agents_node_and_history_and_a_foreign_change_is_re
     let rate = || node.fake.with(|lnd| lnd.policy(chan_id(0)).fee_rate_milli_msat);
     let before = rate();
     let settings = "mode = \"act\"\nbudget_day_sat = 0";
-    let mut agent = start_with_rules(&node.table, settings, node.place.path());
+    let mut agent = start_with_rules(&node.table, settings, node.lnd_dir.path());
     events(&agent, "fee_changed", 2);
     wait_for_polls(&agent, 1);
     node.fake.with(|lnd| lnd.policy(chan_id(2)).fee_rate_milli_msat = 900);

@@ -14,7 +14,7 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_takes_one_agent_which_stops_in_order_on_a_signal() {
+async fn a_directory_allows_one_agent_which_stops_cleanly_on_a_signal() {
     let (lnd, mut agent) = beside_lnd().await;
     agent.write("debal.toml", &lightning_table(&lnd));
     agent.start();

@@ -38,7 +38,7 @@ impl Harness {
         self.network.members.iter().position(|member| member.key == key)
     }
 
-    /// The node's sides of its channels; none while it does not respond.
+    /// The node's sides of its channels. The list is empty while the node does not respond.
     pub(super) fn sides(&self, node: usize) -> Vec<Side> {
         let graph = self.query(node, "/v1/graph");
         let side = |channel: &Value| {

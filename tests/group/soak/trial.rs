@@ -259,7 +259,8 @@ impl Trial {
             self.soak.harness.start_node(member);
             self.connect_customers();
 
-            // Or the customers would avoid that node for hours, and no longer drain the ring.
+            // Otherwise the customers would avoid that node for hours, and no longer drain the
+            // ring.
             for customer in CUSTOMERS {
                 self.soak.harness.lncli(customer, &["resetmc"]);
             }

@@ -9,7 +9,7 @@ use std::env::{split_paths, var_os};
 use std::path::PathBuf;
 
 const BROWSERS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
-/// It updates its own time stamp, so that cargo checks the requirements again.
+/// This script updates its own time stamp, so that cargo checks the requirements again.
 const LND_BUILD_SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../lnd/build.sh");
 
 /// Marks a test as ignored, with the reason, unless all its requirements are met.
@@ -50,7 +50,7 @@ fn parse(code: &str) -> TokenStream {
     code.parse().expect("generated code is valid")
 }
 
-/// Looks where `debal_nodes::lnd::programs` does.
+/// Looks for lnd in the same places as `debal_nodes::lnd::programs`.
 fn has_lnd() -> bool {
     let path = |variable| var_os(variable).map(PathBuf::from);
     let cache = path("XDG_CACHE_HOME").or_else(|| Some(path("HOME")?.join(".cache")));

@@ -1,7 +1,7 @@
 //! `debal fees rollback` and `report`, after a change that has halved the income of all channels.
 
 use crate::common::Agent;
-use crate::node::{found, now_s, real};
+use crate::node::{lightning_table, now_s, real};
 use debal_fees::NodeState;
 use debal_fees::learn::DAY_S;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
@@ -17,8 +17,8 @@ const NEW_RATES: [i64; 2] = [4_000; 2];
 struct Operator(Agent);
 
 impl Operator {
-    /// Raises both rates, and then rewrites the history: that was four days ago, and the channels
-    /// have since earned half as much as in the month before.
+    /// Raises both rates, and then backdates that change by four days. The history shows that the
+    /// channels have since earned half as much as in the month before.
     fn after_a_loss(lightning: &str) -> Self {
         let agent = Agent::new();
         let config = format!("[fees]\nrules = \"rules.conf\"\n[lightning]\n{lightning}\n");
@@ -76,8 +76,8 @@ async fn rollback_follows_only_the_threshold_of_the_rule_file_unless_an_option_i
     let mut node = lopsided(now_s());
     node.forwards.clear();
     let lnd = Fake::start(node).await;
-    let place = tempfile::tempdir().unwrap();
-    let lightning = found(&lnd, place.path(), &Task::ALL);
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let lightning = lightning_table(&lnd, lnd_dir.path(), &Task::ALL);
     let operator = Operator::after_a_loss(&lightning);
 
     assert_eq!(operator.due("rollback_threshold = 0.95", "--execute"), 0);

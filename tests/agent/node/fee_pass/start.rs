@@ -1,7 +1,7 @@
 //! The start of learned fees on a node whose rate has risen since its sales.
 
 use crate::common::Agent;
-use crate::node::{found, now_s, start_with, wait_for_polls};
+use crate::node::{lightning_table, now_s, start_with, wait_for_polls};
 use debal_fees::learned::RULE_FILE;
 use debal_lightning::node::permission::Task;
 use debal_tests::lnd_fake::proto::lnrpc::{Hop, Route};
@@ -14,21 +14,21 @@ const RAISED_PPM: i64 = 2_600;
 
 struct Node {
     lnd: Fake,
-    place: TempDir,
+    lnd_dir: TempDir,
     lightning: String,
 }
 
 impl Node {
-    /// Its drained channel has sold at 2,000 ppm.
+    /// Starts a node whose drained channel has sold at 2,000 ppm.
     async fn new() -> Self {
         let lnd = Fake::start(lopsided(now_s())).await;
         lnd.with(|node| node.policy(chan_id(2)).fee_rate_milli_msat = RAISED_PPM);
-        let place = tempfile::tempdir().unwrap();
-        let lightning = found(&lnd, place.path(), &Task::ALL);
-        Self { lnd, place, lightning }
+        let lnd_dir = tempfile::tempdir().unwrap();
+        let lightning = lightning_table(&lnd, lnd_dir.path(), &Task::ALL);
+        Self { lnd, lnd_dir, lightning }
     }
 
-    /// The records that an automatic rebalance into the drained channel leaves.
+    /// Adds the records that an automatic rebalance into the drained channel leaves.
     fn add_marked_rebalance(&self, at_s: u64) {
         let hop = |chan_id, key: &str| Hop { chan_id, pub_key: key.into(), ..Hop::default() };
         let hops = vec![hop(chan_id(0), PEERS[0]), hop(1, PEERS[1]), hop(chan_id(2), OWN_KEY)];
@@ -43,7 +43,7 @@ impl Node {
     }
 
     fn choose(&self, start: &str) -> PathBuf {
-        let path = self.place.path().join("rules.conf");
+        let path = self.lnd_dir.path().join("rules.conf");
         debal_text::replace(&path, RULE_FILE.replace("my_rates", start).as_bytes()).unwrap();
         path
     }

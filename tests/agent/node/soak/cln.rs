@@ -1,4 +1,5 @@
-//! Shows the world through the scripted Core Lightning, with the real hold plugins.
+//! Presents the simulated world to the agent as a scripted Core Lightning, with the real hold
+//! plugins.
 
 use super::world::{Backend, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, Random, World};
 use super::world::{digest, hex, key, scid};

@@ -1,6 +1,6 @@
 //! The agent's clock, which libfaketime holds still until the test moves it.
 //!
-//! It moves only while every thread of the agent and of its node waits. No timeout can therefore
+//! The clock moves only while every thread of the agent and of its node waits, so no timeout can
 //! expire because the machine is slow.
 
 use debal_test_support::wait_for;
@@ -20,7 +20,7 @@ const LIMIT: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(2);
 
 pub struct Clock {
-    /// Runs the node and the webhook.
+    /// The runtime of the node and the webhook.
     pub runtime: Runtime,
     /// The directories of that runtime's threads in `/proc`.
     server_threads: Arc<Mutex<BTreeSet<PathBuf>>>,
@@ -45,7 +45,8 @@ fn switches_in(states: &[char], thread: &Path) -> Option<String> {
     state.starts_with(states).then(|| switches.to_owned())
 }
 
-/// The same if it waits for an event. SQLite sleeps in real time between attempts at a lock.
+/// A thread's counts of context switches, if it waits for an event. A sleep does not count, because
+/// SQLite sleeps in real time between attempts at a lock.
 fn idle_switches(thread: &Path) -> Option<String> {
     let switches = switches_in(&['S', 'Z'], thread)?;
     let function = read_to_string(thread.join("wchan")).unwrap_or_default();

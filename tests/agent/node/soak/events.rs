@@ -155,7 +155,7 @@ impl Run {
         });
     }
 
-    /// A pass falls into a short disconnection.
+    /// Disconnects the affected channels briefly, so that one pass sees them offline.
     fn reconnect(&mut self, is_affected: impl Fn(&Channel) -> bool) {
         let world = &mut self.machine.world;
         for channel in world.channels.iter_mut().filter(|channel| is_affected(channel)) {

@@ -1,4 +1,4 @@
-//! The ids that a script keeps open, and the rules that their messages must follow.
+//! Tracks the open warning ids as an operator's script would, and checks the messages of each.
 
 use super::webhook::{Closing, Warning};
 use super::world::{Direction, World};

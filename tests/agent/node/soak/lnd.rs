@@ -1,4 +1,4 @@
-//! Shows the world through the scripted lnd.
+//! Presents the simulated world to the agent as a scripted lnd.
 
 use super::world::{Backend, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, Random, World};
 use super::world::{digest, hex, key};

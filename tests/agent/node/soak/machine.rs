@@ -148,7 +148,8 @@ impl Machine {
         self.node.collect(&mut self.world);
     }
 
-    /// Shows the changed world, whose time must have advanced by at least the agent's interval.
+    /// Publishes the world to the node, and runs the agent. The world's time must have advanced by
+    /// at least the agent's interval.
     pub fn run_round(&mut self) {
         self.node.publish(&self.world);
         self.finish_round();
@@ -186,7 +187,7 @@ impl Machine {
         warnings.map(|warning| warning["id"].as_str().unwrap().to_owned()).collect()
     }
 
-    /// The books of the node's whole life.
+    /// The output of `debal profit` for the node's whole history.
     pub fn profit(&self) -> Value {
         let mut command = self.agent.command();
         clock::start_at(&mut command, self.world.now_s);

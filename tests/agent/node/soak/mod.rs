@@ -1,4 +1,4 @@
-//! The real `debal` process through weeks of a node's life. See `docs/dev/testing.md`.
+//! Runs the real `debal` process through simulated weeks of a node. See `docs/dev/testing.md`.
 
 mod cln;
 mod clock;

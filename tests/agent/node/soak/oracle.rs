@@ -43,9 +43,9 @@ pub struct Delivery {
 /// The contents of a data directory, as far as the checks depend on them.
 #[derive(Clone, Default)]
 pub struct Knowledge {
-    /// It has read this many flows.
+    /// The number of flows that the agent has read.
     flows: usize,
-    /// The indices of the payments among them of which it has no record.
+    /// The indices of the payments among those flows of which the agent has no record.
     lost: BTreeSet<usize>,
     ids: Ids,
 }
@@ -58,13 +58,13 @@ pub struct Oracle {
     has_role: bool,
     unanswered: Option<Delivery>,
     ids: Ids,
-    /// A warning keeps its target when channels close.
+    /// The highest capacity so far, because a warning keeps its target when channels close.
     most_capacity_sat: u64,
     /// When the last peer enables its side after a power cut.
     pub peers_return_s: u64,
     /// Up to this time, lnd's payments have been deleted.
     pub deleted_until_s: u64,
-    /// Up to this time, the agent may not have them either.
+    /// Up to this time, the agent may have lost its records of them too.
     lost_until_s: u64,
     /// The indices of the payments of which the agent has no record.
     lost: BTreeSet<usize>,
@@ -72,7 +72,7 @@ pub struct Oracle {
     lacks_sales: BTreeSet<u64>,
     /// The last loss of data. The agent does not know when earlier closes took their balance.
     rebuilt_s: u64,
-    /// How often purchases were lost, each time renewing up to one limit.
+    /// The number of times that purchases were lost. Each loss can renew the payback limit once.
     renewals: u64,
 }
 
@@ -303,7 +303,7 @@ impl Oracle {
         }
     }
 
-    /// Compares the warnings of the same life on the other implementation.
+    /// Compares the warnings with those of the same scenario on the other implementation.
     pub fn compare(&mut self, other: Self) {
         let is_alike = |(one, other): (&Delivery, &Delivery)| {
             one.at_s.abs_diff(other.at_s) <= GRACE_S

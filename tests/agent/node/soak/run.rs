@@ -1,4 +1,4 @@
-//! One seeded life of a node: customers, events, and an operator who answers warnings.
+//! Runs one seeded scenario: customers, events, and an operator who answers warnings.
 
 use super::events::{Event, other_rebalance};
 use super::machine::{Backup, Implementation, Machine};
@@ -15,7 +15,7 @@ pub struct Scenario {
     /// Whether the operator declares the role at each installation, or never.
     pub has_role: bool,
     pub days: u64,
-    /// Each of them occurs once, in a random order, before any is repeated.
+    /// Each event occurs once, in a random order, before any is repeated.
     pub events: Vec<Event>,
 }
 
@@ -28,7 +28,7 @@ pub struct Run {
     pub backup: Backup,
     /// The oracle's record of that backup.
     pub backed_up: Knowledge,
-    /// The same node at the same fee rates, but without the agent's rebalances.
+    /// A copy of the node at the same fee rates, but without the agent's rebalances.
     unmanaged: World,
     swaps: u64,
 }
@@ -127,7 +127,7 @@ impl Run {
         self.check();
     }
 
-    /// Half a day.
+    /// Simulates half a day.
     fn step(&mut self) {
         // Customers come at the same times, however long the agent's rounds have taken.
         let world = &mut self.machine.world;

@@ -1,4 +1,4 @@
-//! Short lives on the soak's machine, each with one situation that must start no swap.
+//! Short scenarios on the soak's machine, each with one situation that must start no swap.
 
 use super::events::ENABLED_AFTER_S;
 use super::machine::{Implementation, Machine};
@@ -19,7 +19,7 @@ fn node(business: Business, local_percents: &[u64]) -> World {
 }
 
 /// Adds 40 days, each with four such payments and then `daily`.
-fn live(world: &mut World, payment: Flow, daily: impl Fn(&mut World, u64)) {
+fn add_history(world: &mut World, payment: Flow, daily: impl Fn(&mut World, u64)) {
     for day in 1..=40 {
         for _ in 0..4 {
             world.now_s += 6 * HOUR_S;
@@ -56,7 +56,7 @@ fn proposal(machine: &mut Machine, question: &str) -> String {
 #[test]
 fn unrecognised_swaps_of_a_shop_raise_a_question_and_a_payers_role_makes_it_a_warning() {
     let mut world = node(Business::Payer, &[10]);
-    live(&mut world, own(Direction::Receive, 100_000), |world, day| {
+    add_history(&mut world, own(Direction::Receive, 100_000), |world, day| {
         assert!(!day.is_multiple_of(3) || world.settle(own(Direction::Send, 1_200_000)));
     });
     let mut machine = Machine::new(Implementation::Cln, world);
@@ -76,7 +76,7 @@ fn receipts_that_refill_forwards_are_in_doubt_only_without_an_older_payment() {
     let mut world = node(Business::Shop, &[90, 90]);
     assert!(world.settle(own(Direction::Send, 1_000)));
     let forward = Flow::new(Kind::Forward, 100_000_000, 0).between(0, 1);
-    live(&mut world, forward, |world, _| {
+    add_history(&mut world, forward, |world, _| {
         assert!(world.settle(Flow::new(Kind::OtherRebalance, 400_000_000, 0).between(1, 0)));
     });
 
@@ -98,7 +98,7 @@ fn receipts_that_refill_forwards_are_in_doubt_only_without_an_older_payment() {
 #[test]
 fn after_a_power_cut_a_disabled_side_is_awaited_for_half_an_hour() {
     let mut world = node(Business::Shop, &[10, 80]);
-    live(&mut world, own(Direction::Receive, 100_000), |world, _| {
+    add_history(&mut world, own(Direction::Receive, 100_000), |world, _| {
         world.channels[0].local_msat = 1_000_000_000;
     });
     let mut machine = Machine::new(Implementation::Lnd, world);
@@ -119,7 +119,7 @@ fn after_a_power_cut_a_disabled_side_is_awaited_for_half_an_hour() {
 #[test]
 fn core_lightnings_opening_channel_reduces_the_amount() {
     let mut world = node(Business::Payer, &[20]);
-    live(&mut world, own(Direction::Send, 100_000), |world, _| {
+    add_history(&mut world, own(Direction::Send, 100_000), |world, _| {
         world.channels[0].local_msat = 2_000_000_000;
     });
     let mut machine = Machine::new(Implementation::Cln, world);

@@ -30,7 +30,7 @@ pub fn scid(id: u64) -> String {
     ChannelId(id).to_string()
 }
 
-/// Seeded numbers that no upgrade of a dependency changes.
+/// A seeded generator whose sequence does not depend on any dependency's version.
 #[derive(Clone)]
 pub struct Random(u64);
 
@@ -93,7 +93,7 @@ pub struct Channel {
     pub alias: Option<u64>,
     pub peer: u64,
     pub capacity_msat: u64,
-    /// With the held HTLC.
+    /// Includes the held HTLC.
     pub local_msat: u64,
     pub fee_ppm: u64,
     /// Customers pay up to a random multiple of this rate.
@@ -200,12 +200,12 @@ impl HubChannel {
 pub struct World {
     pub business: Business,
     pub now_s: u64,
-    /// The closed ones too.
+    /// All channels, including the closed ones.
     pub channels: Vec<Channel>,
     /// The node's channels that have not confirmed. Only Core Lightning shows them.
     pub opening: Vec<Channel>,
     pub hub_channels: Vec<HubChannel>,
-    /// Nothing is ever deleted from it.
+    /// All flows so far. None is ever deleted.
     pub flows: Vec<Flow>,
     random: Random,
 }
@@ -322,7 +322,7 @@ impl World {
         indices.max_by_key(|index| self.usable_msat(*index, direction)).unwrap()
     }
 
-    /// Returns whether the flow fits.
+    /// Applies a flow if the balances allow it, and returns whether they did.
     pub fn settle(&mut self, flow: Flow) -> bool {
         let fits = |channel: Option<usize>, direction, msat| {
             channel.is_none_or(|index| self.usable_msat(index, direction) >= msat)
@@ -429,13 +429,13 @@ impl World {
     }
 }
 
-/// A scripted node that shows a [`World`].
+/// A scripted node that presents a [`World`] to the agent.
 pub trait Backend {
     /// The agent's settings for it, as arguments of `debal set`.
     fn settings(&self) -> Vec<String>;
-    /// Shows the present channels, and the flows that are new. No payment may be in flight.
+    /// Updates the node's channels, and adds the new flows. No payment may be in flight.
     fn publish(&mut self, world: &World);
-    /// Takes the agent's new rebalances and fee rates into the world.
+    /// Copies the agent's new rebalances and fee rates into the world.
     fn collect(&mut self, world: &mut World);
     fn set_time(&self, now_s: u64);
     fn set_running(&self, is_running: bool);

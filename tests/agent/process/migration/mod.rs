@@ -1,4 +1,4 @@
-//! What a member of a version 1 network meets when it upgrades. Release 0.1.9 wrote the samples.
+//! Upgrades a member of a version 1 network. Release 0.1.9 wrote the sample files.
 
 use crate::common::Agent;
 use crate::process::released::lnd::{beside_lnd, lightning_table};

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 /// A scripted lnd with one full and one drained channel, and a directory with its credentials.
 pub async fn beside_lnd() -> (Fake, Agent) {
-    let (lnd, node) = (Fake::start(lopsided(unix_time().as_secs())).await, Agent::new());
+    let lnd = Fake::start(lopsided(unix_time().as_secs())).await;
+    let node = Agent::new();
     node.write("tls.cert", lnd.certificate_pem());
     std::fs::write(node.path("debal.macaroon"), lnd.admin_macaroon()).unwrap();
     node.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
@@ -23,7 +24,8 @@ pub fn lightning_table(lnd: &Fake) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_alone_beside_lnd_keeps_its_output() {
-    let (mut released, (lnd, mut node)) = (Snapshot::open("output-alone"), beside_lnd().await);
+    let mut released = Snapshot::open("output-alone");
+    let (lnd, mut node) = beside_lnd().await;
     let snapshot = &mut released;
     let settings = "[fees]\nmargin = 0.1\nrules = \"rules.conf\"\n[caps]\nfee_max_ppm = 5000\n\
                     [rebalancing]\ninterval_s = 1\nmode = \"suggest\"\n";
@@ -37,7 +39,8 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
         Some(found?["id"].as_str()?.to_owned())
     };
     let waiting = |fee| id(&node.until("approvals", |list| id(list, fee).is_some()), fee).unwrap();
-    let (fee, rebalance) = (waiting(true), waiting(false));
+    let fee = waiting(true);
+    let rebalance = waiting(false);
     // The status has its times only while a channel is about to be depleted or full.
     node.poll(snapshot, &["approvals", "status", &format!("why {}", chan_id(2))]);
     node.check_as(snapshot, "approve REBALANCE", &format!("approve {rebalance}"));
@@ -73,7 +76,8 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_that_connect_to_lnd_keep_their_output() {
-    let (mut snapshot, (lnd, node)) = (Snapshot::open("output-lnd"), beside_lnd().await);
+    let mut snapshot = Snapshot::open("output-lnd");
+    let (lnd, node) = beside_lnd().await;
     node.write("ring.txt", &[OWN_KEY, PEERS[0], PEERS[1]].join("\n"));
     let access = format!("--grpc {} --cert-path tls.cert --macaroon debal.macaroon", lnd.grpc());
     for line in [

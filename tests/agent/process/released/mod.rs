@@ -62,7 +62,8 @@ fn channel_peer_and_notification_settings_are_accepted() {
 
 #[test]
 fn commands_that_need_no_node_keep_their_output() {
-    let (mut snapshot, node) = (Snapshot::open("output-offline"), Agent::new());
+    let mut snapshot = Snapshot::open("output-offline");
+    let node = Agent::new();
     let source = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
     for (from, to) in [
         ("plan/tests/problem.json", "problem.json"),

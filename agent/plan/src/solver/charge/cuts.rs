@@ -16,7 +16,7 @@ use super::relax::State;
 const WALK_MAX: usize = 200_000_000;
 
 /// Whether there is time left.
-pub(super) type Clock<'w> = &'w mut dyn FnMut() -> bool;
+pub(super) type KeepGoing<'w> = &'w mut dyn FnMut() -> bool;
 
 /// Links walked between two looks at the clock.
 const WALK_ASKS: usize = 1_000_000;
@@ -40,18 +40,16 @@ impl Charges {
     }
 
     /// What they are where some links are decided: those that are on have paid what is left.
-    pub fn decided(&self, states: &[State]) -> Charges {
-        let mut charges = self.clone();
+    pub fn decided(mut self, states: &[State]) -> Charges {
         for (link, state) in states.iter().enumerate() {
-            let (left, refund) = (&mut charges.left[link], &mut charges.refund[link]);
             if *state == State::On {
-                charges.constant += std::mem::take(left);
+                self.constant += std::mem::take(&mut self.left[link]);
             }
             if *state == State::Off {
-                charges.constant += std::mem::take(refund);
+                self.constant += std::mem::take(&mut self.refund[link]);
             }
         }
-        charges
+        self
     }
 
     /// Turns charges below zero into refunds.
@@ -145,8 +143,6 @@ pub(super) struct Ascent<'a> {
     border: Vec<u32>,
     small: Vec<u32>,
     walked: usize,
-    /// The cuts raised since they were last taken, if they are wanted.
-    cuts: Option<Vec<(Cut, i128)>>,
 }
 
 impl<'a> Ascent<'a> {
@@ -169,29 +165,34 @@ impl<'a> Ascent<'a> {
             border,
             small,
             walked: 0,
-            cuts: None,
         }
     }
 
     /// Raises cuts until every set that a seed grows to over paid links is balanced, or `going`
     /// says that time is up. The set with the fewest links to pay for goes first.
-    pub fn raise(&mut self, states: &[State], charges: &mut Charges, going: Clock<'_>) {
+    pub fn raise(
+        &mut self,
+        states: &[State],
+        charges: &mut Charges,
+        going: KeepGoing<'_>,
+    ) -> Vec<(Cut, i128)> {
+        let mut raised = Vec::new();
         let mut asked = 0;
         self.walked = 0;
         if charges.left.iter().all(|left| *left == 0) {
-            return;
+            return raised;
         }
         let supplies = &self.tight.supplies;
         let seeds = (0u32..).zip(supplies).filter(|(_, supply)| **supply != 0);
         let mut queue: BinaryHeap<_> = seeds.map(|(seed, _)| Reverse((0usize, seed))).collect();
         while let Some(Reverse((size, seed))) = queue.pop() {
             if self.walked > WALK_MAX {
-                return;
+                break;
             }
             if self.walked - asked > WALK_ASKS {
                 asked = self.walked;
                 if !going() {
-                    return;
+                    break;
                 }
             }
             let side = if supplies[seed as usize] > 0 { Side::Surplus } else { Side::Deficit };
@@ -200,10 +201,12 @@ impl<'a> Ascent<'a> {
                 queue.push(Reverse((self.border.len(), seed)));
                 continue;
             }
-            if self.raise_one(excess, charges) {
+            if let Some(cut) = self.raise_one(excess, charges) {
+                raised.push((cut, excess));
                 queue.push(Reverse((self.border.len(), seed)));
             }
         }
+        raised
     }
 
     /// The set that `seed` reaches (or is reached from) over links with nothing left to pay, and
@@ -305,41 +308,22 @@ impl<'a> Ascent<'a> {
         }
     }
 
-    /// From now on the cuts that are raised are kept.
-    pub(crate) fn keep_cuts(&mut self) {
-        self.cuts = Some(Vec::new());
-    }
-
-    /// The cuts raised since the last call, and what links must carry over their borders. They are
-    /// no longer kept after [`Ascent::drop_cuts`].
-    pub(crate) fn take_cuts(&mut self) -> Vec<(Cut, i128)> {
-        self.cuts.as_mut().map(std::mem::take).unwrap_or_default()
-    }
-
-    /// From now on cuts are raised and forgotten.
-    pub(crate) fn drop_cuts(&mut self) {
-        self.cuts = None;
-    }
-
-    /// Takes as much as possible out of the charges at the border. False if nothing was left.
-    fn raise_one(&mut self, excess: i128, charges: &mut Charges) -> bool {
+    /// Gives the cut of the current border the largest weight that the remaining charges allow, and
+    /// deducts it from them. `None` if that weight is zero, or overflows.
+    fn raise_one(&mut self, excess: i128, charges: &mut Charges) -> Option<Cut> {
         let links = &self.tight.links;
         let capacity = |&number: &u32| i128::from(links[number as usize].capacity);
         let counts: Vec<i128> = self.border.iter().map(capacity).collect();
-        let cut = Cut::new(self.border.clone(), &counts, excess);
-        let Some(mut cut) = cut else { return false };
-        let Some(most) = cut.most(&charges.left).filter(|most| *most > 0) else { return false };
-        cut.weight = most;
+        let mut cut = Cut::new(self.border.clone(), &counts, excess)?;
+        cut.weight = cut.most(&charges.left).filter(|most| *most > 0)?;
         if cut.parts().any(|(_, part)| part.is_none()) {
-            return false;
+            return None;
         }
+
         for (number, part) in cut.parts() {
             charges.left[number as usize] -= part.unwrap_or(0);
         }
-        charges.constant += most;
-        if let Some(cuts) = &mut self.cuts {
-            cuts.push((cut, excess));
-        }
-        true
+        charges.constant += cut.weight;
+        Some(cut)
     }
 }

@@ -26,6 +26,9 @@ pub(super) fn offer(
     flows: &[i64],
     best: &mut Option<Incumbent>,
 ) -> Option<Vec<u32>> {
+    if best.as_ref().is_some_and(|best| problem.cost(flows) >= best.cost) {
+        return None;
+    }
     let mut flows = flows.to_vec();
     let below = |(link, &flow): (&super::ChargedLink, &i64)| flow > 0 && flow < link.minimum;
     if problem.links.iter().zip(&flows).any(below) {

@@ -6,12 +6,14 @@
 //! decides the rest. Bounds are rounded down, so that they stay bounds.
 
 mod acyclic;
+mod anneal;
 mod cuts;
 mod improve;
 mod multipliers;
 pub(crate) mod plain;
 mod pool;
 mod prepare;
+mod presolve;
 mod refine;
 mod relax;
 mod round;
@@ -20,6 +22,9 @@ mod sets;
 
 use thiserror::Error;
 
+use presolve::Presolved;
+use relax::Scale;
+use search::Ties;
 pub(crate) use search::grid;
 
 /// A directed link.
@@ -39,6 +44,13 @@ pub struct ChargedLink {
     pub fixed_cost: i128,
 }
 
+impl ChargedLink {
+    /// The end of the link that is not `node`.
+    fn other_end(&self, node: u32) -> u32 {
+        if self.tail == node { self.head } else { self.tail }
+    }
+}
+
 /// A fixed-charge flow problem.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChargeProblem {
@@ -52,8 +64,7 @@ impl ChargeProblem {
     /// What `flows` cost.
     pub fn cost(&self, flows: &[i64]) -> i128 {
         let cost = |(link, &flow): (&ChargedLink, &i64)| {
-            let fixed = if flow > 0 { link.fixed_cost } else { 0 };
-            link.unit_cost * i128::from(flow) + fixed
+            if flow > 0 { link.unit_cost * i128::from(flow) + link.fixed_cost } else { 0 }
         };
         self.links.iter().zip(flows).map(cost).sum()
     }
@@ -71,6 +82,9 @@ pub struct Progress {
     /// Basis changes made.
     pub pivots: u64,
 }
+
+/// Receives the progress of a search, and returns whether to continue.
+type Watch<'w> = &'w mut dyn FnMut(&Progress) -> bool;
 
 /// The best flow found, and how good it is for certain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,16 +141,52 @@ pub fn solve(
     if start.is_none() && problem.is_plain() {
         return plain::solve(problem, watch).map(|found| found.best);
     }
-    let tight = prepare::tighten(problem, watch)?;
-    match relax::Scale::choose(&tight) {
-        Some(relax::Scale::Narrow(scale)) => {
-            search::run::<i64>(problem, &tight, scale, start, watch)
-        }
-        Some(relax::Scale::Wide(scale)) => {
-            search::run::<i128>(problem, &tight, scale, start, watch)
-        }
-        None => Err(ChargeError::Range),
-    }
+    presolve_and_search(problem, start, Ties::Ignore, watch).map(|outcome| outcome.best)
+}
+
+/// The result of a search, with what a later objective needs to break its ties.
+pub(crate) struct Outcome {
+    pub best: Best,
+    /// No optimal flow uses a link that is false here. `None` if that was not determined.
+    pub support: Option<Vec<bool>>,
+}
+
+/// Like [`solve`], but goes on after the proof to find the links that optimal flows can use.
+pub(crate) fn solve_with_support(
+    problem: &ChargeProblem,
+    start: Option<&[i64]>,
+    watch: &mut dyn FnMut(&Progress) -> bool,
+) -> Result<Outcome, ChargeError> {
+    presolve_and_search(problem, start, Ties::Postpone, watch)
+}
+
+fn presolve_and_search(
+    original: &ChargeProblem,
+    start: Option<&[i64]>,
+    ties: Ties,
+    watch: Watch<'_>,
+) -> Result<Outcome, ChargeError> {
+    prepare::check_range(original)?;
+    let presolved = Presolved::new(original);
+    let problem = &presolved.problem;
+    let offset = presolved.offset;
+    let start = start.map(|flows| presolved.restrict(flows));
+    let start = start.as_deref();
+    let watch = &mut |progress: &Progress| {
+        let objective = progress.objective.map(|cost| cost + offset);
+        watch(&Progress { objective, bound: progress.bound + offset, ..*progress })
+    };
+
+    let tight = prepare::tighten(problem, watch);
+    let Outcome { mut best, support } = match Scale::choose(&tight).ok_or(ChargeError::Range)? {
+        Scale::Narrow(scale) => search::run::<i64>(problem, &tight, scale, start, ties, watch)?,
+        Scale::Wide(scale) => search::run::<i128>(problem, &tight, scale, start, ties, watch)?,
+    };
+
+    best.flows = presolved.expand(&best.flows);
+    best.objective += offset;
+    best.bound += offset;
+    Ok(Outcome { best, support: support.map(|support| presolved.expand_support(&support)) })
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
 use super::ChargeProblem;
-use super::cuts::{Ascent, Charges, Clock, Cut};
+use super::cuts::{Ascent, Charges, Cut, KeepGoing};
 use super::relax::State;
 use super::{round, sets};
 
@@ -68,7 +68,7 @@ impl Pool {
     }
 
     /// Wakes the cuts that `used` does not pay for.
-    pub fn wake(&mut self, used: &[i64]) {
+    pub fn activate_violated(&mut self, used: &[i64]) {
         for ((index, cut), is_awake) in (0u32..).zip(&self.cuts).zip(&mut self.is_awake) {
             if !*is_awake && cut.paid(used) < ONE {
                 *is_awake = true;
@@ -125,13 +125,13 @@ impl Pool {
     /// Adds cuts, without weight, whose borders are paid for too little where links are used as
     /// much as `used` says. What is decided at the root are the `states`: a cut must hold
     /// everywhere.
-    pub fn search(
+    pub fn separate(
         &mut self,
         tight: &ChargeProblem,
         ascent: &mut Ascent<'_>,
         states: &[State],
         used: &[i64],
-        going: Clock<'_>,
+        going: KeepGoing<'_>,
     ) {
         if self.cuts.len() > CUTS_MAX || self.borders > BORDERS_MAX {
             return;
@@ -143,14 +143,11 @@ impl Pool {
         let left: Vec<i128> = tight.links.iter().zip(used).map(open).collect();
         let refund = vec![0; left.len()];
         let mut pretended = Charges { left, refund, constant: 0 };
-        ascent.keep_cuts();
-        ascent.raise(states, &mut pretended, going);
-        for (cut, excess) in ascent.take_cuts() {
+        for (cut, excess) in ascent.raise(states, &mut pretended, going) {
             if let Some(cut) = round::strongest(tight, &cut.border, excess, used) {
                 self.add(cut);
             }
         }
-        ascent.drop_cuts();
         for demand in sets::joined(tight, used) {
             if let Some(cut) = round::strongest(tight, &demand.border, demand.excess, used) {
                 self.add(cut);

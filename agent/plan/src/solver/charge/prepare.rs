@@ -10,16 +10,9 @@ const WORK_MAX: usize = 400_000_000;
 /// Links between two looks at the clock.
 const LINKS_ASKS: usize = 500;
 
-/// The same problem with capacities no larger than what a plan without cycles can use; a link that
-/// cannot be used has capacity zero.
-///
-/// When `watch` says that time is up, the links that are left keep wider bounds.
-pub(super) fn tighten(
-    problem: &ChargeProblem,
-    watch: &mut dyn FnMut(&Progress) -> bool,
-) -> Result<ChargeProblem, ChargeError> {
-    let nodes = problem.supplies.len();
-    let total: i128 = problem.supplies.iter().map(|&s| i128::from(s.max(0))).sum();
+/// Checks that the cost of every acyclic flow fits 128 bits, with 8 bits to spare.
+pub(super) fn check_range(problem: &ChargeProblem) -> Result<(), ChargeError> {
+    let total = total_supply(problem);
     let mut worst: i128 = 0;
     for link in &problem.links {
         let amount = total.min(i128::from(link.capacity));
@@ -27,6 +20,21 @@ pub(super) fn tighten(
         let sum = most.and_then(|most| worst.checked_add(most));
         worst = sum.filter(|sum| *sum < i128::MAX >> 8).ok_or(ChargeError::Range)?;
     }
+    Ok(())
+}
+
+fn total_supply(problem: &ChargeProblem) -> i128 {
+    problem.supplies.iter().map(|&supply| i128::from(supply.max(0))).sum()
+}
+
+/// Reduces each capacity to the most that a flow without cycles can use. A link that cannot be used
+/// gets capacity zero. If `watch` stops the work, the remaining links keep wider bounds.
+pub(super) fn tighten(
+    problem: &ChargeProblem,
+    watch: &mut dyn FnMut(&Progress) -> bool,
+) -> ChargeProblem {
+    let nodes = problem.supplies.len();
+    let total = total_supply(problem);
     let mut tight = problem.clone();
     let mut around = Around::new(nodes, &problem.links);
     let mut each = problem.links.len().saturating_mul(problem.links.len() + nodes) <= WORK_MAX;
@@ -45,7 +53,7 @@ pub(super) fn tighten(
         let usable = most > 0 && most >= original.minimum && original.tail != original.head;
         link.capacity = if usable { most } else { 0 };
     }
-    Ok(tight)
+    tight
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -84,6 +84,8 @@ pub(super) struct Relaxation<'a, C> {
     dearest: i128,
     prohibitive: C,
     pub pivots: u64,
+    /// The number of minimum-cost flows solved.
+    pub solves: u64,
 }
 
 impl<'a, C: Cost> Relaxation<'a, C> {
@@ -115,7 +117,18 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         let engine = Engine::new(&tight.supplies, ways.into_iter(), prohibitive);
         let states = vec![State::Free; tight.links.len()];
         let charges = Charges::new(tight, scale);
-        Relaxation { tight, engine, arcs, states, charges, scale, dearest, prohibitive, pivots: 0 }
+        Relaxation {
+            tight,
+            engine,
+            arcs,
+            states,
+            charges,
+            scale,
+            dearest,
+            prohibitive,
+            pivots: 0,
+            solves: 0,
+        }
     }
 
     /// Solves the relaxation with these decisions and what they leave of the charges; `None` if
@@ -137,7 +150,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         let mut spread = self.charges.constant;
         for (index, (link, &flow)) in self.tight.links.iter().zip(&flows).enumerate() {
             exact += link.unit_cost * i128::from(flow);
-            if states[index] == State::Free {
+            if flow > 0 && states[index] == State::Free {
                 spread += self.slope(index as u32) * i128::from(flow);
             }
         }
@@ -166,6 +179,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         self.engine.recompute_potentials();
         let (pivots, _) = self.engine.run(u64::MAX);
         self.pivots += pivots;
+        self.solves += 1;
     }
 
     fn set_state(&mut self, link: u32, state: State) {
@@ -189,7 +203,12 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         }
     }
 
-    /// What scaled costs are multiplied by.
+    /// The charges of the last call of [`Relaxation::solve`].
+    pub fn charges(&self) -> &Charges {
+        &self.charges
+    }
+
+    /// The factor by which costs are scaled.
     pub fn scale(&self) -> i128 {
         self.scale
     }
@@ -211,7 +230,8 @@ impl<'a, C: Cost> Relaxation<'a, C> {
     /// What one unit pays of what is left of the charge of an undecided link, scaled.
     pub fn slope(&self, link: u32) -> i128 {
         let capacity = self.tight.links[link as usize].capacity;
-        if capacity > 0 { self.charges.left[link as usize] / i128::from(capacity) } else { 0 }
+        let left = self.charges.left[link as usize];
+        if capacity > 0 && left > 0 { left / i128::from(capacity) } else { 0 }
     }
 
     /// What the bound counts as paid back for an undecided link unless it is not used. In units of
@@ -246,6 +266,20 @@ impl<'a, C: Cost> Relaxation<'a, C> {
             return per_unit.saturating_mul(capacity) / self.scale;
         }
         0
+    }
+
+    /// Whether a flow that costs as much as the last one may use `link`, which that one does not.
+    /// The last flow must have used no undecided link with a charge.
+    pub fn may_enter_at_no_cost(&self, link: u32) -> bool {
+        let limits = &self.tight.links[link as usize];
+        let is_charge_counted = match self.states[link as usize] {
+            State::Off => return false,
+            State::On => true,
+            State::Free => {
+                self.slope(link) * i128::from(limits.capacity) == limits.fixed_cost * self.scale
+            }
+        };
+        is_charge_counted && self.engine.reduced(self.arcs[link as usize].0) <= C::ZERO
     }
 
     fn is_feasible(&self) -> bool {

@@ -1,36 +1,57 @@
-//! The search tree: best bound first, diving from each node until it is cut off.
+//! Branch and bound for fixed-charge flows, with best-first selection and diving.
 //!
-//! It must never drop a node whose bound is below the best flow found: that is the proof.
+//! A node is pruned only if it cannot improve on the incumbent, so an exhausted tree proves
+//! optimality. The search alternates with simulated annealing. Their shares are counted in work and
+//! not in time, so that the result does not depend on the machine's speed.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use super::anneal::Annealer;
 use super::cuts::{Ascent, Charges};
-use super::improve;
-use super::multipliers;
 use super::pool::{ONE, Pool, Weights};
-use super::refine::{Patience, Refined};
+use super::refine::{Backoff, Refined};
 use super::relax::{Relaxation, Relaxed, State};
-use super::{Best, ChargeError, ChargeProblem, Progress};
+use super::{Best, ChargeError, ChargeProblem, Outcome, Progress, Watch, improve};
 use crate::solver::simplex::Cost;
 
-/// A branching node: what it decides beyond the node it comes from.
-#[derive(Debug)]
+/// A dive ends when its bound exceeds the lowest bound by the gap divided by this.
+const DIVE_GAP_DIVISOR: i128 = 8;
+/// One dive in this many continues to a leaf, where it may find a better flow.
+const FULL_DIVE_INTERVAL: u64 = 8;
+/// The search for ties may take as many nodes as the proof did, and this many more.
+const EXTRA_NODES_FOR_TIES: u64 = 200;
+
+const ROOT: u32 = 0;
+
+/// A node of the search tree.
+#[derive(Debug, Default)]
 pub(super) struct Node {
-    parent: u32,
+    parent: Option<u32>,
+    /// The decisions that the node adds to those of its parent.
     decided: Vec<(u32, State)>,
-    /// The weights of cuts to start from.
+    /// The weights of cuts to start from. They are dropped when the node is closed.
     pub weights: Weights,
 }
 
-/// A dive ends where the bound is above the least one by more than this part of what is missing to
-/// the best flow.
-const NEAR: i128 = 8;
-/// Every dive of so many goes on to its end: that is where better flows are found.
-const DIVES: u64 = 8;
+/// A node that remains to be searched. Nodes are ordered by bound, and then the newest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OpenNode {
+    bound: i128,
+    id: Reverse<u32>,
+}
 
-/// No node.
-const NONE: u32 = u32::MAX;
+/// How the search treats a node that can at best equal the incumbent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ties {
+    /// The node is pruned.
+    Ignore,
+    /// The node is set aside until the incumbent is proven optimal.
+    Postpone,
+    /// The node is searched for the links that its optimal flows use.
+    Explore,
+}
 
 /// The best flow so far.
 #[derive(Debug, Clone)]
@@ -41,61 +62,72 @@ pub(super) struct Incumbent {
 
 pub(super) struct Search<'a, C> {
     problem: &'a ChargeProblem,
+    /// `problem` with the capacities that an acyclic flow can use.
     pub tight: &'a ChargeProblem,
     pub relaxation: Relaxation<'a, C>,
     pub ascent: Ascent<'a>,
-    /// The cuts that hold everywhere.
     pub pool: Pool,
-    /// All costs are multiples of this, so bounds are rounded up to it.
+    pub annealer: Annealer,
+    /// All costs are multiples of this.
     grid: i128,
     pub nodes: Vec<Node>,
-    /// Open nodes by bound, the latest first among equals.
-    pub open: BTreeSet<(i128, std::cmp::Reverse<u32>)>,
-    /// What is decided at the root.
-    pub states: Vec<State>,
+    open: BTreeSet<OpenNode>,
+    pub root_states: Vec<State>,
     pub incumbent: Option<Incumbent>,
-    pub looked: u64,
-    /// Whether cuts are raised at a node, and whether its weights are improved.
-    pub raising: Patience,
-    pub stepping: Patience,
+    /// The number of nodes processed.
+    pub processed: u64,
+    /// Skips the subgradient steps at nodes while they gain little.
+    pub step_backoff: Backoff,
+    ties: Ties,
+    postponed: Vec<OpenNode>,
+    /// The links that optimal flows may use in the leaves that were explored for ties.
+    support: Vec<bool>,
 }
 
-/// Searches until the optimum is proven or `watch` ends it.
+/// Searches until the optimum is proven or `watch` stops the search.
 pub(super) fn run<C: Cost>(
     problem: &ChargeProblem,
     tight: &ChargeProblem,
     scale: i128,
     start: Option<&[i64]>,
-    watch: &mut dyn FnMut(&Progress) -> bool,
-) -> Result<Best, ChargeError> {
-    let given = |flows: &[i64]| Incumbent { flows: flows.to_vec(), cost: problem.cost(flows) };
-    let closed = |capacity| if capacity == 0 { State::Off } else { State::Free };
+    ties: Ties,
+    watch: Watch<'_>,
+) -> Result<Outcome, ChargeError> {
+    let incumbent = |flows: &[i64]| Incumbent { flows: flows.to_vec(), cost: problem.cost(flows) };
+    let root_state = |capacity| if capacity == 0 { State::Off } else { State::Free };
     let mut search = Search {
         problem,
         tight,
         relaxation: Relaxation::<C>::new(tight, scale),
         ascent: Ascent::new(tight),
-        grid: grid(tight),
-        nodes: vec![Node { parent: NONE, decided: Vec::new(), weights: Weights::default() }],
         pool: Pool::default(),
-        open: BTreeSet::new(),
-        states: tight.links.iter().map(|link| closed(link.capacity)).collect(),
-        incumbent: start.map(given),
-        looked: 0,
-        raising: Patience::default(),
-        stepping: Patience::default(),
+        annealer: Annealer::new(tight),
+        grid: grid(tight),
+        nodes: vec![Node::default()],
+        open: BTreeSet::from([OpenNode { bound: 0, id: Reverse(ROOT) }]),
+        root_states: tight.links.iter().map(|link| root_state(link.capacity)).collect(),
+        incumbent: start.map(incumbent),
+        processed: 0,
+        step_backoff: Backoff::default(),
+        ties,
+        postponed: Vec::new(),
+        support: vec![false; tight.links.len()],
     };
-    search.open.insert((0, std::cmp::Reverse(0)));
+
     let finished = search.explore(watch);
-    let bound = search.bound();
-    let (nodes, pivots) = (search.looked, search.relaxation.pivots);
-    match search.incumbent {
-        Some(Incumbent { flows, cost }) => {
-            Ok(Best { flows, objective: cost, bound: bound.min(cost), nodes, pivots })
-        }
-        None if finished => Err(ChargeError::Infeasible),
-        None => Err(ChargeError::Stopped { nodes }),
-    }
+    let Some(Incumbent { flows, cost }) = search.incumbent.clone() else {
+        let nodes = search.processed;
+        return Err(if finished {
+            ChargeError::Infeasible
+        } else {
+            ChargeError::Stopped { nodes }
+        });
+    };
+    let Progress { bound, .. } = search.progress(cost);
+    let support = (finished && ties == Ties::Postpone).then(|| search.find_support(cost, watch));
+
+    let Progress { nodes, pivots, .. } = search.progress(cost);
+    Ok(Outcome { best: Best { flows, objective: cost, bound, nodes, pivots }, support })
 }
 
 /// The greatest common divisor of all costs.
@@ -113,242 +145,275 @@ fn gcd(mut one: i128, mut other: i128) -> i128 {
 }
 
 impl<C: Cost> Search<'_, C> {
-    /// The least bound of what is still open; the incumbent's cost if nothing is.
-    fn bound(&self) -> i128 {
-        let least = self.open.first().map(|(bound, _)| *bound);
-        least.or(self.incumbent.as_ref().map(|best| best.cost)).unwrap_or(0)
+    /// The state of the search while a node with the bound `node_bound` is being processed.
+    pub fn progress(&self, node_bound: i128) -> Progress {
+        let objective = self.incumbent.as_ref().map(|best| best.cost);
+        let lowest = self.open.first().map_or(node_bound, |open| open.bound.min(node_bound));
+        let bound = lowest.min(objective.unwrap_or(lowest));
+        Progress { objective, bound, nodes: self.processed, pivots: self.relaxation.pivots }
     }
 
-    /// Whether a node with this bound can hold nothing better than the incumbent.
-    pub fn is_cut(&self, bound: i128) -> bool {
-        let up = bound + (-bound).rem_euclid(self.grid);
-        self.incumbent.as_ref().is_some_and(|best| up >= best.cost)
+    /// The highest cost of a flow that beats the incumbent or, `with_ties`, equals it.
+    fn cutoff(&self, with_ties: bool) -> i128 {
+        let margin = if with_ties { 0 } else { self.grid };
+        self.incumbent.as_ref().map_or(i128::MAX, |best| best.cost - margin)
     }
 
-    /// True when the tree is exhausted, false when `watch` ended it.
-    fn explore(&mut self, watch: &mut dyn FnMut(&Progress) -> bool) -> bool {
-        let mut dive = 0u64;
-        while let Some((bound, std::cmp::Reverse(first))) = self.open.pop_first() {
-            dive += 1;
-            if self.is_cut(bound) {
-                // Every other open node is bounded no lower.
-                self.open.clear();
-                return true;
-            }
-            let (mut node, mut floor) = (first, bound);
-            loop {
-                let objective = self.incumbent.as_ref().map(|best| best.cost);
-                let least = self.open.first().map_or(floor, |(b, _)| floor.min(*b));
-                let (nodes, pivots) = (self.looked, self.relaxation.pivots);
-                if !watch(&Progress { objective, bound: least, nodes, pivots }) {
+    /// Whether a node with this bound needs no search now.
+    pub fn is_cut_off(&self, bound: i128) -> bool {
+        bound > self.cutoff(self.ties == Ties::Explore)
+    }
+
+    /// The scaled bound at which subgradient steps aim: the next cost above the cutoff.
+    pub fn target(&self) -> i128 {
+        let cutoff = self.cutoff(self.ties == Ties::Explore);
+        cutoff.saturating_add(self.grid).saturating_mul(self.relaxation.scale())
+    }
+
+    /// Returns whether `node` needs no search now, and postpones it if it may hold a tie.
+    pub fn prune(&mut self, node: u32, bound: i128) -> bool {
+        if !self.is_cut_off(bound) {
+            return false;
+        }
+        if self.ties == Ties::Postpone && bound <= self.cutoff(true) {
+            self.postponed.push(OpenNode { bound, id: Reverse(node) });
+        } else {
+            self.nodes[node as usize].weights = Weights::default();
+        }
+        true
+    }
+
+    /// Returns true when the tree is exhausted, and false when `watch` stops the search.
+    fn explore(&mut self, watch: Watch<'_>) -> bool {
+        let mut dives = 0u64;
+        while let Some(mut node) = self.open.pop_first() {
+            dives += 1;
+            while !self.prune(node.id.0, node.bound) {
+                let progress = self.progress(node.bound);
+                if !watch(&progress) {
                     // The root's relaxation bounds every node.
-                    let first = self.first_flow().filter(|_| node == 0);
-                    let floor = first.map_or(floor, |bound| floor.max(bound));
-                    self.open.insert((floor, std::cmp::Reverse(node)));
+                    node.bound = node.bound.max(self.solve_root_relaxation().unwrap_or(0));
+                    self.open.insert(node);
                     return false;
                 }
-                self.looked += 1;
-                let Some((next, at_least)) = self.look(node, floor, watch) else { break };
-                let far = objective.is_some_and(|best| (at_least - least) * NEAR > best - least);
-                if far && !dive.is_multiple_of(DIVES) {
-                    self.open.insert((at_least, std::cmp::Reverse(next)));
+
+                self.processed += 1;
+                let Some(child) = self.process_node(node, watch) else { break };
+                self.anneal_if_due(child.bound, watch);
+                let rise = child.bound - progress.bound;
+                let gap = progress.objective.map(|best| best - progress.bound);
+                let is_far = gap.is_some_and(|gap| rise * DIVE_GAP_DIVISOR > gap);
+                if is_far && !dives.is_multiple_of(FULL_DIVE_INTERVAL) {
+                    self.open.insert(child);
                     break;
                 }
-                (node, floor) = (next, at_least);
+                node = child;
             }
         }
         true
     }
 
-    /// The cheapest flow without charges, if none was found before time was up: the charges then
-    /// come on top of it. What it proves that no flow is below.
-    fn first_flow(&mut self) -> Option<i128> {
+    /// After the proof, marks every link that an optimal flow may use. There can be very many ties,
+    /// so this search is limited, and a node that it leaves open contributes all its links.
+    fn find_support(&mut self, optimum: i128, watch: Watch<'_>) -> Vec<bool> {
+        self.ties = Ties::Explore;
+        self.open.extend(self.postponed.drain(..));
+        let max_nodes = self.processed * 2 + EXTRA_NODES_FOR_TIES;
+        self.explore(&mut |progress| {
+            progress.nodes < max_nodes && watch(&Progress { bound: optimum, ..*progress })
+        });
+
+        let mut support = std::mem::take(&mut self.support);
+        for node in self.open.iter().take_while(|node| node.bound <= optimum) {
+            for (marked, state) in support.iter_mut().zip(self.states_of(node.id.0)) {
+                *marked |= state != State::Off;
+            }
+        }
+        support
+    }
+
+    /// Tries to find an incumbent for a search that was stopped without one, by solving the root's
+    /// relaxation without cuts. Returns its bound, or `None` if there is an incumbent already or no
+    /// flow exists.
+    fn solve_root_relaxation(&mut self) -> Option<i128> {
         if self.incumbent.is_some() {
             return None;
         }
         let charges = Charges::new(self.tight, self.relaxation.scale());
-        let states = self.states.clone();
-        let relaxed = self.relaxation.solve(&states, charges)?;
-        self.offer(&relaxed);
+        let relaxed = self.relaxation.solve(&self.root_states, charges)?;
+        self.offer(&relaxed.flows);
         Some(relaxed.bound)
     }
 
-    /// The decisions of a node.
+    /// The decisions of a node and its ancestors.
     fn states_of(&self, node: u32) -> Vec<State> {
-        let mut states = self.states.clone();
-        let mut at = node;
-        while at != NONE {
-            for &(link, state) in &self.nodes[at as usize].decided {
-                // Later decisions about a link stand deeper, and are met first.
+        let mut states = self.root_states.clone();
+        for id in std::iter::successors(Some(node), |&id| self.nodes[id as usize].parent) {
+            for &(link, state) in &self.nodes[id as usize].decided {
+                // A deeper decision overrides an earlier one, and is met first.
                 if states[link as usize] == State::Free {
                     states[link as usize] = state;
                 }
             }
-            at = self.nodes[at as usize].parent;
         }
         states
     }
 
-    /// Looks at one node. Its children are opened; the one to look at next is returned with its
-    /// bound.
-    fn look(
-        &mut self,
-        node: u32,
-        floor: i128,
-        watch: &mut dyn FnMut(&Progress) -> bool,
-    ) -> Option<(u32, i128)> {
-        let mut states = self.states_of(node);
-        if node == 0 {
-            self.prepare(&states, watch)?;
+    /// Bounds a node and branches on it. Returns the child with which the dive continues, and queues
+    /// the others. `None` ends the dive: the node was pruned or solved, or all children were queued.
+    fn process_node(&mut self, node: OpenNode, watch: Watch<'_>) -> Option<OpenNode> {
+        let id = node.id.0;
+        let mut states = self.states_of(id);
+        if self.processed == 1 {
+            self.prepare_root(&states, watch)?;
         }
-        let refined = self.refine(node, &mut states, floor, watch);
-        // Only open nodes need theirs.
-        self.nodes[node as usize].weights = Weights::default();
-        let refined = refined?;
-        match self.branching_link(&states, &refined.relaxed, &refined.used) {
-            Some(link) => {
-                let on_first = refined.used[link as usize] * 2 >= ONE;
-                let both =
-                    [(vec![(link, State::On)], on_first), (vec![(link, State::Off)], !on_first)];
-                self.open_children(node, &refined, both.into_iter())
+        let refined = self.refine(id, &mut states, node.bound, watch)?;
+        self.annealer.record_use(&refined.used);
+
+        let mut preferred = None;
+        if let Some(link) = self.branching_link(&states, &refined) {
+            let on = self.add_child(id, &refined, Some((link, State::On)));
+            let off = self.add_child(id, &refined, Some((link, State::Off)));
+            let is_mostly_used = refined.used[link as usize] * 2 >= ONE;
+            self.open.insert(if is_mostly_used { off } else { on });
+            preferred = Some(if is_mostly_used { on } else { off });
+        } else if refined.is_stale {
+            preferred = Some(self.add_child(id, &refined, None));
+        } else if let Some(cycle) = &refined.cycle {
+            // The flow was refused for its cycle, so one link of that cycle must stay unused.
+            for &link in cycle {
+                let minimum = self.problem.links[link as usize].minimum;
+                if states[link as usize] != State::On || minimum == 0 {
+                    let child = self.add_child(id, &refined, Some((link, State::Off)));
+                    self.open.insert(child);
+                }
             }
-            None => {
-                // The flow is what it costs; it was refused for its cycle, and one link of that
-                // cycle must stay unused.
-                let cycle = refined.cycle.as_ref()?;
-                let may = |link: &u32| {
-                    let minimum = self.problem.links[*link as usize].minimum;
-                    states[*link as usize] != State::On || minimum == 0
-                };
-                let links: Vec<u32> = cycle.iter().copied().filter(may).collect();
-                let children = links.into_iter().map(|link| (vec![(link, State::Off)], false));
-                let children: Vec<_> = children.collect();
-                self.open_children(node, &refined, children.into_iter())
-            }
+        } else {
+            self.close_leaf(id, &refined.relaxed.flows);
+            return None;
         }
+        self.nodes[id as usize].weights = Weights::default();
+        preferred
     }
 
-    /// Before the first node: cuts for all nodes, and good flows. `None` if there is no flow.
-    fn prepare(
-        &mut self,
-        states: &[State],
-        watch: &mut dyn FnMut(&Progress) -> bool,
-    ) -> Option<()> {
-        let mut charges = Charges::new(self.tight, self.relaxation.scale());
-        self.ascent.keep_cuts();
-        let mut going = || {
-            let (objective, pivots) = (self.incumbent.as_ref().map(|best| best.cost), 0);
-            watch(&Progress { objective, bound: 0, nodes: 0, pivots })
-        };
-        self.ascent.raise(states, &mut charges, &mut going);
-        self.pool = Pool::new(self.ascent.take_cuts());
-        self.ascent.drop_cuts();
-        let relaxed = self.relaxation.solve(states, charges)?;
-        self.offer(&relaxed);
-        self.improve(relaxed.bound, watch);
-        if let Some(best) = &self.incumbent
-            && !self.is_cut(relaxed.bound)
-        {
-            let goal = multipliers::Goal { tight: self.tight, states, target: best.cost };
-            let (relaxation, ascent) = (&mut self.relaxation, &mut self.ascent);
-            let charges = multipliers::improve(&goal, relaxation, ascent, &mut self.pool, watch);
-            // Smaller charges lead to other flows.
-            let relaxed = self.relaxation.solve(states, charges)?;
-            self.improve(relaxed.bound, watch);
-        }
-        self.nodes[0].weights = self.pool.weights();
-        Some(())
-    }
-
-    /// Looks for better flows near the last one.
-    fn improve(&mut self, bound: i128, watch: &mut dyn FnMut(&Progress) -> bool) {
-        let nodes = self.looked;
-        let mut going = |objective, pivots| watch(&Progress { objective, bound, nodes, pivots });
-        let mut found = self.incumbent.take();
-        improve::scale_slopes(self.problem, &mut self.relaxation, &mut found, &mut going);
-        improve::close_links(self.problem, &mut self.relaxation, &mut found, &mut going);
-        self.incumbent = found;
-    }
-
-    /// Opens children; the preferred one is not opened but returned.
-    fn open_children(
+    fn add_child(
         &mut self,
         parent: u32,
         refined: &Refined,
-        children: impl Iterator<Item = (Vec<(u32, State)>, bool)>,
-    ) -> Option<(u32, i128)> {
-        let mut next = None;
-        for (mut decided, preferred) in children {
-            decided.extend_from_slice(&refined.fixed);
-            let id = self.nodes.len() as u32;
-            self.nodes.push(Node { parent, decided, weights: Rc::clone(&refined.weights) });
-            if preferred {
-                next = Some((id, refined.bound));
-            } else {
-                self.open.insert((refined.bound, std::cmp::Reverse(id)));
-            }
+        decision: Option<(u32, State)>,
+    ) -> OpenNode {
+        let id = Reverse(self.nodes.len() as u32);
+        let decided = decision.into_iter().chain(refined.fixed.iter().copied()).collect();
+        let weights = Rc::clone(&refined.weights);
+        self.nodes.push(Node { parent: Some(parent), decided, weights });
+        OpenNode { bound: refined.bound, id }
+    }
+
+    /// Closes a node in which no flow costs less than `flows`, the solution of its relaxation.
+    fn close_leaf(&mut self, node: u32, flows: &[i64]) {
+        if self.prune(node, self.problem.cost(flows)) {
+            return;
         }
-        next
+        for (link, &flow) in (0u32..).zip(flows) {
+            self.support[link as usize] |= flow > 0 || self.relaxation.may_enter_at_no_cost(link);
+        }
     }
 
-    /// Takes the flow of a relaxation as the incumbent if it is one and is better. The links of its
-    /// cycle, if it would have been better but for that.
-    pub fn offer(&mut self, relaxed: &Relaxed) -> Option<Vec<u32>> {
-        improve::offer(self.problem, &relaxed.flows, &mut self.incumbent)
+    /// Finds the first cuts, their weights, and good flows. `None` if there is no flow.
+    fn prepare_root(&mut self, states: &[State], watch: Watch<'_>) -> Option<()> {
+        let mut charges = Charges::new(self.tight, self.relaxation.scale());
+        let progress = Progress { nodes: 0, ..self.progress(0) };
+        self.pool = Pool::new(self.ascent.raise(states, &mut charges, &mut || watch(&progress)));
+        let relaxed = self.relaxation.solve(states, charges)?;
+        self.offer(&relaxed.flows);
+        self.improve_incumbent(relaxed.bound, watch);
+
+        if self.incumbent.is_some() && !self.is_cut_off(relaxed.bound) {
+            self.optimise_root_weights(states, relaxed.bound, watch);
+            let charges = self.remaining_charges(states);
+            // The smaller charges lead the heuristics to other flows.
+            let relaxed = self.relaxation.solve(states, charges)?;
+            self.improve_incumbent(relaxed.bound, watch);
+        }
+        self.nodes[ROOT as usize].weights = self.pool.weights();
+        Some(())
     }
 
-    /// Decides links whose other decision would be cut off at once.
-    pub fn fix(&self, states: &mut [State], relaxed: &Relaxed) -> Vec<(u32, State)> {
+    /// Runs the heuristics that start from the root's last relaxation.
+    fn improve_incumbent(&mut self, bound: i128, watch: Watch<'_>) {
+        let nodes = self.processed;
+        let going = &mut |objective, pivots| watch(&Progress { objective, bound, nodes, pivots });
+        improve::scale_slopes(self.problem, &mut self.relaxation, &mut self.incumbent, going);
+        improve::close_links(self.problem, &mut self.relaxation, &mut self.incumbent, going);
+        self.anneal_if_due(bound, watch);
+    }
+
+    pub fn anneal_if_due(&mut self, node_bound: i128, watch: Watch<'_>) {
+        if let Some(best) = &self.incumbent
+            && self.ties != Ties::Explore
+            && !self.is_cut_off(node_bound)
+            && self.annealer.is_due(self.relaxation.solves)
+        {
+            let progress = self.progress(node_bound);
+            let flows = self.annealer.run(self.tight, &best.flows, &mut || watch(&progress));
+            self.offer(&flows);
+        }
+    }
+
+    /// Makes `flows` the incumbent if they are feasible and cheaper. Returns the links of a cycle
+    /// if only that cycle prevents it.
+    pub fn offer(&mut self, flows: &[i64]) -> Option<Vec<u32>> {
+        improve::offer(self.problem, flows, &mut self.incumbent)
+    }
+
+    /// Reduced-cost fixing: decides the links whose other decision would be pruned at once.
+    pub fn fix_links(&self, states: &mut [State], relaxed: &Relaxed) -> Vec<(u32, State)> {
+        let cutoff = self.cutoff(self.ties != Ties::Ignore);
         let mut fixed = Vec::new();
         for (link, &flow) in (0u32..).zip(&relaxed.flows) {
-            let slot = &mut states[link as usize];
-            if *slot != State::Free {
+            let state = &mut states[link as usize];
+            if *state != State::Free {
                 continue;
             }
             let penalty = self.relaxation.penalty(link, flow);
-            let left_out = self.relaxation.refund(link) + if flow > 0 { penalty } else { 0 };
-            if self.is_cut(relaxed.bound + left_out) {
-                *slot = State::On;
-            } else if flow == 0 && self.is_cut(relaxed.bound + penalty) {
-                *slot = State::Off;
+            let rise_if_off = self.relaxation.refund(link) + if flow > 0 { penalty } else { 0 };
+            if relaxed.bound + rise_if_off > cutoff {
+                *state = State::On;
+            } else if flow == 0 && relaxed.bound + penalty > cutoff {
+                *state = State::Off;
             } else {
                 continue;
             }
-            fixed.push((link, *slot));
+            fixed.push((link, *state));
         }
         fixed
     }
 
-    /// The undecided link to branch on: the one whose charge `used` leaves most undecided, or else
-    /// the one about which the relaxation is most wrong. `None` if everything that is used and
-    /// costs something is decided: then the flow is the best of this node.
-    fn branching_link(&self, states: &[State], relaxed: &Relaxed, used: &[i64]) -> Option<u32> {
-        let score = |(link, &used): (u32, &i64)| {
-            let clear = !(ONE / 16..=ONE - ONE / 16).contains(&used);
+    /// The undecided link whose use is most fractional, weighted by its charge, or else the used
+    /// link that the relaxation underprices most. `None` if every link that is used and has a
+    /// charge, or is below its minimum, is decided.
+    fn branching_link(&self, states: &[State], refined: &Refined) -> Option<u32> {
+        let undecided = || (0..states.len() as u32).filter(|&l| states[l as usize] == State::Free);
+        let fractional = |link: u32| {
+            let used = refined.used[link as usize];
             let charge = self.problem.links[link as usize].fixed_cost;
             let score = i128::from(used * (ONE - used)).saturating_mul(charge);
-            let open = states[link as usize] == State::Free && !clear && score > 0;
-            open.then_some((score, std::cmp::Reverse(link)))
+            let is_fractional = (ONE / 16..=ONE - ONE / 16).contains(&used);
+            (is_fractional && score > 0).then_some((score, Reverse(link)))
         };
-        if let Some((_, link)) = (0u32..).zip(used).filter_map(score).max() {
-            return Some(link.0);
+        if let Some((_, Reverse(link))) = undecided().filter_map(fractional).max() {
+            return Some(link);
         }
-        let mut best: Option<(bool, i128, i128, u32)> = None;
-        for (link, &flow) in (0u32..).zip(&relaxed.flows) {
-            if states[link as usize] != State::Free || flow == 0 {
-                continue;
-            }
+
+        let underpriced = |link: u32| {
+            let flow = refined.relaxed.flows[link as usize];
             let limits = &self.problem.links[link as usize];
-            let short = flow < limits.minimum;
-            // A charge that cuts have paid for may still not have to be paid.
-            let (gap, charge) = (self.relaxation.promise(link, flow), limits.fixed_cost);
-            if !short && charge == 0 {
-                continue;
-            }
-            if best.is_none_or(|(s, g, c, _)| (short, gap, charge) > (s, g, c)) {
-                best = Some((short, gap, charge, link));
-            }
-        }
-        best.map(|(_, _, _, link)| link)
+            let is_short = flow < limits.minimum;
+            // Even a charge that cuts have covered in full may be avoidable.
+            (flow > 0 && (is_short || limits.fixed_cost > 0)).then(|| {
+                (is_short, self.relaxation.promise(link, flow), limits.fixed_cost, Reverse(link))
+            })
+        };
+        undecided().filter_map(underpriced).max().map(|(.., Reverse(link))| link)
     }
 }

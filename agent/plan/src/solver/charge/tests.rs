@@ -1,8 +1,9 @@
-//! Facts about charges and minimums that a reader can check by hand; random instances are in the
-//! crate's `tests`.
-//!
-//! It must never need a generator.
+//! Tests of charges and minimums, mostly on examples that a reader can check by hand. The comparisons
+//! with other solvers are in the crate's `tests`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 use super::*;
 
@@ -117,4 +118,109 @@ fn three_links_are_needed_where_two_are_too_small() {
     let cut = cut.unwrap();
     assert!(cut.paid(&[pool::ONE, pool::ONE, 0]) < pool::ONE);
     assert!(cut.paid(&[pool::ONE; 3]) + 3 >= pool::ONE);
+}
+
+#[test]
+fn presolve_removes_a_tree_of_leaves_but_keeps_a_choice_of_links() {
+    // Node 0 is a leaf of 1, which is a leaf of 2. Two links lead from 2 to 3.
+    let rows = [
+        (0, 1, 99, 0, 1, 7),
+        (1, 0, 99, 0, 1, 7),
+        (1, 2, 99, 0, 2, 0),
+        (2, 3, 99, 0, 0, 5),
+        (2, 3, 99, 0, 1, 0),
+    ];
+    let presolved = Presolved::new(&problem(&[10, -4, 0, -6], &rows));
+    assert_eq!(presolved.problem, problem(&[6, -6], &[(0, 1, 99, 0, 0, 5), (0, 1, 99, 0, 1, 0)]));
+    assert_eq!(presolved.offset, 10 + 7 + 12);
+    assert_eq!(presolved.expand(&[6, 0]), [10, 0, 6, 6, 0]);
+}
+
+/// A small problem with few distinct costs, so that it often has several optimal flows.
+fn problem_with_ties(rng: &mut ChaCha8Rng) -> ChargeProblem {
+    let link = |_| {
+        let tail = rng.random_range(0..4);
+        let head = (tail + rng.random_range(1..4)) % 4;
+        let minimum = if rng.random_ratio(1, 5) { 2 } else { 0 };
+        let capacity = rng.random_range(1..=2);
+        (tail, head, capacity, minimum, rng.random_range(0..2), rng.random_range(0..3))
+    };
+    let rows: Vec<Row> = (0..8).map(link).collect();
+    let first = rng.random_range(1..=2);
+    let second = rng.random_range(0..=2);
+    problem(&[first, second, -second, -first], &rows)
+}
+
+fn is_feasible(problem: &ChargeProblem, flows: &[i64]) -> bool {
+    let mut rest = problem.supplies.clone();
+    for (link, &flow) in problem.links.iter().zip(flows) {
+        if flow != 0 && !(link.minimum.max(1)..=link.capacity).contains(&flow) {
+            return false;
+        }
+        rest[link.tail as usize] -= flow;
+        rest[link.head as usize] += flow;
+    }
+    rest.iter().all(|&left| left == 0)
+}
+
+fn all_acyclic_flows(problem: &ChargeProblem) -> Vec<Vec<i64>> {
+    let mut flows = vec![0; problem.links.len()];
+    let mut all = Vec::new();
+    while let Some(link) = (0..flows.len()).find(|&l| flows[l] < problem.links[l].capacity) {
+        flows[link] += 1;
+        flows[..link].fill(0);
+        if is_feasible(problem, &flows) && acyclic::find_cycle(problem, &flows).is_none() {
+            all.push(flows.clone());
+        }
+    }
+    all
+}
+
+#[test]
+fn the_support_has_every_link_of_every_optimal_flow() {
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let mut problems_with_ties = 0;
+    let mut excluded_links = 0;
+    for _ in 0..3_000 {
+        let problem = problem_with_ties(&mut rng);
+        let mut flows = all_acyclic_flows(&problem);
+        let optimum = flows.iter().map(|flows| problem.cost(flows)).min();
+        let outcome = solve_with_support(&problem, None, &mut |_| true).ok();
+        assert_eq!(outcome.as_ref().map(|found| found.best.objective), optimum, "{problem:?}");
+
+        let Some(outcome) = outcome else { continue };
+        let support = outcome.support.unwrap();
+        flows.retain(|flows| Some(problem.cost(flows)) == optimum);
+        for flows in &flows {
+            let is_covered = flows.iter().zip(&support).all(|(&flow, &marked)| marked || flow == 0);
+            assert!(is_covered, "{problem:?} {flows:?} {support:?}");
+        }
+        problems_with_ties += usize::from(flows.len() > 1);
+        excluded_links += support.iter().filter(|&&marked| !marked).count();
+    }
+    assert!(problems_with_ties > 50 && excluded_links > 1_000);
+}
+
+#[test]
+fn annealing_keeps_a_flow_feasible_and_usually_finds_the_optimum() {
+    let mut rng = ChaCha8Rng::seed_from_u64(2);
+    let mut improvable = 0;
+    let mut solved = 0;
+    for _ in 0..1_000 {
+        let problem = problem_with_ties(&mut rng);
+        let mut flows = all_acyclic_flows(&problem);
+        flows.sort_by_key(|flows| problem.cost(flows));
+        let [best, .., worst] = flows.as_slice() else { continue };
+
+        let anneal = || anneal::Annealer::new(&problem).run(&problem, worst, &mut || true);
+        let annealed = anneal();
+        assert_eq!(annealed, anneal());
+        assert!(is_feasible(&problem, &annealed), "{problem:?} {annealed:?}");
+        assert!(problem.cost(&annealed) <= problem.cost(worst));
+        if problem.cost(best) < problem.cost(worst) {
+            improvable += 1;
+            solved += usize::from(problem.cost(&annealed) <= problem.cost(best));
+        }
+    }
+    assert!(improvable > 50 && solved * 4 > improvable * 3, "{solved} of {improvable}");
 }

@@ -5,7 +5,7 @@
 
 use super::progress::{DisplayUnit, Progress};
 use super::{Mode, Problem, SolvedFlow};
-use crate::solver::charge::{self, Best, ChargeError, ChargeProblem, ChargedLink, plain};
+use crate::solver::charge::{self, Best, ChargeError, ChargeProblem, ChargedLink, Outcome, plain};
 use crate::solver::exact::Decimal;
 use crate::solver::network::Edge;
 
@@ -151,16 +151,23 @@ impl Stages {
         let max_nodes = if objective == Objective::Steps { MAX_NODES_FOR_STEPS } else { u64::MAX };
         let mut limited_watch =
             |p: &charge::Progress| p.nodes < max_nodes && watch(&unit.convert(p));
-        let found = match charge::solve(&stage, start, &mut limited_watch) {
+        let outcome = if objective == Objective::Steps {
+            charge::solve(&stage, start, &mut limited_watch)
+                .map(|best| Outcome { best, support: None })
+        } else {
+            charge::solve_with_support(&stage, start, &mut limited_watch)
+        };
+        let Outcome { best: found, support } = match outcome {
             Err(ChargeError::Range) if self.best.is_some() => {
                 self.proven = self.proven && objective == Objective::Steps;
                 self.fewest = false;
                 return Ok(false);
             }
-            found => found?,
+            outcome => outcome?,
         };
         self.record(objective, &found);
-        self.weighted = Some(stage);
+
+        self.weighted = Some(restrict_to_support(stage, support));
         self.best = Some(found);
         Ok(self.proven)
     }
@@ -176,6 +183,17 @@ impl Stages {
         self.first = self.first.or(Some((found.objective, found.bound)));
         self.fewest &= self.proven;
     }
+}
+
+/// Closes the links that no optimal flow uses, because later stages only break ties.
+fn restrict_to_support(mut stage: ChargeProblem, support: Option<Vec<bool>>) -> ChargeProblem {
+    for (link, is_usable) in stage.links.iter_mut().zip(support.unwrap_or_default()) {
+        if !is_usable {
+            link.capacity = 0;
+            link.minimum = 0;
+        }
+    }
+    stage
 }
 
 /// Optimises the mode's objectives, one after the other.

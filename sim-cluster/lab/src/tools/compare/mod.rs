@@ -6,6 +6,7 @@ mod charges;
 mod clock;
 mod flows;
 mod growth;
+mod hubs;
 mod instances;
 mod peers;
 mod warm;
@@ -22,7 +23,7 @@ const FLOW_ARCS_MIN: usize = 100;
 pub struct Options {
     /// The measurement to run
     #[arg(default_value = "all")]
-    #[arg(value_parser = ["flows", "charges", "warm", "pricing", "growth", "all"])]
+    #[arg(value_parser = ["flows", "charges", "hubs", "warm", "pricing", "growth", "all"])]
     what: String,
     /// Runs per solver, interleaved; the best and the median are shown
     #[arg(long, default_value_t = 5)]
@@ -31,7 +32,7 @@ pub struct Options {
     /// Time limit for a problem with fixed charges, in seconds
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(..=86_400))]
     seconds: u64,
-    /// Number of arcs for `flows` (100000); maximum for `growth` (1000000) and `charges` (5000)
+    /// Number of arcs for `flows` (100000); maximum for `growth` (1000000), `charges` (5000), `hubs`
     #[arg(long, value_parser = RangedU64ValueParser::<usize>::new().range(..=10_000_000))]
     arcs: Option<usize>,
     /// Seed of the generated instances
@@ -75,6 +76,10 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     if wanted("charges") {
         charges::run(options, &peers)?;
     }
+    if wanted("hubs") {
+        hubs::run(options, &peers)?;
+    }
+
     if wanted("growth") {
         growth::run(options, &peers)?;
     }

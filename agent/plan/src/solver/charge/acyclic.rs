@@ -1,11 +1,10 @@
-//! Flows without cycles.
-//!
-//! It must never make a flow dearer or move what a node sends or takes.
+//! Finds and cancels the cycles of a flow. Cancelling keeps all supplies, and never raises the
+//! cost.
 
 use super::ChargeProblem;
 
-/// Takes every cycle out of `flows`. Where that would leave a link below its minimum, the links of
-/// that cycle are the error.
+/// Cancels every cycle of `flows`. If that would leave a link below its minimum, the error lists
+/// the links of that cycle.
 pub(super) fn cancel_cycles(problem: &ChargeProblem, flows: &mut [i64]) -> Result<(), Vec<u32>> {
     while let Some(cycle) = find_cycle(problem, flows) {
         let amount = cycle.iter().map(|&link| flows[link as usize]).min().unwrap_or(0);

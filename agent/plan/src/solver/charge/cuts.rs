@@ -1,9 +1,8 @@
-//! Cuts: a set of places that holds a surplus must pay for a link that leaves it, a set with a
-//! deficit for one that enters it. Dual ascent turns as many of these as it can into a constant,
-//! and leaves smaller charges for the relaxation to spread.
+//! Cut-set inequalities, and the dual ascent that finds them.
 //!
-//! It must never raise a cut beyond what is left of the charges it takes from: that is why the
-//! constant and the relaxation with the smaller charges together are still a bound.
+//! A set of nodes with a surplus must pay for a link that leaves it, and one with a deficit for a
+//! link that enters it. Weighting such a cut moves a part of its links' charges into a constant.
+//! The constant plus the relaxation with the remaining charges is still a lower bound.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,34 +11,35 @@ use std::hash::{Hash, Hasher};
 use super::ChargeProblem;
 use super::relax::State;
 
-/// The sets grow until this many nodes times seeds were walked; more would not pay at one node.
-const WALK_MAX: usize = 200_000_000;
+/// One ascent stops after visiting this many links.
+const MAX_VISITS: usize = 200_000_000;
 
-/// Whether there is time left.
+/// Returns whether there is time left.
 pub(super) type KeepGoing<'w> = &'w mut dyn FnMut() -> bool;
 
-/// Links walked between two looks at the clock.
-const WALK_ASKS: usize = 1_000_000;
+/// The links visited between two checks of the time limit.
+const LINKS_PER_POLL: usize = 1_000_000;
 
-/// What is left of the charges, scaled, after `constant` was taken out of them.
+/// The scaled charges that remain after cuts have moved a part of them into `constant`.
 #[derive(Debug, Clone)]
 pub(super) struct Charges {
     pub left: Vec<i128>,
-    /// What cuts took out beyond the charge; the constant counts it as paid back, which ends where
+    /// The amount that cuts deducted beyond the charge. It is subtracted from the constant unless
     /// the link is off.
     pub refund: Vec<i128>,
     pub constant: i128,
 }
 
 impl Charges {
-    /// Nothing taken out yet.
+    /// The full charges, without any cut.
     pub fn new(tight: &ChargeProblem, scale: i128) -> Charges {
         let left: Vec<i128> = tight.links.iter().map(|link| link.fixed_cost * scale).collect();
         let refund = vec![0; left.len()];
         Charges { left, refund, constant: 0 }
     }
 
-    /// What they are where some links are decided: those that are on have paid what is left.
+    /// Applies a node's decisions: a link that is on pays its remaining charge, and one that is off
+    /// loses its refund.
     pub fn decided(mut self, states: &[State]) -> Charges {
         for (link, state) in states.iter().enumerate() {
             if *state == State::On {
@@ -63,18 +63,17 @@ impl Charges {
     }
 }
 
-/// A whole share, as a power of two.
+/// Shares are fractions of `2^WHOLE_SHIFT`.
 const WHOLE_SHIFT: u32 = 30;
 
-/// A cut: of some links at the border of a set, the shares of the used ones sum to a whole in every
-/// plan.
+/// An inequality over the border of a set: in every plan, the shares of the used links sum to at
+/// least one.
 #[derive(Debug, Clone)]
 pub(super) struct Cut {
     pub border: Vec<u32>,
-    /// What a used link counts, in the order of the border, as a fraction of
-    /// 2^[`WHOLE_SHIFT`], rounded up.
+    /// The share of each link of the border, rounded up.
     shares: Vec<i64>,
-    /// How much of the constant it stands for, scaled.
+    /// The cut's Lagrange multiplier, scaled.
     pub weight: i128,
 }
 
@@ -85,8 +84,8 @@ impl Hash for Cut {
 }
 
 impl Cut {
-    /// The cut that says that the `counts` of the used links of `border` sum to at least `enough`,
-    /// without weight. `None` if it does not fit.
+    /// The cut in which the `counts` of the used links of `border` sum to at least `enough`, with
+    /// weight zero. `None` on overflow.
     pub fn new(border: Vec<u32>, counts: &[i128], enough: i128) -> Option<Cut> {
         let share = |&count: &i128| {
             let up = count.min(enough).checked_mul(1 << WHOLE_SHIFT)?.checked_add(enough - 1)?;
@@ -96,8 +95,8 @@ impl Cut {
         Some(Cut { border, shares, weight: 0 })
     }
 
-    /// The links of the border and what the cut takes out of their charges, rounded up. `None`
-    /// where it does not fit.
+    /// Each link of the border, and the amount that the cut deducts from its charge, rounded up.
+    /// The amount is `None` on overflow.
     pub fn parts(&self) -> impl Iterator<Item = (u32, Option<i128>)> + '_ {
         self.border.iter().zip(&self.shares).map(|(&link, &share)| {
             let product = self.weight.checked_mul(i128::from(share));
@@ -106,13 +105,13 @@ impl Cut {
         })
     }
 
-    /// How much of a whole is paid for where links are used as much as `used` says, in its units.
+    /// The left side of the cut at `used`, in the units of `used`.
     pub fn paid(&self, used: &[i64]) -> i64 {
         let part = |(&link, &share): (&u32, &i64)| (used[link as usize] * share) >> WHOLE_SHIFT;
         self.border.iter().zip(&self.shares).map(part).sum()
     }
 
-    /// The most weight that leaves nothing below zero of what is `left` of the charges.
+    /// The largest weight that makes none of the charges in `left` negative.
     fn most(&self, left: &[i128]) -> Option<i128> {
         let most = |(&link, &share): (&u32, &i64)| {
             let scaled = left[link as usize].checked_mul(1 << WHOLE_SHIFT)?;
@@ -130,7 +129,7 @@ enum Side {
     Deficit,
 }
 
-/// Links by node, and room for walking.
+/// The adjacency lists and buffers of the dual ascent.
 pub(super) struct Ascent<'a> {
     tight: &'a ChargeProblem,
     leaving: Vec<Vec<u32>>,
@@ -168,16 +167,17 @@ impl<'a> Ascent<'a> {
         }
     }
 
-    /// Raises cuts until every set that a seed grows to over paid links is balanced, or `going`
-    /// says that time is up. The set with the fewest links to pay for goes first.
+    /// Grows a set from each node with a supply, over links without a remaining charge, and raises
+    /// the weight of its cut, shortest border first. Ends when no set has an excess, or time is up.
+    /// Returns each cut with the amount that must cross its border.
     pub fn raise(
         &mut self,
         states: &[State],
         charges: &mut Charges,
-        going: KeepGoing<'_>,
+        keep_going: KeepGoing<'_>,
     ) -> Vec<(Cut, i128)> {
         let mut raised = Vec::new();
-        let mut asked = 0;
+        let mut last_poll = 0;
         self.walked = 0;
         if charges.left.iter().all(|left| *left == 0) {
             return raised;
@@ -186,12 +186,12 @@ impl<'a> Ascent<'a> {
         let seeds = (0u32..).zip(supplies).filter(|(_, supply)| **supply != 0);
         let mut queue: BinaryHeap<_> = seeds.map(|(seed, _)| Reverse((0usize, seed))).collect();
         while let Some(Reverse((size, seed))) = queue.pop() {
-            if self.walked > WALK_MAX {
+            if self.walked > MAX_VISITS {
                 break;
             }
-            if self.walked - asked > WALK_ASKS {
-                asked = self.walked;
-                if !going() {
+            if self.walked - last_poll > LINKS_PER_POLL {
+                last_poll = self.walked;
+                if !keep_going() {
                     break;
                 }
             }
@@ -209,12 +209,12 @@ impl<'a> Ascent<'a> {
         raised
     }
 
-    /// The set that `seed` reaches (or is reached from) over links with nothing left to pay, and
-    /// the links at its border that are to be paid for what is left after the paid ones are full.
-    /// The amount left; `None` if nothing is, or nothing more crosses the border.
+    /// Grows the set that `seed` reaches (or is reached from) over links without a remaining
+    /// charge. Returns the amount that must cross the charged links of its border, or `None` if
+    /// there is no such amount or link.
     ///
-    /// A paid link that is too small for the seed alone is not crossed at first: that it is full
-    /// says more about the others than about the places behind it.
+    /// A link without a charge that is too small for the seed's supply is not crossed at first.
+    /// Counting it as full gives a stronger cut.
     fn grow(&mut self, seed: u32, side: Side, states: &[State], left: &[i128]) -> Option<i128> {
         self.stamp += 1;
         self.inside.clear();
@@ -259,12 +259,12 @@ impl<'a> Ascent<'a> {
         }
     }
 
-    /// Takes in every place whose links all lead into the set now and whose own surplus (or
-    /// deficit) must therefore pass its border too.
+    /// Adds each node whose links all lead into the set, and whose surplus or deficit must
+    /// therefore cross the set's border too.
     fn absorb(&mut self, node: u32, side: Side, states: &[State]) {
-        let around = if side == Side::Surplus { &self.entering } else { &self.leaving };
-        self.walked += around[node as usize].len();
-        for &number in &around[node as usize] {
+        let incident = if side == Side::Surplus { &self.entering } else { &self.leaving };
+        self.walked += incident[node as usize].len();
+        for &number in &incident[node as usize] {
             let link = &self.tight.links[number as usize];
             let other = if side == Side::Surplus { link.tail } else { link.head };
             let supply = self.tight.supplies[other as usize];
@@ -284,11 +284,11 @@ impl<'a> Ascent<'a> {
         }
     }
 
-    /// Looks at the links that leave (or enter) one node of a set.
+    /// Visits the links that leave (or enter) one node of the set.
     fn step(&mut self, node: u32, side: Side, states: &[State], left: &[i128], enough: i64) {
-        let around = if side == Side::Surplus { &self.leaving } else { &self.entering };
-        self.walked += around[node as usize].len();
-        for &number in &around[node as usize] {
+        let incident = if side == Side::Surplus { &self.leaving } else { &self.entering };
+        self.walked += incident[node as usize].len();
+        for &number in &incident[node as usize] {
             if states[number as usize] == State::Off {
                 continue;
             }

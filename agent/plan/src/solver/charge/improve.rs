@@ -1,7 +1,6 @@
-//! Finding good flows: the relaxation again with costs that learn from the last flow, and closing
-//! one link after the other.
+//! Heuristics that find good flows at the root: slope scaling, and closing one link at a time.
 //!
-//! It must never decide anything about bounds: what it finds is only ever an offer.
+//! Their flows are only offered as incumbents, and never affect the validity of a bound.
 
 use super::ChargeProblem;
 use super::acyclic::cancel_cycles;
@@ -9,18 +8,16 @@ use super::relax::Relaxation;
 use super::search::Incumbent;
 use crate::solver::simplex::Cost;
 
-/// Rounds of slope scaling.
 const SLOPE_ROUNDS: usize = 24;
-/// Rounds of closing links.
 const CLOSE_ROUNDS: usize = 3;
-/// Above this many links times used links, closing is not worth its time.
+/// Closing links is skipped if the number of links times that of used links exceeds this.
 const CLOSE_WORK_MAX: usize = 30_000_000;
 
-/// Asked before every flow: what the best one costs and how many pivots were made; whether to go
-/// on.
+/// Receives the incumbent's cost and the number of pivots, and returns whether to continue.
 pub(super) type Going<'w> = &'w mut dyn FnMut(Option<i128>, u64) -> bool;
 
-/// Takes `flows` if they are a plan and cheaper. A cycle that only minimums keep alive is returned.
+/// Makes `flows` the incumbent, after cancelling their cycles, if they are cheaper and respect the
+/// minimums. Returns the links of a cycle that the minimums do not allow to cancel.
 pub(super) fn offer(
     problem: &ChargeProblem,
     flows: &[i64],
@@ -44,7 +41,8 @@ pub(super) fn offer(
     None
 }
 
-/// Charges every link per unit what it would have cost per unit at the last flow, again and again.
+/// Slope scaling: repeatedly solves the flow in which each link's unit cost is its average cost at
+/// its last flow.
 pub(super) fn scale_slopes<C: Cost>(
     problem: &ChargeProblem,
     relaxation: &mut Relaxation<'_, C>,
@@ -76,8 +74,8 @@ pub(super) fn scale_slopes<C: Cost>(
     }
 }
 
-/// Closes one used link at a time and sends what it carried over those that are paid for, or over
-/// new ones at their full charge.
+/// Closes one used link at a time. Its flow is rerouted over used links, whose charges are paid
+/// already, or over others at their full charge.
 pub(super) fn close_links<C: Cost>(
     problem: &ChargeProblem,
     relaxation: &mut Relaxation<'_, C>,

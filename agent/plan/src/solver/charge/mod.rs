@@ -1,9 +1,9 @@
-//! Fixed-charge flow: links that cost something once they carry anything, and links that carry
-//! nothing or at least a minimum. Solved by branch and bound over exact minimum-cost flows.
+//! Fixed-charge flows: a link may cost something as soon as it carries anything, or have a minimum
+//! amount. They are solved by branch and bound over exact minimum-cost flows.
 //!
-//! It must never use a coupling constant ("big M") or a tolerance: a link's charge is spread over
-//! the most it can carry in any plan without cycles, which only bounds from below, and branching
-//! decides the rest. Bounds are rounded down, so that they stay bounds.
+//! There is no coupling constant ("big M") and no tolerance. The relaxation spreads a link's charge
+//! over the most that it can carry in an acyclic flow, which gives a lower bound, and branching
+//! decides the rest. Divisions round down, so that every bound stays valid.
 
 mod acyclic;
 mod anneal;
@@ -30,17 +30,17 @@ pub(crate) use search::grid;
 /// A directed link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChargedLink {
-    /// The node it leaves.
+    /// The node that the link leaves.
     pub tail: u32,
-    /// The node it enters.
+    /// The node that the link enters.
     pub head: u32,
-    /// The most it carries.
+    /// The maximum flow.
     pub capacity: i64,
-    /// It carries nothing or at least this much.
+    /// The smallest flow other than zero.
     pub minimum: i64,
-    /// What one unit costs, not below zero.
+    /// The cost per unit, which is not negative.
     pub unit_cost: i128,
-    /// What carrying anything costs, not below zero.
+    /// The charge for carrying anything, which is not negative.
     pub fixed_cost: i128,
 }
 
@@ -54,14 +54,14 @@ impl ChargedLink {
 /// A fixed-charge flow problem.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChargeProblem {
-    /// Per node, what it sends (positive) or takes (negative). The sum is zero.
+    /// Each node's supply (positive) or demand (negative). The sum is zero.
     pub supplies: Vec<i64>,
-    /// The links; answers keep their order.
+    /// The links. Results list their flows in the same order.
     pub links: Vec<ChargedLink>,
 }
 
 impl ChargeProblem {
-    /// What `flows` cost.
+    /// The total cost of `flows`.
     pub fn cost(&self, flows: &[i64]) -> i128 {
         let cost = |(link, &flow): (&ChargedLink, &i64)| {
             if flow > 0 { link.unit_cost * i128::from(flow) + link.fixed_cost } else { 0 }
@@ -70,45 +70,45 @@ impl ChargeProblem {
     }
 }
 
-/// How far a search is.
+/// The state of a running search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// What the best flow so far costs.
+    /// The cost of the best flow so far.
     pub objective: Option<i128>,
     /// No flow costs less.
     pub bound: i128,
-    /// Branching nodes looked at.
+    /// The number of branch-and-bound nodes processed.
     pub nodes: u64,
-    /// Basis changes made.
+    /// The number of simplex pivots.
     pub pivots: u64,
 }
 
 /// Receives the progress of a search, and returns whether to continue.
 type Watch<'w> = &'w mut dyn FnMut(&Progress) -> bool;
 
-/// The best flow found, and how good it is for certain.
+/// The best flow found, with a proven lower bound.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Best {
     /// The flow on every link; it has no cycle.
     pub flows: Vec<i64>,
-    /// What it costs.
+    /// The cost of the flow.
     pub objective: i128,
     /// No flow without cycles costs less; equal to the objective if it is proven optimal.
     pub bound: i128,
-    /// Branching nodes looked at.
+    /// The number of branch-and-bound nodes processed.
     pub nodes: u64,
-    /// Basis changes made.
+    /// The number of simplex pivots.
     pub pivots: u64,
 }
 
 impl Best {
-    /// Whether no flow is cheaper, for certain.
+    /// Whether the flow is proven optimal.
     pub fn is_proven(&self) -> bool {
         self.bound >= self.objective
     }
 }
 
-/// Why there is no [`Best`].
+/// The reason for which there is no [`Best`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ChargeError {
     /// No flow meets the supplies within capacities and minimums.
@@ -117,7 +117,7 @@ pub enum ChargeError {
     /// The watcher ended the search before any flow was found.
     #[error("stopped after {nodes} branching nodes, before any flow was found")]
     Stopped {
-        /// Branching nodes looked at.
+        /// The number of branch-and-bound nodes processed.
         nodes: u64,
     },
     /// Costs times amounts do not fit 128 bits.
@@ -125,9 +125,9 @@ pub enum ChargeError {
     Range,
 }
 
-/// Solves `problem`. `start` is a flow without cycles to improve on, if one is known. `watch` is
-/// told how far the search is, before every branching node, and ends it by answering false; apart
-/// from that the same problem always gives the same answer.
+/// Solves `problem`. `start` is an acyclic flow to improve on, if one is known. `watch` receives
+/// the progress at least once per node, and stops the search by returning false. Unless it does,
+/// the same problem always gives the same result.
 ///
 /// The caller has checked supplies as [`crate::solver::simplex::solve`] does, and indices.
 ///

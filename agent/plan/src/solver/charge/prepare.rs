@@ -1,14 +1,14 @@
-//! Tightening before the search: the most that a link can carry in any plan without cycles.
+//! Checks the range of a problem's costs, and tightens its capacities before the search.
 //!
-//! It must never cut off a plan: a bound here holds for every flow that has no cycle.
+//! The tighter capacities hold for every acyclic flow, so no plan is lost.
 
 use super::{ChargeError, ChargeProblem, ChargedLink, Progress};
 
-/// The largest product of links and links for which every link gets its own bound.
-const WORK_MAX: usize = 400_000_000;
+/// Links get individual bounds only if `links * (links + nodes)` is at most this.
+const MAX_WORK: usize = 400_000_000;
 
-/// Links between two looks at the clock.
-const LINKS_ASKS: usize = 500;
+/// The links between two calls of `watch`.
+const LINKS_PER_POLL: usize = 500;
 
 /// Checks that the cost of every acyclic flow fits 128 bits, with 8 bits to spare.
 pub(super) fn check_range(problem: &ChargeProblem) -> Result<(), ChargeError> {
@@ -36,17 +36,18 @@ pub(super) fn tighten(
     let nodes = problem.supplies.len();
     let total = total_supply(problem);
     let mut tight = problem.clone();
-    let mut around = Around::new(nodes, &problem.links);
-    let mut each = problem.links.len().saturating_mul(problem.links.len() + nodes) <= WORK_MAX;
-    let so_far = Progress { objective: None, bound: 0, nodes: 0, pivots: 0 };
+    let mut reachability = Reachability::new(nodes, &problem.links);
+    let mut is_affordable =
+        problem.links.len().saturating_mul(problem.links.len() + nodes) <= MAX_WORK;
+    let progress = Progress { objective: None, bound: 0, nodes: 0, pivots: 0 };
     for (number, (link, original)) in tight.links.iter_mut().zip(&problem.links).enumerate() {
-        each &= number % LINKS_ASKS != LINKS_ASKS - 1 || watch(&so_far);
+        is_affordable &= number % LINKS_PER_POLL != LINKS_PER_POLL - 1 || watch(&progress);
         let mut most = total;
         // Only charges are spread over a capacity.
         let charged = original.fixed_cost > 0 || original.minimum > 0;
-        if each && charged && original.capacity > 0 {
-            let before = around.reach(problem, original.tail, original.head, Way::Up);
-            let after = around.reach(problem, original.head, original.tail, Way::Down);
+        if is_affordable && charged && original.capacity > 0 {
+            let before = reachability.reach(problem, original.tail, original.head, Direction::Up);
+            let after = reachability.reach(problem, original.head, original.tail, Direction::Down);
             most = before.min(after);
         }
         let most = i64::try_from(most.min(i128::from(original.capacity))).unwrap_or(i64::MAX);
@@ -57,15 +58,15 @@ pub(super) fn tighten(
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
-    /// Against the links, collecting what is sent.
+enum Direction {
+    /// Against the links, summing supplies.
     Up,
-    /// Along the links, collecting what is taken.
+    /// Along the links, summing demands.
     Down,
 }
 
-/// Links by node, and marks for walking.
-struct Around {
+/// Adjacency lists, and the buffers of a depth-first search.
+struct Reachability {
     entering: Vec<Vec<u32>>,
     leaving: Vec<Vec<u32>>,
     marks: Vec<u32>,
@@ -73,8 +74,8 @@ struct Around {
     stack: Vec<u32>,
 }
 
-impl Around {
-    fn new(nodes: usize, links: &[ChargedLink]) -> Around {
+impl Reachability {
+    fn new(nodes: usize, links: &[ChargedLink]) -> Reachability {
         let (mut entering, mut leaving) = (vec![Vec::new(); nodes], vec![Vec::new(); nodes]);
         for link in links.iter().filter(|link| link.capacity > 0) {
             entering[link.head as usize].push(link.tail);
@@ -84,11 +85,17 @@ impl Around {
             list.sort_unstable();
             list.dedup();
         }
-        Around { entering, leaving, marks: vec![0; nodes], stamp: 0, stack: Vec::new() }
+        Reachability { entering, leaving, marks: vec![0; nodes], stamp: 0, stack: Vec::new() }
     }
 
-    /// What all nodes that can be reached from `start` without passing `avoid` send or take.
-    fn reach(&mut self, problem: &ChargeProblem, start: u32, avoid: u32, way: Way) -> i128 {
+    /// The total supply or demand of the nodes that `start` reaches without passing `avoid`.
+    fn reach(
+        &mut self,
+        problem: &ChargeProblem,
+        start: u32,
+        avoid: u32,
+        direction: Direction,
+    ) -> i128 {
         self.stamp += 1;
         self.marks[start as usize] = self.stamp;
         self.marks[avoid as usize] = self.stamp;
@@ -96,8 +103,8 @@ impl Around {
         let mut sum = 0;
         while let Some(node) = self.stack.pop() {
             let supply = i128::from(problem.supplies[node as usize]);
-            sum += if way == Way::Up { supply.max(0) } else { (-supply).max(0) };
-            let next = if way == Way::Up { &self.entering } else { &self.leaving };
+            sum += if direction == Direction::Up { supply.max(0) } else { (-supply).max(0) };
+            let next = if direction == Direction::Up { &self.entering } else { &self.leaving };
             for &other in &next[node as usize] {
                 if self.marks[other as usize] != self.stamp {
                     self.marks[other as usize] = self.stamp;

@@ -1,21 +1,21 @@
-//! The relaxation of one branching node: a minimum-cost flow in which the charge of an undecided
-//! link is spread over the most it can carry.
+//! The relaxation of a branch-and-bound node: a minimum-cost flow in which the charge of each
+//! undecided link is spread over its capacity.
 //!
-//! It must never bound from above: every division rounds down, in units of `1 / scale`.
+//! Every division rounds down, in units of `1 / scale`, so that the result is a lower bound.
 
 use super::ChargeProblem;
 use super::cuts::Charges;
 use crate::solver::simplex::{Cost, Engine, InputArc};
 
-/// What is decided about a link.
+/// The branching decision about a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum State {
-    /// Nothing.
+    /// The link is undecided.
     #[default]
     Free,
-    /// It pays its charge and carries at least its minimum.
+    /// The link pays its charge, and carries at least its minimum.
     On,
-    /// It carries nothing.
+    /// The link carries nothing.
     Off,
 }
 
@@ -60,14 +60,14 @@ fn power_below(most: i128) -> i128 {
     if most < 1 { 0 } else { 1 << most.ilog2() }
 }
 
-/// What the relaxation of a node says.
+/// The solution of a relaxation.
 #[derive(Debug, Clone)]
 pub(super) struct Relaxed {
     /// No flow of this node costs less.
     pub bound: i128,
-    /// The same before it is rounded up, in units of `1 / scale` (saturating).
+    /// The bound before it is rounded up, in units of `1 / scale` (saturating).
     pub scaled: i128,
-    /// The flow that attains it.
+    /// The flow that attains the bound.
     pub flows: Vec<i64>,
 }
 
@@ -89,7 +89,6 @@ pub(super) struct Relaxation<'a, C> {
 }
 
 impl<'a, C: Cost> Relaxation<'a, C> {
-    /// Nothing decided.
     pub fn new(tight: &'a ChargeProblem, scale: i128) -> Relaxation<'a, C> {
         let nodes = tight.supplies.len() as i128 + 1;
         let mut ways = Vec::new();
@@ -131,8 +130,8 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         }
     }
 
-    /// Solves the relaxation with these decisions and what they leave of the charges; `None` if
-    /// they allow no flow at all.
+    /// Solves the relaxation with these decisions and remaining charges. `None` if it is
+    /// infeasible.
     pub fn solve(&mut self, states: &[State], charges: Charges) -> Option<Relaxed> {
         self.charges = charges;
         self.states.copy_from_slice(states);
@@ -213,13 +212,13 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         self.scale
     }
 
-    /// What an undecided link with this flow leaves unpaid of what is left of its charge, scaled.
+    /// The part of an undecided link's remaining charge that `flow` leaves unpaid, scaled.
     pub fn gap(&self, link: u32, flow: i64) -> i128 {
         self.charges.left[link as usize] - self.slope(link) * i128::from(flow)
     }
 
-    /// How much deciding an undecided link with this flow promises either way, scaled: what is
-    /// unpaid of its charge counts by how much of the link is used.
+    /// A branching score: the unpaid part of the link's charge, times the used share of its
+    /// capacity.
     pub(crate) fn promise(&self, link: u32, flow: i64) -> i128 {
         let capacity = i128::from(self.tight.links[link as usize].capacity).max(1);
         let unpaid = self.gap(link, flow);
@@ -227,15 +226,15 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         unpaid.saturating_mul(share) >> 20
     }
 
-    /// What one unit pays of what is left of the charge of an undecided link, scaled.
+    /// An undecided link's remaining charge per unit of capacity, scaled.
     pub fn slope(&self, link: u32) -> i128 {
         let capacity = self.tight.links[link as usize].capacity;
         let left = self.charges.left[link as usize];
         if capacity > 0 && left > 0 { left / i128::from(capacity) } else { 0 }
     }
 
-    /// What the bound counts as paid back for an undecided link unless it is not used. In units of
-    /// the problem, rounded down.
+    /// The amount by which the bound rises if an undecided link loses its refund. It is unscaled,
+    /// and rounded down.
     pub fn refund(&self, link: u32) -> i128 {
         self.charges.refund[link as usize] / self.scale
     }

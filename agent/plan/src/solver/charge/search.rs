@@ -259,8 +259,9 @@ impl<C: Cost> Search<'_, C> {
         states
     }
 
-    /// Bounds a node and branches on it. Returns the child with which the dive continues, and queues
-    /// the others. `None` ends the dive: the node was pruned or solved, or all children were queued.
+    /// Bounds a node and branches on it. Returns the child with which the dive continues, and
+    /// queues the others. `None` ends the dive: the node was pruned or solved, or all children were
+    /// queued.
     fn process_node(&mut self, node: OpenNode, watch: Watch<'_>) -> Option<OpenNode> {
         let id = node.id.0;
         let mut states = self.states_of(id);

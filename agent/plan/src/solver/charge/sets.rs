@@ -1,30 +1,29 @@
-//! Sets of places whose borders the relaxation may pay for too little: those that grow over the
-//! links it uses most.
+//! Proposes sets of nodes for cuts, by merging the ends of the links that the relaxation uses most.
 //!
-//! It must never say that a border carries more than it must.
+//! A set's excess is never overstated, because the cut would then exclude feasible flows.
 
 use super::ChargeProblem;
 
-/// What is to carry how much out of a set, or into it.
+/// The amount that must cross a set's border, outwards for a surplus and inwards for a deficit.
 pub(super) struct Demand {
-    /// The links at the border that have a charge.
+    /// The links of the border that have a charge.
     pub border: Vec<u32>,
-    /// What they carry at least: what the set holds or lacks beyond what links without a charge
-    /// carry.
+    /// The set's surplus or deficit, less the capacity of the border's links without a charge.
     pub excess: i128,
 }
 
-/// Every place is a set at first; then the ends of links are joined, most used first.
+/// The demands of single nodes, and of each set that arises when the ends of links are merged in
+/// order of decreasing use.
 pub(super) fn joined(tight: &ChargeProblem, used: &[i64]) -> Vec<Demand> {
     let nodes = tight.supplies.len();
     let mut set_of: Vec<u32> = (0..nodes as u32).collect();
     let mut members: Vec<Vec<u32>> = (0..nodes as u32).map(|node| vec![node]).collect();
-    let mut around = vec![Vec::new(); nodes];
+    let mut incident = vec![Vec::new(); nodes];
     for (number, link) in (0u32..).zip(&tight.links).filter(|(_, link)| link.capacity > 0) {
-        around[link.tail as usize].push(number);
-        around[link.head as usize].push(number);
+        incident[link.tail as usize].push(number);
+        incident[link.head as usize].push(number);
     }
-    let demand = |set: &[u32], set_of: &[u32]| demand(tight, set, set_of, &around);
+    let demand = |set: &[u32], set_of: &[u32]| demand(tight, set, set_of, &incident);
     let mut found: Vec<Demand> = members.iter().filter_map(|set| demand(set, &set_of)).collect();
     let mut order: Vec<u32> = (0..tight.links.len() as u32)
         .filter(|&link| used[link as usize] > 0 && tight.links[link as usize].capacity > 0)
@@ -47,17 +46,17 @@ pub(super) fn joined(tight: &ChargeProblem, used: &[i64]) -> Vec<Demand> {
     found
 }
 
-/// What a set asks of its border. `None` if it asks nothing.
+/// `None` if the set needs none of its border's charged links.
 fn demand(
     tight: &ChargeProblem,
     set: &[u32],
     set_of: &[u32],
-    around: &[Vec<u32>],
+    incident: &[Vec<u32>],
 ) -> Option<Demand> {
     let net: i128 = set.iter().map(|&node| i128::from(tight.supplies[node as usize])).sum();
     let (mut border, mut excess) = (Vec::new(), net.abs());
     for &node in set {
-        for &number in &around[node as usize] {
+        for &number in &incident[node as usize] {
             let link = &tight.links[number as usize];
             let (near, far) = if net > 0 { (link.tail, link.head) } else { (link.head, link.tail) };
             if near != node || set_of[far as usize] == set_of[node as usize] {

@@ -32,7 +32,7 @@ pub struct Options {
     /// Time limit for a problem with fixed charges, in seconds
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(..=86_400))]
     seconds: u64,
-    /// Number of arcs for `flows` (100000); maximum for `growth` (1000000), `charges` (5000), `hubs`
+    /// Arcs for `flows` (100000); maximum for `growth` (1000000), `charges` (5000) and `hubs`
     #[arg(long, value_parser = RangedU64ValueParser::<usize>::new().range(..=10_000_000))]
     arcs: Option<usize>,
     /// Seed of the generated instances

@@ -20,6 +20,8 @@ pub(crate) mod totals;
 pub(crate) mod update;
 
 #[cfg(test)]
+mod sum_tests;
+#[cfg(test)]
 mod tests;
 
 use crate::store::reader::{HistoryReader, ReadError};

@@ -3,6 +3,8 @@
 //! A channel's later forwards sell its purchases, the oldest first. That shows the use of a
 //! purchase, not its gain: the channel's earlier balance might have served the same forwards.
 
+use debal_fees_manager::history::HistoryError;
+use debal_fees_manager::history::books::Forwards;
 use std::collections::VecDeque;
 
 /// The program that has made a rebalance.
@@ -123,6 +125,28 @@ impl Inventory {
                 self.lots.pop_front();
             }
         }
+    }
+
+    /// Books the stored forwards before `end_ms`, under any of the channel's `ids`. It reads only
+    /// those that sell a purchase, and skips the times in which there is nothing to sell.
+    pub(super) fn sell_stored(
+        &mut self,
+        forwards: Forwards<'_>,
+        ids: &[u64],
+        end_ms: u64,
+    ) -> Result<(), HistoryError> {
+        let mut from_ms = 0;
+        while let Some(lot) = self.lots.front() {
+            let time_ms = from_ms.max(lot.purchase.at_ms)..end_ms;
+            let sales = forwards.first_outgoing(ids, &time_ms, lot.unsold_msat)?;
+            let Some(last) = sales.last() else { break };
+
+            from_ms = last.at_ms() + 1;
+            for sale in sales {
+                self.sell(sale.at_ms(), sale.out_msat.unsigned_abs(), sale.earned_msat());
+            }
+        }
+        Ok(())
     }
 
     /// The channel cannot hold more stock than its balance. The newest purchases are kept.

@@ -49,6 +49,10 @@ const fn fee_msat(row: &MoveRow) -> u64 {
 
 /// `entries` are sorted by time.
 fn remove_own(entries: &mut Vec<Entry>, own: &[MoveRow]) {
+    if own.is_empty() {
+        return;
+    }
+
     let mut is_own = vec![false; entries.len()];
     let mut by_amount = BTreeMap::<u64, Vec<usize>>::new();
     for (index, entry) in entries.iter().enumerate() {

@@ -5,9 +5,10 @@
 
 use super::payback::{Buyer, Inventory, Paybacks, Purchase};
 use super::{Books, DAY_MS, Result, at_ms, channel_id};
-use debal_fees_manager::history::books::{ChannelRow, Entry, EntryKind, Forwards};
+use debal_fees::ids::IdMap;
+use debal_fees_manager::history::HistoryError;
+use debal_fees_manager::history::books::{ChannelRow, Entry, EntryKind, Flow, Forwards};
 use debal_store::history::{MoveKind, MoveRow};
-use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -73,7 +74,7 @@ impl ChannelReturn {
 }
 
 /// The returns of a period.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Returns {
     /// The start of the period. It is later than requested if `history.keep_days` has deleted the
     /// earlier forwards.
@@ -97,6 +98,8 @@ struct Tally {
     later_inflow_msat: i128,
     /// By this much its balance may once have exceeded its last capacity.
     spliced_out_msat: u64,
+    /// The ids under which its forwards of the period are stored.
+    stored_ids: Vec<u64>,
     inventory: Inventory,
     result: ChannelReturn,
 }
@@ -112,10 +115,46 @@ impl Tally {
     fn add_inflow(&mut self, at_ms: u64, inflow_msat: i128, period: &Range<u64>) {
         let Range { start, end } = self.life_ms;
         let before_ms = i128::from(at_ms.clamp(start, end) - start);
-        self.inflow_msat_ms = self.inflow_msat_ms.saturating_add(inflow_msat * before_ms);
+        self.inflow_msat_ms =
+            self.inflow_msat_ms.saturating_add(inflow_msat.saturating_mul(before_ms));
         if at_ms >= period.end {
             self.later_inflow_msat += inflow_msat;
         }
+    }
+
+    /// Counts the forwards that are stored under `id`, without moving the balance.
+    fn count_forwards(&mut self, id: u64, flow: &Flow) {
+        let ChannelReturn { forwards, incoming_fees_msat, outgoing_fees_msat, .. } =
+            &mut self.result;
+        *forwards += flow.forwards;
+        *incoming_fees_msat = incoming_fees_msat.saturating_add_unsigned(flow.incoming_fees_msat);
+        *outgoing_fees_msat = outgoing_fees_msat.saturating_add_unsigned(flow.outgoing_fees_msat);
+
+        if !self.stored_ids.contains(&id) {
+            self.stored_ids.push(id);
+        }
+    }
+
+    /// Moves the balance by `flow`, the sum of the forwards in `time_ms` under `id`. The times of
+    /// opening and closing are estimates, so a few forwards may lie outside the channel's life.
+    /// Those count at its nearest end.
+    fn add_flow(
+        &mut self,
+        forwards: Forwards<'_>,
+        id: u64,
+        flow: &Flow,
+        time_ms: &Range<u64>,
+    ) -> std::result::Result<(), HistoryError> {
+        let Range { start, end } = self.life_ms;
+        let mut msat_ms = inflow_after(flow, start);
+        for (outside_ms, nearest_ms) in [(time_ms.start..start, start), (end..time_ms.end, end)] {
+            if !outside_ms.is_empty() && start < end {
+                let outside = forwards.flow_of(id, &outside_ms)?;
+                msat_ms = msat_ms.saturating_sub(inflow_after(&outside, nearest_ms));
+            }
+        }
+        self.inflow_msat_ms = self.inflow_msat_ms.saturating_add(msat_ms);
+        Ok(())
     }
 
     fn finish(mut self, row: Option<&ChannelRow>, period: &Range<u64>) -> ChannelReturn {
@@ -135,6 +174,11 @@ impl Tally {
         }
         ChannelReturn { paybacks: self.inventory.finish(balance_msat), ..self.result }
     }
+}
+
+/// The sum of each inflow times the milliseconds from `origin_ms` until it.
+fn inflow_after(flow: &Flow, origin_ms: u64) -> i128 {
+    flow.inflow_msat_ms.saturating_sub(flow.inflow_msat.saturating_mul(origin_ms.into()))
 }
 
 /// A transfer between two channels of the node.
@@ -231,15 +275,49 @@ impl Tallies {
             outgoing.inventory.sell(transfer.at_ms, transfer.out_msat, fee_msat);
         }
     }
+
+    /// Has the effect of [`Self::forward`] for each forward in the fee history since the period's
+    /// start, but reads their sums.
+    fn stored_forwards(
+        &mut self,
+        forwards: Forwards<'_>,
+        ids: &IdMap,
+        now_ms: u64,
+    ) -> std::result::Result<(), HistoryError> {
+        let Range { start, end } = self.period;
+        let past_ms = start..end.min(now_ms).max(start);
+        for (id, flow) in forwards.sums::<Flow>(&past_ms)? {
+            let tally = self.channels.entry(ids.current(id)).or_default();
+            tally.count_forwards(id, &flow);
+            tally.add_flow(forwards, id, &flow, &past_ms)?;
+        }
+
+        // Every channel's life ends with `past_ms`, so the exact times of later forwards do not
+        // matter. Those in the period come from a clock that was ahead.
+        for later_ms in [past_ms.end..end, end.max(start)..u64::MAX] {
+            for (id, flow) in forwards.sums::<Flow>(&later_ms)? {
+                let tally = self.channels.entry(ids.current(id)).or_default();
+                tally.add_inflow(later_ms.start, flow.inflow_msat, &self.period);
+                if later_ms.start < end {
+                    tally.count_forwards(id, &flow);
+                }
+            }
+        }
+
+        for tally in self.channels.values_mut() {
+            tally.inventory.sell_stored(forwards, &tally.stored_ids, end)?;
+        }
+        Ok(())
+    }
 }
 
 impl Books {
-    /// Reads every forward since the start of the period.
+    /// The returns of a period, or of its part whose forwards have not been pruned.
     pub(crate) fn returns(&self, period: &Range<u64>, now_ms: u64) -> Result<Returns> {
         let period = period.start.max(self.forwards_kept_from_ms(now_ms)?)..period.end;
         let known = self.channels.iter().map(|(id, row)| (*id, Tally::new(row, &period, now_ms)));
         let mut tallies = Tallies { channels: known.collect(), period: period.clone() };
-        self.tally(&mut tallies)?;
+        self.tally(&mut tallies, now_ms)?;
         for (id, fundings) in self.reader.channel_ids().splices() {
             let Some(tally) = tallies.channels.get_mut(&id) else { continue };
             for funding in fundings {
@@ -270,7 +348,7 @@ impl Books {
         Ok(returns)
     }
 
-    fn tally(&self, tallies: &mut Tallies) -> Result<()> {
+    fn tally(&self, tallies: &mut Tallies, now_ms: u64) -> Result<()> {
         let since = tallies.period.start..u64::MAX;
         let mut rebalances = Vec::new();
         let mut other_forwards = Vec::new();
@@ -289,17 +367,9 @@ impl Books {
         rebalances.sort_by_key(|(transfer, _)| transfer.at_ms);
         rebalances.iter().for_each(|(transfer, buyer)| tallies.rebalance(transfer, *buyer));
         if let Some(history) = self.reader.fee_history() {
-            let current = |channel: u64| Some(self.reader.current_id(ChannelId(channel)).0);
-            let since_ns = i64::try_from(since.start.saturating_mul(MS_NS)).unwrap_or(i64::MAX);
-            Forwards(history).visit_since(since_ns, &mut |forward| {
-                tallies.forward(&Transfer {
-                    at_ms: forward.timestamp_ns.unsigned_abs() / MS_NS,
-                    channel_in: current(forward.channel_in),
-                    in_msat: forward.in_msat.unsigned_abs(),
-                    channel_out: current(forward.channel_out),
-                    out_msat: forward.out_msat.unsigned_abs(),
-                });
-            })?;
+            let forwards = Forwards(history);
+            let ids = self.reader.channel_ids();
+            forwards.in_transaction(|| tallies.stored_forwards(forwards, ids, now_ms))?;
         }
         other_forwards.sort_by_key(|transfer| transfer.at_ms);
         other_forwards.iter().for_each(|transfer| tallies.forward(transfer));

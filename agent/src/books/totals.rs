@@ -2,9 +2,9 @@
 //! target channel.
 
 use super::swaps::{self, Swap};
-use super::{Books, Result, at_ms};
+use super::{Books, DAY_MS, Result, at_ms};
 use crate::store::reader::{ON_CHAIN, net_msat, signed};
-use debal_fees_manager::history::books::{Entry, EntryKind};
+use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, Sales, SalesKey};
 use debal_liquidity::capacity::Direction;
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
@@ -75,23 +75,25 @@ impl Totals {
     }
 
     pub(crate) fn add(&mut self, other: &Self) {
-        *self = Self {
-            forwarded: sum([self.forwarded, other.forwarded]),
-            earned: sum([self.earned, other.earned]),
-            rebalanced: sum([self.rebalanced, other.rebalanced]),
-            spent: sum([self.spent, other.spent]),
-            other_rebalances: sum([self.other_rebalances, other.other_rebalances]),
-            leases_earned: sum([self.leases_earned, other.leases_earned]),
-            leases_paid: sum([self.leases_paid, other.leases_paid]),
-            opening: sum([self.opening, other.opening]),
-            closing: sum([self.closing, other.closing]),
-            wallet: sum([self.wallet, other.wallet]),
-            payment_fees: sum([self.payment_fees, other.payment_fees]),
-            swaps: sum([self.swaps, other.swaps]),
-            swap_funding: sum([self.swap_funding, other.swap_funding]),
-            unknown_swaps: sum([self.unknown_swaps, other.unknown_swaps]),
-            is_closing_incomplete: self.is_closing_incomplete || other.is_closing_incomplete,
-        };
+        self.forwarded = self.forwarded.saturating_add(other.forwarded);
+        self.earned = self.earned.saturating_add(other.earned);
+        self.rebalanced = self.rebalanced.saturating_add(other.rebalanced);
+        self.spent = self.spent.saturating_add(other.spent);
+        self.other_rebalances = self.other_rebalances.saturating_add(other.other_rebalances);
+        self.leases_earned = self.leases_earned.saturating_add(other.leases_earned);
+        self.leases_paid = self.leases_paid.saturating_add(other.leases_paid);
+        self.opening = self.opening.saturating_add(other.opening);
+        self.closing = self.closing.saturating_add(other.closing);
+        self.wallet = self.wallet.saturating_add(other.wallet);
+        self.payment_fees = self.payment_fees.saturating_add(other.payment_fees);
+        self.swaps = self.swaps.saturating_add(other.swaps);
+        self.swap_funding = self.swap_funding.saturating_add(other.swap_funding);
+        self.unknown_swaps = self.unknown_swaps.saturating_add(other.unknown_swaps);
+        self.is_closing_incomplete |= other.is_closing_incomplete;
+    }
+
+    fn of_sales(sales: Sales) -> Self {
+        Self { forwarded: sales.out_msat, earned: sales.fee_msat, ..Self::default() }
     }
 
     fn of_move(row: &MoveRow) -> Self {
@@ -137,7 +139,7 @@ impl Totals {
 }
 
 /// The totals of a period.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Statement {
     pub(crate) node: Totals,
     /// By channel id as it is printed, or [`ON_CHAIN`] or `REBATES`.
@@ -147,37 +149,66 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    fn book(&mut self, channel: String, at_ms: u64, totals: &Totals) {
-        self.node.add(totals);
+    fn add_to_channel(&mut self, channel: String, totals: &Totals) {
         self.channels.entry(channel).or_default().add(totals);
-        self.days.entry(at_ms / super::DAY_MS).or_default().add(totals);
+    }
+
+    fn add_to_day(&mut self, day: u64, totals: &Totals) {
+        self.node.add(totals);
+        self.days.entry(day).or_default().add(totals);
+    }
+
+    fn add_move(&mut self, row: MoveRow) {
+        let totals = Totals::of_move(&row);
+        let channel = if row.kind == MoveKind::Forward { row.channel_out } else { row.channel_in };
+        self.add_to_channel(channel, &totals);
+        self.add_to_day(row.done_ms / DAY_MS, &totals);
+    }
+
+    fn add_entries(&mut self, entries: &[Entry]) {
+        let mut channels = BTreeMap::<u64, Totals>::new();
+        for entry in entries {
+            let totals = Totals::of_entry(entry);
+            if totals != Totals::default() {
+                channels.entry(entry.channel).or_default().add(&totals);
+                self.add_to_day(at_ms(entry) / DAY_MS, &totals);
+            }
+        }
+
+        for (id, totals) in channels {
+            let channel = if id == 0 { ON_CHAIN.to_owned() } else { ChannelId(id).to_string() };
+            self.add_to_channel(channel, &totals);
+        }
     }
 }
 
 impl Books {
-    /// Its cost does not depend on the number of forwards, except for those of partial days.
+    /// The totals of a period. Single forwards are read only for its partial days.
     pub(crate) fn statement(&self, period: &Range<u64>) -> Result<Statement> {
         let mut statement = Statement::default();
-        self.reader.totals(period, &mut |row| {
-            let totals = Totals::of_move(&row);
-            let is_forward = row.kind == MoveKind::Forward;
-            let channel = if is_forward { row.channel_out } else { row.channel_in };
-            statement.book(channel, row.done_ms, &totals);
-        })?;
-        for entry in self.other_entries(period)? {
-            let totals = Totals::of_entry(&entry);
-            if totals != Totals::default() {
-                let channel = match entry.channel {
-                    0 => ON_CHAIN.to_owned(),
-                    id => ChannelId(id).to_string(),
-                };
-                statement.book(channel, at_ms(&entry), &totals);
+        if let Some(history) = self.reader.fee_history() {
+            let forwards = Forwards(history);
+            for (key, sales) in forwards.in_transaction(|| forwards.sums::<Sales>(period))? {
+                let totals = Totals::of_sales(sales);
+                match key {
+                    SalesKey::Channel(id) => {
+                        let channel = self.reader.current_id(ChannelId(id));
+                        statement.add_to_channel(channel.to_string(), &totals);
+                    }
+                    SalesKey::Day(day) => statement.add_to_day(day, &totals),
+                }
             }
         }
+
+        self.reader.other_moves(period, &mut |row| statement.add_move(row))?;
+        statement.add_entries(&self.other_entries(period)?);
+
         for swap in self.reader.tables()?.map(swaps::read).transpose()?.unwrap_or_default() {
             let started_ms = swap.started_s.saturating_mul(1_000);
             if period.contains(&started_ms) && swap.cost_msat != Some(0) {
-                statement.book(ON_CHAIN.to_owned(), started_ms, &Totals::of_swap(&swap));
+                let totals = Totals::of_swap(&swap);
+                statement.add_to_channel(ON_CHAIN.to_owned(), &totals);
+                statement.add_to_day(started_ms / DAY_MS, &totals);
             }
         }
         Ok(statement)

@@ -5,7 +5,7 @@
 
 use super::{DataDir, manual};
 use debal_fees::ids::IdMap;
-use debal_fees_manager::history::books::{Forwards, Tables};
+use debal_fees_manager::history::books::Tables;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
 use debal_rebalance::search::run::usual_state;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
@@ -16,7 +16,6 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
 const NS_PER_MS: u64 = 1_000_000;
-const DAY_MS: u64 = 86_400_000;
 /// Hex digits of a Lightning node's key. The ledger's identities are shorter.
 const NODE_KEY_DIGITS: usize = 66;
 
@@ -266,38 +265,7 @@ impl HistoryReader {
         Ok(selection.merge([stored, of_node]))
     }
 
-    /// Passes all moves of a period to `add`, with the node's forwards summed by outgoing channel
-    /// and day. Whole days come from the daily sums of the fee history, which outlast pruning.
-    pub(crate) fn totals(&self, time_ms: &Range<u64>, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
-        let Some(history) = self.fee_history() else { return self.other_moves(time_ms, add) };
-
-        let first_day = time_ms.start.div_ceil(DAY_MS);
-        let end_day = (time_ms.end / DAY_MS).max(first_day);
-        let stored = Forwards(history).days()?;
-        for day in first_day.max(stored.start)..end_day.min(stored.end) {
-            let earnings = history.earnings(signed(day), signed(day + 1))?;
-            for earning in earnings.into_iter().filter(|earning| earning.out_count > 0) {
-                let msat = [earning.out_msat, earning.fee_msat].map(unsigned);
-                add(summed_row(self.current_id(ChannelId(earning.channel)).0, msat, day * DAY_MS));
-            }
-        }
-
-        // The partial days at both ends are summed from their single forwards.
-        let before = time_ms.start..first_day.saturating_mul(DAY_MS).min(time_ms.end);
-        for part in [before, end_day.saturating_mul(DAY_MS)..time_ms.end] {
-            let mut sums: BTreeMap<u64, [u64; 2]> = BTreeMap::new();
-            self.visit_node_forwards(&part, &mut |forward| {
-                let [out_msat, fee_msat] = sums.entry(forward.channel_out).or_default();
-                *out_msat = out_msat.saturating_add(unsigned(forward.out_msat));
-                *fee_msat = fee_msat.saturating_add(unsigned(forward.fee_msat));
-                ControlFlow::Continue(())
-            })?;
-            sums.into_iter().for_each(|(channel, msat)| add(summed_row(channel, msat, part.start)));
-        }
-        self.other_moves(time_ms, add)
-    }
-
-    /// Passes all moves that are not in the fee history to `add`.
+    /// All moves that are not in the fee history.
     pub(crate) fn other_moves(
         &self,
         time_ms: &Range<u64>,
@@ -395,19 +363,6 @@ fn forward_row(forward: &ForwardRow) -> MoveRow {
     }
 }
 
-/// One row for the sum of many forwards out of a channel.
-fn summed_row(channel: u64, [out_msat, fee_msat]: [u64; 2], done_ms: u64) -> MoveRow {
-    MoveRow {
-        transfer_id: String::new(),
-        kind: MoveKind::Forward,
-        channel_in: String::new(),
-        in_msat: out_msat.saturating_add(fee_msat),
-        channel_out: ChannelId(channel).to_string(),
-        out_msat,
-        done_ms,
-    }
-}
-
 /// The net earnings of a move; negative for a cost.
 pub(crate) fn net_msat(row: &MoveRow) -> i64 {
     signed(row.in_msat).saturating_sub(signed(row.out_msat))
@@ -424,6 +379,7 @@ pub(crate) fn signed(value: u64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::books::{Books, DAY_MS};
     use debal_fees_manager::history::Owner;
 
     fn forward(day: u64) -> ForwardRow {
@@ -460,11 +416,8 @@ mod tests {
         assert_eq!(days(&records, &[], 99), [1, 2, 3, 4, 5, 6]);
         assert_eq!(days(&records, &[], 2), [5, 6]);
         assert_eq!(days(&records, &[3], 99), [1, 3, 5]);
-        let total = |time_ms: Range<u64>| {
-            let mut total = 0;
-            records.totals(&time_ms, &mut |row| total += net_msat(&row)).unwrap();
-            total
-        };
+        let books = Books::new(records).unwrap();
+        let total = |time_ms: Range<u64>| books.statement(&time_ms).unwrap().node.earned;
         let periods =
             [2 * DAY_MS..u64::MAX, 3 * DAY_MS + 1..5 * DAY_MS + 1, 4 * DAY_MS..4 * DAY_MS + 1];
         assert_eq!(periods.map(total), [500, 200, 100]);

@@ -23,7 +23,7 @@ use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
 use debal_fees::ids::IdMap;
 use debal_fees_manager::NodeError;
-use debal_fees_manager::history::books::{ChannelRow, Tables};
+use debal_fees_manager::history::books::{ChannelRow, Forwards, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError, Owner};
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
@@ -177,6 +177,11 @@ impl Update<'_> {
         match self.records {
             Records::Lnd(lnd) => self.lnd(lnd, &mut updated).await?,
             Records::Cln(cln) => self.cln(cln, &mut updated).await?,
+        }
+
+        // Without the cache, reports are slower but have the same figures.
+        if let Err(error) = Forwards(&self.history).cache_sums(self.now_s * 1_000) {
+            tracing::debug!(%error, "failed to cache the sums of the forwards");
         }
         Ok(updated)
     }

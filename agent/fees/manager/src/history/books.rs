@@ -4,21 +4,25 @@
 //! can therefore add them beside a running agent of an earlier release, which ignores them.
 
 mod payments;
+mod sums;
 mod swaps;
 
 pub use payments::{Cursor, LabelledRebalance, List, ListedRecord};
+pub use sums::{Flow, Sales, SalesKey, Sum, Sums};
 pub use swaps::{PaymentState, ProviderPayment, SwapStep, SwapTransaction};
 
 use crate::history::flows::{FORWARD_COLUMNS, SECOND_NS, forward_row};
 use crate::history::rows::id;
-use crate::history::{FeeHistory, ForwardRow, HistoryError};
+use crate::history::{Earning, FeeHistory, ForwardRow, HistoryError};
 use debal_fees::learn::DAY_S;
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{Params, Row, Transaction, TransactionBehavior, params};
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 type Result<T> = std::result::Result<T, HistoryError>;
+
+const MS_NS: u64 = 1_000_000;
 
 const TABLES: &str = "
 CREATE TABLE IF NOT EXISTS book_channels (
@@ -311,6 +315,25 @@ fn replace_entries(transaction: &Transaction<'_>, entries: &[Entry]) -> rusqlite
     Ok(())
 }
 
+impl ForwardRow {
+    /// The time of settlement, in Unix milliseconds.
+    #[must_use]
+    pub const fn at_ms(&self) -> u64 {
+        self.timestamp_ns.unsigned_abs() / MS_NS
+    }
+
+    /// The fee that the books credit to the forward's channels.
+    #[must_use]
+    pub const fn earned_msat(&self) -> u64 {
+        self.in_msat.unsigned_abs().saturating_sub(self.out_msat.unsigned_abs())
+    }
+}
+
+/// The bounds of a time in milliseconds, as timestamps of forwards.
+fn bounds_ns(time_ms: &Range<u64>) -> [i64; 2] {
+    [time_ms.start, time_ms.end].map(|at_ms| signed(at_ms.saturating_mul(MS_NS)))
+}
+
 /// The forwards of a fee history, as the books read them.
 #[derive(Clone, Copy, Debug)]
 pub struct Forwards<'a>(pub &'a FeeHistory);
@@ -356,6 +379,100 @@ impl Forwards<'_> {
             "SELECT {FORWARD_COLUMNS} FROM forwards WHERE timestamp_ns >= ?1 ORDER BY timestamp_ns"
         );
         Tables(self.0).query(&sql, [since_ns], |row| forward_row(row).map(&mut *visit))
+    }
+
+    /// Passes the forwards of a time to `visit`, in no particular order.
+    fn visit(self, time_ms: &Range<u64>, visit: &mut dyn FnMut(ForwardRow)) -> Result<()> {
+        let [start_ns, end_ns] = bounds_ns(time_ms);
+        self.0.visit_forwards(start_ns..end_ns, &mut |forward| {
+            visit(forward);
+            ControlFlow::Continue(())
+        })
+    }
+
+    /// Passes the forwards into or out of a channel to `visit`, in no particular order.
+    pub fn visit_channel(
+        self,
+        channel: u64,
+        time_ms: &Range<u64>,
+        visit: &mut dyn FnMut(ForwardRow),
+    ) -> Result<()> {
+        let in_time = "timestamp_ns >= ?2 AND timestamp_ns < ?3";
+        let sql = format!(
+            "SELECT {FORWARD_COLUMNS} FROM forwards WHERE channel_out = ?1 AND {in_time} \
+             UNION ALL SELECT {FORWARD_COLUMNS} FROM forwards \
+             WHERE channel_in = ?1 AND channel_out != ?1 AND {in_time}"
+        );
+        let [start_ns, end_ns] = bounds_ns(time_ms);
+        let values = [id(channel), start_ns, end_ns];
+        Tables(self.0).query(&sql, values, |row| forward_row(row).map(&mut *visit))
+    }
+
+    /// The first forwards of a time out of any of `channels`, oldest first. They amount to at least
+    /// `amount_msat` if the time has that much, and end with a whole millisecond.
+    pub fn first_outgoing(
+        self,
+        channels: &[u64],
+        time_ms: &Range<u64>,
+        amount_msat: u64,
+    ) -> Result<Vec<ForwardRow>> {
+        let sql = format!(
+            "SELECT {FORWARD_COLUMNS} FROM forwards WHERE channel_out = ?1 \
+             AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns"
+        );
+        let [start_ns, end_ns] = bounds_ns(time_ms);
+        let mut forwards = Vec::new();
+        let mut last_ms = u64::MAX;
+        let mut read = |channel: &u64| {
+            let mut statement = self.0.connection.prepare_cached(&sql)?;
+            let mut rows = statement.query([id(*channel), start_ns, end_ns])?;
+            let mut left_msat = amount_msat;
+            while let Some(row) = rows.next()? {
+                let forward = forward_row(row)?;
+                if forward.at_ms() > last_ms {
+                    break;
+                }
+                forwards.push(forward);
+                left_msat = left_msat.saturating_sub(forward.out_msat.unsigned_abs());
+                if left_msat == 0 {
+                    last_ms = forward.at_ms();
+                }
+            }
+            Ok(())
+        };
+        self.0.wrap(channels.iter().try_for_each(&mut read))?;
+
+        // A later channel may have reached the amount sooner than an earlier one.
+        forwards.retain(|forward| forward.at_ms() <= last_ms);
+        forwards
+            .sort_by_key(|row| (row.timestamp_ns, row.channel_in, row.channel_out, row.in_msat));
+        Ok(forwards)
+    }
+
+    /// A channel's daily sums from a day since 1970 on, by day.
+    pub fn daily_sums(self, channel: u64, first_day: u64) -> Result<BTreeMap<u64, Earning>> {
+        let sql = "SELECT day, out_count, out_msat, fee_msat, in_count, in_msat FROM daily \
+                   WHERE channel = ?1 AND day >= ?2";
+        Tables(self.0).query(sql, [id(channel), signed(first_day)], |row| {
+            let earning = Earning {
+                channel,
+                out_count: row.get(1)?,
+                out_msat: row.get(2)?,
+                fee_msat: row.get(3)?,
+                in_count: row.get(4)?,
+                in_msat: row.get(5)?,
+            };
+            Ok((unsigned(row, 0)?, earning))
+        })
+    }
+
+    /// Runs `work` on one snapshot of the history. This also saves each query the file locks.
+    pub fn in_transaction<T>(self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let begun = Transaction::new_unchecked(&self.0.connection, TransactionBehavior::Deferred);
+        let transaction = self.0.wrap(begun)?;
+        let result = work()?;
+        self.0.wrap(transaction.commit())?;
+        Ok(result)
     }
 }
 

@@ -35,17 +35,25 @@ impl FeeHistory {
     /// Stores forwards in one transaction. Returns the number of new ones.
     pub fn add_forwards(&mut self, all: &[ForwardRow]) -> Result<usize, HistoryError> {
         let added = (|| {
-            self.connection.pragma_update(None, "cache_size", -INSERT_CACHE_KIB)?;
+            self.enlarge_page_cache()?;
             let transaction = self.connection.transaction()?;
             let new = insert_forwards(&transaction, all)?;
             transaction.commit()?;
-            // The C allocator can only return the cache to the system if nothing lies above it, so
-            // it is freed before the next statement allocates anything.
-            self.connection.release_memory()?;
-            self.connection.pragma_update(None, "cache_size", -DEFAULT_CACHE_KIB)?;
+            self.shrink_page_cache()?;
             Ok(new)
         })();
         self.wrap(added)
+    }
+
+    pub(super) fn enlarge_page_cache(&self) -> rusqlite::Result<()> {
+        self.connection.pragma_update(None, "cache_size", -INSERT_CACHE_KIB)
+    }
+
+    pub(super) fn shrink_page_cache(&self) -> rusqlite::Result<()> {
+        // The C allocator can only return the cache to the system if nothing lies above it, so it
+        // is freed before the next statement allocates anything.
+        self.connection.release_memory()?;
+        self.connection.pragma_update(None, "cache_size", -DEFAULT_CACHE_KIB)
     }
 
     /// Deletes the forwards before a time. Their daily sums stay.

@@ -185,6 +185,21 @@ fn pruned_forwards_stay_in_the_totals_but_shorten_the_yield() {
     assert_eq!(books.returns(&ALWAYS, NOW_MS).unwrap().start_ms, ago_ms(5));
 }
 
+#[test]
+fn a_sale_of_assets_adds_nothing_to_the_yield_or_the_payback() {
+    let mut node = Node::new(&[MILLION_SAT; 2]);
+    node.listed(ago_ms(20), 500_000, 100);
+    node.forward(10, [1, 2], 354_000, 90_000_000);
+    Forwards(&node.history).cache_sums(NOW_MS).unwrap();
+    Forwards(&node.history).clear_fees(id(2)).unwrap();
+
+    let books = node.books();
+    let returns = books.returns(&ALWAYS, NOW_MS).unwrap();
+    assert_eq!(books.statement(&ALWAYS).unwrap().node.earned, 0);
+    assert_eq!(returns.fees_msat, 0);
+    assert_eq!(returns.paybacks.other_tools.sold_for, 0);
+}
+
 /// The verdicts on a node whose first two channels have forwarded for `history_days`.
 fn verdicts(million_sat: &[u64], history_days: u64, failed: Option<Part>) -> Vec<Verdict> {
     let mut node =

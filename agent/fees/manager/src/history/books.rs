@@ -322,10 +322,10 @@ impl ForwardRow {
         self.timestamp_ns.unsigned_abs() / MS_NS
     }
 
-    /// The fee that the books credit to the forward's channels.
+    /// The fee earned. For a sale of Taproot Assets, that is not the difference of the amounts.
     #[must_use]
-    pub const fn earned_msat(&self) -> u64 {
-        self.in_msat.unsigned_abs().saturating_sub(self.out_msat.unsigned_abs())
+    pub fn earned_msat(&self) -> u64 {
+        self.fee_msat.max(0).unsigned_abs()
     }
 }
 

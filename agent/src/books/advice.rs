@@ -1,4 +1,4 @@
-//! Which channels to close or to review.
+//! Recommends which channels to close or to review.
 //!
 //! A close is expensive and cannot be undone, so every doubt makes it a review.
 
@@ -25,14 +25,14 @@ const CLOSES_MAX: usize = 3;
 const CHANNELS_KEPT: usize = 3;
 /// A cooperative close, and its output as an input of the next funding transaction.
 const CLOSE_VBYTES: u64 = 228;
-/// The rest of a funding transaction.
+/// The size of a funding transaction without that input.
 const OPEN_VBYTES: u64 = 96;
 
 /// The advice on one channel. The order is that of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Verdict {
     Close,
-    /// Its yield is low, but something speaks against a close.
+    /// The channel's yield is low, but there is a reason not to close it yet.
     Review(Doubt),
     Keep(Protection),
 }
@@ -48,12 +48,13 @@ pub(crate) enum Doubt {
     UnknownPayments,
     Offline,
     PendingHtlcs,
-    /// Other closes already take as many channels, or as much capital, as one advice may.
+    /// Other closes already take as many channels, or as much capital, as one report allows.
     Limit,
+    /// All closes together would free less than [`MOVED_MIN_MSAT`].
     TooLittle,
 }
 
-/// The reason for which a channel is not even listed.
+/// The reason for which a channel is kept without a review.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Protection {
     Excluded,
@@ -72,7 +73,7 @@ pub(crate) enum Protection {
 pub(crate) struct ChannelAdvice {
     pub(crate) channel: OpenChannel,
     pub(crate) row: ChannelRow,
-    /// Over the last [`YIELD_DAYS`].
+    /// The channel's use in the last [`YIELD_DAYS`].
     pub(crate) recent: ChannelReturn,
     /// The UTC day of its last forward in either direction, in days since 1970.
     pub(crate) last_forward_day: Option<u64>,
@@ -120,7 +121,8 @@ impl Advice {
                     own_ppm.saturating_mul(100).checked_div(mean_ppm).unwrap_or(0)
                 ),
             };
-            // These yields credit each fee to two channels.
+
+            // These yields credit each fee to two channels, so the gain is half their difference.
             let yearly_ppm = u64::try_from(mean_ppm.saturating_sub(own_ppm)).unwrap_or(0) / 2;
             let yearly_msat = (advice.row.local_msat / 1_000_000).saturating_mul(yearly_ppm);
             let is_close = advice.verdict == Verdict::Close;
@@ -147,6 +149,7 @@ impl Advice {
                 advice.verdict = Verdict::Review(Doubt::Limit);
             }
         }
+
         if self.freed_msat() < MOVED_MIN_MSAT {
             for advice in self.channels.iter_mut().filter(|advice| advice.verdict == Verdict::Close)
             {
@@ -174,7 +177,7 @@ pub(crate) fn is_excluded_by(settings: &Settings, channel: u64, peer: &NodeKey) 
 }
 
 /// The facts about the node against which each channel is judged.
-struct Judge<'a> {
+struct Criteria<'a> {
     now_ms: u64,
     history_days: u64,
     knows_payments: bool,
@@ -182,7 +185,7 @@ struct Judge<'a> {
     is_excluded: &'a dyn Fn(&OpenChannel) -> bool,
 }
 
-impl Judge<'_> {
+impl Criteria<'_> {
     /// `used` covers the last [`IDLE_DAYS`].
     fn verdict(&self, advice: &ChannelAdvice, used: &ChannelReturn) -> Verdict {
         let ChannelAdvice { channel, row, recent, .. } = advice;
@@ -190,6 +193,7 @@ impl Judge<'_> {
         let is_young = row.opened_s.is_none_or(|opened_s| opened_s > idle_from_ms / 1_000);
         let yields = recent.yield_ppm().zip(self.mean_yield_ppm);
         let is_low = recent.forwards == 0 || yields.is_some_and(|(own, mean)| own < mean / 2);
+
         let protections = [
             ((self.is_excluded)(channel), Protection::Excluded),
             (channel.is_private, Protection::Private),
@@ -212,10 +216,12 @@ impl Judge<'_> {
             (!channel.is_active, Doubt::Offline),
             (channel.has_htlcs, Doubt::PendingHtlcs),
         ];
-        let protection = protections.into_iter().find(|(applies, _)| *applies);
+
+        if let Some((_, protection)) = protections.into_iter().find(|(applies, _)| *applies) {
+            return Verdict::Keep(protection);
+        }
         let doubt = doubts.into_iter().find(|(applies, _)| *applies);
-        let keep = protection.map(|(_, protection)| Verdict::Keep(protection));
-        keep.or(doubt.map(|(_, doubt)| Verdict::Review(doubt))).unwrap_or(Verdict::Close)
+        doubt.map_or(Verdict::Close, |(_, doubt)| Verdict::Review(doubt))
     }
 }
 
@@ -232,17 +238,11 @@ impl Books {
         let used = self.returns(&last(IDLE_DAYS), now_ms)?;
         let first_ms = self.first_forward_day()?.map_or(now_ms, |day| day * DAY_MS);
         let first_ms = first_ms.max(self.forwards_kept_from_ms(now_ms)?);
-        let mut last_days = BTreeMap::<u64, u64>::new();
-        if let Some(forwards) = self.reader.fee_history().map(Forwards) {
-            for (channel, day) in forwards.last_days()? {
-                let last =
-                    last_days.entry(self.reader.current_id(ChannelId(channel)).0).or_default();
-                *last = day.max(*last);
-            }
-        }
+        let last_days = self.last_forward_days()?;
+
         let recent_of = |id: u64| recent.channels.get(&id).copied().unwrap_or_default();
         let open: Vec<ChannelReturn> = updated.open.iter().map(|open| recent_of(open.id)).collect();
-        let judge = Judge {
+        let criteria = Criteria {
             now_ms,
             history_days: now_ms.saturating_sub(self.covered(first_ms..u64::MAX).0.start) / DAY_MS,
             knows_payments: [Part::Payments, Part::Invoices]
@@ -251,6 +251,7 @@ impl Books {
             mean_yield_ppm: ChannelReturn::mean_yield_ppm(&open),
             is_excluded,
         };
+
         let judged = updated.open.iter().zip(open).map(|(channel, recent)| {
             let mut advice = ChannelAdvice {
                 channel: channel.clone(),
@@ -260,14 +261,26 @@ impl Books {
                 verdict: Verdict::Close,
             };
             let used = used.channels.get(&channel.id).copied().unwrap_or_default();
-            advice.verdict = judge.verdict(&advice, &used);
+            advice.verdict = criteria.verdict(&advice, &used);
             advice
         });
-        let Judge { mean_yield_ppm, history_days, .. } = judge;
+
+        let Criteria { mean_yield_ppm, history_days, .. } = criteria;
         let mut advice = Advice { channels: judged.collect(), mean_yield_ppm, history_days };
         advice.sort();
         advice.limit_closes();
         advice.sort();
         Ok(advice)
+    }
+
+    /// The UTC day of each channel's last forward, by its current id.
+    fn last_forward_days(&self) -> Result<BTreeMap<u64, u64>> {
+        let mut last_days = BTreeMap::<u64, u64>::new();
+        let Some(history) = self.reader.fee_history() else { return Ok(last_days) };
+        for (id, day) in Forwards(history).last_days()? {
+            let last = last_days.entry(self.reader.current_id(ChannelId(id)).0).or_default();
+            *last = day.max(*last);
+        }
+        Ok(last_days)
     }
 }

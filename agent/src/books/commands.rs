@@ -1,4 +1,5 @@
-//! The node's own commands, for the operator to run. They contain no alias.
+//! Builds `lncli` and `lightning-cli` commands for the operator to run. They never contain a
+//! peer's alias, which is untrusted text.
 
 use crate::books::peers::Candidate;
 use crate::books::update::OpenChannel;
@@ -82,6 +83,8 @@ impl Commands {
                 format!("{program} -k setchannel feeppm={ppm} id={key}"),
             ];
         }
+
+        // Prefer an address that needs no Tor.
         let usable = addresses.iter().filter(|address| is_plain_address(address));
         let address = usable.min_by_key(|address| address.contains(".onion:"));
         let connect = address.map(|address| format!(" --connect {}", shell_word(address)));

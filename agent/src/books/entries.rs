@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Beyond this many entries, a channel's payments and its receipts are each summed by the hour.
-const SINGLE_ENTRIES: usize = 20_000;
-/// In a longer period they are summed by the day.
+const MAX_SINGLE_ENTRIES: usize = 20_000;
+/// In a period longer than this, they are summed by the day instead.
 const HOURLY_PERIOD_MS: u64 = 31 * DAY_MS;
 
-/// Entries in the order of time.
+/// Collects entries, oldest first, and merges payments once there are many.
 struct Collector {
     entries: Vec<Entry>,
     step_s: u64,
@@ -22,7 +22,7 @@ struct Collector {
 impl Collector {
     fn add(&mut self, entry: Entry) {
         let is_payment = matches!(entry.kind, EntryKind::Sent | EntryKind::Received);
-        if is_payment && self.entries.len() >= SINGLE_ENTRIES {
+        if is_payment && self.entries.len() >= MAX_SINGLE_ENTRIES {
             let key = (entry.channel, entry.kind);
             if let Some(sum) = self.newest.get(&key).and_then(|index| self.entries.get_mut(*index))
                 && sum.at_s / self.step_s == entry.at_s / self.step_s
@@ -38,14 +38,18 @@ impl Collector {
 }
 
 impl Books {
-    /// The node's payments and fees in `period`, and its circular payments in the longer `around`,
+    /// The node's payments and fees in `period`, and its circular payments in `wider_period`,
     /// under the current ids of their channels.
-    pub(super) fn entries(&self, period: &Range<u64>, around: &Range<u64>) -> Result<Vec<Entry>> {
+    pub(super) fn entries(
+        &self,
+        period: &Range<u64>,
+        wider_period: &Range<u64>,
+    ) -> Result<Vec<Entry>> {
         let Some(tables) = self.reader.tables()? else { return Ok(Vec::new()) };
         let is_long = period.end.saturating_sub(period.start) > HOURLY_PERIOD_MS;
         let step_s = if is_long { DAY_S } else { 3_600 };
         let mut collector = Collector { entries: Vec::new(), step_s, newest: BTreeMap::new() };
-        let time_s = around.start.div_ceil(1_000)..around.end.div_ceil(1_000);
+        let time_s = wider_period.start.div_ceil(1_000)..wider_period.end.div_ceil(1_000);
         tables.visit_entries(time_s, &mut |mut entry| {
             if entry.kind == EntryKind::Rebalance || period.contains(&at_ms(&entry)) {
                 entry.channel = self.reader.current_id(ChannelId(entry.channel)).0;
@@ -77,7 +81,7 @@ mod tests {
             });
         }
         let entries = collector.entries;
-        assert_eq!(entries.len(), SINGLE_ENTRIES + 2 * 3);
+        assert_eq!(entries.len(), MAX_SINGLE_ENTRIES + 2 * 3);
         assert_eq!(entries.iter().map(|entry| entry.amount_msat).sum::<u64>(), 10 * DAY_S);
         assert_eq!(entries.iter().map(|entry| entry.fee_msat).sum::<i64>(), 172_800);
     }

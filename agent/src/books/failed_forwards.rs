@@ -1,4 +1,4 @@
-//! The forwards that failed for lack of balance, in this week and the one before.
+//! Counts the forwards that failed for lack of balance, in this week and the one before.
 
 use debal_fees::learn::DAY_S;
 use debal_fees_manager::history::{FeeHistory, HistoryError};
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 const WEEK_DAYS: i64 = 7;
 
-/// By the channels' current ids.
+/// The numbers of failed forwards, by the channels' current ids.
 pub(crate) struct FailureCounts {
     week: BTreeMap<u64, u64>,
     /// `None` if recording began later.
@@ -17,7 +17,7 @@ pub(crate) struct FailureCounts {
 }
 
 impl FailureCounts {
-    /// `None` if the node's failures are unknown.
+    /// Returns `None` if the node's failures have never been recorded.
     pub(crate) fn read(history: &FeeHistory, now_s: i64) -> Result<Option<Self>, HistoryError> {
         let Some(recorded) = history.watched_since(0)?.into_iter().next() else { return Ok(None) };
 

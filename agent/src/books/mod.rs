@@ -36,11 +36,13 @@ pub(crate) const DAY_S: u64 = 86_400;
 /// The longest time for which an HTLC can be stuck, between a record and its payment.
 const STUCK_MAX_MS: u64 = 14 * DAY_MS;
 
-/// The mark of the second at which Core Lightning's bookkeeper began, if the node is older.
+// A mark is a named number in the fee history. These three hold Unix seconds.
+
+/// The start of Core Lightning's bookkeeper, if the node is older.
 const COSTS_FROM: &str = "books_costs_from_s";
-/// The mark of the node's first forward, if it has deleted earlier ones.
+/// The time of the node's first forward, if it has deleted earlier ones.
 const FORWARDS_FROM: &str = "books_forwards_from_s";
-/// The agent's mark of the second from which it has read forwards.
+/// The time from which the agent's passes have read forwards.
 const AGENT_FROM: &str = "forwards_from_s";
 
 type Result<T> = std::result::Result<T, ReadError>;
@@ -51,7 +53,7 @@ pub(crate) enum Part {
     Forwards,
     /// Payments that the node has sent, to itself or to others.
     Payments,
-    /// Payments that it has received. They are no earnings, but show which channels are in use.
+    /// Payments that the node has received. They are not earnings, but show that a channel is used.
     Invoices,
     /// On-chain fees, leases and closed channels.
     Chain,
@@ -62,7 +64,7 @@ impl Part {
     /// The parts with costs that only the node knows.
     pub(crate) const COSTS: [Self; 2] = [Self::Payments, Self::Chain];
 
-    /// The mark of the second at which it was last read.
+    /// The name of the mark that holds the time at which this part was last read.
     const fn mark(self) -> &'static str {
         match self {
             Self::Forwards => "books_forwards_read_s",
@@ -72,7 +74,7 @@ impl Part {
         }
     }
 
-    /// The figures that a report lacks without it.
+    /// Names the figures that a report lacks without this part.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Forwards => "forwards",
@@ -117,6 +119,7 @@ impl Books {
         if let Some((history, tables)) = reader.fee_history().zip(reader.tables()?) {
             channels = tables.channels()?;
             has_swap_providers = tables.has_swap_tables()? && tables.swap_providers()?.is_some();
+
             let mark_ms = |name: &str| -> Result<Option<u64>> {
                 Ok(history.mark(name)?.map(|at_s| at_s.unsigned_abs().saturating_mul(1_000)))
             };
@@ -167,7 +170,7 @@ impl Books {
     }
 }
 
-/// The start of the agent's first pass, until an update has read the forwards before it.
+/// The time before which the forwards have not been read yet; `None` once an update has read them.
 pub(crate) fn forwards_unread_before_ms(reader: &HistoryReader) -> Result<Option<u64>> {
     let Some(history) = reader.fee_history() else { return Ok(None) };
     let is_unread = history.mark(Part::Forwards.mark())?.is_none();

@@ -1,4 +1,4 @@
-//! The fate of the liquidity that rebalances have bought.
+//! Tracks how much of the liquidity that rebalances have bought is sold, and for which fees.
 //!
 //! A channel's later forwards sell its purchases, the oldest first. That shows the use of a
 //! purchase, not its gain: the channel's earlier balance might have served the same forwards.
@@ -95,7 +95,7 @@ fn share(value: u64, part: u64, whole: u64) -> u64 {
 }
 
 impl Inventory {
-    /// Purchases are added in the order of their times, before any sale.
+    /// All purchases must be added, oldest first, before any sale.
     pub(super) fn buy(&mut self, purchase: Purchase) {
         let bought = Payback {
             bought: purchase.amount_msat,
@@ -149,7 +149,7 @@ impl Inventory {
         Ok(())
     }
 
-    /// The channel cannot hold more stock than its balance. The newest purchases are kept.
+    /// Counts the unsold purchases as stock, the newest first, up to the channel's balance.
     pub(super) fn finish(mut self, mut balance_msat: u64) -> Paybacks {
         for Lot { purchase, unsold_msat } in self.lots.iter().rev() {
             let stock = balance_msat.min(*unsold_msat);

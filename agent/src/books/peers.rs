@@ -43,13 +43,15 @@ fn candidate(key: NodeKey, mut links: Vec<Link>) -> Option<Candidate> {
     if links.len() < CHANNELS_MIN || capacity_sat < CAPACITY_MIN_SAT {
         return None;
     }
+
     links.sort_by_key(|link| link.towards_ppm);
     let mut below_sat = 0_u64;
-    let middle = links.iter().find(|link| {
+    let weighted_median = links.iter().find(|link| {
         below_sat = below_sat.saturating_add(link.capacity_sat);
         below_sat >= capacity_sat.div_ceil(2)
     })?;
-    let price_ppm = middle.towards_ppm.clamp(*PRICE_PPM.start(), *PRICE_PPM.end());
+
+    let price_ppm = weighted_median.towards_ppm.clamp(*PRICE_PPM.start(), *PRICE_PPM.end());
     let own_rate_ppm = median(links.iter().map(|link| link.own_ppm));
     Some(Candidate {
         key,
@@ -72,6 +74,7 @@ pub(crate) fn rank(edges: &[Edge], known: &BTreeSet<NodeKey>) -> Vec<Candidate> 
     for edge in edges.iter().filter(|edge| rates(edge) != [None, None]) {
         edge.ends.iter().for_each(|end| *degrees.entry(end).or_default() += 1);
     }
+
     let mut links = HashMap::<NodeKey, Vec<Link>>::new();
     for edge in edges.iter().filter(|edge| edge.ends.iter().all(|end| degrees.get(end) > Some(&1)))
     {
@@ -82,6 +85,7 @@ pub(crate) fn rank(edges: &[Edge], known: &BTreeSet<NodeKey>) -> Vec<Candidate> 
             links.entry(end).or_default().push(link);
         }
     }
+
     let others = links.into_iter().filter(|(key, _)| !known.contains(key));
     let mut ranked: Vec<Candidate> =
         others.filter_map(|(key, links)| candidate(key, links)).collect();

@@ -1,6 +1,6 @@
 //! The capital of each channel, its yield, and the payback of its rebalances.
 //!
-//! Capital is the local balance. Nodes keep no history of it, so it is worked out backwards from
+//! Capital is the local balance. Nodes keep no history of it, so it is calculated backwards from
 //! the last known balance, through every forward and payment since.
 
 use super::payback::{Buyer, Inventory, Paybacks, Purchase};
@@ -15,7 +15,7 @@ use std::ops::Range;
 const YEAR_MS: u64 = 365 * DAY_MS;
 const MS_NS: u64 = 1_000_000;
 
-/// A balance over a time.
+/// The integral of a balance over a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Capital {
     msat_ms: u128,
@@ -27,7 +27,7 @@ impl Capital {
         self.msat_ms.checked_div(self.length_ms.into())?.try_into().ok()
     }
 
-    /// The return a year, in ppm. Less than a day, or no balance, gives none.
+    /// The annual return in ppm; `None` for less than a day, or without a balance.
     pub(crate) fn yield_ppm(&self, earned_msat: i64) -> Option<i64> {
         let scaled = i128::from(earned_msat).checked_mul(i128::from(YEAR_MS) * 1_000_000)?;
         let ppm = scaled.checked_div(self.msat_ms.try_into().ok()?)?;
@@ -39,12 +39,13 @@ impl Capital {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ChannelReturn {
     pub(crate) capital: Capital,
-    /// The fees of the forwards out of it.
+    /// The fees of the channel's outgoing forwards.
     pub(crate) outgoing_fees_msat: i64,
-    /// The fees of the forwards into it, which their outgoing channels have charged.
+    /// The fees of its incoming forwards, which other channels have charged.
     pub(crate) incoming_fees_msat: i64,
-    /// In both directions, as is the next one.
+    /// The number of forwards, in both directions.
     pub(crate) forwards: u64,
+    /// The number of rebalances, in both directions.
     pub(crate) rebalances: u64,
     /// HTLCs of the operator's own payments.
     pub(crate) payments_sent: u64,
@@ -80,25 +81,25 @@ pub(crate) struct Returns {
     /// earlier forwards.
     pub(crate) start_ms: u64,
     pub(crate) channels: BTreeMap<u64, ChannelReturn>,
-    /// Of all channels.
+    /// The capital of all channels together.
     pub(crate) capital: Capital,
-    /// Each fee once.
+    /// The fees of all forwards, each counted once.
     pub(crate) fees_msat: i64,
     pub(crate) paybacks: Paybacks,
 }
 
-/// One channel while the records are read.
+/// The running totals of one channel while the records are read.
 #[derive(Default)]
 struct Tally {
-    /// The part of the period in which it was open.
+    /// The part of the period in which the channel was open.
     life_ms: Range<u64>,
     /// The sum of each inflow times the part of `life_ms` before it.
     inflow_msat_ms: i128,
     /// The inflow since the end of the period.
     later_inflow_msat: i128,
-    /// By this much its balance may once have exceeded its last capacity.
+    /// The amount spliced out, by which an earlier balance may exceed the last capacity.
     spliced_out_msat: u64,
-    /// The ids under which its forwards of the period are stored.
+    /// The ids under which the channel's forwards of the period are stored.
     stored_ids: Vec<u64>,
     inventory: Inventory,
     result: ChannelReturn,
@@ -162,12 +163,13 @@ impl Tally {
         if let Some(row) = row {
             let length_ms = self.life_ms.end - self.life_ms.start;
             let over_life = |msat: u64| i128::from(msat) * i128::from(length_ms);
-            // Payments that the node has deleted could put it outside the channel.
+            // If the node has deleted payments, the calculated balance can be out of range.
             let msat_ms = over_life(row.local_msat).saturating_sub(self.inflow_msat_ms);
             let msat_ms = msat_ms
                 .clamp(0, over_life(row.capacity_msat.saturating_add(self.spliced_out_msat)))
                 .unsigned_abs();
             self.result.capital = Capital { msat_ms, length_ms };
+
             let is_closed = row.closed_s.is_some_and(|at_s| at_s < period.end / 1_000);
             let at_end_msat = i128::from(row.local_msat) - self.later_inflow_msat;
             balance_msat = if is_closed { 0 } else { at_end_msat.try_into().unwrap_or(0) };
@@ -222,7 +224,7 @@ struct Tallies {
 
 impl Tallies {
     /// Moves the balances, and counts the transfer at both channels if it is in the period.
-    fn transfer(&mut self, transfer: &Transfer, counter: fn(&mut ChannelReturn) -> &mut u64) {
+    fn add_transfer(&mut self, transfer: &Transfer, counter: fn(&mut ChannelReturn) -> &mut u64) {
         let sides = [
             (transfer.channel_in, i128::from(transfer.in_msat)),
             (transfer.channel_out, -i128::from(transfer.out_msat)),
@@ -242,16 +244,16 @@ impl Tallies {
         self.channels.get_mut(&channel?).filter(|_| transfer.at_ms < self.period.end)
     }
 
-    fn receipt(&mut self, transfer: &Transfer) {
-        self.transfer(transfer, |result| &mut result.payments_received);
+    fn add_receipt(&mut self, transfer: &Transfer) {
+        self.add_transfer(transfer, |result| &mut result.payments_received);
         if let Some(incoming) = self.side(transfer, transfer.channel_in) {
             let sum = &mut incoming.result.received_msat;
             *sum = sum.saturating_add(transfer.in_msat);
         }
     }
 
-    fn rebalance(&mut self, transfer: &Transfer, buyer: Buyer) {
-        self.transfer(transfer, |result| &mut result.rebalances);
+    fn add_rebalance(&mut self, transfer: &Transfer, buyer: Buyer) {
+        self.add_transfer(transfer, |result| &mut result.rebalances);
         if let Some(target) = self.side(transfer, transfer.channel_in) {
             target.inventory.buy(Purchase {
                 buyer,
@@ -262,8 +264,8 @@ impl Tallies {
         }
     }
 
-    fn forward(&mut self, transfer: &Transfer) {
-        self.transfer(transfer, |result| &mut result.forwards);
+    fn add_forward(&mut self, transfer: &Transfer) {
+        self.add_transfer(transfer, |result| &mut result.forwards);
         let fee_msat = transfer.in_msat.saturating_sub(transfer.out_msat);
         if let Some(incoming) = self.side(transfer, transfer.channel_in) {
             let sum = &mut incoming.result.incoming_fees_msat;
@@ -276,9 +278,21 @@ impl Tallies {
         }
     }
 
-    /// Has the effect of [`Self::forward`] for each forward in the fee history since the period's
-    /// start, but reads their sums.
-    fn stored_forwards(
+    fn add_splices(&mut self, ids: &IdMap) {
+        for (id, fundings) in ids.splices() {
+            let Some(tally) = self.channels.get_mut(&id) else { continue };
+            for funding in fundings {
+                let at_ms = funding.at_s.saturating_mul(1_000);
+                tally.add_inflow(at_ms, funding.added_msat.into(), &self.period);
+                let out_msat = funding.added_msat.min(0).unsigned_abs();
+                tally.spliced_out_msat = tally.spliced_out_msat.saturating_add(out_msat);
+            }
+        }
+    }
+
+    /// Has the effect of [`Self::add_forward`] for each forward in the fee history since the
+    /// period's start, but reads their sums.
+    fn add_stored_forwards(
         &mut self,
         forwards: Forwards<'_>,
         ids: &IdMap,
@@ -317,19 +331,8 @@ impl Books {
         let period = period.start.max(self.forwards_kept_from_ms(now_ms)?)..period.end;
         let known = self.channels.iter().map(|(id, row)| (*id, Tally::new(row, &period, now_ms)));
         let mut tallies = Tallies { channels: known.collect(), period: period.clone() };
-        self.tally(&mut tallies, now_ms)?;
-        for (id, fundings) in self.reader.channel_ids().splices() {
-            let Some(tally) = tallies.channels.get_mut(&id) else { continue };
-            for funding in fundings {
-                tally.add_inflow(
-                    funding.at_s.saturating_mul(1_000),
-                    funding.added_msat.into(),
-                    &period,
-                );
-                let out_msat = funding.added_msat.min(0).unsigned_abs();
-                tally.spliced_out_msat = tally.spliced_out_msat.saturating_add(out_msat);
-            }
-        }
+        self.add_records(&mut tallies, now_ms)?;
+        tallies.add_splices(self.reader.channel_ids());
 
         let mut returns = Returns { start_ms: period.start, ..Returns::default() };
         let lives = tallies.channels.values().map(|tally| &tally.life_ms);
@@ -348,7 +351,9 @@ impl Books {
         Ok(returns)
     }
 
-    fn tally(&self, tallies: &mut Tallies, now_ms: u64) -> Result<()> {
+    /// Adds all transfers since the period's start. Rebalances come before the forwards that sell
+    /// them.
+    fn add_records(&self, tallies: &mut Tallies, now_ms: u64) -> Result<()> {
         let since = tallies.period.start..u64::MAX;
         let mut rebalances = Vec::new();
         let mut other_forwards = Vec::new();
@@ -360,19 +365,21 @@ impl Books {
             let Some(transfer) = Transfer::of_entry(&entry) else { continue };
             match entry.kind {
                 EntryKind::Rebalance => rebalances.push((transfer, Buyer::OtherTool)),
-                EntryKind::Received => tallies.receipt(&transfer),
-                _ => tallies.transfer(&transfer, |result| &mut result.payments_sent),
+                EntryKind::Received => tallies.add_receipt(&transfer),
+                _ => tallies.add_transfer(&transfer, |result| &mut result.payments_sent),
             }
         }
+
         rebalances.sort_by_key(|(transfer, _)| transfer.at_ms);
-        rebalances.iter().for_each(|(transfer, buyer)| tallies.rebalance(transfer, *buyer));
+        rebalances.iter().for_each(|(transfer, buyer)| tallies.add_rebalance(transfer, *buyer));
+
         if let Some(history) = self.reader.fee_history() {
             let forwards = Forwards(history);
             let ids = self.reader.channel_ids();
-            forwards.in_transaction(|| tallies.stored_forwards(forwards, ids, now_ms))?;
+            forwards.in_transaction(|| tallies.add_stored_forwards(forwards, ids, now_ms))?;
         }
         other_forwards.sort_by_key(|transfer| transfer.at_ms);
-        other_forwards.iter().for_each(|transfer| tallies.forward(transfer));
+        other_forwards.iter().for_each(|transfer| tallies.add_forward(transfer));
         Ok(())
     }
 

@@ -18,7 +18,8 @@ pub(crate) fn rebate_id(at_ms: u64, member: NodeKey) -> String {
 }
 
 impl Books {
-    /// It covers whole UTC days, whose sums are stored, so a busy node can call it often.
+    /// The result of the channels with `nodes` in the last seven UTC days. It reads daily sums, so
+    /// it is cheap on a busy node.
     pub(crate) fn ring_week(&self, nodes: &BTreeSet<NodeKey>, now_ms: u64) -> Result<RingWeek> {
         let keys: BTreeSet<String> = nodes.iter().map(ToString::to_string).collect();
         let mut channels = self.reader.peers();

@@ -16,11 +16,11 @@ use std::ops::Range;
 pub(crate) struct Totals {
     /// The amount of the forwards.
     pub(crate) forwarded: i64,
-    /// Their fees, and the gains of cycles.
+    /// The fees of the forwards, and the gains of cycles.
     pub(crate) earned: i64,
     /// The amount of DEBAL's rebalances.
     pub(crate) rebalanced: i64,
-    /// Their cost, net of rebates.
+    /// The cost of DEBAL's rebalances, net of rebates.
     pub(crate) spent: i64,
     /// The fees of all other circular payments.
     pub(crate) other_rebalances: i64,
@@ -30,11 +30,11 @@ pub(crate) struct Totals {
     pub(crate) closing: i64,
     /// The fees of the wallet's other transactions.
     pub(crate) wallet: i64,
-    /// The routing fees of payments to other nodes. They are no part of the net.
+    /// The routing fees of payments to other nodes. They are not part of the net.
     pub(crate) payment_fees: i64,
     /// The whole cost of swaps, as far as it is known.
     pub(crate) swaps: i64,
-    /// The part of that which `wallet` has too.
+    /// The funding fees of swaps, which are included in both `swaps` and `wallet`.
     pub(crate) swap_funding: i64,
     /// The number of swaps whose cost is unknown.
     pub(crate) unknown_swaps: i64,
@@ -55,7 +55,7 @@ impl Totals {
         sum([self.spent, self.other_rebalances])
     }
 
-    /// The cost of swaps, without the funding fees that `wallet` has.
+    /// The cost of swaps, without the funding fees that are included in `wallet`.
     pub(crate) fn swaps_beyond_funding(&self) -> i64 {
         self.swaps.saturating_sub(self.swap_funding)
     }
@@ -69,7 +69,7 @@ impl Totals {
         sum([self.rebalancing(), self.onchain(), self.leases_paid])
     }
 
-    /// The one net that every view shows.
+    /// Income minus costs. Every view shows this figure as the net.
     pub(crate) fn net(&self) -> i64 {
         self.income().saturating_sub(self.costs())
     }
@@ -131,7 +131,7 @@ impl Totals {
             }
             EntryKind::Lease => totals.leases_paid = entry.fee_msat,
             EntryKind::Sent => totals.payment_fees = entry.fee_msat,
-            // The operator's sales are no part of routing.
+            // The operator's sales are not routing income.
             EntryKind::Received => {}
         }
         totals

@@ -27,7 +27,7 @@ pub(crate) struct GroupStatement {
     /// `None` for a period that ends now.
     pub(crate) until_unix_ms: Option<u64>,
     pub(crate) cycles: u64,
-    /// Those of which only the net cost is known. It counts as their price and their routing fee.
+    /// The cycles of which only the net cost is known. That counts as their price and routing fee.
     pub(crate) cycles_without_details: u64,
     pub(crate) bought: Trade,
     pub(crate) received_free_msat: u64,
@@ -37,9 +37,9 @@ pub(crate) struct GroupStatement {
     pub(crate) rebate_costs_msat: u64,
     /// The sales, less the purchases and `rebate_costs_msat`.
     pub(crate) net_msat: i64,
-    /// As the opener, for the whole route.
+    /// The fees of whole routes, which we have paid as a cycle's opener.
     pub(crate) routing_fees_paid_msat: u64,
-    /// As a forwarder.
+    /// The fees that we have earned by forwarding other members' cycles.
     pub(crate) routing_fees_earned_msat: u64,
     /// The rebates turn the routing fees into the agreed prices.
     pub(crate) rebates_to_us_msat: u64,
@@ -62,7 +62,7 @@ pub(crate) struct Purchase {
     pub(crate) id: String,
     pub(crate) at_unix_ms: u64,
     pub(crate) channel: String,
-    /// As the peer chose it.
+    /// The peer's alias, which is untrusted text.
     pub(crate) alias: Option<String>,
     #[serde(flatten)]
     pub(crate) trade: Trade,
@@ -82,7 +82,7 @@ struct StoredCycle {
     lone_cost_msat: Option<u64>,
 }
 
-/// The first agents stored only the channel.
+/// One hop of a stored cycle. Early releases stored only its channel.
 #[derive(Deserialize)]
 struct StoredHop {
     channel: String,
@@ -94,9 +94,9 @@ struct StoredHop {
 /// This node's part in a cycle.
 struct Terms {
     sent_msat: u64,
-    /// For the incoming liquidity.
+    /// The price of the incoming liquidity.
     paid_msat: u64,
-    /// For the outgoing liquidity.
+    /// The price of the outgoing liquidity.
     charged_msat: u64,
 }
 
@@ -112,7 +112,7 @@ impl StoredCycle {
 }
 
 impl Terms {
-    /// For a cycle without an event: after a crash, or from a migrated directory.
+    /// Estimates the terms of a cycle without an event, as after a crash or a migration.
     const fn of_net_cost(row: &MoveRow) -> Self {
         Self {
             sent_msat: row.out_msat,
@@ -126,7 +126,7 @@ impl Terms {
     }
 }
 
-/// Rounded to the nearest, because a price is rounded down from its rate.
+/// The rate of a price, rounded to the nearest ppm, because the price was rounded down from it.
 fn rate_ppm(price_msat: u64, amount_msat: u64) -> u64 {
     let amount = u128::from(amount_msat);
     let rate = (u128::from(price_msat) * 1_000_000 + amount / 2).checked_div(amount);
@@ -166,8 +166,10 @@ impl GroupStatement {
             0 => add(&mut self.given_free_msat, terms.sent_msat),
             charged_msat => self.sold.add(terms.sent_msat, charged_msat),
         }
+
         add(&mut self.routing_fees_paid_msat, terms.sent_msat.saturating_sub(received_msat));
         add(&mut self.routing_fees_earned_msat, received_msat.saturating_sub(terms.sent_msat));
+
         let routing_msat = signed(received_msat).saturating_sub(signed(terms.sent_msat));
         let rebate_msat = terms.net_msat().saturating_sub(routing_msat);
         add(&mut self.rebates_to_us_msat, rebate_msat.max(0).unsigned_abs());
@@ -188,6 +190,7 @@ impl Books {
         if moves.is_empty() {
             return Ok(statement);
         }
+
         let stored = self.stored_cycles(period)?;
         let peers = self.reader.peers();
         let own_prices = self.own_prices(period, &peers)?;
@@ -197,11 +200,13 @@ impl Books {
                 add(&mut statement.rebate_costs_msat, row.out_msat);
                 continue;
             }
+
             let cycle = stored.get(&row.transfer_id);
             let terms = cycle.and_then(StoredCycle::terms);
             statement.cycles_without_details += u64::from(terms.is_none());
             let terms = terms.unwrap_or_else(|| Terms::of_net_cost(&row));
             statement.add_cycle(row.in_msat, &terms);
+
             let quote_msat = cycle.and_then(|cycle| cycle.lone_cost_msat);
             statement.purchases.push(Purchase {
                 at_unix_ms: row.done_ms,

@@ -22,12 +22,13 @@ pub(crate) struct OwnPrice {
 
 pub(super) struct OwnPrices<'a> {
     peers: &'a BTreeMap<String, ChannelPeerRow>,
-    /// By the peer's key, or by the channel if its peer is not known; then by time.
+    /// The rates by [`Self::target`], and then by Unix ms.
     rates_ppm: BTreeMap<String, BTreeMap<u64, u64>>,
 }
 
 impl OwnPrices<'_> {
-    /// A payment can arrive on any channel with the peer, so parallel channels have one price.
+    /// The key of a channel's peer, or the channel if its peer is unknown. A payment can arrive on
+    /// any channel with the peer, so parallel channels have one price.
     fn target(&self, channel: &str) -> String {
         self.peers.get(channel).map_or(channel, |row| &row.peer).to_owned()
     }
@@ -60,6 +61,7 @@ impl Books {
                 prices.add(&ChannelId(entry.channel).to_string(), at_ms(&entry), price_ppm);
             }
         }
+
         let selection = Selection { time_ms, limit: usize::MAX, ..Selection::default() };
         let is_circular =
             |row: &MoveRow| row.kind == MoveKind::Rebalance && row.channel_out != ON_CHAIN;

@@ -1,6 +1,6 @@
-//! Swaps between the channels and the chain, put together from the stored records.
+//! Reconstructs the swaps between channels and the chain from the stored records.
 //!
-//! No memo is evidence, because customers choose them. `docs/spec/warnings.md` has the rules.
+//! Memos are ignored, because customers choose them. `docs/spec/warnings.md` has the rules.
 
 mod out;
 
@@ -30,7 +30,7 @@ pub(crate) enum Outcome {
 pub(crate) struct Swap {
     /// The hash of its main payment, or its funding transaction.
     pub(crate) id: String,
-    /// That of its Lightning payment: a swap out sends.
+    /// The direction of the Lightning payment: `Send` for a swap out.
     pub(crate) direction: Direction,
     pub(crate) outcome: Outcome,
     /// False for a mere payment to a provider, which may be a customer's withdrawal.
@@ -41,7 +41,7 @@ pub(crate) struct Swap {
     pub(crate) amount_msat: u64,
     /// The routing fees of a swap out, or the fee of a confirmed funding transaction.
     pub(crate) fee_msat: u64,
-    /// All that the node gave, less all that it got; `None` while the records lack a side.
+    /// The total spent minus the total received; `None` while one side is not on record.
     pub(crate) cost_msat: Option<i64>,
     pub(crate) started_s: u64,
     pub(crate) ended_s: u64,
@@ -53,7 +53,7 @@ impl Swap {
     }
 }
 
-/// Whether an amount can be the other side of a swap. Loop spends up to a fifth on a sweep.
+/// Whether `received_msat` can be the proceeds of a swap. Loop spends up to a fifth on a sweep.
 fn is_proceeds(received_msat: u64, spent_msat: u64) -> bool {
     (spent_msat / 4 * 3..=spent_msat).contains(&received_msat)
 }
@@ -95,7 +95,7 @@ fn swap_in(
     };
     let cost_msat = |received_msat| signed(funding.amount_msat) - signed(received_msat);
 
-    // A busy shop has other receipts with the same six digits.
+    // The label has only six digits of the hash, which other receipts of a busy shop may share.
     let mut receipts_msat = BTreeMap::<String, u64>::new();
     for htlc in tables.entries_of(&funding.hash_prefix)? {
         if htlc.kind == EntryKind::Received && htlc.at_s.abs_diff(funding.at_s) < LONGEST_S {

@@ -15,7 +15,7 @@ const PAIRED_WITHIN_S: u64 = 10;
 /// The time of a block can be wrong by this much.
 const BLOCK_TIME_ERROR_S: u64 = 2 * 3_600;
 
-/// `payments` are sorted by time, and so is the result.
+/// The swaps out, oldest first. `payments` must be sorted by time.
 pub(super) fn swaps(payments: &[ProviderPayment], sweeps: &[&SwapTransaction]) -> Vec<Swap> {
     let (mut small, large): (Vec<_>, Vec<_>) =
         payments.iter().partition(|payment| payment.amount_msat <= PREPAYMENT_MAX_MSAT);
@@ -37,6 +37,7 @@ pub(super) fn swaps(payments: &[ProviderPayment], sweeps: &[&SwapTransaction]) -
     swaps
 }
 
+/// Removes and returns the small payment that was most likely made together with `payment`.
 fn take_prepayment<'a>(
     small: &mut Vec<&'a ProviderPayment>,
     payment: &ProviderPayment,
@@ -91,11 +92,12 @@ struct Candidate<'a> {
     sweep: &'a SwapTransaction,
     indexes: &'a [usize],
     cost_msat: u64,
-    /// From their last payment to the sweep.
+    /// The time between the last of their payments and the sweep.
     distance_s: u64,
 }
 
-/// Gives each sweep the swaps that are nearest in time, and then in amount.
+/// Matches each sweep with the swaps that are nearest in time, and then in amount, and divides
+/// the cost evenly among them.
 fn add_sweeps<'a>(swaps: &mut [Swap], sweeps: impl Iterator<Item = &'a SwapTransaction>) {
     let is_unswept = |swap: &Swap| {
         swap.outcome == Outcome::Succeeded
@@ -127,8 +129,8 @@ fn add_sweeps<'a>(swaps: &mut [Swap], sweeps: impl Iterator<Item = &'a SwapTrans
     let mut matched = BTreeSet::new();
     for Candidate { sweep, indexes, mut cost_msat, .. } in candidates {
         if indexes.iter().all(|index| is_unswept(&swaps[*index])) && matched.insert(&sweep.txid) {
-            for (sharing, index) in (1..=indexes.len() as u64).rev().zip(indexes) {
-                let share_msat = cost_msat / sharing;
+            for (swaps_left, index) in (1..=indexes.len() as u64).rev().zip(indexes) {
+                let share_msat = cost_msat / swaps_left;
                 cost_msat -= share_msat;
                 swaps[*index].cost_msat = Some(signed(share_msat));
                 swaps[*index].is_own = true;

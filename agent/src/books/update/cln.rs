@@ -18,9 +18,9 @@ use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 const WALLET: &str = "wallet";
-/// The mark of the first forward that the bookkeeper has seen.
+/// The mark that holds the time of the first forward that the bookkeeper has seen.
 const FIRST_ROUTED: &str = "books_first_routed_s";
-/// Readings by time overlap by this much.
+/// Consecutive queries by time overlap by this much.
 const OVERLAP_S: u64 = 600;
 /// A bookkeeper that joins an older node books the existing balances within this time.
 const FIRST_RUN_S: u64 = 600;
@@ -31,7 +31,7 @@ const LEASE_BLOCKS: u32 = 4_032;
 struct Node<'a> {
     cln: &'a Records,
     listed: &'a [ChannelRecord],
-    /// The channel of each account.
+    /// The channel id of each bookkeeper account.
     ids: BTreeMap<&'a str, u64>,
 }
 
@@ -51,7 +51,7 @@ async fn all_channels(cln: &Records) -> Result<Vec<ChannelRecord>> {
     Ok(listed)
 }
 
-/// Whether the node is older than v25.09.
+/// Whether the node cannot list its balance changes, which is so before v25.09.
 async fn lacks_moves(cln: &Records) -> bool {
     matches!(cln.moves(MoveList::Channel, u32::MAX.into()).await, Err(Error::Unimplemented { .. }))
 }
@@ -69,16 +69,17 @@ impl Update<'_> {
             let failure = updated.failures.remove(&Part::Payments);
             return failure.map_or(Ok(()), |text| Err(UpdateError::Bookkeeper(text)));
         }
-        let _reading = self.node.lock_payments().await;
+        let _payments_lock = self.node.lock_payments().await;
         self.read_channel_moves(&Node::new(cln, &all_channels(cln).await?)).await
     }
 
     pub(super) async fn cln(&mut self, cln: &Records, updated: &mut Updated) -> Result {
-        let _reading = self.node.lock_payments().await;
+        let _payments_lock = self.node.lock_payments().await;
         let listed = all_channels(cln).await?;
         let node = Node::new(cln, &listed);
         let mut channels = self.cln_channels(&node, updated).await?;
-        let chain = if lacks_moves(cln).await {
+
+        let chain_result = if lacks_moves(cln).await {
             let result = self.read_bookkeeper(&node, &mut channels).await;
             self.finish(Part::Payments, &result, updated)?;
             self.finish(Part::Invoices, &result, updated)?;
@@ -89,7 +90,8 @@ impl Update<'_> {
             self.finish(Part::Invoices, &result, updated)?;
             self.read_chain_moves(&node, &mut channels).await
         };
-        for closed in listed.iter().filter(|channel| channel.is_forgotten && chain.is_ok()) {
+
+        for closed in listed.iter().filter(|channel| channel.is_forgotten && chain_result.is_ok()) {
             if let Some(id) = closed.id {
                 channels.row(id, &[]).is_final = true;
             }
@@ -97,14 +99,15 @@ impl Update<'_> {
         for (id, row) in &mut channels.rows {
             let opened_s = self.block_time_s(funding_height(*id), &BTreeMap::new());
             let opened_s = *row.opened_s.get_or_insert(opened_s);
-            // Nothing shows how long it was open.
+            // A channel that was never seen open, and has no closing event, gets an empty life.
             if row.commitment_msat.is_none() {
                 row.closed_s.get_or_insert(opened_s);
             }
         }
         channels.close_all_but(&updated.open, self.now_s);
+
         self.store_channels(&channels)?;
-        self.finish(Part::Chain, &chain, updated)?;
+        self.finish(Part::Chain, &chain_result, updated)?;
         self.note_deleted_forwards()
     }
 
@@ -118,11 +121,12 @@ impl Update<'_> {
             })
         });
         let identities: Vec<ListedChannel> = identities.collect();
+
         let mut channels = self.stored_channels()?;
         channels.follow_ids(self.history.update_channel_ids(|ids| ids.observe(&identities))?);
         for channel in node.listed {
             let Some(id) = channel.id else { continue };
-            self.cln_channel(node.cln, id, channel, &mut channels).await;
+            self.update_cln_row(node.cln, id, channel, &mut channels).await;
             if let Ok(peer) = channel.peer.parse()
                 && channel.is_open
             {
@@ -141,7 +145,7 @@ impl Update<'_> {
         Ok(channels)
     }
 
-    async fn cln_channel(
+    async fn update_cln_row(
         &self,
         cln: &Records,
         id: u64,
@@ -161,7 +165,8 @@ impl Update<'_> {
         }
     }
 
-    /// A bookkeeper that joins an older node books wrong opening fees for the channels it finds.
+    /// Lets the books begin after the bookkeeper's first run, if it joined an older node. It then
+    /// records wrong opening fees for the channels that it finds.
     fn note_first_run(&self, events: &[Event]) -> Result {
         let first_s = events.iter().map(|event| event.timestamp).min().unwrap_or(0);
         let corrections = events.iter().filter(|event| event.tag == Tag::JournalEntry);
@@ -185,7 +190,7 @@ impl Update<'_> {
     /// Lets the books begin late if the first forwards were deleted, and are not restored.
     fn note_deleted_forwards(&self) -> Result {
         let Some(routed_s) = self.mark(FIRST_ROUTED)? else { return Ok(()) };
-        // Until then the history has only the forwards that the agent needs.
+        // Before the first full reading, the history has only the forwards that the agent needs.
         if self.mark(Part::Forwards.mark())?.is_none() {
             return Ok(());
         }
@@ -196,6 +201,7 @@ impl Update<'_> {
     }
 }
 
+/// An entry for an event's time and channel, still without an amount or a fee.
 fn entry(reference: String, kind: EntryKind, event: &Event, ids: &BTreeMap<&str, u64>) -> Entry {
     let channel = ids.get(event.account.as_str()).copied().unwrap_or(0);
     Entry {
@@ -221,7 +227,8 @@ fn is_wrapped(debits: &[&Event], credits: &[&Event]) -> bool {
     received_msat > paid_msat && !debits.iter().any(has_returned)
 }
 
-/// A payment with both debits and credits is a rebalance, unless it is wrapped.
+/// The entries of the payments among `events`. One with both debits and credits is a rebalance,
+/// unless it pays for a wrapped invoice.
 fn payments(events: &[Event], ids: &BTreeMap<&str, u64>) -> Vec<Entry> {
     let mut by_hash = BTreeMap::<&String, Vec<&Event>>::new();
     for event in events.iter().filter(|event| event.tag == Tag::Invoice) {
@@ -229,6 +236,7 @@ fn payments(events: &[Event], ids: &BTreeMap<&str, u64>) -> Vec<Entry> {
             by_hash.entry(hash).or_default().push(event);
         }
     }
+
     let mut entries = Vec::new();
     for (hash, htlcs) in by_hash {
         let (debits, mut credits): (Vec<&Event>, Vec<&Event>) =
@@ -239,12 +247,15 @@ fn payments(events: &[Event], ids: &BTreeMap<&str, u64>) -> Vec<Entry> {
                 ..entry(hash.clone(), EntryKind::Received, credit, ids)
             }));
         }
+
         for debit in &debits {
             let mut sent = entry(hash.clone(), EntryKind::Sent, debit, ids);
             sent.amount_msat = debit.debit_msat.saturating_sub(debit.fees_msat);
             sent.fee_msat = signed(debit.fees_msat);
-            let same = credits.iter().position(|credit| credit.credit_msat == sent.amount_msat);
-            let credit = same.map(|index| credits.swap_remove(index)).or(credits.first().copied());
+
+            let matching = credits.iter().position(|credit| credit.credit_msat == sent.amount_msat);
+            let credit =
+                matching.map(|index| credits.swap_remove(index)).or(credits.first().copied());
             if let Some(credit) = credit {
                 sent.kind = EntryKind::Rebalance;
                 sent.source = sent.channel;

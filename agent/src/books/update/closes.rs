@@ -1,4 +1,4 @@
-//! Our part of a closing fee that lnd does not record, from the channel's last balance.
+//! Infers our part of a closing fee that lnd does not record, from the channel's last balance.
 
 use debal_fees_manager::history::books::ChannelRow;
 use debal_lightning::lnd::records::{ClosedRecord, Fee};
@@ -22,7 +22,7 @@ const fn is_near_zero(msat: i128) -> bool {
 }
 
 impl LastBalance<'_> {
-    /// `None` if the evidence does not decide.
+    /// Our part of the closing fee, or `None` if the evidence is inconclusive.
     pub(super) fn our_fee_msat(&self, fee: Fee) -> Option<i64> {
         let output_msat = i128::from(self.closed.settled_sat) * 1_000;
         let seen = self.seen.and_then(|row| Some((row.local_msat, row.commitment_msat?)));
@@ -35,31 +35,40 @@ impl LastBalance<'_> {
                 commitment_msat.try_into().ok().filter(|_| is_near_zero(rest_msat - output_msat))
             }
             Fee::EitherSide { msat } => {
-                let was_seen = |balance_msat: i128| {
-                    seen.is_some_and(|(seen_msat, _)| {
-                        is_near_zero(balance_msat - i128::from(seen_msat))
-                    })
-                };
-                let has_no_push = |balance_msat| is_near_zero(self.push_msat(balance_msat));
-                let has_round_push = |balance_msat| {
-                    let push_msat = self.push_msat(balance_msat);
-                    let rounded = (push_msat + ROUND_PUSH_MSAT / 2) / ROUND_PUSH_MSAT;
-                    rounded > 0 && is_near_zero(push_msat - rounded * ROUND_PUSH_MSAT)
-                };
-                // Our last balance was our output, plus the fee if we paid it.
-                let tests: [&dyn Fn(i128) -> bool; 3] = [&was_seen, &has_no_push, &has_round_push];
-                tests.into_iter().find_map(|fits| {
-                    match (fits(output_msat), fits(output_msat + i128::from(msat))) {
-                        (true, false) => Some(0),
-                        (false, true) => msat.try_into().ok(),
-                        _ => None,
-                    }
-                })
+                let seen_msat = seen.map(|(local_msat, _)| local_msat);
+                let have_we_paid = self.have_we_paid(msat.into(), output_msat, seen_msat)?;
+                if have_we_paid { msat.try_into().ok() } else { Some(0) }
             }
         }
     }
 
-    /// The opener's push, if this was our last balance. lnd forgets it at the close.
+    /// Our last balance was our output, plus the fee if we paid it. The first test that accepts
+    /// exactly one of these two balances decides.
+    fn have_we_paid(
+        &self,
+        fee_msat: i128,
+        output_msat: i128,
+        seen_msat: Option<u64>,
+    ) -> Option<bool> {
+        let was_seen = |balance_msat: i128| {
+            seen_msat.is_some_and(|seen_msat| is_near_zero(balance_msat - i128::from(seen_msat)))
+        };
+        let has_no_push = |balance_msat| is_near_zero(self.push_msat(balance_msat));
+        let has_round_push = |balance_msat| {
+            let push_msat = self.push_msat(balance_msat);
+            let rounded = (push_msat + ROUND_PUSH_MSAT / 2) / ROUND_PUSH_MSAT;
+            rounded > 0 && is_near_zero(push_msat - rounded * ROUND_PUSH_MSAT)
+        };
+
+        let tests: [&dyn Fn(i128) -> bool; 3] = [&was_seen, &has_no_push, &has_round_push];
+        tests.into_iter().find_map(|fits| {
+            let fits_with_fee = fits(output_msat + fee_msat);
+            (fits_with_fee != fits(output_msat)).then_some(fits_with_fee)
+        })
+    }
+
+    /// The amount that the opener has pushed, if `balance_msat` was our last balance. lnd forgets
+    /// the push at the close.
     fn push_msat(&self, balance_msat: i128) -> i128 {
         let first_msat = balance_msat - self.inflow_msat;
         let capacity_msat = i128::from(self.closed.capacity_sat) * 1_000;

@@ -11,12 +11,12 @@ use debal_fees_manager::{FeeNode, ForwardsCursor, NodeError};
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
 /// The agent's first pass reads this far back.
 const FIRST_PASS_S: u64 = 90 * DAY_S;
-/// The marks of the old forwards that remain to be read.
+/// The marks that hold the time range of the old forwards that remain to be read.
 const OLD_FROM: &str = "books_old_forwards_from_s";
 const OLD_UNTIL: &str = "books_old_forwards_until_s";
 
-/// The treatment of the forwards since the newest stored one. Only the agent of a group's member
-/// can tell them from cycles, so no other may store them for it.
+/// What an update does with the forwards since the newest stored one. In a group, only the node's
+/// agent can tell them from cycles, so a command must not store them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewForwards {
     Store,
@@ -26,7 +26,7 @@ pub(crate) enum NewForwards {
     Return,
 }
 
-/// The forwards of a time, page by page.
+/// Fetches the forwards of a time range from the node, page by page.
 pub(super) struct Pages<'a> {
     node: &'a dyn FeeNode,
     next: Option<ForwardsCursor>,
@@ -41,13 +41,14 @@ impl<'a> Pages<'a> {
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<Vec<ForwardRow>>> {
-        let Some(place) = self.next else { return Ok(None) };
-        let mut page = self.node.forwards_page(place, self.until_s).await?;
+        let Some(cursor) = self.next else { return Ok(None) };
+        let mut page = self.node.forwards_page(cursor, self.until_s).await?;
         let listed = page.forwards.len();
         page.forwards.retain(|forward| forward.timestamp_ns / SECOND_NS < self.until_s);
-        // Core Lightning's pages know no end.
+
+        // Core Lightning ignores the end of the range.
         let is_past_end = listed > 0 && page.forwards.is_empty();
-        self.next = Some(page.next).filter(|next| page.more && *next != place && !is_past_end);
+        self.next = Some(page.next).filter(|next| page.more && *next != cursor && !is_past_end);
         Ok(Some(page.forwards))
     }
 }
@@ -76,6 +77,7 @@ impl Update<'_> {
     ) -> Result {
         let node = self.node.fees().await.map_err(NodeError::Refused)?;
         let until_s = self.old_forwards_until_s()?;
+
         let mut count = 0;
         let mut pages = Pages::new(node.as_ref(), self.mark(OLD_FROM)?.unwrap_or(0), until_s);
         while let Some(forwards) = pages.next().await? {
@@ -118,6 +120,7 @@ impl Update<'_> {
         if let Some(until_s) = self.mark(OLD_UNTIL)? {
             return Ok(until_s);
         }
+
         let stored = Forwards(&self.history);
         let oldest_s = self.history.oldest_forward_ns()?.map(|ns| (ns / SECOND_NS).unsigned_abs());
         let until_s = if stored.are_pruned()? {

@@ -12,10 +12,10 @@ const PENDING_MAX_S: u64 = 14 * DAY_S;
 /// This many runs of unfinished invoices are read by their indexes. The later ones are read with
 /// lnd's filter, which scans every invoice after its offset, and so must not start at an old one.
 const DIRECT_RUNS: usize = 32;
-/// The size of a page in the search for the place of a deleted record.
+/// The page size of the backward search for the position of a deleted record.
 const BACKWARD_PAGE: u64 = 50;
 
-/// The node's side of a list.
+/// Fetches the pages of a list from the node.
 pub(super) trait ListSource {
     /// A page, oldest first. It is empty at the end of the list.
     async fn page(&self, list: List, query: ListQuery) -> Result<Vec<ListedRecord>>;
@@ -28,7 +28,7 @@ pub(super) struct ListReader<'a, S> {
     pub(super) progress: &'a dyn Fn(&str, u64),
 }
 
-/// The unfinished records that have not been found at their indexes.
+/// The unfinished records that have not yet been found at their stored indexes.
 struct Missing {
     records: BTreeMap<u64, Cursor>,
     /// Whether another record has the index of one of them.
@@ -36,7 +36,7 @@ struct Missing {
 }
 
 impl Missing {
-    /// Whether `found` is one of them, which is then no longer missing.
+    /// Removes `found` from the missing records, and returns whether it was one of them.
     fn take(&mut self, found: &Cursor) -> bool {
         let Some(expected) = self.records.get(&found.index) else { return false };
         if expected.hash.is_empty() || expected.hash == found.hash {
@@ -48,7 +48,7 @@ impl Missing {
     }
 }
 
-/// Groups consecutive indexes.
+/// Groups the indexes of `records` into runs of consecutive numbers.
 fn runs(records: &BTreeMap<u64, Cursor>) -> Vec<RangeInclusive<u64>> {
     let mut runs: Vec<RangeInclusive<u64>> = Vec::new();
     for &index in records.keys() {
@@ -61,23 +61,24 @@ fn runs(records: &BTreeMap<u64, Cursor>) -> Vec<RangeInclusive<u64>> {
 }
 
 impl<S: ListSource> ListReader<'_, S> {
-    /// Each page is stored with its progress, so this can be cancelled at any time.
+    /// Reads the unfinished and the new records. Each page is stored together with the cursor, so
+    /// the future can be dropped at any time.
     pub(super) async fn update(&self) -> Result {
         let missing = self.read_unfinished().await?;
         let newest = ListQuery { is_reversed: true, limit: Some(1), ..ListQuery::default() };
         let Some(newest) = self.page(newest).await?.pop() else {
-            return self.forget(missing, None);
+            return self.stop_tracking(missing, None);
         };
 
         let mut cursor = self.tables.cursor(self.list)?.unwrap_or_default();
-        let is_in_place = cursor == newest.cursor || self.is_in_place(&cursor).await?;
-        if is_in_place && !missing.is_any_replaced {
-            self.forget(missing, None)?;
+        let is_cursor_valid = cursor == newest.cursor || self.is_cursor_valid(&cursor).await?;
+        if is_cursor_valid && !missing.is_any_replaced {
+            self.stop_tracking(missing, None)?;
         } else {
             // A database migration renumbers the list, so the missing records may still exist.
             let times_s = missing.records.values().map(|record| record.created_s);
             cursor = self.newest_before(times_s.fold(cursor.created_s, u64::min)).await?;
-            self.forget(missing, Some(&cursor))?;
+            self.stop_tracking(missing, Some(&cursor))?;
         }
         if cursor == newest.cursor {
             return Ok(());
@@ -99,7 +100,8 @@ impl<S: ListSource> ListReader<'_, S> {
         self.source.page(self.list, query).await
     }
 
-    /// Reads on from the cursor, which stops before the first record created at `until_s` or later.
+    /// Reads all records after the cursor. The cursor itself advances only up to the first record
+    /// that was created at `until_s` or later.
     async fn read_new(&self, mut query: ListQuery, cursor: &mut Cursor, until_s: u64) -> Result {
         let mut count = 0;
         let mut is_advancing = true;
@@ -122,14 +124,14 @@ impl<S: ListSource> ListReader<'_, S> {
         }
     }
 
-    /// False if its record has been deleted, or the list has been renumbered.
-    async fn is_in_place(&self, cursor: &Cursor) -> Result<bool> {
+    /// Returns false if the cursor's record has been deleted, or the list has been renumbered.
+    async fn is_cursor_valid(&self, cursor: &Cursor) -> Result<bool> {
         let Some(offset) = cursor.index.checked_sub(1) else { return Ok(true) };
         let found = self.page(ListQuery { offset, limit: Some(1), ..ListQuery::default() }).await?;
         Ok(found.first().is_some_and(|record| record.cursor == *cursor))
     }
 
-    /// The newest record that is older, or else the start of the list.
+    /// The newest record created before `created_s`, or else the start of the list.
     async fn newest_before(&self, created_s: u64) -> Result<Cursor> {
         if created_s == 0 {
             return Ok(Cursor::default());
@@ -150,21 +152,21 @@ impl<S: ListSource> ListReader<'_, S> {
     async fn read_unfinished(&self) -> Result<Missing> {
         let records = self.tables.unfinished(self.list)?;
         let all_runs = runs(&records);
-        let mut unread = Missing { records, is_any_replaced: false };
+        let mut missing = Missing { records, is_any_replaced: false };
         if self.list == List::Invoices
             && let Some((first, last)) = all_runs.get(DIRECT_RUNS).zip(all_runs.last())
         {
             let indexes = *first.start()..=*last.end();
-            self.read_again(indexes, Selection::PendingInvoices, &mut unread).await?;
+            self.read_again(indexes, Selection::PendingInvoices, &mut missing).await?;
         }
-        for run in runs(&unread.records) {
-            self.read_again(run, Selection::All, &mut unread).await?;
+        for run in runs(&missing.records) {
+            self.read_again(run, Selection::All, &mut missing).await?;
         }
-        Ok(unread)
+        Ok(missing)
     }
 
-    /// Stops looking for records at their indexes, and moves the cursor in the same transaction.
-    fn forget(&self, missing: Missing, cursor: Option<&Cursor>) -> Result {
+    /// Marks the missing records as finished, and moves the cursor in the same transaction.
+    fn stop_tracking(&self, missing: Missing, cursor: Option<&Cursor>) -> Result {
         if missing.records.is_empty() && cursor.is_none() {
             return Ok(());
         }
@@ -173,12 +175,12 @@ impl<S: ListSource> ListReader<'_, S> {
         Ok(self.tables.store_records(self.list, &records, cursor)?)
     }
 
-    /// Stores the records of `unread` within `indexes`, and removes them from it.
+    /// Reads and stores the missing records within `indexes`, and removes them from `missing`.
     async fn read_again(
         &self,
         indexes: RangeInclusive<u64>,
         selection: Selection,
-        unread: &mut Missing,
+        missing: &mut Missing,
     ) -> Result {
         let mut offset = indexes.start().saturating_sub(1);
         while offset < *indexes.end() {
@@ -187,7 +189,7 @@ impl<S: ListSource> ListReader<'_, S> {
             let mut records = self.page(query).await?;
             let Some(last) = records.last() else { break };
             offset = last.cursor.index;
-            records.retain(|record| unread.take(&record.cursor));
+            records.retain(|record| missing.take(&record.cursor));
             self.tables.store_records(self.list, &records, None)?;
         }
         Ok(())

@@ -41,8 +41,11 @@ impl Update<'_> {
             });
         }
         channels.close_all_but(&updated.open, self.now_s);
-        self.finish(Part::Payments, &self.lnd_list(lnd, List::Payments).await.map(drop), updated)?;
-        self.finish(Part::Invoices, &self.lnd_list(lnd, List::Invoices).await.map(drop), updated)?;
+
+        for (part, list) in [(Part::Payments, List::Payments), (Part::Invoices, List::Invoices)] {
+            let result = self.lnd_list(lnd, list).await.map(drop);
+            self.finish(part, &result, updated)?;
+        }
 
         let mut block_times_s = BTreeMap::new();
         let result = match lnd.chain(&open).await {
@@ -79,6 +82,7 @@ impl Update<'_> {
         }
         store_fees(self.tables()?, self.lnd_fees(chain, channels)?, &channels.ids)?;
         store_transactions(self.tables()?, &chain.labelled)?;
+
         for closed in &chain.closed {
             if channels.row(closed.id, &[]).is_final {
                 continue;
@@ -105,6 +109,7 @@ impl Update<'_> {
             chain.fees.iter().any(|paid| matches!(paid.fee, Fee::EitherSide { .. }));
         let inflows_msat =
             if needs_inflows { self.inflows_msat(channels)? } else { BTreeMap::new() };
+
         let mut entries = Vec::new();
         for paid in &chain.fees {
             let (kind, channel) = match paid.purpose {
@@ -120,7 +125,8 @@ impl Update<'_> {
                     LastBalance { closed, seen, inflow_msat }.our_fee_msat(fee)
                 }),
             };
-            // The first reading of a close knew the last balance, and its result stands.
+
+            // Only the first update after a close knew the last balance, so its entry is kept.
             if fee_msat.is_none()
                 && paid.fee != Fee::Unknown
                 && seen.is_some_and(|row| row.is_final)
@@ -140,12 +146,13 @@ impl Update<'_> {
         Ok(entries)
     }
 
-    /// The sum of each channel's stored forwards and payments.
+    /// The net change of each channel's balance through its stored forwards and payments.
     fn inflows_msat(&self, channels: &Channels) -> Result<BTreeMap<u64, i128>> {
         let mut sums = BTreeMap::<u64, i128>::new();
         let mut add = |channel: u64, msat: i128| {
             *sums.entry(channels.ids.current(channel)).or_default() += msat;
         };
+
         for earning in self.history.earnings(0, i64::MAX)? {
             add(earning.channel, i128::from(earning.in_msat) - i128::from(earning.out_msat));
         }

@@ -17,21 +17,22 @@ struct LndLists<'a> {
     lnd: &'a Records,
     own_key: &'a str,
     now_s: u64,
-    /// Only a circular payment needs them.
+    /// The open channels, fetched when the first circular payment needs them.
     channels: OnceCell<Vec<OpenRecord>>,
     providers: Providers,
     unsettled: RefCell<Unsettled>,
 }
 
 impl Update<'_> {
-    /// Stores the news of a list, and returns its pending HTLCs.
+    /// Stores the new and changed records of a list, and returns its pending HTLCs.
     pub(super) async fn lnd_list(&self, lnd: &Records, list: List) -> Result<Unsettled> {
         // Without the payments, a rebalance would be taken for a received payment.
         self.node.check_permission(LIST_PAYMENTS)?;
         if list == List::Invoices {
             self.node.check_permission(LIST_INVOICES)?;
         }
-        let _reading = self.node.lock_payments().await;
+
+        let _payments_lock = self.node.lock_payments().await;
         let tables = self.tables()?;
         let source = LndLists {
             lnd,
@@ -53,8 +54,9 @@ impl ListSource for LndLists<'_> {
     async fn page(&self, list: List, query: ListQuery) -> Result<Vec<ListedRecord>> {
         if list == List::Invoices {
             let invoices = self.lnd.invoices(query).await?.items;
-            return Ok(invoices.into_iter().map(|invoice| self.invoice(invoice)).collect());
+            return Ok(invoices.into_iter().map(|invoice| self.invoice_record(invoice)).collect());
         }
+
         let mut records = Vec::new();
         for payment in self.lnd.payments(query).await?.items {
             let Payment { index, created_s, .. } = payment;
@@ -63,13 +65,13 @@ impl ListSource for LndLists<'_> {
                 is_unfinished: payment.is_pending,
                 ..ListedRecord::default()
             };
-            // A search backwards needs only the identities.
+            // A backward search needs only the cursors.
             if !query.is_reversed {
                 for htlc in &payment.htlcs {
-                    record.entries.push(self.sent(&payment.hash, htlc).await?);
+                    record.entries.push(self.htlc_entry(&payment.hash, htlc).await?);
                 }
                 record.to_provider = self.providers.recognise(&payment, self.now_s);
-                self.note_in_flight(payment);
+                self.record_in_flight(payment);
             }
             records.push(record);
         }
@@ -78,7 +80,7 @@ impl ListSource for LndLists<'_> {
 }
 
 impl LndLists<'_> {
-    fn note_in_flight(&self, payment: Payment) {
+    fn record_in_flight(&self, payment: Payment) {
         let Payment { hash, created_s, payee, in_flight: htlcs, .. } = payment;
         let payments = &mut self.unsettled.borrow_mut().payments;
         // One update can list a payment twice.
@@ -91,7 +93,7 @@ impl LndLists<'_> {
         payments.insert(hash, InFlight { amount_msat, created_s, htlcs });
     }
 
-    async fn sent(&self, hash: &str, htlc: &Settled) -> Result<Entry> {
+    async fn htlc_entry(&self, hash: &str, htlc: &Settled) -> Result<Entry> {
         let mut entry = Entry {
             reference: hash.to_owned(),
             kind: EntryKind::Sent,
@@ -114,7 +116,7 @@ impl LndLists<'_> {
         Ok(entry)
     }
 
-    fn invoice(&self, invoice: Receipt) -> ListedRecord {
+    fn invoice_record(&self, invoice: Receipt) -> ListedRecord {
         let Receipt { index, hash, memo, created_s, htlcs, held, .. } = invoice;
         let is_rebalance = memo.starts_with(INVOICE_MEMO);
         if !is_rebalance {
@@ -130,7 +132,8 @@ impl LndLists<'_> {
             fee_msat: 0,
         });
         let entries: Vec<Entry> = entries.collect();
-        // Only the payer checks that expiry, by its own clock.
+
+        // Only the payer checks the expiry of a reusable invoice, so allow a day for its clock.
         let is_reusable = invoice.reusable_until_s > Some(self.now_s.saturating_sub(DAY_S));
         ListedRecord {
             cursor: Cursor { index, hash, created_s },

@@ -36,7 +36,7 @@ const BLOCK_S: u64 = 600;
 const INTERVAL: Duration = Duration::from_secs(600);
 /// The pause doubles up to this while the node fails a query.
 const MAX_INTERVAL: Duration = Duration::from_secs(4 * 3_600);
-/// The pause before the first one has succeeded.
+/// The initial pause before a retry, while no update has succeeded.
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A failure to update the books.
@@ -58,7 +58,7 @@ pub(crate) enum UpdateError {
 }
 
 impl UpdateError {
-    /// Whether the failed call may have cost the node much, unlike a missing permission.
+    /// Whether the failed call may have put a heavy load on the node, unlike a refused permission.
     const fn may_strain_node(&self) -> bool {
         matches!(
             self,
@@ -126,7 +126,7 @@ struct Channels {
 }
 
 impl Channels {
-    /// The row of a channel, which takes the place of any under its other ids.
+    /// The row of a channel, created if necessary. It replaces any row under one of `aliases`.
     fn row(&mut self, id: u64, aliases: &[u64]) -> &mut ChannelRow {
         for alias in aliases.iter().filter(|alias| ![0, id].contains(alias)) {
             self.ids.add_alias(*alias, id);
@@ -150,7 +150,7 @@ impl Channels {
         self.ids = ids;
     }
 
-    /// Ends the life of the channels that are no longer open. The node gives the time later.
+    /// Marks the channels that are no longer open as closed now. The exact time is read later.
     fn close_all_but(&mut self, open: &[OpenChannel], now_s: u64) {
         let open: std::collections::BTreeSet<u64> = open.iter().map(|channel| channel.id).collect();
         for (id, row) in &mut self.rows {
@@ -166,11 +166,12 @@ impl Channels {
 }
 
 impl Update<'_> {
-    /// Reads everything.
+    /// Reads all parts of the node's records.
     pub(crate) async fn run(mut self, new: NewForwards) -> Result<Updated> {
         let Identity { key, alias, .. } = self.identity.clone();
         self.history.belongs_to(&Owner { pubkey: key, alias })?;
         Tables::create(&self.history)?;
+
         let mut updated = Updated::default();
         let result = self.forwards(new, &mut updated.unstored).await;
         self.finish(Part::Forwards, &result, &mut updated)?;
@@ -207,6 +208,7 @@ impl Update<'_> {
         Ok(self.history.set_mark(name, signed(value))?)
     }
 
+    /// Records the time of a part's successful update, or adds its failure to `updated`.
     fn finish(&self, part: Part, result: &Result, updated: &mut Updated) -> Result {
         match result {
             Ok(()) => self.set_mark(part.mark(), self.now_s)?,
@@ -218,7 +220,7 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// The time of a block, between the nearest ones whose times are known.
+    /// Estimates the time of a block, by interpolating between the nearest ones with known times.
     fn block_time_s(&self, height: u32, known_s: &BTreeMap<u32, u64>) -> u64 {
         let tip = (&self.identity.height, &self.now_s);
         let (later, later_s) = known_s.range(height..).next().unwrap_or(tip);
@@ -234,7 +236,7 @@ impl Update<'_> {
     }
 }
 
-/// The block of a channel's funding transaction. That of an alias lies in the future.
+/// The height of a channel's funding transaction. For an alias, it lies in the future.
 const fn funding_height(channel: u64) -> u32 {
     (channel >> 40) as u32
 }
@@ -250,7 +252,7 @@ pub(crate) fn keep_updated(
     // The database is written synchronously, so this has a thread of its own.
     let work = async move || {
         tokio::select! {
-            () = update_for_ever(&node, &directory, &on_update) => {}
+            () = update_loop(&node, &directory, &on_update) => {}
             _ = stopped => {}
         }
     };
@@ -263,7 +265,7 @@ pub(crate) fn keep_updated(
     })
 }
 
-async fn update_for_ever(
+async fn update_loop(
     node: &NodeClient,
     directory: &DataDir,
     on_update: &dyn Fn(&Updated, &Identity),
@@ -273,6 +275,7 @@ async fn update_for_ever(
     while !matches!(has_state(), Ok(Some(_))) {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
+
     let mut pause = FIRST_INTERVAL;
     loop {
         pause = match update_once(node, directory, on_update).await {

@@ -1,4 +1,4 @@
-//! The part of an update that each pass needs: new payments and invoices, and their labels.
+//! Reads the records that each pass needs: new payments and invoices, and their labels.
 
 use super::{Result, Update};
 use crate::books::Part;
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct InFlight {
     pub(crate) amount_msat: u64,
     pub(crate) created_s: u64,
-    /// Only lnd lists them.
+    /// The pending HTLCs. Only lnd lists them.
     pub(crate) htlcs: Vec<Held>,
 }
 
@@ -24,12 +24,13 @@ pub(crate) struct InFlight {
 pub(crate) struct Unsettled {
     /// The HTLCs that hold invoices have accepted.
     pub(crate) held: Vec<Held>,
-    /// By hash.
+    /// The outgoing payments, by hash.
     pub(crate) payments: BTreeMap<String, InFlight>,
 }
 
 impl Update<'_> {
-    /// It can be cancelled at any time.
+    /// Stores the new payments and invoices, and returns those that are in flight. The future can
+    /// be dropped at any time.
     pub(crate) async fn payments(&mut self, swap_providers: &[NodeKey]) -> Result<Unsettled> {
         match self.records {
             Records::Lnd(lnd) => {
@@ -49,7 +50,8 @@ impl Update<'_> {
         }
     }
 
-    /// They only reduce a remedy, so a failure must not hide the settled payments from the pass.
+    /// Payments in flight only reduce the size of a suggested remedy. A failure to read them is
+    /// therefore ignored, so that the pass still gets the settled ones.
     async fn cln_unsettled(&self, cln: &debal_lightning::cln::records::Records) -> Unsettled {
         let pending = cln.pending_payments(&self.identity.key).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "the payments in flight were not read");

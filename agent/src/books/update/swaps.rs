@@ -14,25 +14,25 @@ use std::time::Duration;
 const QUERIED_HEIGHT: &str = "books_swaps_queried_height";
 /// Queries overlap by this much, because of reorganisations.
 const OVERLAP_BLOCKS: u32 = 6;
-const QUERY_WITHIN: Duration = Duration::from_secs(10);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Loop's labels have this many digits of the payment hash.
 const PREFIX_DIGITS: usize = 6;
 
-fn in_hex(keys: &[NodeKey]) -> BTreeSet<String> {
+fn hex_keys(keys: &[NodeKey]) -> BTreeSet<String> {
     keys.iter().map(|key| NodeKey(key.0).to_string()).collect()
 }
 
 /// Recognises the payments to swap providers.
 pub(super) struct Providers {
     keys: BTreeSet<String>,
-    /// The hashes of those that were in flight at the last reading.
+    /// The hashes of the provider payments that were in flight at the last update.
     pending: BTreeSet<String>,
 }
 
 impl Providers {
     /// The agent stores its setting in the books, so that a command reads them in the same way.
     pub(super) fn load(tables: Tables<'_>) -> Result<Self> {
-        let keys = tables.swap_providers()?.unwrap_or_else(|| in_hex(&[LOOP_KEY]));
+        let keys = tables.swap_providers()?.unwrap_or_else(|| hex_keys(&[LOOP_KEY]));
         tables.set_swap_providers(&keys)?;
 
         let payments = tables.provider_payments()?.into_iter();
@@ -105,13 +105,13 @@ pub(super) fn store_transactions(tables: Tables<'_>, listed: &[LabelledTransacti
 
 impl Update<'_> {
     pub(super) async fn set_swap_providers(&self, keys: &[NodeKey]) -> Result {
-        // A reading that is under way would move the cursor on again.
-        let _reading = self.node.lock_payments().await;
-        Ok(self.tables()?.set_swap_providers(&in_hex(keys))?)
+        // A new provider resets the cursor, which a concurrent update would advance again.
+        let _payments_lock = self.node.lock_payments().await;
+        Ok(self.tables()?.set_swap_providers(&hex_keys(keys))?)
     }
 
-    /// Reads the newest blocks, so that a pass never takes a swap in for a sale. The full update
-    /// makes up for a failed query, and reports its cause.
+    /// Reads the transactions of the newest blocks, so that a pass does not mistake a swap-in for a
+    /// customer's payment. If the query fails, the full update repeats it and reports the cause.
     pub(super) async fn recent_swap_transactions(&self, lnd: &Records) -> Result {
         if self.node.check_permission(LIST_TRANSACTIONS).is_err() {
             return Ok(());
@@ -120,7 +120,7 @@ impl Update<'_> {
         let height = self.identity.height;
         let queried = self.mark(QUERIED_HEIGHT)?.and_then(|mark| u32::try_from(mark).ok());
         let from_height = queried.unwrap_or(0).min(height).saturating_sub(OVERLAP_BLOCKS);
-        match tokio::time::timeout(QUERY_WITHIN, lnd.labelled_transactions(from_height)).await {
+        match tokio::time::timeout(QUERY_TIMEOUT, lnd.labelled_transactions(from_height)).await {
             Ok(Ok(listed)) => store_transactions(self.tables()?, &listed)?,
             failure => tracing::debug!(?failure, "the newest transactions were not read"),
         }

@@ -65,6 +65,7 @@ pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
     if requested.is_empty() || requested.start > clock::unix_ms() {
         return Err(Failure::usage("--since is after --until, or in the future"));
     }
+
     let NodeBooks { books, updated } = block_on(async {
         let location = Location::resolve(&since.target, access, since.state_dir.as_deref()).await;
         match location.connect().await {
@@ -72,7 +73,8 @@ pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
             Err(error) => location.stored(&error),
         }
     })?;
-    // The update may have taken a while.
+
+    // The period is determined again, because the update may have taken a while.
     let (period, late_start) = books.covered(days.span(since));
     let now_ms = clock::unix_ms();
     let report = Report {
@@ -84,12 +86,15 @@ pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
         late_start,
         books,
     };
+
     if !since.json && !since.csv {
         return Ok(Shown::new(Value::Null, report.text(*by)));
     }
     for note in report.gaps() {
         eprintln!("debal: {note}");
     }
+
+    // The header of the CSV comes from `blank`, so that it is printed without any rows too.
     let (blank, records): (Record, Vec<Record>) = match by {
         By::Channel => (
             report.channel_record(&ChannelLine::default()),
@@ -128,8 +133,9 @@ impl Report {
         for id in self.returns.channels.keys().filter(|id| known.contains_key(id)) {
             lines.entry(ChannelId(*id).to_string()).or_default();
         }
+
         let peers = self.books.reader().peers();
-        let complete = |(channel, totals): (String, Totals)| {
+        let to_line = |(channel, totals): (String, Totals)| {
             let ChannelId(id) = channel.parse().unwrap_or(ChannelId(u64::MAX));
             ChannelLine {
                 alias: peers.get(&channel).map(|peer| peer.alias.clone()),
@@ -139,7 +145,7 @@ impl Report {
                 totals,
             }
         };
-        lines.into_iter().map(complete).collect()
+        lines.into_iter().map(to_line).collect()
     }
 
     /// Every UTC month from the first that has a record.
@@ -155,18 +161,47 @@ impl Report {
         months
     }
 
-    /// The node's net as a return a year.
+    /// The node's net as an annual yield; `None` if pruning has shortened the yield's period.
     fn net_yield_ppm(&self) -> Option<i64> {
         let has_period = self.returns.start_ms == self.period.start;
         self.returns.capital.yield_ppm(self.statement.node.net()).filter(|_| has_period)
     }
 
-    /// The figures that this report lacks and another might have, each as a sentence.
+    /// Describes the figures that are missing from this report, one sentence each.
     fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::new();
         if let Some(cause) = self.late_start {
             gaps.push(format!("The period begins on {}: {cause}", clock::date(self.period.start)));
         }
+        gaps.extend(self.unread_parts());
+
+        let channels = self.statement.channels.iter();
+        let incomplete = channels.filter(|(_, totals)| totals.is_closing_incomplete);
+        let ids: Vec<&str> = incomplete.map(|(channel, _)| channel.as_str()).collect();
+        if !ids.is_empty() {
+            let ids = ids.join(", ");
+            gaps.push(format!(
+                "Not counted: a fee of closing {ids}: the node has no full record of it"
+            ));
+        }
+
+        if let count @ 1.. = self.statement.node.unknown_swaps {
+            let noun = if count == 1 { "swap" } else { "swaps" };
+            gaps.push(format!(
+                "The cost of {count} {noun} is unknown: under way, paid out to another wallet, or \
+                 no longer in the node's records"
+            ));
+        }
+
+        if self.returns.start_ms > self.period.start {
+            let day = clock::date(self.returns.start_ms);
+            gaps.push(format!("Yield and payback begin on {day}, because of history.keep_days"));
+        }
+        gaps
+    }
+
+    /// One sentence for each error that has kept records of the period from being read.
+    fn unread_parts(&self) -> Vec<String> {
         let mut by_cause = BTreeMap::<(Option<u64>, &String), Vec<&str>>::new();
         for (part, error) in self.failures.iter().filter(|(part, _)| **part != Part::Invoices) {
             let read_ms = self.books.read_ms(*part);
@@ -180,6 +215,8 @@ impl Report {
                 by_cause.entry((read_ms, error)).or_default().push(name);
             }
         }
+
+        let mut gaps = Vec::new();
         for ((read_ms, error), names) in by_cause {
             let since = read_ms.map(|read_ms| format!(" since {} UTC", clock::date_time(read_ms)));
             gaps.push(format!(
@@ -187,26 +224,6 @@ impl Report {
                 since.unwrap_or_default(),
                 names.join(", ")
             ));
-        }
-        let channels = self.statement.channels.iter();
-        let incomplete = channels.filter(|(_, totals)| totals.is_closing_incomplete);
-        let ids: Vec<&str> = incomplete.map(|(channel, _)| channel.as_str()).collect();
-        if !ids.is_empty() {
-            let ids = ids.join(", ");
-            gaps.push(format!(
-                "Not counted: a fee of closing {ids}: the node has no full record of it"
-            ));
-        }
-        if let count @ 1.. = self.statement.node.unknown_swaps {
-            let noun = if count == 1 { "swap" } else { "swaps" };
-            gaps.push(format!(
-                "The cost of {count} {noun} is unknown: under way, paid out to another wallet, or \
-                 no longer in the node's records"
-            ));
-        }
-        if self.returns.start_ms > self.period.start {
-            let day = clock::date(self.returns.start_ms);
-            gaps.push(format!("Yield and payback begin on {day}, because of history.keep_days"));
         }
         gaps
     }

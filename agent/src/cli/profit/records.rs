@@ -1,4 +1,4 @@
-//! The rows of `--json` and `--csv`. Their fields and the order of the columns are released.
+//! The rows of `--json` and `--csv`. Scripts rely on their fields and on the column order.
 
 use super::{ChannelLine, Report};
 use crate::books::Part;
@@ -8,7 +8,7 @@ use crate::cli::report::Record;
 use crate::clock;
 use serde_json::{Value, json};
 
-fn payback(paybacks: &Paybacks) -> Record {
+fn payback_fields(paybacks: &Paybacks) -> Record {
     let Paybacks { debal, other_tools } = paybacks;
     vec![
         ("debal bought msat", json!(debal.bought)),
@@ -54,18 +54,18 @@ impl Report {
         ]
     }
 
-    fn beside_net_record(&self, totals: &Totals) -> Record {
-        let of_swaps = |value: i64| json!(self.books.knows_swaps().then_some(value));
+    fn payments_and_swaps_record(&self, totals: &Totals) -> Record {
+        let if_swaps_known = |value: i64| json!(self.books.knows_swaps().then_some(value));
         vec![
             ("payment fees msat", self.known(Part::Payments, totals.payment_fees)),
-            ("swap cost msat", of_swaps(totals.swaps)),
-            ("swaps of unknown cost", of_swaps(totals.unknown_swaps)),
-            ("net after swaps msat", of_swaps(totals.net())),
+            ("swap cost msat", if_swaps_known(totals.swaps)),
+            ("swaps of unknown cost", if_swaps_known(totals.unknown_swaps)),
+            ("net after swaps msat", if_swaps_known(totals.net())),
         ]
     }
 
     fn paybacks_record(&self, paybacks: &Paybacks) -> Record {
-        let mut record = payback(paybacks);
+        let mut record = payback_fields(paybacks);
         for (_, value) in record.iter_mut().filter(|(name, _)| name.starts_with("other")) {
             *value = self.known(Part::Payments, value.take());
         }
@@ -82,14 +82,14 @@ impl Report {
         ];
         let channel = vec![("channel", json!(line.channel))];
         let paybacks = self.paybacks_record(&line.returns.paybacks);
-        let beside_net = self.beside_net_record(&line.totals);
-        [channel, self.totals_record(&line.totals), returns, paybacks, beside_net].concat()
+        let payments_and_swaps = self.payments_and_swaps_record(&line.totals);
+        [channel, self.totals_record(&line.totals), returns, paybacks, payments_and_swaps].concat()
     }
 
     pub(super) fn month_record(&self, month: &str, totals: &Totals) -> Record {
         let mut record = [vec![("month", json!(month))], self.totals_record(totals)].concat();
         record.retain(|(name, _)| *name != "paid back in days");
-        record.extend(self.beside_net_record(totals));
+        record.extend(self.payments_and_swaps_record(totals));
         record
     }
 
@@ -106,7 +106,7 @@ impl Report {
         let totals = self.totals_record(&self.statement.node);
         let paybacks = self.paybacks_record(&self.returns.paybacks);
         let missing = vec![("missing", json!(self.gaps()))];
-        let beside_net = self.beside_net_record(&self.statement.node);
-        [period, totals, returns, paybacks, missing, beside_net].concat()
+        let payments_and_swaps = self.payments_and_swaps_record(&self.statement.node);
+        [period, totals, returns, paybacks, missing, payments_and_swaps].concat()
     }
 }

@@ -1,4 +1,4 @@
-//! The report for people: the net first, then its parts, its gaps, and the table.
+//! Formats the text report: the net and any missing figures, then its items, and the table.
 
 use super::{By, ChannelLine, Report};
 use crate::books::payback::Payback;
@@ -21,7 +21,7 @@ impl Report {
             By::Month => self.month_table(),
             By::Node => String::new(),
         };
-        let mut sections = vec![self.headline(), self.parts(), self.payback(), rows];
+        let mut sections = vec![self.headline(), self.item_table(), self.payback_table(), rows];
         sections.retain(|section| !section.is_empty());
         sections.join("\n")
     }
@@ -34,6 +34,7 @@ impl Report {
             days => format!("{days} days"),
         };
         let mut text = format!("In sat, over {days}: earned {earned}, spent {spent}, net {net}\n");
+
         let [first, last] = [self.period.start, self.last_ms()].map(clock::date);
         text += &format!("Period: {first} to {last} (UTC)");
         let first_day = self.books.first_forward_day().ok().flatten();
@@ -41,6 +42,7 @@ impl Report {
             text += &format!("; forwards begin on {}", clock::date(day * DAY_MS));
         }
         text += "\n";
+
         let capital = &self.returns.capital;
         if let Some(mean_msat) = capital.mean_msat() {
             text += &match capital.yield_ppm(self.returns.fees_msat) {
@@ -56,13 +58,14 @@ impl Report {
         paragraph(&(text + &self.gaps().join("\n")))
     }
 
-    fn parts(&self) -> String {
+    fn item_table(&self) -> String {
         let node = &self.statement.node;
         let channels = &self.statement.channels;
         let rebates = channels.get(REBATES).map_or(0, |rebates| rebates.spent);
         let has_payments = self.knows(Part::Payments);
         let has_chain = self.knows(Part::Chain);
-        let parts = [
+
+        let items = [
             ("forwarding fees", node.earned, true),
             ("leases sold", node.leases_earned, node.leases_earned != 0),
             ("rebalances by DEBAL", rebates - node.spent, true),
@@ -74,9 +77,10 @@ impl Report {
             ("other on-chain fees", node.swap_funding - node.wallet, has_chain),
             ("swaps, with all their fees", -node.swaps, node.swaps != 0),
         ];
-        let shown = parts.into_iter().filter(|(.., is_shown)| *is_shown);
+        let shown = items.into_iter().filter(|(.., is_shown)| *is_shown);
         let rows: Vec<Vec<Entry>> =
             shown.map(|(name, msat, _)| vec![Entry::Text(name.to_owned()), amount(msat)]).collect();
+
         let mut text = table(&["item", "sat"], &rows);
         if node.payment_fees > 0 {
             let fees = whole_sat(node.payment_fees);
@@ -87,7 +91,7 @@ impl Report {
         text + "Never counted: payments to and from other nodes, and pending transactions.\n"
     }
 
-    fn payback(&self) -> String {
+    fn payback_table(&self) -> String {
         let paybacks = &self.returns.paybacks;
         let buyers = [("by DEBAL", paybacks.debal), ("by others", paybacks.other_tools)];
         let row = |(name, payback): &(&str, Payback)| {
@@ -101,8 +105,9 @@ impl Report {
         if rows.is_empty() {
             return String::new();
         }
-        let heads = ["rebalances", "bought", "cost", "sold", "sold for", "in stock", "its cost"];
-        let mut text = table(&heads, &rows);
+
+        let headers = ["rebalances", "bought", "cost", "sold", "sold for", "in stock", "its cost"];
+        let mut text = table(&headers, &rows);
         let gone_msat = paybacks.debal.gone().saturating_add(paybacks.other_tools.gone());
         if gone_msat >= 1_000 {
             let gone = sat(gone_msat);
@@ -132,9 +137,10 @@ impl Report {
                 Entry::Number(percent(line.returns.yield_ppm())),
             ]
         };
-        let heads = ["channel", "peer", "capital", "earned", "net", "fees in", "yield"];
+
+        let headers = ["channel", "peer", "capital", "earned", "net", "fees in", "yield"];
         let closed = if lines.iter().any(|line| line.is_closed) { " *: closed." } else { "" };
-        table(&heads, &lines.iter().map(row).collect::<Vec<_>>())
+        table(&headers, &lines.iter().map(row).collect::<Vec<_>>())
             + &debal_text::wrapped(
                 &format!(
                     "capital: mean local balance. fees in: of the forwards that came in over it. \
@@ -157,7 +163,7 @@ impl Report {
             ];
             [Entry::Text(month)].into_iter().chain(amounts.map(amount)).collect()
         };
-        let heads = ["month", "forwarded", "fees", "leases", "rebalancing", "on-chain", "net"];
-        table(&heads, &self.months().into_iter().map(row).collect::<Vec<_>>())
+        let headers = ["month", "forwarded", "fees", "leases", "rebalancing", "on-chain", "net"];
+        table(&headers, &self.months().into_iter().map(row).collect::<Vec<_>>())
     }
 }

@@ -1,4 +1,4 @@
-//! Reads a node before v25.09, whose bookkeeper has no pages.
+//! Reads a node before v25.09, whose bookkeeper cannot paginate its events.
 //!
 //! Its income statement can be read in windows of time. That names the payments and transactions,
 //! which are then queried one by one.
@@ -18,20 +18,40 @@ const MIN_WINDOW_S: u64 = 600;
 const MAX_WINDOW_S: u64 = 7 * DAY_S;
 /// With fewer lines than this, one query for all events is light, and much quicker.
 const FEW_LINES: u64 = 15_000;
-/// Before v24.08 there is no other query. It is made with up to this many lines.
+/// Before v24.08, events can only be queried all at once. That is done up to this many lines.
 const MAX_LINES: u64 = 50_000;
-/// The mark of the number of lines so far.
+/// The mark that holds the number of income lines that have been read.
 const LINES: &str = "books_income_lines";
 
-/// What the income statement names.
+/// The records that the income statement refers to.
 #[derive(Default)]
 struct Income {
-    /// Without those of the overlap.
+    /// The number of lines, without those that the last update has read.
     new_lines: u64,
-    /// Of own payments, and of forwards that the fee history lacks.
+    /// The hashes of own payments, and of forwards that the fee history lacks.
     hashes: BTreeSet<String>,
     /// The lines without a hash.
     others: Vec<Event>,
+}
+
+/// Whether a channel's on-chain events have to be queried. `read_s` is the time of the last update.
+fn may_have_new_events(
+    channel: &ChannelRecord,
+    channels: &Channels,
+    income: &Income,
+    read_s: Option<u64>,
+) -> bool {
+    let Some(id) = channel.id else { return false };
+    let row = channels.rows.get(&id);
+    let is_settled =
+        row.is_some_and(|row| row.opened_s.is_some() && (channel.is_open || row.is_final));
+    read_s.is_none()
+        || !is_settled
+        || income.others.iter().any(|line| line.account == channel.account)
+}
+
+const fn is_on_chain(event: &Event) -> bool {
+    matches!(event.tag, Tag::OnchainFee | Tag::ChannelOpen | Tag::ChannelClose)
 }
 
 impl Update<'_> {
@@ -45,30 +65,26 @@ impl Update<'_> {
         let read_s = known_lines.and(self.mark(Part::Chain.mark())?);
         let income = self.read_income(node.cln, read_s).await?;
         let lines = known_lines.filter(|_| read_s.is_some()).unwrap_or(0) + income.new_lines;
-        let mut named = None;
+
+        let mut queried = None;
         if read_s.is_some() || lines > FEW_LINES {
-            let is_changing = |channel: &&ChannelRecord| {
-                let Some(id) = channel.id else { return false };
-                let is_settled = channels
-                    .rows
-                    .get(&id)
-                    .is_some_and(|row| row.opened_s.is_some() && (channel.is_open || row.is_final));
-                read_s.is_none()
-                    || !is_settled
-                    || income.others.iter().any(|line| line.account == channel.account)
-            };
-            let changing: Vec<_> = node.listed.iter().filter(is_changing).collect();
-            named = match self.named_events(node.cln, &income, &changing).await {
+            let changing: Vec<&ChannelRecord> = node
+                .listed
+                .iter()
+                .filter(|channel| may_have_new_events(channel, channels, &income, read_s))
+                .collect();
+            queried = match self.query_events(node.cln, &income, &changing).await {
                 Err(Error::Refused { .. }) if lines <= MAX_LINES => None,
                 Err(Error::Refused { .. }) => return Err(UpdateError::TooManyEvents),
                 events => Some(events?),
             };
         }
-        let mut events = match named {
+        let mut events = match queried {
             Some(events) => events,
             None => node.cln.events(EventQuery::All).await?,
         };
         events.sort_by_key(|event| event.timestamp);
+
         self.note_first_routed(&events)?;
         self.tables()?.add_entries(&payments(&events, &node.ids))?;
         self.book_chain(node, &events, channels)?;
@@ -89,6 +105,7 @@ impl Update<'_> {
             let lines = cln.income(after_s, until_s).await?;
             window_s = if lines.len() > WINDOW_LINES { window_s / 2 } else { window_s * 2 };
             window_s = window_s.clamp(MIN_WINDOW_S, MAX_WINDOW_S);
+
             self.note_first_routed(&lines)?;
             // A first reading could need a query for each of a million deleted forwards.
             if read_s.is_some() {
@@ -108,15 +125,13 @@ impl Update<'_> {
         }
     }
 
-    async fn named_events(
+    /// Queries the events of each payment and transaction that the income statement refers to.
+    async fn query_events(
         &self,
         cln: &Records,
         income: &Income,
         changing: &[&ChannelRecord],
     ) -> debal_lightning::cln::Result<Vec<Event>> {
-        let is_on_chain = |event: &Event| {
-            matches!(event.tag, Tag::OnchainFee | Tag::ChannelOpen | Tag::ChannelClose)
-        };
         let mut events: Vec<Event> =
             income.others.iter().filter(|line| !is_on_chain(line)).cloned().collect();
         for (count, hash) in (1..).zip(&income.hashes) {
@@ -124,7 +139,18 @@ impl Update<'_> {
             events.extend(listed.filter(|event| !is_on_chain(event)));
             (self.progress)("payments", count);
         }
-        // The wallet's fees are corrected with their original times, and it has no forwards.
+
+        events.extend(Self::query_chain_events(cln, income, changing).await?);
+        Ok(events)
+    }
+
+    async fn query_chain_events(
+        cln: &Records,
+        income: &Income,
+        changing: &[&ChannelRecord],
+    ) -> debal_lightning::cln::Result<Vec<Event>> {
+        // These accounts are read in full. Corrections of the wallet's fees keep their original
+        // times, so no window would find them, and its account is small without forwards.
         let mut whole_accounts = BTreeSet::from([WALLET]);
         let mut on_chain = Vec::new();
         let mut txids = BTreeSet::new();
@@ -144,6 +170,7 @@ impl Update<'_> {
                 on_chain.extend(listed);
             }
         }
+
         for channel in
             changing.iter().filter(|channel| !whole_accounts.contains(channel.account.as_str()))
         {
@@ -157,11 +184,12 @@ impl Update<'_> {
                 on_chain.push(event);
             }
         }
+
         on_chain.retain(|event| !whole_accounts.contains(event.account.as_str()));
         for account in whole_accounts {
             on_chain.extend(cln.events(EventQuery::Account(account)).await?);
         }
-        events.extend(on_chain.into_iter().filter(is_on_chain));
-        Ok(events)
+        on_chain.retain(is_on_chain);
+        Ok(on_chain)
     }
 }

@@ -1,4 +1,4 @@
-//! Books the events on chain: fees, splices, and the dates of channels.
+//! Stores Core Lightning's on-chain events: fees, splices, and the dates of channels.
 
 use super::{Channels, Node, Result, Update, WALLET, entry};
 use crate::store::reader::signed;
@@ -8,16 +8,17 @@ use debal_lightning::cln::records::{ChannelRecord, Event, Tag};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Update<'_> {
-    /// `events` have either all or none of the fees of a transaction in an account.
+    /// For each transaction and account, `events` must have either all fee events or none.
     pub(super) fn book_chain(
         &self,
         node: &Node<'_>,
         events: &[Event],
         channels: &mut Channels,
     ) -> Result {
-        channels
-            .follow_ids(self.history.update_channel_ids(|ids| ids.trace(&fundings_in(events)))?);
+        let ids = self.history.update_channel_ids(|ids| ids.trace(&fundings_in(events)))?;
+        channels.follow_ids(ids);
         self.tables()?.add_entries(&fees(events, node))?;
+
         let by_account: BTreeMap<&String, &ChannelRecord> =
             node.listed.iter().map(|channel| (&channel.account, channel)).collect();
         let splices = channels.ids.splices();
@@ -25,6 +26,8 @@ impl Update<'_> {
             let Some(channel) = by_account.get(&event.account) else { continue };
             let Some(id) = channel.id else { continue };
             let Some(row) = channels.rows.get_mut(&id) else { continue };
+
+            // A splice closes one funding output and opens the next, while the channel stays open.
             let fundings = splices.get(&id).copied().unwrap_or_default();
             let position =
                 fundings.iter().position(|funding| Some(&funding.point) == event.outpoint.as_ref());
@@ -77,12 +80,14 @@ pub(super) fn fees(events: &[Event], Node { listed, ids, .. }: &Node<'_>) -> Vec
         funding.insert(&channel.funding_txid);
         funding.extend(channel.inflight_txids.iter().map(String::as_str));
     }
+
     let mut entries = BTreeMap::<String, Entry>::new();
     for event in events {
         let paid_msat = signed(event.credit_msat) - signed(event.debit_msat);
         let record = event.txid.as_deref().unwrap_or("lease");
-        let (kind, fee_msat) = match (event.tag, event.account == WALLET, funding.contains(record))
-        {
+        let is_wallet = event.account == WALLET;
+        let is_funding = funding.contains(record);
+        let (kind, fee_msat) = match (event.tag, is_wallet, is_funding) {
             (Tag::LeaseFee, ..) => (EntryKind::Lease, -paid_msat),
             // Until a funding or splice is locked, its whole output is booked as the wallet's fee.
             (Tag::OnchainFee, true, true) => (EntryKind::Wallet, 0),
@@ -91,6 +96,7 @@ pub(super) fn fees(events: &[Event], Node { listed, ids, .. }: &Node<'_>) -> Vec
             (Tag::OnchainFee, false, false) => (EntryKind::Closing, paid_msat),
             _ => continue,
         };
+
         let reference = reference(record, event);
         let sum = entries.entry(reference.clone()).or_insert(entry(reference, kind, event, ids));
         sum.fee_msat = sum.fee_msat.saturating_add(fee_msat);

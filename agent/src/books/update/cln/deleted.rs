@@ -16,9 +16,10 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 /// A balance changes within this time of the settlement, while the peer is online.
 const SLACK_S: u64 = 60;
+/// The usual time from a settlement to its balance change.
 const USUAL_DELAY_S: u64 = 3;
 
-/// The settlement times of the known forwards that no balance change has claimed, by fee.
+/// The number of known forwards that no balance change has claimed yet, by fee and then by second.
 #[derive(Default)]
 struct KnownForwards(BTreeMap<i64, BTreeMap<u64, usize>>);
 
@@ -28,6 +29,7 @@ impl KnownForwards {
         *self.0.entry(forward.fee_msat).or_default().entry(at_s).or_default() += 1;
     }
 
+    /// The new forwards among `forwards` that match no known one.
     fn missing(mut self, forwards: &[Routed]) -> Vec<ForwardRow> {
         let is_missing = |forward: &&Routed| {
             !self.claim(forward.row.fee_msat.unsigned_abs(), forward.at_s, forward.from_s)
@@ -36,7 +38,8 @@ impl KnownForwards {
         forwards.iter().filter(is_missing).map(|forward| forward.row).collect()
     }
 
-    /// Removes the forward with this fee that is nearest to `at_s`. It may date back to `from_s`.
+    /// Removes the forward with this fee that is nearest to `at_s`, and returns whether there is
+    /// one. The search reaches back to `from_s`, and at least by `SLACK_S`.
     fn claim(&mut self, fee_msat: u64, at_s: u64, from_s: u64) -> bool {
         let Some(times) = self.0.get_mut(&signed(fee_msat)) else { return false };
         let since_s = from_s.min(at_s.saturating_sub(SLACK_S));
@@ -56,7 +59,7 @@ impl KnownForwards {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
     History,
-    /// With the forwards that are not stored yet, and those of cycles, which never are.
+    /// Includes the forwards that are not stored yet, and those of cycles, which never are.
     HistoryAndNode,
 }
 
@@ -64,8 +67,9 @@ enum Source {
 struct Routed {
     row: ForwardRow,
     at_s: u64,
-    /// The earliest time at which it can have settled.
+    /// The earliest time at which the forward can have settled.
     from_s: u64,
+    /// False if an earlier page had the forward too.
     is_new: bool,
 }
 
@@ -79,41 +83,7 @@ impl Update<'_> {
         first_index: u64,
     ) -> Result {
         let Some(time_s) = routed_span(events) else { return Ok(()) };
-        let routed =
-            events.iter().filter(|event| event.tag == Tag::Routed && event.payment_id.is_some());
-        let (debits, credits): (Vec<&Event>, Vec<&Event>) =
-            routed.partition(|event| event.debit_msat > 0);
-        let mut by_hash = BTreeMap::<_, Vec<&Event>>::new();
-        for credit in credits {
-            by_hash.entry((&credit.payment_id, credit.credit_msat)).or_default().push(credit);
-        }
-        let channel = |event: &Event| node.ids.get(event.account.as_str()).copied().unwrap_or(0);
-        // In a burst of equal forwards, a change can claim its neighbour's and leave its own over.
-        let first_s =
-            debits.first().map_or(0, |first| first.timestamp.saturating_sub(USUAL_DELAY_S));
-        let mut forwards = Vec::new();
-        for (position, debit) in (0..).zip(debits) {
-            let in_msat = debit.debit_msat.saturating_add(debit.fees_msat);
-            let credit = by_hash.get_mut(&(&debit.payment_id, in_msat)).and_then(Vec::pop);
-            // A peer that is offline delays only its own side.
-            let at_s =
-                credit.map_or(debit.timestamp, |credit| credit.timestamp.min(debit.timestamp));
-            let from_s = if credit.is_some() { first_s } else { 0 };
-            // The number tells equal forwards of one second apart.
-            let number = if debit.created_index > 0 { debit.created_index } else { position };
-            let row = ForwardRow {
-                timestamp_ns: signed(at_s)
-                    .saturating_mul(SECOND_NS)
-                    .saturating_add(signed(number) % 1_000_000),
-                channel_in: credit.map_or(0, channel),
-                channel_out: channel(debit),
-                in_msat: signed(in_msat),
-                out_msat: signed(debit.debit_msat),
-                fee_msat: signed(debit.fees_msat),
-            };
-            forwards.push(Routed { row, at_s, from_s, is_new: debit.created_index >= first_index });
-        }
-        forwards.sort_by_key(|forward| forward.at_s);
+        let forwards = routed_forwards(node, events, first_index);
         if self.known_forwards(&time_s, Source::History).await?.missing(&forwards).is_empty() {
             return Ok(());
         }
@@ -140,6 +110,7 @@ impl Update<'_> {
         let ns = |at_s: u64| signed(at_s).saturating_mul(SECOND_NS);
         let from_s = time_s.start().saturating_sub(DAY_S);
         let until_s = time_s.end().saturating_add(SLACK_S + 1);
+
         let mut rows = BTreeMap::new();
         let mut add = |row: ForwardRow| rows.insert((row.timestamp_ns, row.in_msat), row);
         self.history.visit_forwards(ns(from_s)..ns(until_s), &mut |row| {
@@ -153,6 +124,7 @@ impl Update<'_> {
                 page.into_iter().for_each(|row| _ = add(row));
             }
         }
+
         let mut known = KnownForwards::default();
         rows.values().for_each(|row| known.add(row));
         Ok(known)
@@ -162,12 +134,14 @@ impl Update<'_> {
         if forwards.is_empty() {
             return Ok(());
         }
-        // Pruned forwards are still in the daily sums.
+
+        // Pruned forwards are still in the daily sums, and would count twice.
         if Forwards(&self.history).are_pruned()? {
             let summed_ns = signed(Forwards(&self.history).days()?.end * DAY_S) * SECOND_NS;
             let kept_from_ns = self.history.oldest_forward_ns()?.unwrap_or(summed_ns);
             forwards.retain(|forward| forward.timestamp_ns >= kept_from_ns);
         }
+
         // The forwards of a group's cycles are left out on purpose.
         let cycles_msat = match HistoryReader::open(&self.history.path().with_file_name("")) {
             Err(ReadError::Missing(_)) => Default::default(),
@@ -179,6 +153,49 @@ impl Update<'_> {
     }
 }
 
+/// Pairs the debits among `events` with their credits, and returns the forwards, oldest first.
+fn routed_forwards(node: &Node<'_>, events: &[Event], first_index: u64) -> Vec<Routed> {
+    let routed =
+        events.iter().filter(|event| event.tag == Tag::Routed && event.payment_id.is_some());
+    let (debits, credits): (Vec<&Event>, Vec<&Event>) =
+        routed.partition(|event| event.debit_msat > 0);
+    let mut by_hash = BTreeMap::<_, Vec<&Event>>::new();
+    for credit in credits {
+        by_hash.entry((&credit.payment_id, credit.credit_msat)).or_default().push(credit);
+    }
+
+    let channel = |event: &Event| node.ids.get(event.account.as_str()).copied().unwrap_or(0);
+    // In a burst of equal forwards, one balance change can claim the forward of the next. Each may
+    // therefore search back to the start of the page, for the one that is left.
+    let first_s = debits.first().map_or(0, |first| first.timestamp.saturating_sub(USUAL_DELAY_S));
+    let mut forwards = Vec::new();
+    for (position, debit) in (0..).zip(debits) {
+        let in_msat = debit.debit_msat.saturating_add(debit.fees_msat);
+        let credit = by_hash.get_mut(&(&debit.payment_id, in_msat)).and_then(Vec::pop);
+        // A peer that is offline delays only its own side.
+        let at_s = credit.map_or(debit.timestamp, |credit| credit.timestamp.min(debit.timestamp));
+        let from_s = if credit.is_some() { first_s } else { 0 };
+
+        // The number makes the timestamps of equal forwards in one second unique.
+        let number = if debit.created_index > 0 { debit.created_index } else { position };
+        let row = ForwardRow {
+            timestamp_ns: signed(at_s)
+                .saturating_mul(SECOND_NS)
+                .saturating_add(signed(number) % 1_000_000),
+            channel_in: credit.map_or(0, channel),
+            channel_out: channel(debit),
+            in_msat: signed(in_msat),
+            out_msat: signed(debit.debit_msat),
+            fee_msat: signed(debit.fees_msat),
+        };
+        forwards.push(Routed { row, at_s, from_s, is_new: debit.created_index >= first_index });
+    }
+
+    forwards.sort_by_key(|forward| forward.at_s);
+    forwards
+}
+
+/// The time from the first forward among `events` to the last.
 fn routed_span(events: &[Event]) -> Option<RangeInclusive<u64>> {
     let routed = events.iter().filter(|event| event.tag == Tag::Routed);
     let times_s = routed.map(|event| event.timestamp);

@@ -12,7 +12,7 @@ const OVERLAP_MOVES: u64 = 200;
 /// The bookkeeper may still revise a fee for this long after a move.
 const SETTLING_S: u64 = 3_600;
 
-/// The marks of the last move that was read.
+/// The names of the marks that hold the index and the time of the last move that was read.
 struct Cursor {
     list: MoveList,
     index: &'static str,
@@ -25,8 +25,8 @@ const CHAIN: Cursor =
     Cursor { list: MoveList::Chain, index: "books_chain_move", time: "books_chain_move_s" };
 
 impl Update<'_> {
-    /// The number of the first unread move. A node that is restored from a backup gives its
-    /// numbers out again, and is read from the start.
+    /// The index of the first unread move. A node that is restored from a backup reuses its
+    /// indexes, and is then read from the start.
     async fn first_unread(&self, cln: &Records, cursor: &Cursor) -> Result<u64> {
         let Some(index) = self.mark(cursor.index)? else { return Ok(0) };
         let time_s = cln.moves(cursor.list, index).await?.first().map(|last| last.timestamp);
@@ -38,13 +38,14 @@ impl Update<'_> {
         self.set_mark(cursor.index, last.created_index)
     }
 
-    /// Payments, leases and deleted forwards. Each page is stored before the next is read.
+    /// Reads payments, leases and deleted forwards. Each page is stored before the next is read.
     pub(super) async fn read_channel_moves(&mut self, node: &Node<'_>) -> Result {
         if self.mark(PAYMENTS_FROM)?.is_none() {
             let read_s = self.mark(Part::Payments.mark())?.unwrap_or(0);
             self.set_mark(PAYMENTS_FROM, read_s.saturating_sub(OVERLAP_S))?;
         }
         let from_s = self.mark(PAYMENTS_FROM)?.unwrap_or(0);
+
         let mut start = self.first_unread(node.cln, &CHANNEL).await?;
         loop {
             let mut page =
@@ -52,20 +53,24 @@ impl Update<'_> {
             let Some(last) = page.last().filter(|last| last.created_index >= start).cloned() else {
                 return Ok(());
             };
+
             self.note_first_routed(&page)?;
             self.restore_forwards(node, &page, start).await?;
+
             page.retain(|event| event.created_index >= start);
             self.tables()?.add_entries(&chain::fees(&page, node))?;
+
             page.retain(|event| event.tag == Tag::Invoice && event.timestamp >= from_s);
             self.add_earlier_parts(node.cln, &mut page).await?;
             self.tables()?.add_entries(&payments(&page, &node.ids))?;
+
             self.advance(&CHANNEL, &last)?;
             (self.progress)("balance changes", last.created_index);
             start = last.created_index + 1;
         }
     }
 
-    /// Completes the payments that an earlier page has begun.
+    /// Replaces the HTLCs of each payment that is partly stored already with all its HTLCs.
     async fn add_earlier_parts(&self, cln: &Records, htlcs: &mut Vec<Event>) -> Result {
         let hashes: BTreeSet<String> =
             htlcs.iter().filter_map(|htlc| htlc.payment_id.clone()).collect();
@@ -92,6 +97,7 @@ impl Update<'_> {
         {
             return Ok(());
         }
+
         let mut events = node.cln.chain_moves().await?;
         let Some(last) = events.last().cloned() else { return Ok(()) };
         if start == 0 {
@@ -99,6 +105,7 @@ impl Update<'_> {
             first.extend_from_slice(&events);
             self.note_first_run(&first)?;
         }
+
         let is_new = |event: &&Event| event.created_index >= start || event.timestamp >= settled_s;
         // A sweep revises the fee of its channel's close.
         let mut accounts: BTreeSet<&str> =
@@ -109,6 +116,7 @@ impl Update<'_> {
             .filter(|event| is_new(event) || accounts.contains(event.account.as_str()));
         let txids = changed.flat_map(|event| [event.txid.as_deref(), event.output_txid()]);
         let txids: BTreeSet<String> = txids.flatten().map(str::to_owned).collect();
+
         for (count, txid) in (1..).zip(&txids) {
             let listed = node.cln.events(EventQuery::Payment(txid)).await?;
             events.extend(listed.into_iter().filter(|event| event.tag == Tag::OnchainFee));

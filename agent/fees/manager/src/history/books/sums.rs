@@ -112,7 +112,7 @@ impl Sum for Sales {
     }
 }
 
-/// The forwards of one channel, in both directions. It is undefined for a time with pruned forwards.
+/// The forwards of one channel, in both directions. Pruned forwards may or may not be included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flow {
     /// The number of forwards.

@@ -68,11 +68,15 @@ fn remove_own(entries: &mut Vec<Entry>, own: &[MoveRow]) {
         let is_exact_match = |index: &usize| {
             let entry = &entries[*index];
             !is_own[*index]
-                && distance_ms(index) <= STUCK_MAX_MS
                 && (row.kind == MoveKind::Cycle || entry.fee_msat.unsigned_abs() == fee_msat(row))
                 && has_channels(entry, row)
         };
-        let candidates = by_amount.get(&row.in_msat).into_iter().flatten().copied();
+        let is_too_early =
+            |index: &usize| at_ms(&entries[*index]).saturating_add(STUCK_MAX_MS) < row.done_ms;
+
+        let same_amount = by_amount.get(&row.in_msat).map(Vec::as_slice).unwrap_or_default();
+        let later = same_amount[same_amount.partition_point(is_too_early)..].iter().copied();
+        let candidates = later.take_while(|index| distance_ms(index) <= STUCK_MAX_MS);
         match candidates.filter(is_exact_match).min_by_key(distance_ms) {
             Some(index) => is_own[index] = true,
             None if row.kind == MoveKind::Rebalance => multi_part.push(row),

@@ -59,12 +59,12 @@ impl Solver<'_> {
     /// Finds the best allocation to routes within these liquidity limits, by the simplex method.
     pub(crate) fn solve(&self, limits: &[f64]) -> Best {
         let mut table = Table::new(self, limits);
-        let mut rates = vec![0.0; limits.len()];
+        let mut rates = Rates { by_row: vec![0.0; limits.len()].into(), touched: Vec::new() };
         for _ in 0..8 * (limits.len() + self.packing.values.len()) + 50 {
             let Some(column) = table.entering() else { break };
             table.rates(column, &mut rates);
             let Some((variable, step)) = table.leaving(column, &rates) else { break };
-            table.advance(column, step, &rates);
+            table.advance(column, step, &mut rates);
             if table.pivot(variable, column, step).is_none() {
                 break;
             }
@@ -75,6 +75,15 @@ impl Solver<'_> {
     fn uses(&self, column: usize) -> &[(u32, f64)] {
         self.packing.uses.get(column).map_or(&[], Vec::as_slice)
     }
+}
+
+/// The liquidity that one unit of a column consumes in each constraint. Only a few dozen of several
+/// hundred rows are affected, so those are listed.
+struct Rates {
+    /// All zero between two pivots.
+    by_row: Box<[f64]>,
+    /// The rows that may be nonzero, in any order and with repetitions.
+    touched: Vec<usize>,
 }
 
 /// A route in the basis, with its row of the simplex dictionary.
@@ -90,7 +99,7 @@ struct BasicRoute {
 struct Table<'a> {
     solver: &'a Solver<'a>,
     used: Vec<BasicRoute>,
-    left: Vec<f64>,
+    left: Box<[f64]>,
     gains: Vec<f64>,
     worth: f64,
     /// For each column of the simplex tableau: the index of its nonbasic (zero-valued) variable.
@@ -135,39 +144,49 @@ impl<'a> Table<'a> {
     }
 
     /// Fills `rates` with the liquidity that one unit of `column` consumes in each constraint.
-    fn rates(&self, column: usize, rates: &mut [f64]) {
-        rates.fill(0.0);
-        let own = self.free.get(column).map(|variable| (*variable, 1.0));
-        let others = self.used.iter().map(|used| (used.route, -at(&used.cells, column)));
-        for (route, factor) in others.chain(own).filter(|(_, factor)| *factor != 0.0) {
+    fn rates(&self, column: usize, rates: &mut Rates) {
+        let entering = self.free.get(column).map(|variable| (*variable, 1.0));
+        let basic = self.used.iter().map(|used| (used.route, -at(&used.cells, column)));
+        for (route, factor) in basic.chain(entering).filter(|(_, factor)| *factor != 0.0) {
             for (row, part) in self.solver.uses(route) {
-                if let Some(rate) = rates.get_mut(*row as usize) {
-                    *rate += factor * part;
+                let row = *row as usize;
+                if row < rates.by_row.len() {
+                    rates.by_row[row] += factor * part;
+                    rates.touched.push(row);
                 }
             }
         }
     }
 
     /// The simplex ratio test: the basic variable that reaches zero first as the variable of
-    /// `column` grows, and the size of that step.
-    fn leaving(&self, column: usize, rates: &[f64]) -> Option<(usize, f64)> {
+    /// `column` grows, and the size of that step. A route wins a tie, and otherwise the first row.
+    fn leaving(&self, column: usize, rates: &Rates) -> Option<(usize, f64)> {
         let mut best: Option<(usize, f64)> = None;
-        let mut offer = |variable: usize, left: f64, rate: f64| {
-            if rate > EPSILON && best.is_none_or(|(_, least)| left / rate < least) {
-                best = Some((variable, left / rate));
+        for used in &self.used {
+            let rate = at(&used.cells, column);
+            if rate > EPSILON && best.is_none_or(|(_, least)| used.amount / rate < least) {
+                best = Some((used.route, used.amount / rate));
             }
-        };
-        self.used.iter().for_each(|used| offer(used.route, used.amount, at(&used.cells, column)));
-        for (row, (left, rate)) in self.left.iter().zip(rates).enumerate() {
-            offer(self.free.len() + row, *left, *rate);
+        }
+
+        for &row in rates.touched.iter().filter(|row| rates.by_row[**row] > EPSILON) {
+            let slack = self.free.len() + row;
+            let step = self.left[row] / rates.by_row[row];
+            if best.is_none_or(|(other, least)| step < least || (step == least && slack < other)) {
+                best = Some((slack, step));
+            }
         }
         best
     }
 
-    fn advance(&mut self, column: usize, step: f64, rates: &[f64]) {
-        for (left, rate) in self.left.iter_mut().zip(rates) {
-            *left = (*left - step * rate).max(0.0);
+    /// Raises the variable of `column` by `step`, and resets `rates` to zero.
+    fn advance(&mut self, column: usize, step: f64, rates: &mut Rates) {
+        for &row in &rates.touched {
+            self.left[row] = (self.left[row] - step * rates.by_row[row]).max(0.0);
+            rates.by_row[row] = 0.0;
         }
+        rates.touched.clear();
+
         for used in &mut self.used {
             used.amount = (used.amount - step * at(&used.cells, column)).max(0.0);
         }

@@ -103,6 +103,13 @@ pub struct Hop {
     pub delta: u32,
 }
 
+/// An entry of a linked list of parallel channel directions, in ascending order of their indices.
+#[derive(Clone, Copy, Debug)]
+struct Parallel {
+    first: u32,
+    next: Option<u32>,
+}
+
 /// The channel graph, with nodes and channel directions addressed by index.
 #[derive(Clone, Debug, Default)]
 pub struct RoutingGraph {
@@ -111,8 +118,8 @@ pub struct RoutingGraph {
     arcs: Vec<Arc>,
     /// The incoming directions of each node.
     entering: Vec<Vec<u32>>,
-    /// The directions for each pair of sending and receiving node.
-    between: HashMap<(u32, u32), Vec<u32>>,
+    /// By direction: its place among the directions with the same sending and receiving node.
+    parallel: Vec<Parallel>,
     /// The adjacency lists for pathfinding, built on first use.
     links: OnceLock<Links>,
     me: u32,
@@ -122,50 +129,24 @@ impl RoutingGraph {
     /// Indexes the channels `edges` that have a routing policy; `me` is our node's key.
     #[must_use]
     pub fn new(me: NodeKey, edges: &[Edge]) -> Self {
-        let mut map = Self::default();
-        map.me = map.number(me);
-        for edge in edges {
-            if edge.policies.iter().all(Option::is_none) {
-                continue;
-            }
-            let away = Policy { disabled: true, ..Policy::default() };
-            let [one, other] = edge.ends;
-            let [of_one, of_other] = edge.policies.map(|policy| policy.unwrap_or(away));
-            let ((a, of_a), (b, of_b)) = if one < other {
-                ((one, of_one), (other, of_other))
-            } else {
-                ((other, of_other), (one, of_one))
-            };
-            let (a, b) = (map.number(a), map.number(b));
-            for (from, to, policy, other) in [(a, b, of_a, of_b), (b, a, of_b, of_a)] {
-                let number = u32::try_from(map.arcs.len()).unwrap_or(u32::MAX);
-                let inbound = (other.inbound_msat, other.inbound_ppm);
-                let (id, capacity_sat) = (edge.id, edge.capacity_sat);
-                map.arcs.push(Arc {
-                    from,
-                    to,
-                    id,
-                    capacity_sat,
-                    policy,
-                    inbound,
-                    counted: inbound,
-                });
-                if let Some(list) = map.entering.get_mut(to as usize) {
-                    list.push(number);
-                }
-                map.between.entry((from, to)).or_default().push(number);
+        let mut map = Self { arcs: Vec::with_capacity(2 * edges.len()), ..Self::default() };
+        map.me = map.add_node(me);
+        for edge in edges.iter().filter(|edge| edge.policies.iter().any(Option::is_some)) {
+            map.add_channel(edge);
+        }
+
+        map.link_parallel_arcs();
+        for number in 0..map.arcs.len() {
+            let Parallel { first, next } = map.parallel[number];
+            if first as usize != number || next.is_some() {
+                map.arcs[number].counted = map.highest_inbound(number as u32);
             }
         }
-        let highest_inbound = |number: u32| {
-            let alike = map.alike(number).filter_map(|other| map.arc(other)).map(|arc| arc.inbound);
-            alike.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1))).unwrap_or_default()
-        };
-        let counted: Vec<_> = (0u32..).take(map.arcs.len()).map(highest_inbound).collect();
-        map.arcs.iter_mut().zip(counted).for_each(|(arc, counted)| arc.counted = counted);
         map
     }
 
-    fn number(&mut self, key: NodeKey) -> u32 {
+    /// Returns a node's index, and assigns the next one if the node is new.
+    fn add_node(&mut self, key: NodeKey) -> u32 {
         let next = u32::try_from(self.keys.len()).unwrap_or(u32::MAX);
         let number = *self.numbers.entry(key).or_insert(next);
         if number == next {
@@ -173,6 +154,54 @@ impl RoutingGraph {
             self.entering.push(Vec::new());
         }
         number
+    }
+
+    fn add_channel(&mut self, edge: &Edge) {
+        let sides = if edge.ends[0] < edge.ends[1] { [0, 1] } else { [1, 0] };
+        let nodes = sides.map(|side| self.add_node(edge.ends[side]));
+        let unannounced = Policy { disabled: true, ..Policy::default() };
+        let policies = sides.map(|side| edge.policies[side].unwrap_or(unannounced));
+
+        for (sender, receiver) in [(0, 1), (1, 0)] {
+            let number = u32::try_from(self.arcs.len()).unwrap_or(u32::MAX);
+            let inbound = (policies[receiver].inbound_msat, policies[receiver].inbound_ppm);
+            self.arcs.push(Arc {
+                from: nodes[sender],
+                to: nodes[receiver],
+                id: edge.id,
+                capacity_sat: edge.capacity_sat,
+                policy: policies[sender],
+                inbound,
+                counted: inbound,
+            });
+            self.entering[nodes[receiver] as usize].push(number);
+            self.parallel.push(Parallel { first: number, next: None });
+        }
+    }
+
+    fn link_parallel_arcs(&mut self) {
+        let senders: Box<[u32]> = self.arcs.iter().map(|arc| arc.from).collect();
+        // By sending node: its latest direction into the current receiver.
+        let mut latest: Box<[Option<u32>]> = vec![None; self.nodes()].into();
+
+        for entering in &self.entering {
+            for &number in entering {
+                let sender = senders[number as usize] as usize;
+                if let Some(previous) = latest[sender].replace(number) {
+                    self.parallel[previous as usize].next = Some(number);
+                    self.parallel[number as usize].first = self.parallel[previous as usize].first;
+                }
+            }
+            for &number in entering {
+                latest[senders[number as usize] as usize] = None;
+            }
+        }
+    }
+
+    /// The value of [`Arc::counted`].
+    fn highest_inbound(&self, number: u32) -> (i64, i64) {
+        let fees = self.alike(number).filter_map(|other| self.arc(other)).map(|arc| arc.inbound);
+        fees.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1))).unwrap_or_default()
     }
 
     /// The index of our own node.
@@ -208,13 +237,14 @@ impl RoutingGraph {
     /// This direction and the parallel ones that non-strict forwarding may use instead: those that
     /// are enabled and charge no more. Our own node uses only the specified channel.
     pub fn alike(&self, number: u32) -> impl Iterator<Item = u32> + '_ {
-        let this = self.arc(number).copied();
-        let head = this.and_then(|arc| self.between.get(&(arc.from, arc.to)));
-        head.into_iter().flatten().copied().filter(move |other| {
-            let (Some(this), Some(arc)) = (this, self.arc(*other)) else { return false };
-            let asks = (arc.policy.ppm, arc.policy.base_msat);
-            let covered = asks.0 <= this.policy.ppm && asks.1 <= this.policy.base_msat;
-            *other == number || (arc.from != self.me && covered && !arc.policy.disabled)
+        let first = self.parallel.get(number as usize).map(|parallel| parallel.first);
+        let parallel = std::iter::successors(first, |other| self.parallel[*other as usize].next);
+
+        parallel.filter(move |other| {
+            let own = &self.arcs[number as usize].policy;
+            let Arc { from, policy, .. } = &self.arcs[*other as usize];
+            let costs_no_more = policy.ppm <= own.ppm && policy.base_msat <= own.base_msat;
+            *other == number || (*from != self.me && costs_no_more && !policy.disabled)
         })
     }
 

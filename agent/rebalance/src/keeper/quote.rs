@@ -8,6 +8,7 @@ use crate::keeper::failing_peers::refused_hops;
 use crate::keeper::parallel::substitutes;
 use crate::keeper::survey::{Survey, percent};
 use crate::keeper::{NodeSnapshot, config};
+use crate::search::estimator::PredictionCache;
 use crate::search::report::{Attempt, Shortfall, ppm};
 use crate::{Quoter, Request, RoutingHistory};
 use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source};
@@ -28,11 +29,16 @@ pub(crate) struct RouteSearch {
     history: RoutingHistory,
     /// The per-hop results of the node's payments, as of the start of the pass.
     hop_results: Vec<HopResult>,
+    predictions: PredictionCache,
 }
 
 impl RouteSearch {
-    pub(crate) const fn new(history: RoutingHistory, hop_results: Vec<HopResult>) -> Self {
-        Self { quoter: None, history, hop_results }
+    pub(crate) const fn new(
+        history: RoutingHistory,
+        hop_results: Vec<HopResult>,
+        predictions: PredictionCache,
+    ) -> Self {
+        Self { quoter: None, history, hop_results, predictions }
     }
 
     /// The route search that prices payments. It is built on first use, as most passes need none.
@@ -40,7 +46,8 @@ impl RouteSearch {
         self.quoter.get_or_insert_with(|| {
             let node = (snapshot.info.clone(), snapshot.channels.clone(), &snapshot.graph);
             let history = std::mem::take(&mut self.history);
-            let mut quoter = Quoter::with_history(node, history, snapshot.now_s);
+            let predictions = self.predictions.clone();
+            let mut quoter = Quoter::with_cache(node, history, predictions, snapshot.now_s);
             quoter.import(&self.hop_results);
             quoter
         })

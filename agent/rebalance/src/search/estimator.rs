@@ -17,12 +17,14 @@ mod snapshot;
 mod stored;
 
 pub use bound::Bound;
+pub(crate) use prior::PredictionCache;
 pub use prior::{ModelGraph, Prior};
 pub use scores::Calibration;
 pub use shared::{OwnFinding, Witness};
 pub use snapshot::{BalanceEstimate, Prediction};
 pub(crate) use stored::Stored;
 
+use crate::search::graph::RoutingGraph;
 use bound::{Entry, Faded};
 use history::History;
 use imported::Imported;
@@ -242,6 +244,25 @@ impl Beliefs {
     #[must_use]
     pub fn chance(&self, way: Way, sat: u64, now_s: u64) -> f64 {
         self.chances(way, now_s).1(sat)
+    }
+
+    /// [`Self::chance`] for the direction with the index `arc` in `map`. A route search asks about
+    /// tens of thousands, so there is a fast path for those about which only the prior is known.
+    pub(crate) fn chance_in_graph(
+        &self,
+        map: &RoutingGraph,
+        arc: u32,
+        sat: u64,
+        now_s: u64,
+    ) -> f64 {
+        let way = map.way(arc, &map.arcs()[arc as usize]);
+        if self.entries.contains_key(&way.id) || self.soft_evidence(way, now_s).is_some() {
+            return self.chance(way, sat, now_s);
+        }
+
+        let estimates = self.estimates.as_deref();
+        let prior = estimates.and_then(|estimates| estimates.shape_at(arc, way, &self.losses));
+        Bound::unknown_balance(way.capacity_sat).chance(&prior.unwrap_or(Shape::FIXED), sat)
     }
 
     /// A direction's likeliest liquidity bounds, and its success probability by amount in sat.

@@ -5,7 +5,7 @@
 
 use crate::engine::journal::{PaymentJournal, Seen, learned};
 use crate::engine::node::{HopResult, Info, LocalChannel, PublicGraph};
-use crate::search::estimator::{Beliefs, ModelGraph};
+use crate::search::estimator::{Beliefs, ModelGraph, PredictionCache};
 use crate::search::graph::RoutingGraph;
 use crate::search::options::Options;
 use crate::search::report::RunResult;
@@ -62,8 +62,18 @@ impl Quoter {
         history: RoutingHistory,
         now_s: u64,
     ) -> Self {
+        Self::with_cache(node, history, PredictionCache::default(), now_s)
+    }
+
+    /// Like [`Self::with_history`], but skips the GNN if its result is in `predictions`.
+    pub(crate) fn with_cache(
+        node: (Info, Vec<LocalChannel>, &PublicGraph),
+        history: RoutingHistory,
+        predictions: PredictionCache,
+        now_s: u64,
+    ) -> Self {
         let map = RoutingGraph::new(node.0.key, &node.2.edges);
-        let model = ModelGraph::new(&map);
+        let model = ModelGraph::new(&map).with_cache(predictions);
         Self::indexed((map, model), node, history, now_s)
     }
 

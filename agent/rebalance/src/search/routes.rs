@@ -1,12 +1,19 @@
 //! Pathfinding for circular routes: out over one of our channels, and back over another.
 //!
-//! Partial routes that cannot finish within the fee limit are pruned. A route must never visit a
-//! node twice, or return over its source channel.
+//! Dijkstra's algorithm first computes the lowest cost from the source channels to each node. With
+//! that as its heuristic, an A* search then lists the best routes backwards from each target
+//! channel. Partial routes that cannot finish within the fee limit are pruned. A route never visits
+//! a node twice, or returns over its source channel.
+//!
+//! Fees are in thousandths of a ppm of the amount. A cost is a fee plus the penalties for the risk
+//! of insufficient liquidity, in the same unit.
 
+use crate::search::adjacency::{NodeLists, PricedLink};
 use crate::search::estimator::Beliefs;
 use crate::search::graph::{Arc, MAX_HOPS, RoutingGraph};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
+use std::ops::Range;
 
 /// The maximum number of partial routes extended through one node, per target channel.
 const MAX_VISITS: u8 = 12;
@@ -49,18 +56,6 @@ pub struct Route {
     pub rank: usize,
 }
 
-/// A partial route from some node back to ours.
-#[derive(Clone, Copy)]
-struct Label {
-    arc: u32,
-    /// The route's fees plus its penalties for the risk of insufficient liquidity.
-    cost: u64,
-    milli_ppm: u64,
-    hops: usize,
-    delta: u32,
-    before: Option<usize>,
-}
-
 /// The cost of an unreachable node or an unusable direction.
 const UNREACHABLE: u64 = u64::MAX;
 
@@ -68,204 +63,376 @@ const UNREACHABLE: u64 = u64::MAX;
 #[must_use]
 pub fn find(map: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     // A success probability of 1/e (37 %) incurs a penalty equal to the fee limit.
-    Search::new(map, beliefs, query, query.max_ppm.max(1) as f64 * 1e3).all()
+    let weight = query.max_ppm.max(1) as f64 * 1e3;
+    search(Penalties::new(map, beliefs, query, weight), &|_| false)
 }
 
-/// Finds circular routes, ranked by fee alone. Channels known to lack liquidity are skipped.
-pub(crate) fn cheapest(map: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
-    Search::new(map, beliefs, query, 0.0).all()
+/// Finds circular routes, ranked by fee alone. Channels known to lack liquidity are skipped. The
+/// search for a target channel ends with the first route for which `is_enough` holds.
+pub(crate) fn cheapest(
+    map: &RoutingGraph,
+    beliefs: &Beliefs,
+    query: &Query<'_>,
+    is_enough: &dyn Fn(&Route) -> bool,
+) -> Vec<Route> {
+    search(Penalties::new(map, beliefs, query, 0.0), is_enough)
 }
 
-/// The state of a route search. Fees and costs are in thousandths of a ppm of the amount.
-struct Search<'a> {
+fn search(penalties: Penalties<'_>, is_enough: &dyn Fn(&Route) -> bool) -> Vec<Route> {
+    let Penalties { map, query, .. } = penalties;
+
+    // Each target channel, with the fee that its last hop leaves for the rest of a route.
+    let fee_left = |target: u32| query.max_fee().checked_sub(query.last_hop_fee(map, target)?);
+    let targets = query.to.iter().filter_map(|target| Some((*target, fee_left(*target)?)));
+    let targets: Vec<(u32, u64)> = targets.collect();
+    let Some(max_fee) = targets.iter().map(|(_, fee)| *fee).max() else { return Vec::new() };
+
+    let mut search = Search {
+        map,
+        query,
+        predecessors: Predecessors::new(penalties, max_fee),
+        labels: Vec::new(),
+    };
+    targets.into_iter().flat_map(|(target, _)| search.routes_to(target, is_enough)).collect()
+}
+
+impl Query<'_> {
+    const fn msat(&self) -> u64 {
+        self.sat.saturating_mul(1_000)
+    }
+
+    const fn max_fee(&self) -> u64 {
+        self.max_ppm.saturating_mul(1_000)
+    }
+
+    /// A node's fee for forwarding over `out`, including its `inbound` fee.
+    fn hop_fee(&self, inbound: (i64, i64), out: &Arc) -> u64 {
+        let fee_msat = u128::from(RoutingGraph::toll_msat(inbound, out, self.msat()));
+        let fee = fee_msat * 1_000_000_000 / u128::from(self.msat().max(1));
+        u64::try_from(fee).unwrap_or(UNREACHABLE)
+    }
+
+    /// The lowest fee that the peer charges for forwarding into a target channel.
+    fn last_hop_fee(&self, map: &RoutingGraph, target: u32) -> Option<u64> {
+        let out = map.arc(target).filter(|out| !out.policy.disabled)?;
+        let entering = map.entering(out.from).iter().filter_map(|into| map.arc(*into));
+        entering.map(|into| self.hop_fee(into.inbound, out)).min()
+    }
+}
+
+/// The penalty of each channel direction for its risk of failure, computed on first use.
+struct Penalties<'a> {
     map: &'a RoutingGraph,
     beliefs: &'a Beliefs,
     query: &'a Query<'a>,
-    msat: u64,
-    limit: u64,
+    /// The penalty for each unit of negative log probability.
     weight: f64,
-    /// By channel direction: the cached penalty for its risk of failure; zero until computed.
-    penalties: Vec<u64>,
-    /// The lowest fee from our node to each node.
-    fees: Vec<u64>,
-    /// The lowest fee plus penalties from our node to each node. As the A* heuristic, it keeps the
-    /// search from exploring every channel of a hub.
-    costs: Vec<u64>,
+    /// By channel direction. A penalty is at least 1, so zero means that it is not computed yet.
+    cache: Box<[u64]>,
 }
 
-fn of(values: &[u64], node: u32) -> u64 {
-    values.get(node as usize).copied().unwrap_or(UNREACHABLE)
-}
-
-impl<'a> Search<'a> {
+impl<'a> Penalties<'a> {
     fn new(map: &'a RoutingGraph, beliefs: &'a Beliefs, query: &'a Query<'a>, weight: f64) -> Self {
-        let (msat, limit) = (query.sat.saturating_mul(1_000), query.max_ppm.saturating_mul(1_000));
-        let (penalties, fees, costs) = (vec![0; map.arcs().len()], Vec::new(), Vec::new());
-        Self { map, beliefs, query, msat, limit, weight, penalties, fees, costs }
+        Self { map, beliefs, query, weight, cache: vec![0; map.arcs().len()].into() }
     }
 
-    fn all(mut self) -> Vec<Route> {
-        let ends = self.query.to.iter().filter_map(|end| Some((*end, self.last_fee(*end)?)));
-        let ends: Vec<(u32, u64)> = ends.filter(|(_, fee)| *fee <= self.limit).collect();
-        let Some(left) = ends.iter().map(|(_, fee)| self.limit - fee).max() else {
-            return Vec::new();
-        };
-        self.fees = self.lowest_costs(left, false);
-        self.costs = self.lowest_costs(left, true);
-        ends.into_iter().flat_map(|(end, _)| self.routes_to(end)).collect()
-    }
-
-    /// The lowest fee that the peer charges for forwarding into the target channel `end`.
-    fn last_fee(&self, end: u32) -> Option<u64> {
-        let out = self.map.arc(end).filter(|out| !out.policy.disabled)?;
-        let into = self.map.entering(out.from).iter().filter_map(|into| self.map.arc(*into));
-        into.map(|into| self.hop_fee(into.inbound, out)).min()
-    }
-
-    /// A node's fee for forwarding over `out`, including its inbound fee, in thousandths of a ppm.
-    fn hop_fee(&self, inbound: (i64, i64), out: &Arc) -> u64 {
-        let msat = u128::from(RoutingGraph::toll_msat(inbound, out, self.msat));
-        u64::try_from(msat * 1_000_000_000 / u128::from(self.msat.max(1))).unwrap_or(UNREACHABLE)
-    }
-
-    fn penalty(&mut self, number: u32) -> u64 {
-        let Some(slot) = self.penalties.get_mut(number as usize) else { return UNREACHABLE };
-        if *slot == 0 {
+    fn of(&mut self, arc: u32) -> u64 {
+        let cached = &mut self.cache[arc as usize];
+        if *cached == 0 {
             let Query { sat, now_s, barred, .. } = *self.query;
-            let arc = self.map.arc(number).filter(|_| !barred.contains(&number));
-            let chance =
-                arc.map_or(0.0, |arc| self.beliefs.chance(self.map.way(number, arc), sat, now_s));
+            let chance = if barred.contains(&arc) {
+                0.0
+            } else {
+                self.beliefs.chance_in_graph(self.map, arc, sat, now_s)
+            };
             let penalty = (HOP_PENALTY - chance.ln()) * self.weight;
-            *slot = if chance > 0.0 { (penalty as u64).max(1) } else { UNREACHABLE };
+            *cached = if chance > 0.0 { penalty.max(1.0) as u64 } else { UNREACHABLE };
         }
-        *slot
+        *cached
+    }
+}
+
+/// An entry of a priority queue: a node or a label, with its cost. The lower index wins a tie.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Queued {
+    cost: u64,
+    index: usize,
+}
+
+/// Dijkstra's algorithm: the lowest sum of fees and penalties from any node in `starts` to each
+/// node. Paths that cost more than `max_cost` are pruned. The result for a node without outgoing
+/// links is meaningless.
+fn lowest_costs(
+    links: &NodeLists<PricedLink>,
+    starts: &[u32],
+    max_cost: u64,
+    mut penalty: impl FnMut(u32) -> u64,
+) -> Box<[u64]> {
+    // No route passes a dead end. With a cost of zero it is never improved, and so never queued.
+    let initial = |node: usize| if links.of(node as u32).is_empty() { 0 } else { UNREACHABLE };
+    let mut lowest: Box<[u64]> = (0..links.nodes()).map(initial).collect();
+
+    let mut queue = BinaryHeap::new();
+    for node in starts {
+        lowest[*node as usize] = 0;
+        queue.push(Reverse(Queued { cost: 0, index: *node as usize }));
     }
 
-    /// Dijkstra's algorithm: the lowest fee from our node to each node, plus failure penalties if
-    /// `penalize` is set. Paths with a fee above `left` are pruned.
-    fn lowest_costs(&mut self, left: u64, penalize: bool) -> Vec<u64> {
-        let map = self.map;
-        let mut least = vec![UNREACHABLE; map.nodes()];
-        let mut heap = BinaryHeap::new();
-        for arc in self.query.from.iter().filter_map(|number| map.arc(*number)) {
-            least.get_mut(arc.to as usize).into_iter().for_each(|cost| *cost = 0);
-            heap.push(Reverse((0, arc.to)));
+    while let Some(Reverse(Queued { cost, index: node })) = queue.pop() {
+        if lowest[node] < cost {
+            continue;
         }
-        while let Some(Reverse((cost, node))) = heap.pop() {
-            if of(&least, node) < cost {
+        for link in links.of(node as u32) {
+            let next = link.other as usize;
+            let cost = cost.saturating_add(link.fee);
+            // Penalties are expensive, so first check that the link can win without its own.
+            if cost >= lowest[next] || cost > max_cost {
                 continue;
             }
-            let paid = if penalize { of(&self.fees, node) } else { cost };
-            for (link, fee) in map.links().leaving(node, self.msat, left.saturating_sub(paid)) {
-                let cost = cost.saturating_add(fee);
-                let known = least.get_mut(link.other as usize);
-                let Some(known) = known.filter(|known| cost < **known) else { continue };
-                let cost =
-                    cost.saturating_add(if penalize { self.penalty(link.number) } else { 0 });
-                if cost < *known {
-                    *known = cost;
-                    heap.push(Reverse((cost, link.other)));
-                }
+
+            let cost = cost.saturating_add(penalty(link.arc));
+            if cost < lowest[next] {
+                lowest[next] = cost;
+                queue.push(Reverse(Queued { cost, index: next }));
             }
         }
-        least
+    }
+    lowest
+}
+
+/// A hop over which a route can reach a node.
+#[derive(Clone, Copy)]
+struct Predecessor {
+    arc: u32,
+    sender: u32,
+    penalty: u64,
+    /// The lowest fee of a path from our node that ends with this hop.
+    lowest_fee: u64,
+    /// The lowest cost of such a path. As the A* heuristic, it keeps the search from exploring
+    /// every channel of a hub.
+    lowest_cost: u64,
+}
+
+/// The hops into each node, by ascending cost. A node's list is built on first use, and then serves
+/// every partial route through that node, to any target channel.
+struct Predecessors<'a> {
+    penalties: Penalties<'a>,
+    /// The highest fee of a route without its last hop.
+    max_fee: u64,
+    /// The source channels that are not barred.
+    sources: Vec<Source>,
+    /// By node: the lowest fee from our node.
+    fees: Box<[u64]>,
+    /// By node: the lowest cost from our node.
+    costs: Box<[u64]>,
+    /// By node: the position of its list in `hops`; `None` until the list is built.
+    lists: Vec<Option<Range<usize>>>,
+    hops: Vec<Predecessor>,
+}
+
+#[derive(Clone, Copy)]
+struct Source {
+    arc: u32,
+    peer: u32,
+}
+
+impl<'a> Predecessors<'a> {
+    fn new(mut penalties: Penalties<'a>, max_fee: u64) -> Self {
+        let Penalties { map, query, .. } = penalties;
+        let source = |arc: &u32| Some(Source { arc: *arc, peer: map.arc(*arc)?.to });
+        let mut sources: Vec<Source> = query.from.iter().filter_map(source).collect();
+        let peers: Vec<u32> = sources.iter().map(|source| source.peer).collect();
+        sources.retain(|source| !query.barred.contains(&source.arc));
+
+        let links = map.links().leaving(query.msat(), max_fee);
+        let fees = lowest_costs(&links, &peers, max_fee, |_| 0);
+        let affordable =
+            links.filtered(|node, link| fees[node as usize].saturating_add(link.fee) <= max_fee);
+        let costs = lowest_costs(&affordable, &peers, UNREACHABLE, |arc| penalties.of(arc));
+
+        let lists = vec![None; map.nodes()];
+        Self { penalties, max_fee, sources, fees, costs, lists, hops: Vec::new() }
     }
 
-    /// Finds the routes to the target channel `end` by searching backwards from it.
-    fn routes_to(&mut self, end: u32) -> Vec<Route> {
-        let map = self.map;
-        let first = Label { arc: end, cost: 0, milli_ppm: 0, hops: 1, delta: 0, before: None };
-        let mut labels = vec![first];
-        let mut heap = BinaryHeap::from([Reverse((0u64, 0usize))]);
-        let mut through = vec![0u8; map.nodes()];
-        let mut found = Vec::new();
+    fn of(&mut self, node: u32) -> &[Predecessor] {
+        let list = self.lists[node as usize].clone().unwrap_or_else(|| self.build_list(node));
+        &self.hops[list]
+    }
+
+    fn build_list(&mut self, node: u32) -> Range<usize> {
+        let Penalties { map, query, .. } = self.penalties;
+        let start = self.hops.len();
+
+        for &Source { arc, peer } in &self.sources {
+            if peer == node {
+                let sender = map.me();
+                let hop = Predecessor { arc, sender, penalty: 0, lowest_fee: 0, lowest_cost: 0 };
+                self.hops.push(hop);
+            }
+        }
+
+        for link in map.links().entering(node, query.msat(), self.max_fee) {
+            let PricedLink { arc, other: sender, fee } = link;
+            let lowest_fee = self.fees[sender as usize].saturating_add(fee);
+            if lowest_fee <= self.max_fee {
+                let penalty = self.penalties.of(arc);
+                let lowest_cost =
+                    self.costs[sender as usize].saturating_add(fee).saturating_add(penalty);
+                self.hops.push(Predecessor { arc, sender, penalty, lowest_fee, lowest_cost });
+            }
+        }
+
+        self.hops[start..].sort_by_key(|hop| hop.lowest_cost);
+        self.lists[node as usize] = Some(start..self.hops.len());
+        start..self.hops.len()
+    }
+}
+
+/// A partial route from some node back to ours.
+#[derive(Clone, Copy)]
+struct Label {
+    /// The first hop.
+    arc: u32,
+    /// The node that sends over `arc`. Its own fee is not included yet.
+    sender: u32,
+    /// The label of the remaining hops; `None` if `arc` is the target channel.
+    parent: Option<usize>,
+    fee: u64,
+    cost: u64,
+    /// A lower bound on the cost of any complete route that ends with this partial one.
+    total_cost: u64,
+    hops: usize,
+    cltv_delta: u32,
+}
+
+/// The backward A* search.
+struct Search<'a> {
+    map: &'a RoutingGraph,
+    query: &'a Query<'a>,
+    predecessors: Predecessors<'a>,
+    /// The partial routes to the current target. Those with one parent are adjacent, and sorted by
+    /// total cost, so only the best unexamined one of them needs to be in the queue.
+    labels: Vec<Label>,
+}
+
+impl Search<'_> {
+    fn routes_to(&mut self, target: u32, is_enough: &dyn Fn(&Route) -> bool) -> Vec<Route> {
+        let Some(last_hop) = self.map.arc(target) else { return Vec::new() };
+        self.labels.clear();
+        self.labels.push(Label {
+            arc: target,
+            sender: last_hop.from,
+            parent: None,
+            fee: 0,
+            cost: 0,
+            total_cost: 0,
+            hops: 1,
+            cltv_delta: 0,
+        });
+
+        // Each visit of a source channel's peer completes at most one route over that channel.
+        let max_routes = MAX_ROUTES.min(self.predecessors.sources.len() * usize::from(MAX_VISITS));
+        let mut queue = BinaryHeap::from([self.queued(0)]);
+        let mut visits: Box<[u8]> = vec![0; self.map.nodes()].into();
+        let mut routes = Vec::new();
+
         for _ in 0..MAX_STEPS {
-            let Some(Reverse((_, at))) = heap.pop() else { break };
-            let Some(label) = labels.get(at).copied() else { break };
-            let Some(out) = map.arc(label.arc) else { continue };
-            if out.from == map.me() {
-                let (rank, milli_ppm) = (found.len(), label.milli_ppm);
-                found.push(Route { ways: path(&labels, at), milli_ppm, rank });
-                if found.len() == MAX_ROUTES {
+            if routes.len() == max_routes {
+                break;
+            }
+            let Some(Reverse(Queued { index, .. })) = queue.pop() else { break };
+            let label = self.labels[index];
+            if self.labels.get(index + 1).is_some_and(|next| next.parent == label.parent) {
+                queue.push(self.queued(index + 1));
+            }
+
+            if label.sender == self.map.me() {
+                let ways = self.path(Some(index)).map(|label| label.arc).collect();
+                routes.push(Route { ways, milli_ppm: label.fee, rank: routes.len() });
+                if routes.last().is_some_and(is_enough) {
                     break;
                 }
                 continue;
             }
-            let Some(count) = through.get_mut(out.from as usize) else { continue };
-            let again = label.before.is_some_and(|before| visits(map, &labels, before, out.from));
-            if *count == MAX_VISITS || label.hops == MAX_HOPS || again {
+
+            let visits = &mut visits[label.sender as usize];
+            let has_loop = || self.path(label.parent).any(|later| later.sender == label.sender);
+            if *visits == MAX_VISITS || label.hops == MAX_HOPS || has_loop() {
                 continue;
             }
-            *count += 1;
-            for (whole, label) in self.extensions(label, out, end) {
-                heap.push(Reverse((whole, labels.len())));
-                labels.push(Label { before: Some(at), ..label });
+            *visits += 1;
+
+            let first_child = self.labels.len();
+            self.extend(index, target);
+            if first_child < self.labels.len() {
+                queue.push(self.queued(first_child));
             }
         }
-        found
+        routes
     }
 
-    /// Extends a partial route by each usable preceding hop, with a lower bound on the total cost.
-    fn extensions(&mut self, label: Label, out: &Arc, end: u32) -> Vec<(u64, Label)> {
-        let (map, query) = (self.map, self.query);
-        let delta = label.delta.saturating_add(out.policy.delta);
-        if delta > MAX_DELTA {
-            return Vec::new();
+    fn queued(&self, index: usize) -> Reverse<Queued> {
+        Reverse(Queued { cost: self.labels[index].total_cost, index })
+    }
+
+    /// The labels from `first` to the target channel.
+    fn path(&self, first: Option<usize>) -> impl Iterator<Item = &Label> {
+        let label = |index: Option<usize>| Some(&self.labels[index?]);
+        std::iter::successors(label(first), move |previous| label(previous.parent))
+    }
+
+    /// Appends the best extensions of a partial route by one preceding hop, best first. A hub has
+    /// hundreds, but more than [`MAX_ROUTES`] could not be returned.
+    fn extend(&mut self, parent: usize, target: u32) {
+        let Self { map, query, predecessors, labels } = self;
+        let label = labels[parent];
+        let out = &map.arcs()[label.arc as usize];
+        let cltv_delta = label.cltv_delta.saturating_add(out.policy.delta);
+        if cltv_delta > MAX_DELTA {
+            return;
         }
-        // Candidate hops: (direction, failure penalty, lowest fee and lowest cost from our node).
-        let mut hops: Vec<(u32, u64, u64, u64)> = Vec::new();
-        for first in query.from.iter().filter(|first| **first ^ 1 != end) {
-            if map.arc(*first).is_some_and(|arc| arc.to == out.from)
-                && !query.barred.contains(first)
-            {
-                hops.push((*first, 0, 0, 0));
+
+        let fee_left = query.max_fee().saturating_sub(label.fee);
+        let lowest_inbound = map.links().lowest_inbound(label.sender);
+        let lowest_hop_fee = query.hop_fee(lowest_inbound.unwrap_or((0, 0)), out);
+        let lowest_cost = label.cost.saturating_add(lowest_hop_fee);
+        let start = labels.len();
+        let mut cutoff = UNREACHABLE;
+
+        for hop in predecessors.of(label.sender) {
+            if lowest_cost.saturating_add(hop.lowest_cost) >= cutoff {
+                break;
+            }
+            let hop_fee = match lowest_inbound {
+                Some(_) => query.hop_fee(map.arcs()[hop.arc as usize].inbound, out),
+                None => lowest_hop_fee,
+            };
+            let cost = label.cost.saturating_add(hop_fee);
+            let total_cost = cost.saturating_add(hop.lowest_cost);
+            let is_affordable = hop_fee.saturating_add(hop.lowest_fee) <= fee_left;
+            if !is_affordable || total_cost >= cutoff || hop.arc ^ 1 == target {
+                continue;
+            }
+
+            labels.push(Label {
+                arc: hop.arc,
+                sender: hop.sender,
+                parent: Some(parent),
+                fee: label.fee.saturating_add(hop_fee),
+                cost: cost.saturating_add(hop.penalty),
+                total_cost,
+                hops: label.hops + 1,
+                cltv_delta,
+            });
+            if labels.len() - start == MAX_ROUTES {
+                cutoff = labels[start..].iter().map(|label| label.total_cost).max().unwrap_or(0);
             }
         }
-        let left = self.limit.saturating_sub(label.milli_ppm);
-        for (link, fee) in map.links().entering(out.from, self.msat, left) {
-            let fees = of(&self.fees, link.other).saturating_add(fee);
-            if fees <= left {
-                let costs = of(&self.costs, link.other).saturating_add(fee);
-                hops.push((link.number, self.penalty(link.number), fees, costs));
-            }
-        }
-        let plain = self.hop_fee((0, 0), out);
-        let longer = hops.into_iter().filter_map(|(arc, penalty, fees, costs)| {
-            let inbound = map.arc(arc)?.inbound;
-            let hop_fee = if inbound == (0, 0) { plain } else { self.hop_fee(inbound, out) };
-            let cost = label.cost.saturating_add(hop_fee).saturating_add(penalty);
-            let (milli_ppm, hops) = (label.milli_ppm.saturating_add(hop_fee), label.hops + 1);
-            let whole = cost.saturating_add(costs);
-            let fits = whole < UNREACHABLE && hop_fee.saturating_add(fees) <= left;
-            fits.then_some((whole, Label { arc, cost, milli_ppm, hops, delta, ..label }))
-        });
-        let mut longer: Vec<(u64, Label)> = longer.collect();
-        // Keep only the best partial routes: a hub adds hundreds, more than the search can return.
-        if longer.len() > MAX_ROUTES {
-            longer.select_nth_unstable_by_key(MAX_ROUTES, |(whole, label)| (*whole, label.arc));
-            longer.truncate(MAX_ROUTES);
-        }
-        longer
-    }
-}
 
-fn visits(map: &RoutingGraph, labels: &[Label], at: usize, node: u32) -> bool {
-    let mut next = labels.get(at);
-    while let Some(label) = next {
-        if map.arc(label.arc).is_none_or(|arc| arc.from == node) {
-            return true;
+        // The order of the predecessors does not account for inbound fees.
+        if lowest_inbound.is_some() {
+            labels[start..].sort_by_key(|label| label.total_cost);
+            labels.truncate(start + MAX_ROUTES);
         }
-        next = label.before.and_then(|before| labels.get(before));
     }
-    false
-}
-
-fn path(labels: &[Label], at: usize) -> Vec<u32> {
-    let mut next = labels.get(at);
-    let mut ways = Vec::new();
-    while let Some(label) = next {
-        ways.push(label.arc);
-        next = label.before.and_then(|before| labels.get(before));
-    }
-    ways
 }

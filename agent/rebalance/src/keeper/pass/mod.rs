@@ -30,6 +30,7 @@ use crate::keeper::requests::{AnsweredRequest, Decisions, UnfinishedRequests};
 use crate::keeper::survey::{Assessment, Survey, Verdict, VerdictDetails, held_channels, rename};
 use crate::keeper::value::purchases_since_s;
 use crate::keeper::{ApprovalQueue, Event, KeeperError, NodeSnapshot, PassSummary};
+use crate::search::estimator::PredictionCache;
 use async_trait::async_trait;
 use choice::Chooser;
 use debal_fees::learn::traffic::NodeDemand;
@@ -147,6 +148,7 @@ pub struct Memory {
     pub(crate) partner_hops: PartnerHops,
     pub(crate) unfinished_requests: UnfinishedRequests,
     pub(crate) channel_terms: BTreeMap<u64, ChannelTerms>,
+    predictions: PredictionCache,
 }
 
 /// The result of a pass. Nothing of it has been executed.
@@ -289,12 +291,13 @@ async fn decide(
     memory.partner_hops.update(node, group.map_or(&Partners::default(), |group| &group.partners));
     survey.partner_hops = memory.partner_hops.clone();
     let prospect = inputs.prospective_group.as_ref().filter(|_| !survey.awaits_records);
+    let predictions = memory.predictions.clone();
     let mut chooser = Chooser {
         survey: &survey,
         group,
         prospective_group: prospect.map(|prospect| &prospect.terms),
         advisers,
-        routes: RouteSearch::new(inputs.routing_history, inputs.hop_results),
+        routes: RouteSearch::new(inputs.routing_history, inputs.hop_results, predictions),
         memory,
         searches: 0,
         cycles_expected: BTreeSet::new(),

@@ -3,12 +3,16 @@
 use super::Way;
 use super::scores::Losses;
 use super::shape::Shape;
-use crate::search::graph::RoutingGraph;
+use crate::search::graph::{self, RoutingGraph};
+use debal_learn::NotFinite;
 use debal_learn::gnn::balances::{BalanceModel, Bimodal, Distribution, KnownBounds, Topology};
 use debal_learn::gnn::{Channel, Fee, Graph};
 use std::cmp::Ordering;
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+
+/// A pass runs the GNN at most twice: with and without other members' liquidity reports.
+const CACHED_PREDICTIONS: usize = 2;
 
 static SHIPPED_MODEL: LazyLock<Option<Arc<BalanceModel>>> =
     LazyLock::new(|| BalanceModel::shipped().ok().map(Arc::new));
@@ -34,53 +38,146 @@ pub enum Prior {
 pub struct ModelGraph {
     model: Option<Arc<BalanceModel>>,
     topology: Option<Topology>,
-    positions: Arc<HashMap<u64, usize>>,
+    /// By position: the maximum HTLC of each end of the channel.
+    max_htlcs_msat: Vec<[u64; 2]>,
+    /// By position: the short channel id.
+    ids: Vec<u64>,
+    positions: Arc<Positions>,
+    cache: Option<PredictionCache>,
+}
+
+/// The position of each channel in the GNN's input, which omits those that cannot be in a route.
+#[derive(Debug, PartialEq, Eq)]
+struct Positions {
+    by_id: HashMap<u64, usize>,
+    /// By half the index of either direction in [`RoutingGraph::arcs`].
+    by_channel: Box<[Option<u32>]>,
 }
 
 impl ModelGraph {
     /// Builds the GNN's input from the channels of `map` that can be part of a route.
     #[must_use]
     pub fn new(map: &RoutingGraph) -> Self {
-        let enabled =
-            |pair: &&[crate::search::graph::Arc; 2]| pair.iter().any(|arc| !arc.policy.disabled);
-        let pairs = || map.arcs().as_chunks::<2>().0.iter().filter(enabled);
-        let mut degrees: HashMap<u32, usize> = HashMap::new();
-        pairs().flatten().for_each(|arc| *degrees.entry(arc.from).or_default() += 1);
-        let passable =
-            |arc: &crate::search::graph::Arc| degrees.get(&arc.from).is_some_and(|it| *it > 1);
-        let (mut numbers, mut positions) = (HashMap::new(), HashMap::new());
-        let (mut channels, mut limits) = (Vec::new(), Vec::new());
-        for pair in pairs().filter(|pair| pair.iter().all(passable)) {
-            let ends = pair.map(|arc| {
-                let next = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
-                *numbers.entry(arc.from).or_insert(next)
-            });
-            let small = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
-            let policies = pair.map(|arc| Some(arc.policy).filter(|policy| !policy.disabled));
-            let fees = policies
-                .map(|it| it.map(|it| Fee { base_msat: small(it.base_msat), ppm: small(it.ppm) }));
-            let [arc, _] = pair;
-            positions.insert(arc.id, channels.len());
-            channels.push(Channel {
-                ends,
-                capacity_msat: arc.capacity_sat.saturating_mul(1_000),
-                fees,
-            });
-            limits.push(policies.map(|it| it.map_or(u64::MAX, |it| it.max_msat)));
+        let (pairs, _) = map.arcs().as_chunks::<2>();
+        let is_enabled = |pair: &[graph::Arc; 2]| pair.iter().any(|arc| !arc.policy.disabled);
+        let mut degrees = vec![0_usize; map.nodes()];
+        for arc in pairs.iter().filter(|pair| is_enabled(pair)).flatten() {
+            degrees[arc.from as usize] += 1;
         }
-        let graph = Graph::new(u32::try_from(numbers.len()).unwrap_or(u32::MAX), channels);
-        let topology = graph.ok().map(|graph| Topology::new(graph, &limits));
-        Self { model: SHIPPED_MODEL.clone(), topology, positions: Arc::new(positions) }
+
+        let mut node_numbers = vec![None; map.nodes()];
+        let mut nodes = 0;
+        let mut channels = Vec::with_capacity(pairs.len());
+        let mut max_htlcs_msat = Vec::with_capacity(pairs.len());
+        let mut ids = Vec::with_capacity(pairs.len());
+        let mut by_channel: Box<[Option<u32>]> = vec![None; pairs.len()].into();
+
+        for (pair, position) in pairs.iter().zip(&mut by_channel) {
+            if !is_enabled(pair) || pair.iter().any(|arc| degrees[arc.from as usize] < 2) {
+                continue;
+            }
+
+            let ends = pair.each_ref().map(|arc| {
+                *node_numbers[arc.from as usize].get_or_insert_with(|| {
+                    nodes += 1;
+                    nodes - 1
+                })
+            });
+            let capacity_msat = pair[0].capacity_sat.saturating_mul(1_000);
+            let max_htlc_msat =
+                |arc: &graph::Arc| if arc.policy.disabled { u64::MAX } else { arc.policy.max_msat };
+
+            *position = u32::try_from(channels.len()).ok();
+            channels.push(Channel { ends, capacity_msat, fees: pair.each_ref().map(fee) });
+            max_htlcs_msat.push(pair.each_ref().map(max_htlc_msat));
+            ids.push(pair[0].id);
+        }
+
+        let graph = Graph::new(nodes, channels).ok();
+        let topology = graph.map(|graph| Topology::new(graph, &max_htlcs_msat));
+        let by_id = ids.iter().enumerate().map(|(position, id)| (*id, position)).collect();
+        let positions = Arc::new(Positions { by_id, by_channel });
+        Self { model: SHIPPED_MODEL.clone(), topology, max_htlcs_msat, ids, positions, cache: None }
     }
 
     /// Replaces the shipped GNN with `model`.
     #[must_use]
     pub fn with_model(self, model: BalanceModel) -> Self {
-        Self { model: Some(Arc::new(model)), ..self }
+        Self { model: Some(Arc::new(model)), cache: None, ..self }
+    }
+
+    /// Reuses the predictions in `cache`, and stores new ones there.
+    pub(crate) fn with_cache(self, cache: PredictionCache) -> Self {
+        Self { cache: Some(cache), ..self }
     }
 
     pub(super) fn channel(&self, id: u64) -> Option<&Channel> {
-        self.topology.as_ref()?.graph().channels().get(*self.positions.get(&id)?)
+        self.topology.as_ref()?.graph().channels().get(*self.positions.by_id.get(&id)?)
+    }
+
+    /// Runs the GNN, unless its result is cached. `None` if there is no usable result.
+    fn predict(&self, known: Vec<KnownBounds>) -> Option<Arc<[Distribution]>> {
+        let topology = self.topology.as_ref()?;
+        let model = self.model.as_ref()?;
+        let run = |known: &[KnownBounds]| model.try_predict(topology, known).map(Arc::from);
+
+        let predicted = match &self.cache {
+            Some(cache) => {
+                cache.get_or_run(topology.graph().channels(), &self.max_htlcs_msat, known, run)
+            }
+            None => run(&known),
+        };
+        if predicted.is_err() {
+            tracing::warn!("the GNN's scores are not finite; using the fixed prior");
+        }
+        predicted.ok()
+    }
+}
+
+/// A direction's fee as an input of the GNN; `None` if the direction is disabled.
+fn fee(arc: &graph::Arc) -> Option<Fee> {
+    let saturated = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
+    let graph::Policy { base_msat, ppm, disabled, .. } = arc.policy;
+    (!disabled).then(|| Fee { base_msat: saturated(base_msat), ppm: saturated(ppm) })
+}
+
+/// The shipped GNN's latest predictions. One is reused only if all of its inputs are unchanged, so
+/// the cache never alters a result. Clones share one cache.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PredictionCache(Arc<Mutex<CachedGraph>>);
+
+#[derive(Debug, Default)]
+struct CachedGraph {
+    channels: Vec<Channel>,
+    max_htlcs_msat: Vec<[u64; 2]>,
+    /// The predictions for this graph with the known bounds of each, newest first.
+    predictions: Vec<(Vec<KnownBounds>, Arc<[Distribution]>)>,
+}
+
+impl PredictionCache {
+    fn get_or_run(
+        &self,
+        channels: &[Channel],
+        max_htlcs_msat: &[[u64; 2]],
+        known: Vec<KnownBounds>,
+        run: impl FnOnce(&[KnownBounds]) -> Result<Arc<[Distribution]>, NotFinite>,
+    ) -> Result<Arc<[Distribution]>, NotFinite> {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.channels != channels || cached.max_htlcs_msat != max_htlcs_msat {
+            *cached = CachedGraph {
+                channels: channels.to_vec(),
+                max_htlcs_msat: max_htlcs_msat.to_vec(),
+                predictions: Vec::new(),
+            };
+        }
+        if let Some((_, predicted)) = cached.predictions.iter().find(|(key, _)| *key == known) {
+            return Ok(Arc::clone(predicted));
+        }
+
+        cached.predictions.truncate(CACHED_PREDICTIONS - 1);
+        let predicted = run(&known)?;
+        cached.predictions.insert(0, (known, Arc::clone(&predicted)));
+        Ok(predicted)
     }
 }
 
@@ -96,11 +193,30 @@ pub(super) fn compare_fee_rates(channel: &Channel) -> Ordering {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Estimates {
     pub(super) prior: Prior,
-    positions: Arc<HashMap<u64, usize>>,
-    /// By channel: how the fee rate of the end with the smaller key compares to the other's.
-    fee_rates: Vec<Ordering>,
-    /// The GNN's output; empty for the other priors.
-    distributions: Vec<Distribution>,
+    positions: Arc<Positions>,
+    /// By position.
+    channels: Vec<ChannelPrior>,
+}
+
+/// A channel's prior, from the point of view of the end with the smaller key.
+#[derive(Debug, PartialEq, Eq)]
+struct ChannelPrior {
+    id: u64,
+    /// How this end's fee rate compares to the other's.
+    fee_rate: Ordering,
+    /// The GNN's output; `None` under the other priors.
+    distribution: Option<Distribution>,
+}
+
+impl ChannelPrior {
+    fn distribution(&self, way: Way) -> Option<Distribution> {
+        let first = self.distribution.as_ref()?;
+        Some(if way.back { first.mirrored() } else { *first })
+    }
+
+    const fn fee_rate(&self, way: Way) -> Ordering {
+        if way.back { self.fee_rate.reverse() } else { self.fee_rate }
+    }
 }
 
 impl Estimates {
@@ -115,21 +231,23 @@ impl Estimates {
         let topology = graph.topology.as_ref()?;
         let distributions = match prior {
             Prior::Fixed => return None,
-            Prior::CheaperSideEmpty | Prior::DearerSideEmpty => Vec::new(),
+            Prior::CheaperSideEmpty | Prior::DearerSideEmpty => Arc::default(),
             Prior::Model => {
                 let known = known.filter_map(|(id, (low, high))| {
-                    Some(KnownBounds::new(*graph.positions.get(&id)?, low as f32, high as f32))
+                    let position = *graph.positions.by_id.get(&id)?;
+                    Some(KnownBounds::new(position, low as f32, high as f32))
                 });
-                let known: Vec<KnownBounds> = known.collect();
-                let Ok(predicted) = graph.model.as_ref()?.try_predict(topology, &known) else {
-                    tracing::warn!("the GNN's scores are not finite; using the fixed prior");
-                    return None;
-                };
-                predicted
+                graph.predict(known.collect())?
             }
         };
-        let fee_rates = topology.graph().channels().iter().map(compare_fee_rates).collect();
-        Some(Self { prior, positions: Arc::clone(&graph.positions), fee_rates, distributions })
+
+        let channels = topology.graph().channels().iter().enumerate();
+        let channels = channels.map(|(position, channel)| ChannelPrior {
+            id: graph.ids[position],
+            fee_rate: compare_fee_rates(channel),
+            distribution: distributions.get(position).copied(),
+        });
+        Some(Self { prior, positions: Arc::clone(&graph.positions), channels: channels.collect() })
     }
 
     /// The prior used for routing: the configured one, or a simpler one that outperforms the GNN.
@@ -139,24 +257,68 @@ impl Estimates {
 
     /// A direction's liquidity distribution under the prior in use; `None` for the fixed prior.
     pub(super) fn shape(&self, way: Way, losses: &Losses) -> Option<Shape> {
-        let rule = |fee_rate| Shape::simple(Bimodal::dearer_side_empty(fee_rate));
+        self.shape_of(self.channel(way)?, way, losses)
+    }
+
+    /// Like [`Self::shape`], but faster if `way` has the index `arc` in the estimated graph.
+    pub(super) fn shape_at(&self, arc: u32, way: Way, losses: &Losses) -> Option<Shape> {
+        if let Some(Some(position)) = self.positions.by_channel.get(arc as usize / 2)
+            && let channel = &self.channels[*position as usize]
+            && channel.id == way.id
+        {
+            return self.shape_of(channel, way, losses);
+        }
+        self.shape(way, losses)
+    }
+
+    fn shape_of(&self, channel: &ChannelPrior, way: Way, losses: &Losses) -> Option<Shape> {
+        let rule = |fee_rate| Some(Shape::simple(Bimodal::dearer_side_empty(fee_rate)));
         match self.in_use(losses) {
-            Prior::Model => Some(Shape::learned(self.distribution(way)?, losses.correction)),
-            Prior::DearerSideEmpty => self.fee_rate(way).map(rule),
-            Prior::CheaperSideEmpty => self.fee_rate(way).map(Ordering::reverse).map(rule),
+            Prior::Model => Some(Shape::learned(channel.distribution(way)?, losses.correction)),
+            Prior::DearerSideEmpty => rule(channel.fee_rate(way)),
+            Prior::CheaperSideEmpty => rule(channel.fee_rate(way).reverse()),
             Prior::Fixed => None,
         }
     }
 
+    fn channel(&self, way: Way) -> Option<&ChannelPrior> {
+        self.channels.get(*self.positions.by_id.get(&way.id)?)
+    }
+
     /// The GNN's output for the end that sends in `way`.
     pub(super) fn distribution(&self, way: Way) -> Option<Distribution> {
-        let first = self.distributions.get(*self.positions.get(&way.id)?)?;
-        Some(if way.back { first.mirrored() } else { *first })
+        self.channel(way)?.distribution(way)
     }
 
     /// The fee rate of the end that sends in `way`, compared with that of the other.
     pub(super) fn fee_rate(&self, way: Way) -> Option<Ordering> {
-        let first = self.fee_rates.get(*self.positions.get(&way.id)?)?;
-        Some(if way.back { first.reverse() } else { *first })
+        Some(self.channel(way)?.fee_rate(way))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cached_prediction_is_reused_until_any_input_changes() {
+        let cache = PredictionCache::default();
+        let runs_model = |capacity_msat, max_htlc_msat, share| {
+            let channels = [Channel { ends: [0, 1], capacity_msat, fees: [None; 2] }];
+            let known = vec![KnownBounds::new(0, share, share)];
+            let mut has_run = false;
+            let run = |_: &[KnownBounds]| {
+                has_run = true;
+                Ok(Arc::default())
+            };
+            cache.get_or_run(&channels, &[[max_htlc_msat; 2]], known, run).unwrap();
+            has_run
+        };
+
+        assert!(runs_model(9, 5, 0.5));
+        assert!(runs_model(9, 5, 0.25), "another balance");
+        assert!(!runs_model(9, 5, 0.5) && !runs_model(9, 5, 0.25));
+        assert!(runs_model(9, 4, 0.25), "another maximum HTLC");
+        assert!(runs_model(8, 4, 0.25), "another channel");
     }
 }

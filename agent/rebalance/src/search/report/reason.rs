@@ -134,8 +134,8 @@ impl<'a> Reasons<'a> {
             return plain("interrupted", "the run was stopped").into();
         }
         let wish = &self.now.wish;
-        let room = wish.to.iter().find(|end| end.arc == arc).map_or(0, |end| end.most_sat);
-        let left = room.min(wish.most_sat);
+        let room = self.room_sat(arc);
+        let left = self.left_sat(arc);
         let least = wish.least_sat.min(left).max(1);
         self.stuck(arc)
             .or_else(|| self.cause(arc))
@@ -145,6 +145,16 @@ impl<'a> Reasons<'a> {
             .or_else(|| self.last_hop(arc, left))
             .or_else(|| self.htlc_limit(wish.from.iter().map(|end| end.arc), least, "each source"))
             .map_or_else(|| self.by_routes(arc, left), Shortfall::from)
+    }
+
+    /// The amount that a target channel could still receive.
+    fn room_sat(&self, target: u32) -> u64 {
+        self.now.wish.to.iter().find(|end| end.arc == target).map_or(0, |end| end.most_sat)
+    }
+
+    /// The amount that the run was still to move into a target channel.
+    fn left_sat(&self, target: u32) -> u64 {
+        self.room_sat(target).min(self.now.wish.most_sat)
     }
 
     fn stuck(&self, target: u32) -> Option<Reason> {
@@ -270,9 +280,30 @@ impl<'a> Reasons<'a> {
                 ends.iter().filter(|end| end.most_sat >= least).map(|end| end.arc).collect()
             };
             let (from, to) = (arcs(&wish.from, sat), arcs(&wish.to, 1));
-            let (max_ppm, now_s) = (DIAGNOSIS_MAX_PPM.max(wish.max_ppm), *now_s);
-            cheapest(map, beliefs, &Query { from: &from, to: &to, max_ppm, sat, barred, now_s })
+            let max_ppm = DIAGNOSIS_MAX_PPM.max(wish.max_ppm);
+            let query = Query { from: &from, to: &to, max_ppm, sat, barred, now_s: *now_s };
+            cheapest(map, beliefs, &query, &|route| self.settles_reason(route))
         })
+    }
+
+    /// Whether no further route can change the reason for this route's target channel: the route is
+    /// within the fee limit, so a limit of the run has kept it from being used.
+    fn settles_reason(&self, route: &Route) -> bool {
+        let Some(&target) = route.ways.last() else { return false };
+        let left = self.left_sat(target);
+        let limit = self.ending.fees.of_route(&route.ways, self.now.wish.max_ppm);
+
+        self.run_limit(target, left).is_some()
+            && !self.ending.fees.is_too_long(&route.ways)
+            && !self.is_stuck(route)
+            && self
+                .needed_ppm(route, left)
+                .zip(limit)
+                .is_some_and(|(needed, limit)| needed <= limit)
+    }
+
+    fn is_stuck(&self, route: &Route) -> bool {
+        route.ways.iter().any(|way| self.ending.stuck.avoids(*way))
     }
 
     /// The fee limit needed to move `left` sat over a route. Base fees weigh most on small amounts,
@@ -303,7 +334,7 @@ impl<'a> Reasons<'a> {
         let routes = self.routes().iter().filter(|route| route.ways.last() == Some(&arc));
         let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.ways));
         let (stuck, routes): (Vec<&Route>, Vec<&Route>) =
-            routes.partition(|route| route.ways.iter().any(|way| self.ending.stuck.avoids(*way)));
+            routes.partition(|route| self.is_stuck(route));
         let fees = routes.into_iter().filter_map(|route| {
             Some((self.needed_ppm(route, left)?, self.ending.fees.of_route(&route.ways, max_ppm)))
         });
@@ -311,7 +342,8 @@ impl<'a> Reasons<'a> {
             fees.partition(|(needed, limit)| limit.is_some_and(|limit| *needed <= limit));
         let next = over.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
         if !within.is_empty() {
-            return self.affordable(arc, left, next.map(|(needed, _)| needed)).into();
+            let next_ppm = next.map(|(needed, _)| needed);
+            return self.run_limit(arc, left).unwrap_or_else(|| used_up(next_ppm)).into();
         }
         if stuck.iter().filter_map(|route| self.needed_ppm(route, left)).any(|ppm| ppm <= max_ppm) {
             let text =
@@ -333,32 +365,35 @@ impl<'a> Reasons<'a> {
         Shortfall { reason, required_ppm: Some(needed) }
     }
 
-    /// The reason that a target channel received too little despite routes within its fee limit.
-    fn affordable(&self, arc: u32, left: u64, next: Option<u64>) -> Reason {
+    /// The limit of the run, if any, that kept a target channel from using affordable routes.
+    fn run_limit(&self, arc: u32, left: u64) -> Option<Reason> {
         if self.ending.broke {
-            return plain("budget", "the fee budget (--max-fee or --max-fee-day) is used up");
+            let text = "the fee budget (--max-fee or --max-fee-day) is used up";
+            return Some(plain("budget", text));
         }
+
         match self.ending.cut.filter(|_| !self.ending.given_up.contains(&arc)) {
             Some(StopReason::Listed(count)) => {
                 let text = format!(
                     "a dry run lists only the first {count} payments; a real run continues"
                 );
-                return plain("not_listed", text);
+                Some(plain("not_listed", text))
             }
             Some(StopReason::Attempts(count)) => {
-                return plain(
-                    "attempts",
-                    format!("reached the limit of {count} HTLCs per run; run it again"),
-                );
+                let text = format!("reached the limit of {count} HTLCs per run; run it again");
+                Some(plain("attempts", text))
             }
-            _ => {}
+            _ => (left < self.now.wish.least_sat)
+                .then(|| plain("small", format!("only {} sat are left to move", thousands(left)))),
         }
-        if left < self.now.wish.least_sat {
-            return plain("small", format!("only {} sat are left to move", thousands(left)));
-        }
-        let more = next
-            .map_or("try again later".to_owned(), |ppm| format!("the next route needs {ppm} ppm"));
-        let text = format!("routes within the fee limit have little liquidity left; {more}");
-        Reason { code: "used_up", text, needs_ppm: next }
     }
+}
+
+/// The reason if the routes within the fee limit lack liquidity. `next_ppm` is the fee rate of the
+/// cheapest route above the limit.
+fn used_up(next_ppm: Option<u64>) -> Reason {
+    let advice = next_ppm
+        .map_or("try again later".to_owned(), |ppm| format!("the next route needs {ppm} ppm"));
+    let text = format!("routes within the fee limit have little liquidity left; {advice}");
+    Reason { code: "used_up", text, needs_ppm: next_ppm }
 }

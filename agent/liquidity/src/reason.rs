@@ -114,8 +114,8 @@ pub enum Reason {
     /// The same holds for every channel that could be the source of a circular payment.
     #[error(
         "the last attempt from each source failed, was declined or ran in the opposite direction; \
-         the next one is possible in {} min",
-        .left_s.div_ceil(60)
+         the next one is possible in {}",
+        wait_text(*.left_s)
     )]
     SourcesInCooldown {
         /// Seconds until the first of them may be used.
@@ -161,7 +161,7 @@ pub enum Reason {
     #[error("the channel's funder cannot pay the commitment fee of an HTLC and keep its reserve")]
     FunderBelowReserve,
     /// A peer has failed the agent's recent payments.
-    #[error("{cause}; the next attempt is possible in {} min", .left_s.div_ceil(60))]
+    #[error("{cause}; the next attempt is possible in {}", wait_text(*.left_s))]
     PeerFails {
         /// The explanation of the last run.
         cause: String,
@@ -176,6 +176,14 @@ fn spare(sat: Option<u64>) -> String {
     sat.map_or_else(String::new, |sat| {
         format!(", and {} sat is available as a source", thousands(sat))
     })
+}
+
+/// A waiting time, rounded up so that the wait is over by then.
+fn wait_text(seconds: u64) -> String {
+    match seconds.div_ceil(60) {
+        minutes @ ..120 => format!("{minutes} min"),
+        minutes => format!("{} h", minutes.div_ceil(60)),
+    }
 }
 
 fn subject(method: Method) -> String {
@@ -269,5 +277,18 @@ impl Reason {
             Self::Payback(account) => account.remedy(),
             _ => return None,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_wait_is_given_in_hours() {
+        for (left_s, wait) in [(1, "1 min"), (7_140, "119 min"), (7_201, "3 h"), (86_390, "24 h")] {
+            let text = Reason::SourcesInCooldown { left_s }.to_string();
+            assert!(text.ends_with(&format!("possible in {wait}")), "{text}");
+        }
     }
 }

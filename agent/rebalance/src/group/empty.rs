@@ -135,12 +135,13 @@ pub enum EmptyPlan {
 }
 
 impl EmptyPlan {
-    /// The reason, with each member's `name`.
+    /// The reason as the member `me` reads it, with each other member's `name`.
     #[must_use]
-    pub fn describe(&self, name: &dyn Fn(NodeKey) -> String) -> String {
+    pub fn describe(&self, me: NodeKey, name: &dyn Fn(NodeKey) -> String) -> String {
         match self {
             Self::Blocked(limits) => {
-                format!("a cycle would improve the balances, but {}", Limit::describe(limits, name))
+                let limits = Limit::describe(limits, me, name);
+                format!("a cycle would improve the balances, but {limits}")
             }
             other => other.to_string(),
         }

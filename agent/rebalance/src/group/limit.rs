@@ -5,6 +5,8 @@ use debal_types::{ChannelId, NodeKey};
 
 /// A longer list would hide the first step.
 const DESCRIBED: usize = 3;
+const POLICY_REMEDY: &str =
+    "the node's fee rules, lnd's updatechanpolicy or Core Lightning's setchannel change that";
 
 /// A member's setting, or the state of one of its channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,81 +59,102 @@ fn thousands(number: impl Into<u64>) -> String {
 }
 
 impl Limit {
-    fn fact(&self, name: &dyn Fn(NodeKey) -> String) -> String {
+    fn fact(&self, me: NodeKey, name: &dyn Fn(NodeKey) -> String) -> String {
+        let is_own = self.member == me;
+        let name = |node| if node == me { "you".to_owned() } else { name(node) };
         let member = name(self.member);
+        // The subject, with the form of the verb that agrees with it.
+        let subject =
+            |own: &str, other: &str| format!("{member} {}", if is_own { own } else { other });
+        let has = subject("have", "has");
+        let lends = subject("lend", "lends");
+
         match self.kind {
-            LimitKind::Disabled { channel } => format!("{member} has disabled channel {channel}"),
+            LimitKind::Disabled { channel } => format!("{has} disabled channel {channel}"),
+            LimitKind::MissingPolicy { channel, .. } if is_own => {
+                format!("this node's graph lacks your policy for channel {channel}")
+            }
             LimitKind::MissingPolicy { channel, .. } => {
                 format!("this node's graph lacks the policy of {member} for channel {channel}")
             }
             LimitKind::MaxHtlc { channel, sat } => {
-                format!("{member} has a max_htlc of {} sat on channel {channel}", thousands(sat))
+                format!("{has} a max_htlc of {} sat on channel {channel}", thousands(sat))
             }
             LimitKind::MinHtlc { channel, sat } => format!(
-                "{member} has a min_htlc of {} sat on channel {channel}, above the cycle or a rebate",
+                "{has} a min_htlc of {} sat on channel {channel}, above the cycle or a rebate",
                 thousands(sat)
             ),
             LimitKind::Fee { channel, base_sat, ppm } => format!(
-                "{member} charges a fee of {} sat and {} ppm on channel {channel}, too much for \
-                 the rebates",
+                "{} a fee of {} sat and {} ppm on channel {channel}, too much for the rebates",
+                subject("charge", "charges"),
                 thousands(base_sat),
                 thousands(ppm)
             ),
             LimitKind::TimeLock { channel, blocks } => format!(
-                "{member} has a time lock of {} blocks on channel {channel}, and a cycle has at \
-                 most {} in all",
+                "{has} a time lock of {} blocks on channel {channel}, and a cycle has at most {} \
+                 in all",
                 thousands(blocks),
                 thousands(debal_protocol::cycles::limits::CLTV_DELTA)
             ),
             LimitKind::Failure { channel } => {
-                format!("{member} has recently failed an HTLC on channel {channel}")
+                format!("{has} recently failed an HTLC on channel {channel}")
             }
-            LimitKind::Band { channel, sat: 0 } => {
-                format!("{member} lends no more on channel {channel}")
-            }
+            LimitKind::Band { channel, sat: 0 } => format!("{lends} no more on channel {channel}"),
             LimitKind::Band { channel, sat } => {
-                format!("{member} lends only {} sat more on channel {channel}", thousands(sat))
+                format!("{lends} only {} sat more on channel {channel}", thousands(sat))
             }
             LimitKind::Credit { left_sat, .. } => format!(
-                "{member} has a credit of only {} sat for another member's rebates",
+                "{has} a credit of only {} sat for another member's rebates",
                 thousands(left_sat)
             ),
             LimitKind::MinAmount { sat } => {
-                format!("{member} takes part in no cycle below {} sat", thousands(sat))
+                format!(
+                    "{} part in no cycle below {} sat",
+                    subject("take", "takes"),
+                    thousands(sat)
+                )
             }
-            LimitKind::OpensOnly => format!("{member} forwards no cycle"),
-            LimitKind::Trust { other } => format!("{member} does not trust {}", name(other)),
+            LimitKind::OpensOnly => format!("{} no cycle", subject("forward", "forwards")),
+            LimitKind::Trust { other } => {
+                format!("{} not trust {}", subject("do", "does"), name(other))
+            }
             LimitKind::Bystander | LimitKind::UnpaidBystander => {
-                format!("it passes {member}, which is offline, observing or outside the circle")
+                let node = if is_own { "your node" } else { &member };
+                format!("it passes {node}, which is offline, observing or outside the circle")
             }
             LimitKind::Bid { channel, bid_ppm, needed_ppm } => format!(
-                "{member} bids {} ppm for channel {channel}, and other nodes' fees need about {}",
+                "{} {} ppm for channel {channel}, and other nodes' fees need about {}",
+                subject("bid", "bids"),
                 thousands(bid_ppm),
                 thousands(needed_ppm)
             ),
         }
     }
 
-    fn remedy(&self) -> String {
+    fn remedy(&self, me: NodeKey) -> String {
+        let is_own = self.member == me;
+        let its = if is_own { "your" } else { "its" };
+
         let text = match self.kind {
             LimitKind::Disabled { .. } => {
                 "it is enabled when the peers reconnect, or on lnd with lncli updatechanstatus"
             }
             LimitKind::MissingPolicy { channel, capacity_sat } => {
+                let owner = if is_own { "your" } else { "that member's" };
                 return format!(
                     "after a splice-out, Core Lightning keeps a max_htlc above the capacity, which \
                      lnd rejects; `lightning-cli -k setchannel id={channel} \
-                     htlcmax={capacity_sat}sat` on that member's node corrects it"
+                     htlcmax={capacity_sat}sat` on {owner} node corrects it"
                 );
             }
             LimitKind::MaxHtlc { .. } => {
-                "if its agent has lowered it, it rises with the balance within minutes; \
-                 otherwise the node's fee rules, lnd's updatechanpolicy or Core Lightning's \
-                 setchannel change that"
+                return format!(
+                    "if {its} agent has lowered it, it rises with the balance within minutes; \
+                     otherwise {POLICY_REMEDY}"
+                );
             }
             LimitKind::MinHtlc { .. } | LimitKind::Fee { .. } | LimitKind::TimeLock { .. } => {
-                "the node's fee rules, lnd's updatechanpolicy or Core Lightning's setchannel \
-                 change that"
+                POLICY_REMEDY
             }
             LimitKind::Failure { .. } => "a later epoch tries it again",
             LimitKind::Band { .. } => {
@@ -150,8 +173,12 @@ impl Limit {
                 return format!("`debal set rebalancing.min_payment_sat {half_sat}` halves it");
             }
             LimitKind::OpensOnly => {
-                "its `debal status` names the cause: lnd's rejecthtlc, or group.rebate_fees_sat"
+                return format!(
+                    "{its} `debal status` names the cause: lnd's rejecthtlc, or \
+                     group.rebate_fees_sat"
+                );
             }
+            LimitKind::Trust { .. } if is_own => "you confirm members with `debal group trust`",
             LimitKind::Trust { .. } => "its operator confirms members with `debal group trust`",
             LimitKind::Bystander => {
                 return format!(
@@ -164,23 +191,27 @@ impl Limit {
                  trust"
             }
             LimitKind::Bid { .. } => {
-                "its `debal why` names the approval, fee limit, budget or payback limit that binds"
+                return format!(
+                    "{its} `debal why` names the approval, fee limit, budget or payback limit that \
+                     binds"
+                );
             }
         };
         text.to_owned()
     }
 
-    /// The first few of `limits` and their remedies, as a part of a sentence.
+    /// The first few of `limits` and their remedies, as a part of a sentence. It addresses the
+    /// member `me` as "you".
     #[must_use]
-    pub fn describe(limits: &[Self], name: &dyn Fn(NodeKey) -> String) -> String {
+    pub fn describe(limits: &[Self], me: NodeKey, name: &dyn Fn(NodeKey) -> String) -> String {
         let described = &limits[..limits.len().min(DESCRIBED)];
-        let mut facts: Vec<String> = described.iter().map(|limit| limit.fact(name)).collect();
+        let mut facts: Vec<String> = described.iter().map(|limit| limit.fact(me, name)).collect();
         if limits.len() > DESCRIBED {
             facts.push(format!("{} more limits apply", limits.len() - DESCRIBED));
         }
 
         let mut parts = vec![facts.join(", and ")];
-        for remedy in described.iter().map(Self::remedy) {
+        for remedy in described.iter().map(|limit| limit.remedy(me)) {
             if !parts.contains(&remedy) {
                 parts.push(remedy);
             }
@@ -193,8 +224,27 @@ impl Limit {
 mod tests {
     use super::*;
 
+    const ADA: NodeKey = NodeKey([2; 33]);
+    const BOB: NodeKey = NodeKey([3; 33]);
+
+    fn describe_to(reader: NodeKey, kind: LimitKind) -> String {
+        Limit::describe(&[Limit { member: ADA, kind }], reader, &|_| "ada".to_owned())
+    }
+
     fn describe(kind: LimitKind) -> String {
-        Limit::describe(&[Limit { member: NodeKey([2; 33]), kind }], &|_| "ada".to_owned())
+        describe_to(BOB, kind)
+    }
+
+    #[test]
+    fn the_reader_is_addressed_as_you() {
+        let band = describe_to(ADA, LimitKind::Band { channel: ChannelId(0), sat: 0 });
+        assert!(band.starts_with("you lend no more on channel 0x0x0;"), "{band}");
+
+        let opens_only = describe_to(ADA, LimitKind::OpensOnly);
+        assert!(opens_only.starts_with("you forward no cycle; your `debal"), "{opens_only}");
+
+        let trust = describe_to(BOB, LimitKind::Trust { other: BOB });
+        assert!(trust.starts_with("ada does not trust you; its operator"), "{trust}");
     }
 
     #[test]

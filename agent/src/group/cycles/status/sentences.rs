@@ -36,14 +36,18 @@ pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
 }
 
 pub(super) fn empty_plan(reason: &EmptyPlan, view: &GroupView) -> String {
-    reason.describe(&|member| member_name(Some(view), member))
+    reason.describe(view.me, &|member| member_name(Some(view), member))
 }
 
 /// The sentence on the limits that slow a correction; `None` without any.
 pub(super) fn slow_correction(limits: &[Limit], view: &GroupView) -> Option<String> {
     let name = |member| member_name(Some(view), member);
-    let text =
-        || format!("the correction takes several epochs, as {}", Limit::describe(limits, &name));
+    let text = || {
+        format!(
+            "the correction takes several epochs, as {}",
+            Limit::describe(limits, view.me, &name)
+        )
+    };
     (!limits.is_empty()).then(text)
 }
 

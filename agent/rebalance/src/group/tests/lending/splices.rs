@@ -26,7 +26,8 @@ fn two_channels_without_policies_are_explained_with_the_command() {
     world.edges[1].policies = [None; 2];
     world.edges[3].policies = [None; 2];
 
-    let text = world.empty_reason(&world.request(&[])).describe(&|_| "ada".to_owned());
+    let reader = debal_types::NodeKey([0xff; 33]);
+    let text = world.empty_reason(&world.request(&[])).describe(reader, &|_| "ada".to_owned());
     let command = "`lightning-cli -k setchannel id=0x0x3 htlcmax=4000000sat`";
     assert!(text.contains("lacks the policy of ada") && text.contains(command), "{text}");
 }

@@ -233,6 +233,7 @@ impl CommandLine {
             min_age_blocks: self.min_age,
             keep_failed: self.keep_failed,
             records_moves: true,
+            is_command_line: true,
             ..Options::default()
         }
     }

@@ -61,6 +61,9 @@ pub struct Options {
     pub avoided_hops: Vec<[NodeKey; 2]>,
     /// By channel: the most that the run sends over it, fees included.
     pub send_limits_sat: BTreeMap<u64, u64>,
+    /// Whether the run belongs to `debal rebalance`, so that its reasons can name that command's
+    /// options. Other reasons appear in the dashboard and the agent's status, which have none.
+    pub is_command_line: bool,
 }
 
 impl Options {

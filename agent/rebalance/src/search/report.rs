@@ -269,7 +269,7 @@ pub(crate) fn describe(
     let active = places.iter().filter(|place| place.role != Role::Idle);
     let mut rows: Vec<(Role, Row)> = active.map(|place| (place.role, row(place))).collect();
     if !complete {
-        reason::explain_sources(&mut rows, goal);
+        reason::explain_sources(&mut rows, goal, ending);
     }
     let report = Report {
         node: read.info.key.to_string(),

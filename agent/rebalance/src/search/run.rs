@@ -297,7 +297,8 @@ pub(crate) async fn search(
     let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
 
     let requested_sat = request.goal.requested_sat(&places, options);
-    let ending = RunOutcome { requested_sat, cut, avoided, ..session.outcome() };
+    let is_command_line = options.is_command_line;
+    let ending = RunOutcome { requested_sat, cut, avoided, is_command_line, ..session.outcome() };
     let ended_s = session.now_s();
     let (now, tries, _) = session.finish();
     journal.learn(&now.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;

@@ -64,6 +64,15 @@ pub(crate) struct RunOutcome {
     pub(crate) was_superseded: bool,
     /// The node did not confirm the cancellation of a payment.
     pub(crate) may_be_held: bool,
+    /// Whether reasons may name the options of `debal rebalance`.
+    pub(crate) is_command_line: bool,
+}
+
+impl RunOutcome {
+    /// Appends `advice`, which names options of `debal rebalance`, if that command shows the text.
+    fn with_options(&self, text: &str, advice: &str) -> String {
+        if self.is_command_line { format!("{text}{advice}") } else { text.to_owned() }
+    }
 }
 
 fn plain(code: &'static str, text: impl Into<String>) -> Reason {
@@ -94,13 +103,16 @@ fn absence(absent: Absent) -> Reason {
 
 /// Adds a reason to each source channel that sent less than requested. Applies only if the run was
 /// to drain the sources, or if no target channel explains the shortfall.
-pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal) {
+pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal, ending: &RunOutcome) {
     let mut targets = rows.iter().filter(|(role, _)| *role == Role::To);
     let of_target = targets.find_map(|(_, row)| row.reason.clone());
     if of_target.is_some() && !matches!(goal, Goal::Drain(_)) {
         return;
     }
-    let text = "no target channel needs more local balance; select one with --to and --amount";
+    let text = ending.with_options(
+        "no target channel needs more local balance",
+        "; select one with --to and --amount",
+    );
     let reason = of_target.unwrap_or_else(|| plain("no_target", text));
     for (role, row) in rows {
         if *role == Role::From && row.moved_sat < row.wished_sat {
@@ -198,7 +210,9 @@ impl<'a> Reasons<'a> {
     /// The reason that one of our channels is excluded from the run, if it is.
     fn barred(&self, arc: u32) -> Option<Reason> {
         if self.ending.avoided.contains(&arc) {
-            return Some(plain("no_way", "the channel or its peer is excluded by --avoid"));
+            let text =
+                self.ending.with_options("the channel or its peer is excluded", " by --avoid");
+            return Some(plain("no_way", text));
         }
         let last = self.tries.iter().rfind(|one| one.ways.contains(&arc));
         let last = last.filter(|_| self.now.barred.contains(&arc))?;
@@ -231,8 +245,10 @@ impl<'a> Reasons<'a> {
         }
 
         let Some(first) = able().next() else {
-            let text =
-                "no source channel has balance to spare; select one with --from and --amount";
+            let text = self.ending.with_options(
+                "no source channel has balance to spare",
+                "; select one with --from and --amount",
+            );
             return Some(plain("no_source", text));
         };
         let why = self.barred(first.arc)?.text;
@@ -264,9 +280,14 @@ impl<'a> Reasons<'a> {
             return None;
         }
         let limit = thousands(self.now.map.arc(arc)?.policy.max_msat / 1_000);
+        let advice = if self.ending.is_command_line {
+            format!("use --min-payment {largest}")
+        } else {
+            format!("rebalancing.min_payment_sat would have to be at most {largest}")
+        };
         let text = match largest {
             0 => format!("{who} has no free HTLC slot"),
-            _ => format!("{who} allows HTLCs of at most {limit} sat; use --min-payment {largest}"),
+            _ => format!("{who} allows HTLCs of at most {limit} sat; {advice}"),
         };
         Some(plain("htlc_limit", text))
     }
@@ -368,8 +389,9 @@ impl<'a> Reasons<'a> {
     /// The limit of the run, if any, that kept a target channel from using affordable routes.
     fn run_limit(&self, arc: u32, left: u64) -> Option<Reason> {
         if self.ending.broke {
-            let text = "the fee budget (--max-fee or --max-fee-day) is used up";
-            return Some(plain("budget", text));
+            let budget =
+                self.ending.with_options("the fee budget", " (--max-fee or --max-fee-day)");
+            return Some(plain("budget", format!("{budget} is used up")));
         }
 
         match self.ending.cut.filter(|_| !self.ending.given_up.contains(&arc)) {

@@ -21,6 +21,11 @@ async fn plan(lines: &[Line], ask: &NamedRequest) -> Report {
     run(&Network::new(lines), ask, &Terms { dry_run: true, ..Terms::default() }).await
 }
 
+async fn run_command(lines: &[Line], ask: &NamedRequest) -> Report {
+    let options = Options { is_command_line: true, ..Options::default() };
+    run_with(&Network::new(lines), ask, &options).await
+}
+
 fn reason(report: &Report) -> &Reason {
     report.channels.iter().find_map(|row| row.reason.as_ref()).expect("a reason")
 }
@@ -48,7 +53,11 @@ async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
     assert_eq!(done.moved_sat, 900_000, "{done:?}");
     lines[2].policies[0].max_msat = 5_000_000;
     let ask = NamedRequest { aim: Aim::Amount(60_000), ..half(300) };
-    let refused = plan(&lines, &ask).await;
+    let in_dashboard = plan(&lines, &ask).await;
+    let text = &reason(&in_dashboard).text;
+    assert!(text.ends_with("rebalancing.min_payment_sat would have to be at most 4950"), "{text}");
+
+    let refused = run_command(&lines, &ask).await;
     let text = &reason(&refused).text;
     assert!(text.starts_with("bob allows HTLCs of at most 5,000 sat"), "{text}");
     let options = Options {
@@ -61,9 +70,10 @@ async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
 #[tokio::test(start_paused = true)]
 async fn a_policy_or_an_option_that_rules_a_channel_out_is_named() {
     let mut lines = triangle(0, 50);
-    let avoided = plan(&lines, &NamedRequest { avoid: words("bob"), ..half(300) }).await;
+    let avoided = run_command(&lines, &NamedRequest { avoid: words("bob"), ..half(300) }).await;
     assert!(reason(&avoided).text.contains("--avoid"), "{avoided:?}");
-    let no_source = plan(&lines, &NamedRequest { avoid: words("101x1x0"), ..half(300) }).await;
+    let no_source =
+        run_command(&lines, &NamedRequest { avoid: words("101x1x0"), ..half(300) }).await;
     assert!(reason(&no_source).text.contains("--avoid"), "{no_source:?}");
     lines[2].policies[0].min_msat = 1_000_000_000;
     assert!(reason(&plan(&lines, &half(300)).await).text.contains("minimum HTLC of 1,000,000 sat"));

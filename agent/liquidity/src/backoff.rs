@@ -25,7 +25,7 @@ const BUDGET_HTLCS: u32 = SOURCE_HTLCS + RESERVED_HTLCS;
 const RESERVE_PARTS: u32 = 8;
 /// The budget regains one HTLC in this time.
 const REFILL_S: u64 = 1_200;
-/// So many failures pause a pair, and as many again double the pause.
+/// The failures that pause a pair. Each further multiple of this number doubles the pause.
 const PAIR_HTLCS: u32 = 8;
 
 const FIRST_PERIOD_S: u64 = 1_800;
@@ -47,7 +47,7 @@ enum PeerRole {
 /// HTLCs that one peer has failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedHtlcs {
-    /// Their number.
+    /// The number of failed HTLCs.
     pub count: u32,
     /// The keys, in hex, of the nodes from which the peer has refused them.
     pub previous_nodes: BTreeSet<String>,
@@ -163,7 +163,8 @@ impl Backoffs {
         self.0.retain(|backoff| !backoff.is_for(target, PeerRole::Target, None));
     }
 
-    /// The same for a source's peer. Its other pairs may try again, but not on the reserve.
+    /// Forgets the failures of a pair whose source's peer has forwarded a payment. That peer's
+    /// other pairs may try again, but not on the reserve.
     pub fn clear_source(&mut self, source: &str, target: &str) {
         self.0.retain_mut(|backoff| {
             if backoff.peer != source || backoff.role != PeerRole::Source {

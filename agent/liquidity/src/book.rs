@@ -88,7 +88,7 @@ struct Pair {
 /// Budget reserved for one rebalance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reservation {
-    /// Its number in the book.
+    /// The reservation's number in the book.
     pub id: u64,
     /// The method.
     pub method: Method,

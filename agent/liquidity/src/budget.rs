@@ -9,7 +9,7 @@ pub struct Budget {
     pub total_day_msat: u64,
     /// Cycles, circular payments and manual rebalances, per hour.
     pub routing_hour_msat: u64,
-    /// The same per day.
+    /// Cycles, circular payments and manual rebalances, per day.
     pub routing_day_msat: u64,
     /// Circular payments into one peer's channels, per day.
     pub peer_day_msat: u64,
@@ -57,7 +57,7 @@ impl Limit {
         self.names().0
     }
 
-    /// Its configuration key.
+    /// The configuration key that sets the limit.
     #[must_use]
     pub const fn key(self) -> &'static str {
         self.names().1
@@ -80,7 +80,7 @@ pub struct Remaining {
     pub msat: u64,
     /// The limit.
     pub limit: Limit,
-    /// Its size.
+    /// The full amount of that limit.
     pub limit_msat: u64,
 }
 

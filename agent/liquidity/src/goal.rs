@@ -9,7 +9,7 @@ pub enum GoalScope {
     /// All channels.
     #[default]
     All,
-    /// Those with trusted members. The others stay under `rebalancing.policy`.
+    /// The channels with trusted members. The others stay under `rebalancing.policy`.
     Members,
 }
 

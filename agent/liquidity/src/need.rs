@@ -121,9 +121,9 @@ pub struct Deficit {
 pub struct Need {
     /// The target channel.
     pub channel: u64,
-    /// Its peer's public key, in hex.
+    /// The public key of the target channel's peer, in hex.
     pub peer: String,
-    /// Its peer's alias.
+    /// The alias of the target channel's peer.
     pub alias: String,
     /// The amount.
     pub amount_sat: u64,

@@ -18,12 +18,12 @@ const MIN_PAYMENT_SAT: u64 = 50_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
-    /// It is only shown.
+    /// The rebalance is only shown.
     #[default]
     Observe,
-    /// It waits for the operator's approval, unless it is a free group cycle.
+    /// The rebalance waits for the operator's approval, unless it is a free group cycle.
     Suggest,
-    /// It is executed.
+    /// The rebalance is executed without approval.
     Act,
 }
 
@@ -34,7 +34,7 @@ impl Mode {
         [Self::Observe, Self::Suggest, Self::Act].into_iter().find(|mode| mode.name() == name)
     }
 
-    /// Its name.
+    /// The mode's name in the configuration and in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -66,7 +66,7 @@ impl Goal {
         all.into_iter().find(|goal| goal.name().eq_ignore_ascii_case(name.trim()))
     }
 
-    /// Its value in `rebalancing.goal`.
+    /// The goal's value in `rebalancing.goal`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

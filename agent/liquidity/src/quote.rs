@@ -36,7 +36,7 @@ impl fmt::Display for Method {
 pub struct Source {
     /// Short channel id.
     pub channel: u64,
-    /// Its peer's alias.
+    /// The alias of the channel's peer.
     pub alias: String,
     /// The fee income that it is expected to lose.
     pub loss_msat: u64,
@@ -75,7 +75,7 @@ impl Quote {
         Self { method, source: None, amount_sat, cost_msat, max_cost_msat, probability_ppm }
     }
 
-    /// The same quote, taken from `source`.
+    /// Sets the channel that the quote takes its liquidity from.
     #[must_use]
     pub fn with_source(self, source: Source) -> Self {
         Self { source: Some(source), ..self }
@@ -113,7 +113,7 @@ impl Quote {
 /// A chosen quote: shown in `observe`, approved in `suggest`, executed in `act`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Its id in the approval queue; empty outside it.
+    /// The proposal's id in the approval queue; empty while it is not queued.
     pub id: String,
     /// The need that it serves.
     pub need: Need,

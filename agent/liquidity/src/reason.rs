@@ -24,10 +24,10 @@ pub enum Reason {
     /// The fee rules cannot be evaluated for this channel.
     #[error("{0}")]
     BadRules(String),
-    /// It is near or above its target.
+    /// The channel is near or above its target.
     #[error("local balance is {local_percent} %; no rebalance needed{}", spare(*.spare_sat))]
     Balanced {
-        /// Its balance.
+        /// The local balance, in percent of the capacity.
         local_percent: u64,
         /// The amount available as a source, if it reaches the minimum payment.
         spare_sat: Option<u64>,
@@ -37,12 +37,12 @@ pub enum Reason {
         "local balance is {local_percent} %, but there were no outgoing forwards in {days} days"
     )]
     NoForwards {
-        /// Its balance.
+        /// The local balance, in percent of the capacity.
         local_percent: u64,
         /// The period observed.
         days: u32,
     },
-    /// It can sell nothing.
+    /// The channel is disabled, and so forwards nothing.
     #[error("the channel is disabled, so it has no demand")]
     Disabled,
     /// The node's own receipts need the inbound capacity.
@@ -54,13 +54,13 @@ pub enum Reason {
     /// The forwards may have been chance.
     #[error("local balance is {local_percent} %, but there are too few forwards to predict demand")]
     IrregularDemand {
-        /// Its balance.
+        /// The local balance, in percent of the capacity.
         local_percent: u64,
     },
     /// The balance covers the expected demand.
     #[error("local balance is {local_percent} %, which covers average demand for {days} days")]
     Sufficient {
-        /// Its balance.
+        /// The local balance, in percent of the capacity.
         local_percent: u64,
         /// The planning horizon.
         days: u32,
@@ -68,13 +68,13 @@ pub enum Reason {
     /// The learned policy requests nothing, although the rule would.
     #[error("local balance is {local_percent} %, but the learned policy requests no rebalance yet")]
     NotRequested {
-        /// Its balance.
+        /// The local balance, in percent of the capacity.
         local_percent: u64,
     },
     /// The policy serves only requests, and the channel has none.
     #[error("local balance is {local_percent} %, and no threshold is crossed")]
     NoRequest {
-        /// Its balance.
+        /// The local balance, in percent of the capacity.
         local_percent: u64,
     },
     /// More balance would earn no more fees.
@@ -97,7 +97,7 @@ pub enum Reason {
     NoRoute {
         /// The search's own code.
         code: &'static str,
-        /// Its explanation.
+        /// The search's explanation.
         text: String,
     },
     /// A method cannot quote.
@@ -105,13 +105,13 @@ pub enum Reason {
     Unavailable {
         /// The method.
         method: Method,
-        /// Its explanation.
+        /// The reason that the method has no quote.
         text: String,
     },
-    /// It failed, was declined or ran in the opposite direction recently.
+    /// A recent rebalance by this method failed, was declined or ran in the opposite direction.
     #[error("this {0} is in its cooldown")]
     Cooldown(Method),
-    /// The same holds for every channel that could be the source of a circular payment.
+    /// Every channel that could be the source of a circular payment is in its cooldown.
     #[error(
         "the last attempt from each source failed, was declined or ran in the opposite direction; \
          the next one is possible in {}",
@@ -126,7 +126,7 @@ pub enum Reason {
     FeeLimit {
         /// The method.
         method: Method,
-        /// Its price.
+        /// The method's price.
         cost_ppm: u64,
         /// The limit.
         limit_ppm: u64,
@@ -138,7 +138,7 @@ pub enum Reason {
     NotWorth {
         /// The method.
         method: Method,
-        /// Its price.
+        /// The method's price.
         cost_ppm: u64,
         /// The value, less what the source loses.
         value_ppm: u64,

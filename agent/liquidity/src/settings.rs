@@ -19,13 +19,13 @@ pub struct ChannelSettings {
     pub target_ppm: Option<u32>,
     /// Target local balance as an amount.
     pub target_sat: Option<u64>,
-    /// It is no source below this local balance, in ppm of the capacity.
+    /// The channel is not used as a source below this local balance, in ppm of the capacity.
     pub floor_ppm: Option<u32>,
     /// Highest fee rate for rebalancing it.
     pub fee_max_ppm: Option<u32>,
     /// Highest fee rate for rebalancing it, in ppm of its own fee rate.
     pub fee_ratio_ppm: Option<u32>,
-    /// It is neither a source nor a target before it has this many blocks on top of it.
+    /// The channel is neither a source nor a target until this many blocks follow its funding.
     pub min_age_blocks: Option<u32>,
     /// `false`: nothing about it is published to a group, and no cycle uses it.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -87,13 +87,15 @@ impl PassTrigger {
         self.total_limit.admit(now_ms).then_some(PassCause::TotalMoved)
     }
 
-    /// The same for an opening, a close or the end of a request. Each needs a transaction, or a
-    /// request that a pass has seen, so they share that limit.
+    /// The cause, if an opening, a close or the end of a request may start a pass at `now_ms`. Each
+    /// needs a transaction, or a request that a pass has seen, so they share the rate limit of
+    /// [`Self::total_moved`].
     pub fn changed(&mut self, now_ms: u64) -> Option<PassCause> {
         self.total_limit.admit(now_ms).then_some(PassCause::Changed)
     }
 
-    /// The same for an outage. A peer can disconnect for free, so it counts like a failed forward.
+    /// The cause, if a peer's outage may start a pass at `now_ms`. A peer can disconnect for free,
+    /// so that counts like a failed forward.
     pub fn peer_offline(&mut self, channel: ChannelId, now_ms: u64) -> Option<PassCause> {
         self.failure_limit.admit(now_ms).then_some(PassCause::PeerOffline(channel))
     }

@@ -23,7 +23,7 @@ pub enum FeeChangeState {
 /// A policy update that the fee rules propose.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeeChange {
-    /// Its id in the approval queue.
+    /// The change's id in the approval queue.
     pub id: String,
     /// The channel.
     pub channel: u64,

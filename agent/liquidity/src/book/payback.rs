@@ -143,7 +143,8 @@ impl Spending {
         self.payback.take_peer_notice(peer, now_s)
     }
 
-    /// The same for the node. `is_blocking` says whether its limit holds a rebalance back.
+    /// Like [`Self::take_peer_payback_notice`], for the node's account. `is_blocking` says whether
+    /// the node's limit holds a rebalance back.
     pub fn take_node_payback_notice(&mut self, account: &Account, is_blocking: bool) -> bool {
         self.payback.take_node_notice(account, is_blocking)
     }

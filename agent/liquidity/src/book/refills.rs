@@ -32,7 +32,7 @@ impl Spending {
         self.note_paid_rate(channel, cost_msat.saturating_mul(1_000).div_ceil(amount_sat), at_s);
     }
 
-    /// The same for a purchase whose rate is known.
+    /// Like [`Self::note_purchase`], for a purchase whose rate is known.
     pub fn note_paid_rate(&mut self, channel: u64, ppm: u64, at_s: u64) {
         let new = PaidRate { channel, time: RecordTime::new(at_s), ppm };
         if ppm == 0 || self.paid_rates.iter().any(|old| old.covers(&new)) {

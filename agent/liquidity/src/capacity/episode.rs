@@ -31,12 +31,13 @@ const REMEDY_SAT: u64 = 200_000;
 enum Phase {
     /// The id has named the whole remedy.
     Reported,
-    /// It has named less because of payments in flight, or channels that are opening. If they fail,
-    /// the rest needs a new id.
+    /// The id has named a smaller remedy, because of payments in flight or channels that are
+    /// opening. If those fail, the rest needs a new id.
     Reduced,
     /// A partial remedy has raised the total. The loss of half that rise is a new shortage.
     Relieved { peak_sat: u64 },
-    /// That shortage has come while swaps fail, and was reported without a new id.
+    /// A new shortage has followed a partial remedy while swaps are failing, and was reported
+    /// without a new id.
     Reminded,
 }
 

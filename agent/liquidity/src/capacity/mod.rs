@@ -44,7 +44,7 @@ impl Direction {
     /// Both.
     pub const ALL: [Self; 2] = [Self::Send, Self::Receive];
 
-    /// Its verb, and its name in JSON.
+    /// The direction as a verb, which is also its name in JSON.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -109,7 +109,7 @@ impl OwnFlows {
 /// A channel, and what decides whether the node's own payments can use it.
 #[derive(Clone, Debug)]
 pub struct Access {
-    /// Its balances.
+    /// The channel's balances.
     pub channel: ChannelState,
     /// The pending HTLCs in each direction.
     pub pending_sat: ByDirection<u64>,
@@ -190,34 +190,34 @@ pub enum UnusableCause {
     Offline,
     /// Few payers accept the peer's rate.
     FeeRate {
-        /// That rate, with the base fee of a usual payment.
+        /// The peer's fee rate, including the base fee on a usual payment.
         fee_ppm: u64,
     },
     /// The peer forwards only small HTLCs.
     MaxHtlc {
-        /// Its limit.
+        /// The peer's maximum HTLC.
         max_htlc_sat: u64,
     },
     /// The peer's other channels cannot pass the amount on.
     DeadEnd {
-        /// Their capacity.
+        /// The capacity of the peer's other channels.
         onward_sat: u64,
     },
     /// The peer has disabled its side.
     Disabled,
     /// The peer forwards only large HTLCs.
     MinHtlc {
-        /// Its limit.
+        /// The peer's minimum HTLC.
         min_htlc_sat: u64,
     },
     /// Few payers accept the peer's CLTV delta.
     CltvDelta {
-        /// That delta.
+        /// The peer's CLTV delta.
         blocks: u64,
     },
     /// The node's own announced limit is below its balance.
     AnnouncedLimit {
-        /// That limit.
+        /// The announced maximum HTLC.
         max_htlc_sat: u64,
     },
 }
@@ -253,7 +253,7 @@ impl fmt::Display for UnusableCause {
 /// Capacity that is left out of a total.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnusableCapacity {
-    /// Its channel.
+    /// The channel that has this capacity.
     pub channel: u64,
     /// The peer's alias.
     pub alias: String,

@@ -10,9 +10,9 @@ use std::fmt;
 /// A total that is low if the node's records show real demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapacityQuestion {
-    /// That total.
+    /// The direction of the total that may be low.
     pub direction: Direction,
-    /// Its amount.
+    /// The amount that the node can move in that direction.
     pub available_sat: u64,
     /// The reason why the records may mislead.
     pub doubt: Doubt,

@@ -22,16 +22,16 @@ const LARGE_PAYMENT_PERCENT: u64 = 5;
 pub enum Role {
     /// Neither.
     Router,
-    /// It is paid, as a shop is.
+    /// The node receives payments, as a shop does.
     Receiver,
-    /// It pays.
+    /// The node sends payments.
     Payer,
-    /// It pays and is paid, as a wallet service does.
+    /// The node sends and receives payments, as a wallet service does.
     Both,
 }
 
 impl Role {
-    /// Its configuration key.
+    /// The configuration key that declares the role.
     pub const KEY: &str = "policy.role";
 
     /// The role of that name, in any letter case.
@@ -41,7 +41,7 @@ impl Role {
         all.into_iter().find(|role| role.name().eq_ignore_ascii_case(name.trim()))
     }
 
-    /// Its value in the configuration.
+    /// The role's value in the configuration.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -71,7 +71,7 @@ pub enum Doubt {
     ReceiptsMayBeRebalances,
     /// The outgoing payments are large, and come less than daily.
     PaymentsMayBeSwaps,
-    /// So do the receipts.
+    /// The incoming payments are large, and come less than daily.
     ReceiptsMayBeSwaps,
 }
 
@@ -92,14 +92,15 @@ impl Doubt {
 /// The role that the records suggest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoleProposal {
-    /// That role.
+    /// The suggested role.
     pub role: Role,
     /// The reason why it may be wrong.
     pub doubt: Option<Doubt>,
 }
 
 impl RoleProposal {
-    /// It leaves out the directions in doubt. `None` for a node that evidently only routes.
+    /// Proposes a role without the directions that are in doubt. `None` for a node that evidently
+    /// only routes.
     #[must_use]
     pub fn new(is_used: ByDirection<bool>, doubts: ByDirection<Option<Doubt>>) -> Option<Self> {
         let is_certain = |direction| is_used.get(direction) && doubts.get(direction).is_none();
@@ -117,13 +118,13 @@ impl RoleProposal {
 /// The node's own payments in one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Their amount, with a half-life of 30 days.
+    /// The total amount of the payments, with a half-life of 30 days.
     pub volume_sat: u64,
-    /// Their mean rate, with the same half-life.
+    /// The mean amount per day, with the same half-life.
     pub sat_per_day: u64,
     /// The amount of a usual one.
     pub payment_sat: u64,
-    /// Their number.
+    /// The number of payments.
     pub payments: u64,
 }
 

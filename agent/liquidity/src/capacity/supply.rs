@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// Wallets pay about 5,000 ppm for a whole route.
 const PROHIBITIVE_PPM: u64 = 4_000;
-/// They pay as much for a smaller payment as for one of this amount.
+/// Wallets accept the same fee for a smaller payment as for one of this amount.
 const SMALL_PAYMENT_SAT: u64 = 10_000;
 /// LDK's default limit for a whole route, and half of lnd's.
 const PROHIBITIVE_CLTV_DELTA: u64 = 1_008;
@@ -80,7 +80,7 @@ pub(super) struct Share<'a> {
 }
 
 impl Share<'_> {
-    /// Its part in the total that the status shows.
+    /// The channel's part in the total that the status shows.
     pub(super) fn usable_sat(&self) -> u64 {
         let balance_sat = self.access.balance_sat(self.direction);
         if self.access.channel.online { balance_sat.min(self.limit_sat) } else { 0 }

@@ -53,7 +53,7 @@ pub struct EndedSwap {
 /// A channel whose funding has not confirmed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Opening {
-    /// Its capacity.
+    /// The channel's capacity.
     pub capacity_sat: u64,
     /// Our balance.
     pub local_sat: u64,
@@ -75,7 +75,7 @@ impl Opening {
 /// The attempts that may be remedies.
 #[derive(Clone, Debug, Default)]
 pub struct Transfers {
-    /// Those that have not ended.
+    /// The transfers that have not ended.
     pub in_flight: Vec<Transfer>,
     /// The channels that are opening.
     pub opening: Vec<Opening>,

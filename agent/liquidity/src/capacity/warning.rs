@@ -17,7 +17,7 @@ pub struct CapacityWarning {
     pub id: String,
     /// The total that is low.
     pub direction: Direction,
-    /// That total.
+    /// The amount that the node can move in that direction.
     pub available_sat: u64,
     /// The amount that restores its target; zero if remedies under way will end the warning.
     pub amount_sat: u64,
@@ -28,7 +28,7 @@ pub struct CapacityWarning {
     /// The payments in flight, which `amount_sat` leaves out.
     #[serde(default)]
     pub in_flight_sat: u64,
-    /// The same for channels that are opening.
+    /// The capacity of channels that are opening, which `amount_sat` leaves out too.
     #[serde(default)]
     pub opening_sat: u64,
     /// The amount that the total lacks because of long outages.

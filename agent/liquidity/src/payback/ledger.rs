@@ -81,9 +81,9 @@ pub(crate) struct Ledger {
     /// By peer, oldest first. The last closed trial is kept: it opens again if it was closed by a
     /// clock that was ahead.
     trials: BTreeMap<String, Vec<Trial>>,
-    /// Of forwards.
+    /// The newest forwards that were booked.
     credited: Cursor,
-    /// Of the node's own payments.
+    /// The newest of the node's own payments that were booked.
     withdrawn: Cursor,
     /// When each of the newest purchases began, by its id.
     purchase_ids: BTreeMap<String, u64>,

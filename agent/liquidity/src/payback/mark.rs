@@ -57,9 +57,9 @@ impl fmt::Display for Mark {
 /// A settled circular payment with a mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MarkedPayment {
-    /// Its mark.
+    /// The mark in the payment's memo or label.
     pub mark: Mark,
-    /// Its amount, and its cost to this node.
+    /// The payment's amount, and its cost to this node.
     pub bought: Bought,
 }
 

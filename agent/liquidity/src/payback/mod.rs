@@ -48,7 +48,7 @@ impl Scope {
         }
     }
 
-    /// Its value in `rebalancing.payback`.
+    /// The scope's value in `rebalancing.payback`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -167,7 +167,7 @@ pub enum Level {
 /// The unrecovered cost of a peer or of the node, and its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// Its owner.
+    /// Whether the account is a peer's or the node's.
     pub level: Level,
     /// The cost that forwards have not recovered.
     pub unrecovered_msat: u64,

@@ -14,7 +14,7 @@ const TRUSTED_S: u64 = 31 * DAY_S;
 pub struct RebateFee {
     /// When it was paid, in Unix milliseconds.
     pub at_ms: u64,
-    /// Its amount.
+    /// The amount of the fee.
     pub msat: u64,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct RebateCosts {
     booked: Vec<RebateFee>,
     /// Oldest first.
     days: Vec<DailyCost>,
-    /// The same for rebates to trusted members.
+    /// The fees of rebates to trusted members, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     trusted_days: Vec<DailyCost>,
 }

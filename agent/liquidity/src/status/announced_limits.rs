@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FailedForwards {
-    /// Those of today and the six UTC days before.
+    /// The failed forwards of today and of the six UTC days before.
     pub week: u64,
-    /// Those of the seven days before that; `None` if recording began later.
+    /// The failed forwards of the seven days before that; `None` if recording began later.
     pub previous_week: Option<u64>,
     /// When recording began.
     pub since_unix_ms: u64,
@@ -22,6 +22,6 @@ pub struct LimitStatus {
     pub max_htlc_msat: u64,
     /// The operator's own limit.
     pub ceiling_msat: u64,
-    /// Why it is lowered or not, for people.
+    /// A human-readable explanation of why the limit is lowered or not.
     pub reason: String,
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Capacity that is left out of a total.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Unusable {
-    /// Its channel.
+    /// The channel that has this capacity.
     #[serde(with = "debal_types::channel_text")]
     pub channel: ChannelId,
     /// The total that lacks it.
@@ -29,7 +29,7 @@ pub struct Shortage {
     pub id: String,
     /// The total.
     pub direction: Direction,
-    /// Its amount.
+    /// The amount that the node can move in that direction.
     pub available_sat: u64,
     /// The amount that restores its target; zero if remedies under way will end the warning.
     pub amount_sat: u64,
@@ -45,7 +45,7 @@ pub struct Shortage {
     /// The payments in flight, which `amount_sat` leaves out.
     #[serde(default)]
     pub in_flight_sat: u64,
-    /// The same for channels that are opening.
+    /// The capacity of channels that are opening, which `amount_sat` leaves out too.
     #[serde(default)]
     pub opening_sat: u64,
     /// On lnd, the `loop` commands that together end the warning.

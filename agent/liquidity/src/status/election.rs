@@ -24,7 +24,7 @@ pub struct ElectionStatus {
 pub struct Claim {
     /// The member's key.
     pub key: String,
-    /// Its alias.
+    /// The member's alias.
     pub alias: String,
     /// The first four bytes of its VRF output in hex; `None` until that has arrived.
     pub rank: Option<String>,
@@ -42,6 +42,6 @@ pub struct CertificateCheck {
     pub votes: usize,
     /// The members that it counts.
     pub counted: usize,
-    /// Why it is not valid.
+    /// The reason that the certificate is not valid.
     pub error: Option<String>,
 }

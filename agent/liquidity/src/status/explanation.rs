@@ -25,7 +25,7 @@ pub struct Explanation {
     pub method: Option<Method>,
     /// The stable code of the decision.
     pub reason: String,
-    /// The same code if it holds a rebalance up, or else `none`.
+    /// The code in `reason` if that holds a rebalance up, or else `none`.
     pub blocked_by: String,
     /// The decision in words.
     pub explanation: String,
@@ -55,7 +55,7 @@ pub struct Explanation {
     pub bid: Option<BidSummary>,
     /// The peer's payback account.
     pub payback: PaybackStatus,
-    /// Its demand, and the gain of a rebalance.
+    /// The channel's demand, and the gain of a rebalance.
     pub fees: Option<FeeValue>,
     /// The node's own payments and receipts over it.
     pub own: OwnFlows,
@@ -69,7 +69,7 @@ pub struct Explanation {
 pub struct FeeValue {
     /// The rate that the rules ask at the present balance.
     pub fee_before_ppm: i64,
-    /// The same after the rebalance.
+    /// The rate that the rules would ask after the rebalance.
     pub fee_after_ppm: i64,
     /// The gain as a rate.
     pub worth_ppm: i64,
@@ -87,11 +87,11 @@ pub struct FeeValue {
 pub struct Forecast {
     /// The 10th, 50th and 90th percentile of the time to depletion; `None` beyond a week.
     pub depletion_s: [Option<u64>; 3],
-    /// The same until it is full.
+    /// The 10th, 50th and 90th percentile of the time until the channel is full.
     pub saturation_s: [Option<u64>; 3],
     /// The probability of depletion within ten minutes, an hour and three hours.
     pub depleted_ppm: [u32; 3],
-    /// The same of being full.
+    /// The probability that the channel is full within ten minutes, an hour and three hours.
     pub saturated_ppm: [u32; 3],
     /// The model's name.
     pub by: String,
@@ -115,7 +115,7 @@ pub struct PolicyAdvice {
 pub struct PolicyRequest {
     /// The amount.
     pub amount_msat: u64,
-    /// Its value.
+    /// The value of that amount, as a rate.
     pub value_ppm: u64,
 }
 

@@ -35,7 +35,7 @@ pub struct GroupStatus {
     pub label: String,
     /// The group's name.
     pub name: String,
-    /// Its id.
+    /// The group's id.
     pub id: String,
     /// The digest of its roster.
     pub roster: String,
@@ -49,11 +49,11 @@ pub struct GroupStatus {
     pub epoch_remaining_ms: u64,
     /// The key of this epoch's leader.
     pub leader: Option<String>,
-    /// Its alias.
+    /// The leader's alias.
     pub leader_alias: Option<String>,
     /// The claims and votes of this epoch.
     pub election: Option<super::ElectionStatus>,
-    /// Why there is no leader, once a whole epoch has had none.
+    /// The reason that there is no leader, once a whole epoch has had none.
     pub no_leader: Option<String>,
     /// The number of such epochs in a row.
     pub epochs_without_leader: u32,
@@ -69,7 +69,7 @@ pub struct GroupStatus {
     pub listening: Vec<String>,
     /// The last failure to connect to a member.
     pub connect_error: Option<String>,
-    /// What a node that is joining waits for.
+    /// The step for which a joining node is waiting.
     pub join_progress: Option<String>,
     /// The traffic to members.
     pub bytes_sent: u64,
@@ -98,7 +98,7 @@ impl GroupStatus {
         self.cycles.as_ref()?.network.as_ref()
     }
 
-    /// Their rounded imbalance; `None` while no channel is known.
+    /// The rounded imbalance of the members' channels; `None` while no channel is known.
     #[must_use]
     pub fn imbalance_percent(&self) -> Option<u32> {
         let network = self.network().filter(|network| !network.channels.is_empty())?;
@@ -110,11 +110,11 @@ impl GroupStatus {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupMember {
-    /// Its node's key.
+    /// The key of the member's node.
     pub key: String,
-    /// Its agent's key.
+    /// The key of the member's agent.
     pub identity: String,
-    /// Its alias, or else the beginning of its key.
+    /// The member's alias, or else the beginning of its key.
     pub alias: String,
     /// `voter` or `guest`.
     pub role: String,
@@ -124,13 +124,13 @@ pub struct GroupMember {
     pub online: bool,
     /// Whether elections continue without it, because it is absent.
     pub lapsed: bool,
-    /// The same, because it withholds its vote.
+    /// Whether elections continue without the member, because it withholds its vote.
     pub bypassed: bool,
     /// Whether it cannot lead, because its identity was replaced again within a week.
     pub barred: bool,
     /// Whether this agent has a connection to it.
     pub connected: bool,
-    /// Its inviter's alias.
+    /// The alias of the member that invited this one.
     pub invited_by: Option<String>,
     /// The votes for its promotion.
     pub promotion_votes: usize,
@@ -150,7 +150,7 @@ pub struct GroupMember {
 pub struct CycleStatus {
     /// The state of cycles, or the reason why there are none.
     pub state: Option<String>,
-    /// The same for the dashboard, without a command.
+    /// The text of `state` for the dashboard, which names no command.
     pub summary: Option<String>,
     /// The whole status, for people.
     pub lines: Vec<String>,
@@ -159,7 +159,7 @@ pub struct CycleStatus {
     pub totals: CycleTotals,
     /// The number of cycles in flight.
     pub open: usize,
-    /// Those cycles.
+    /// The cycles in flight.
     pub open_cycles: Vec<CycleSummary>,
     /// The last cycle that failed.
     pub last_failure: Option<CycleSummary>,
@@ -179,7 +179,7 @@ pub struct CycleStatus {
     pub trust: Vec<MemberTrust>,
     /// Under that goal, the members' channels.
     pub network: Option<super::NetworkStatus>,
-    /// Why cycles have stopped.
+    /// The reason that cycles have stopped.
     pub failure: Option<String>,
     /// The record of the route estimators.
     pub estimator: Option<EstimatorScores>,
@@ -189,9 +189,9 @@ pub struct CycleStatus {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemberTrust {
-    /// Its node's key.
+    /// The key of the member's node.
     pub key: String,
-    /// Its alias, or else the beginning of its key.
+    /// The member's alias, or else the beginning of its key.
     pub alias: String,
     /// Whether it may borrow free of charge.
     pub trusted: bool,
@@ -219,7 +219,7 @@ pub struct CycleTotals {
     pub unconsented: u64,
     /// The amount of the settled ones.
     pub moved_msat: u64,
-    /// Their cost after rebates.
+    /// The cost of the settled cycles, after rebates.
     pub cost_msat: i64,
     /// The lone quotes less the costs, of the cycles that had a lone quote.
     pub saved_msat: i64,
@@ -245,15 +245,15 @@ pub struct UnverifiedRebate {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CycleSummary {
-    /// Its id.
+    /// The cycle's id.
     pub id: String,
-    /// Its amount.
+    /// The amount that the cycle moves.
     pub amount_msat: u64,
     /// The time since it was planned.
     pub age_s: u64,
     /// The block at which its HTLC expires.
     pub expiry_height: Option<u32>,
-    /// Why it has failed.
+    /// The reason that the cycle has failed.
     pub reason: Option<String>,
     /// The other fields of its row in `debal cycles`.
     #[serde(flatten)]

@@ -59,7 +59,7 @@ pub struct Status {
     pub waiting: usize,
     /// The cost of all rebalancing in the last hour, with that of payments in flight.
     pub fees_hour_msat: u64,
-    /// The same for 24 hours.
+    /// The cost of all rebalancing in the last 24 hours, with that of payments in flight.
     pub fees_day_msat: u64,
     /// The limit of `fees_hour_msat`.
     pub budget_hour_msat: u64,
@@ -69,11 +69,11 @@ pub struct Status {
     pub fee_max_ppm: u32,
     /// The node's payback account.
     pub payback: PaybackStatus,
-    /// Why the node cannot be managed.
+    /// The reason that the node cannot be managed.
     pub trouble: Option<String>,
     /// Whether the channels predate that.
     pub stale: bool,
-    /// Why the agent itself does not work: a pass is overdue, or a core task has ended.
+    /// The reason that the agent itself does not work: a pass is overdue, or a core task has ended.
     pub unhealthy: Option<String>,
     /// Lasting problems.
     pub warnings: Vec<String>,
@@ -95,7 +95,7 @@ pub struct Status {
     pub role_declared: bool,
     /// Whether the node pays or receives more than dust.
     pub has_own_payments: bool,
-    /// Why the agent cannot see those payments, unless a warning says so.
+    /// The reason that the agent cannot see the node's own payments, unless a warning gives it.
     pub unread_payments: Option<String>,
     /// The forwards that failed for lack of balance; `None` if they are unknown.
     pub failed_forwards: Option<FailedForwards>,
@@ -125,7 +125,7 @@ pub struct Status {
     pub cycles: Option<CycleStatus>,
     /// The agent's process.
     pub pid: u32,
-    /// Its resident memory.
+    /// The resident memory of the agent's process.
     pub rss_bytes: u64,
 }
 
@@ -156,7 +156,7 @@ fn name<'a>(alias: Option<&'a str>, key: &'a str) -> &'a str {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ChannelStatus {
-    /// Its id.
+    /// The short channel id.
     #[serde(with = "debal_types::channel_text")]
     pub channel: ChannelId,
     /// The peer's key.
@@ -244,12 +244,12 @@ pub enum Side {
 /// A pending HTLC.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Htlc {
-    /// Its channel.
+    /// The channel that carries the HTLC.
     #[serde(with = "debal_types::channel_text")]
     pub channel: ChannelId,
-    /// Its direction.
+    /// Whether the peer or this node offered the HTLC.
     pub side: Side,
-    /// Its amount.
+    /// The HTLC's amount.
     pub amount_msat: u64,
     /// The block at which it expires.
     pub expiry: u32,

@@ -24,19 +24,19 @@ pub struct NetworkStatus {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkNode {
-    /// Its node's key.
+    /// The key of the member's node.
     pub key: String,
-    /// Its alias, or else the beginning of its key.
+    /// The member's alias, or else the beginning of its key.
     pub alias: String,
     /// Whether it is this node.
     pub me: bool,
     /// Whether its agent was heard from recently.
     pub online: bool,
-    /// Their capacity.
+    /// The total capacity of the member's lent channels.
     pub capacity_sat: u64,
-    /// Their local balance.
+    /// The member's total balance in those channels.
     pub local_sat: u64,
-    /// Its peers that are no members, or do not share the channel.
+    /// The member's peers that are not members, or do not share the channel.
     pub outside_channels: usize,
     /// Whether its total is so far from half that no cycle can balance its channels.
     pub causes_imbalance: bool,

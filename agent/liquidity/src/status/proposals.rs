@@ -11,27 +11,27 @@ use serde_json::{Map, Value};
 pub struct Proposals {
     /// The mode of circular payments and fee changes.
     pub mode: Mode,
-    /// Those that await approval.
+    /// The proposals that await approval.
     pub approvals: Vec<Proposed>,
-    /// Those that only the mode holds back.
+    /// The proposals that only the mode holds back.
     pub would: Vec<Proposed>,
 }
 
 /// One proposal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Proposed {
-    /// Its id in the approval queue.
+    /// The proposal's id in the approval queue.
     #[serde(default)]
     pub id: String,
-    /// Its description.
+    /// A human-readable description.
     pub what: String,
-    /// Its justification.
+    /// The human-readable justification.
     #[serde(default)]
     pub why: String,
     /// When it is withdrawn.
     #[serde(default)]
     pub expires_unix_ms: u64,
-    /// Its figures.
+    /// The figures of the rebalance or fee change.
     #[serde(flatten)]
     pub change: Change,
 }
@@ -65,7 +65,7 @@ pub struct RebalanceProposal {
     pub price: Option<String>,
     /// The maximum price.
     pub cost_msat: u64,
-    /// The same as a rate.
+    /// The maximum price as a rate.
     pub max_ppm: u64,
     /// The quoted price.
     pub about_ppm: u64,

@@ -13,12 +13,12 @@ pub enum RingState {
     Forming,
     /// No channel needs a correction, or one is under way.
     Working,
-    /// It cannot make a correction, or has not made one in time.
+    /// The ring cannot make a correction, or has not made one in time.
     Blocked,
 }
 
 impl RingState {
-    /// Its name in texts, JSON and metrics.
+    /// The state's name in texts, JSON and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -85,7 +85,7 @@ impl RingCause {
 pub struct RingVerdict {
     /// Whether it works.
     pub state: RingState,
-    /// Why.
+    /// The reason for the state.
     pub cause: RingCause,
     /// The ring's name and its state.
     pub title: String,
@@ -140,7 +140,7 @@ pub struct RingPayment {
 pub struct RingWeek {
     /// The payments that were forwarded out through them, as of the last pass.
     pub forwards: u64,
-    /// Their fees.
+    /// The fees that those forwards earned.
     pub earned_msat: u64,
     /// The forwards that failed for lack of their balance; `None` if they are unknown.
     pub failed_forwards: Option<super::FailedForwards>,
@@ -148,7 +148,7 @@ pub struct RingWeek {
     pub forwards_unix_ms: u64,
     /// The amount that cycles and circular payments have moved into them.
     pub moved_msat: u64,
-    /// Its cost after rebates, with the fees of paying those.
+    /// The cost of moving that amount, after rebates and with the fees of paying them.
     pub cost_msat: i64,
     /// The last such rebalance.
     pub last_correction: Option<RingCorrection>,
@@ -157,9 +157,9 @@ pub struct RingWeek {
 /// A settled rebalance in a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RingCorrection {
-    /// Its time.
+    /// The time of the rebalance.
     pub unix_ms: u64,
-    /// Its amount.
+    /// The amount that the rebalance moved.
     pub amount_msat: u64,
 }
 

@@ -16,7 +16,7 @@ use crate::search::graph::Policy;
 /// lnd's code for a failure that cannot be decrypted. The Core Lightning client uses it too.
 const UNREADABLE: &str = "UNREADABLE_FAILURE";
 
-/// What a failure shows. A `hop` is an index into the route.
+/// The conclusion that can be drawn from a failed HTLC. A `hop` is an index into the route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the variants describe their fields")]
 pub enum Finding {

@@ -7,7 +7,7 @@ use super::node::{LocalChannel, OpenHtlc};
 
 /// Any HTLC this close to its expiry threatens a force close. A healthy one can have 18 blocks.
 const IMMINENT_BLOCKS: u32 = 12;
-/// The same margin for an HTLC that has already been held for a long time.
+/// Replaces [`IMMINENT_BLOCKS`] for an HTLC that has already been held for a long time.
 const HELD_BLOCKS: u32 = 24;
 /// Held HTLCs of this share of the capacity leave the balance too uncertain to pay for.
 const HELD_PERCENT: u64 = 10;
@@ -20,7 +20,7 @@ pub enum HeldHtlcs {
     /// An HTLC expires at this height.
     #[error("an HTLC expires at block {0}, so the channel may soon be force-closed")]
     Expiring(u32),
-    /// They lock this many sat.
+    /// Stuck HTLCs lock this many sat.
     #[error("HTLCs of {} sat are stuck in this channel", debal_liquidity::thousands(*.0))]
     Amount(u64),
     /// There are this many.

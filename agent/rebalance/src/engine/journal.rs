@@ -17,7 +17,7 @@ pub const DAY_S: u64 = 86_400;
 /// The read limit for a state file. Valid files are smaller.
 const MAX_BYTES: u64 = 16 << 20;
 
-/// Why the state directory cannot be used.
+/// The reason that the state directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// A file system operation failed.

@@ -106,7 +106,8 @@ impl<'a> Diagnosis<'a> {
         Ok(cycles)
     }
 
-    /// Why none of the cycles that `circle` would want was planned; `None` if it wants none.
+    /// The reason that none of the cycles that `circle` would want was planned; `None` if it wants
+    /// none.
     fn blocked(&self, circle: &Circle<'_>) -> Option<EmptyPlan> {
         let cycles = match self.ideal_cycles(circle) {
             Ok(cycles) => cycles,
@@ -292,7 +293,7 @@ impl<'a> Diagnosis<'a> {
     }
 }
 
-/// Why the cheapest paid route for one of a member's requests was not planned.
+/// The reason that the cheapest paid route for one of a member's requests was not planned.
 fn unpaid_request(market: &Market<'_>, member: NodeKey) -> Option<EmptyPlan> {
     let network = market.network;
     let needed = needed_bids(market, network.node(member)?).into_iter();

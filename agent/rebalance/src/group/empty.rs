@@ -171,7 +171,8 @@ fn exceeded_limit(market: &Market<'_>) -> EmptyPlan {
 }
 
 impl CyclePlanner {
-    /// Why `leader` has planned no cycle: for the loans if we lend, and otherwise for the offers.
+    /// Explains why `leader` has planned no cycle: for the loans if we lend, and otherwise for the
+    /// offers.
     #[must_use]
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
         let reason = self.explain_open_routes(request, leader, now_s);
@@ -208,7 +209,7 @@ impl CyclePlanner {
         Diagnosis::new(self, request, leader, now_s).slowing_limits().unwrap_or_default()
     }
 
-    /// Why these offers yield no cycle on our graph, given that they do not.
+    /// Explains why these offers yield no cycle on our graph. The caller knows that they do not.
     #[must_use]
     pub fn explain_empty_plan(&self, offers: &BTreeMap<NodeKey, Summary>, now_s: u64) -> EmptyPlan {
         let market = Market::new(self, &self.network, offers, &BTreeSet::new(), 0, now_s);

@@ -51,7 +51,7 @@ impl std::fmt::Display for RoundingCause {
 /// A channel's facts, as of one pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LimitBasis {
-    /// Why the channel's limit is rounded up or down.
+    /// The reason that the channel's limit is rounded up or down.
     pub rounding: RoundingCause,
     /// The reason for which the limit must not fall.
     pub withheld: Option<Reason>,

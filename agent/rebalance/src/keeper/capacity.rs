@@ -170,7 +170,8 @@ impl CapacityReading {
         self.reading.loan_wait_s = terms.partners.epoch_s.saturating_mul(WAIT_EPOCHS);
     }
 
-    /// The same for the channels with the nodes of a ring that has yet to make its first loans.
+    /// Lets warnings wait for the channels with the nodes of a ring that has yet to make its first
+    /// loans.
     pub(crate) fn await_forming_ring(&mut self, ring: &FormingRing) {
         if ring.nodes.is_empty() {
             return;

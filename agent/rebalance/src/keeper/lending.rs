@@ -68,7 +68,7 @@ pub struct Partners {
 /// The rings that are still forming, and will then lend.
 #[derive(Clone, Debug, Default)]
 pub struct FormingRing {
-    /// Their listed nodes; empty without such a ring.
+    /// The nodes on those rings' lists; empty if no ring is forming.
     pub nodes: BTreeSet<NodeKey>,
     /// The expected length of an epoch.
     pub epoch_s: u64,

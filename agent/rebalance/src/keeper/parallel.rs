@@ -15,7 +15,7 @@ pub(crate) fn has_own_target(policy: &Policy, id: u64, peer: &NodeKey) -> bool {
     settings.target_ppm.is_some() || settings.target_sat.is_some()
 }
 
-/// Those of a target's pooled channels on which its payment may arrive instead.
+/// The channels among a target's `pooled` ones on which its payment may arrive instead.
 pub(crate) fn substitutes(policy: &Policy, pooled: &[ChannelState]) -> Vec<u64> {
     let may_receive = |channel: &&ChannelState| {
         let settings = policy.settings.channel(channel.id, &channel.peer);
@@ -77,7 +77,8 @@ impl Survey<'_> {
         })
     }
 
-    /// The same for the remote balance. The peer chooses that channel, whatever our fees are.
+    /// Whether the pooled channels with this channel's peer reach theta in remote balance. The peer
+    /// chooses the channel for an incoming payment, whatever our fees are.
     pub(crate) fn has_pooled_inbound(&self, id: u64) -> bool {
         self.node.channel(id).is_some_and(|own| {
             let online = self.channels_with(own.peer).filter(|channel| channel.online);

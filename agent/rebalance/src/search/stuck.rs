@@ -19,7 +19,7 @@ pub(crate) const MAX_PER_NODE: usize = 2;
 pub struct PendingRoute {
     /// The keys in hex, from our first peer to our last.
     nodes: Vec<String>,
-    /// Those that have forwarded a later payment, and so do not hold every HTLC.
+    /// The nodes that have forwarded a later payment, and so do not hold every HTLC.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     cleared: BTreeSet<String>,
 }
@@ -92,8 +92,9 @@ impl StuckRoutes {
         stuck
     }
 
-    /// The same for cycles. A payment that has also passed other nodes is no evidence against a
-    /// channel between two `trusted` ones, where only the limit for each node applies.
+    /// The routes to avoid while these cycles are stuck. A payment that has also passed other nodes
+    /// is no evidence against a channel between two `trusted` ones, where only the limit for each
+    /// node applies.
     pub fn among(
         map: &RoutingGraph,
         routes: &[&PendingRoute],

@@ -54,7 +54,7 @@ impl Lab {
         Self { network, fake }
     }
 
-    /// What we have in each channel, sat.
+    /// Our balance in each channel, in sat.
     pub(crate) fn balances(&self) -> Vec<u64> {
         self.fake.with(|node| node.channels.iter().map(|one| one.to_us_msat / 1_000).collect())
     }

@@ -37,7 +37,7 @@ async fn rebalance_at(
     Ok(execute_ask(node, (ask, terms, options), now_s, on_attempt, &mut |_| {}).await?.0.report)
 }
 
-/// The same at the present time, with the default options.
+/// Rebalances at the present time, with the default options.
 async fn rebalance(
     node: &dyn Payer,
     ask: &NamedRequest,

@@ -8,11 +8,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TodoItem {
-    /// The same for as long as its cause lasts. It is the argument for approving and declining.
+    /// An id that is stable for as long as the item's cause lasts. It is the argument for approving
+    /// and declining.
     pub id: String,
-    /// Its cause.
+    /// The item's cause.
     pub kind: TodoKind,
-    /// Its place in the list.
+    /// The priority, which decides the item's place in the list.
     pub priority: Priority,
     /// `None` if it concerns the whole node.
     pub peer: Option<TodoPeer>,
@@ -49,7 +50,7 @@ pub enum TodoKind {
     GroupProblem,
     /// The node will soon be unable to send or to receive its own payments.
     LowCapacity,
-    /// Its own payments may be failing for that reason.
+    /// The node's own payments may already be failing for lack of capacity.
     CapacityExhausted,
     /// Rebalancing is paused.
     Paused,
@@ -114,7 +115,7 @@ pub enum Priority {
     Alert,
     /// Payments or all of the agent's work depend on it.
     Urgent,
-    /// It is ranked by its stake.
+    /// The item is ranked by the amount at stake.
     Normal,
 }
 
@@ -122,9 +123,9 @@ pub enum Priority {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TodoPeer {
-    /// Its key, in hex.
+    /// The peer's key, in hex.
     pub key: String,
-    /// Its alias, or else the beginning of its key.
+    /// The peer's alias, or else the beginning of its key.
     pub alias: String,
     /// The channel with it.
     #[serde(with = "debal_types::channel_text")]
@@ -175,7 +176,7 @@ pub enum Remedy {
     Resume,
     /// Change a setting.
     ChangeSetting {
-        /// Its configuration key.
+        /// The setting's configuration key.
         key: String,
         /// A value that would help, if one is known.
         value: Option<String>,
@@ -193,7 +194,7 @@ pub enum Remedy {
     PromoteGuest,
     /// Let a member of the group borrow free of charge.
     TrustMember {
-        /// Its node's key, in hex.
+        /// The key of the member's node, in hex.
         key: String,
     },
     /// Approve or decline a new id for a warning whose swaps have failed.

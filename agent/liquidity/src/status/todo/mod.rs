@@ -124,7 +124,7 @@ impl Rules<'_> {
 }
 
 impl TodoItem {
-    /// The same item for a group that is not the node's oldest.
+    /// Appends a group's label to the item's id. Used for all groups but the node's oldest.
     #[must_use]
     pub fn with_id_in(self, group: &GroupStatus) -> Self {
         Self { id: format!("{}-{}", self.id, group.label), ..self }

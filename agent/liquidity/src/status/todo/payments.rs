@@ -18,9 +18,9 @@ pub struct PaymentFindings {
 /// A swap that is under way, or has failed.
 #[derive(Clone, Debug)]
 pub struct RecentSwap {
-    /// Its payment hash or transaction id.
+    /// The swap's payment hash or transaction id.
     pub id: String,
-    /// That of its Lightning payment: a swap out sends.
+    /// The direction of the swap's Lightning payment: a swap out sends.
     pub direction: Direction,
     /// The amount, including the provider's fee.
     pub amount_msat: u64,
@@ -31,7 +31,7 @@ pub struct RecentSwap {
 }
 
 impl RecentSwap {
-    /// Its item, whose text is also that of the notification of a failure.
+    /// The swap's to-do item. The notification of a failure uses the same text.
     #[must_use]
     pub fn item(&self) -> TodoItem {
         let side = match self.direction {

@@ -27,7 +27,7 @@ const MIN_PERCENT: u64 = 5;
 pub struct RingSnapshot {
     /// The node.
     pub info: Info,
-    /// Its channels with listed nodes.
+    /// Our node's channels with listed nodes.
     pub channels: Vec<LocalChannel>,
     /// The channels among the listed nodes.
     pub graph: PublicGraph,

@@ -10,17 +10,18 @@ use tokio::sync::watch;
 /// The way in which a node treats the HTLCs that it should forward.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerFault {
-    /// It fails those above this many sat with `temporary_channel_failure`, as a limiter does.
+    /// The node fails HTLCs above this many sat with `temporary_channel_failure`, as a limiter
+    /// does.
     RefusesAbove(u64),
-    /// It fails those that come from the node with this alias in the same way.
+    /// The node fails the HTLCs that come from the node with this alias, with the same error.
     RefusesFrom(String),
-    /// It fails only the next one.
+    /// The node fails only the next HTLC.
     RefusesOnce,
-    /// It holds them until the fault is removed, and then fails them.
+    /// The node holds HTLCs until the fault is removed, and then fails them.
     Holds,
-    /// It forwards them, but withholds the recipient's failure until the fault is removed.
+    /// The node forwards HTLCs, but withholds the recipient's failure until the fault is removed.
     HoldsFailures,
-    /// It fails them with a message that the sender cannot decrypt.
+    /// The node fails HTLCs with a message that the sender cannot decrypt.
     Unreadable,
 }
 
@@ -42,7 +43,7 @@ pub struct CustomerPayment {
 /// An HTLC that our node has sent to itself.
 #[derive(Clone, Debug)]
 pub struct SentHtlc {
-    /// Its hash and route.
+    /// The HTLC's payment hash and route.
     pub payment: Payment,
     /// The aliases of the other nodes of the route.
     pub via: Vec<String>,

@@ -13,7 +13,7 @@ pub(super) enum Gossip {
 }
 
 impl Network {
-    /// The same network, for passes that should search for no route.
+    /// A view of this network with an empty graph, for passes that should search for no route.
     #[must_use]
     pub fn without_graph(&self) -> Self {
         Self(self.0.clone(), Gossip::Empty)

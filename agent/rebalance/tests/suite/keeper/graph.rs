@@ -19,7 +19,7 @@ pub(super) struct Gossip {
     closed: Option<u64>,
     /// The rate that single reads show for every channel.
     new_ppm: Option<u64>,
-    /// The same for the largest HTLC.
+    /// The maximum HTLC that single reads show for every channel.
     new_max_msat: Option<u64>,
 }
 

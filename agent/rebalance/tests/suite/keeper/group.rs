@@ -23,7 +23,7 @@ struct Member<'a> {
     offers: GroupOffers,
     /// The mode that it would have in a group, if it is in none yet.
     prospective_mode: Option<Mode>,
-    /// Its policy is replaced just after the terms have been read.
+    /// The queue whose policy is replaced just after the terms have been read.
     reloading: Option<Arc<debal_rebalance::keeper::ApprovalQueue>>,
 }
 

@@ -71,7 +71,7 @@ struct World {
     network: Network,
     /// Sat a day out of the channels of a peer, by name.
     daily: BTreeMap<&'static str, u64>,
-    /// What the node asks on all its channels, ppm.
+    /// The node's fee rate on all its channels.
     fee_ppm: u64,
     /// Added to the rate of the first channel.
     surcharge_ppm: i64,
@@ -211,7 +211,7 @@ impl Payer for World {
     }
 }
 
-/// What the node forwarded in the week before.
+/// The node's forwards of the week before.
 struct Past<'a> {
     world: &'a World,
 }

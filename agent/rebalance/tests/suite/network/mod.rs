@@ -67,7 +67,7 @@ fn at(state: &Path) -> Terms {
     Terms { state: Some(state.to_owned()), ..Terms::default() }
 }
 
-/// What all of this node's channels hold, sat.
+/// The balances of this node's channels, in sat.
 async fn balances(network: &Network) -> Vec<u64> {
     network.channels().await.unwrap().iter().map(|channel| channel.local_sat).collect()
 }
@@ -228,7 +228,7 @@ async fn no_htlc_is_locked_for_much_more_than_a_week() {
     }
 }
 
-/// What somebody on the way, or our own node, does differently.
+/// A change that a hop, or our own node, makes to an arriving HTLC.
 type Change = fn(&mut Arrival);
 
 /// A network in which something goes wrong.

@@ -40,7 +40,7 @@ pub(super) struct Entry {
 #[derive(Debug)]
 pub(super) struct Prose {
     pub(super) line: usize,
-    /// Its text, if that could be a node's alias too.
+    /// The line's text, if that could also be a node's alias.
     pub(super) alias: Option<String>,
 }
 

@@ -121,7 +121,7 @@ pub enum Outcome {
     Released,
 }
 
-/// The book.
+/// The book: the stored record of proposals, reservations and costs.
 ///
 /// Group cycles and manual payments have journals of their own, which guard the funds. Their costs
 /// are mirrored here and not stored twice.
@@ -363,8 +363,8 @@ impl Spending {
         self.finish_purchase(id, outcome, bought, now_s);
     }
 
-    /// [`Self::finish`] for a caller that knows what was really bought. The budget can afford to
-    /// charge a doubt for a day, but the payback limit would carry it for weeks.
+    /// Like [`Self::finish`], for a caller that knows what was really bought. An uncertain cost
+    /// burdens the budget for only a day, but would count against the payback limit for weeks.
     pub fn finish_purchase(&mut self, id: u64, outcome: Outcome, bought: Bought, now_s: u64) {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.id == id) else { return };
         let Some([from, to]) = entry.open.take() else { return };

@@ -37,7 +37,7 @@ impl Budget {
     }
 }
 
-/// One of the [`Budget`].
+/// One of the limits in a [`Budget`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
     /// [`Budget::total_day_msat`].

@@ -44,7 +44,8 @@ pub fn choose(
         .into_iter()
         .max_by_key(|(method, all)| (all.iter().map(score).sum::<i128>(), Reverse(*method)));
     let Some((_, proposals)) = best else { return Err(rejected) };
-    let (mut affordable, mut unaffordable) = (Vec::new(), Vec::new());
+    let mut affordable = Vec::new();
+    let mut unaffordable = Vec::new();
     for proposal in proposals {
         match fit_budget(proposal, policy, book, now_s) {
             Ok(proposal) => affordable.push(proposal),
@@ -62,7 +63,8 @@ fn appraise(
     book: &Spending,
     now_s: u64,
 ) -> Result<Proposal, Reason> {
-    let (method, amount_sat) = (quote.method, quote.amount_sat);
+    let method = quote.method;
+    let amount_sat = quote.amount_sat;
     let pair = (quote.source_id(), need.channel);
     // A declined price for cycles does not stop the free ones.
     let free_cycle = method == Method::Cycle && quote.max_cost_msat == 0;
@@ -97,7 +99,8 @@ fn fit_budget(
     if quote.cost_msat <= left_msat {
         return Ok(proposal);
     }
-    let (whole_sat, max_ppm) = (quote.amount_sat, quote.max_ppm());
+    let whole_sat = quote.amount_sat;
+    let max_ppm = quote.max_ppm();
     let amount_sat = scale(whole_sat, left_msat, quote.cost_msat);
     if amount_sat < policy.min_payment_sat().min(whole_sat).max(1) {
         return Err(payback.map_or(Reason::Budget(left), Reason::Payback));

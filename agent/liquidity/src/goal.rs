@@ -1,4 +1,4 @@
-//! What the operator's goal changes for the channels with one peer.
+//! The effects of the operator's goal on the channels with one peer.
 
 use crate::policy::{Goal, Policy};
 use debal_types::NodeKey;

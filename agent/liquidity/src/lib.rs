@@ -1,4 +1,4 @@
-//! The liquidity manager's decisions, without IO: no clock, disk or node is reached from here.
+//! The liquidity manager's decisions. This crate does no IO, and reads no clock.
 //!
 //! Every method of rebalancing takes the same path:
 //!
@@ -6,10 +6,13 @@
 //! 2. Each [`Method`] offers a [`Quote`].
 //! 3. [`choose`] takes the method with the highest expected value less cost, and returns
 //!    [`Proposal`]s or the [`Reason`] why there are none.
-//! 4. The [`Spending`] holds proposals for approval, reserves their cost within one set of [`Budget`],
-//!    and records the [`Outcome`]. The caller writes it to disk before any money moves.
+//! 4. The [`Spending`] holds proposals for approval, reserves their cost within the [`Budget`], and
+//!    records the [`Outcome`]. The caller writes it to disk before any money moves.
 //!
 //! [`Thresholds`] finds the [`Request`]s, and [`PassTrigger`] decides when one starts a pass.
+//! [`payback`] limits the costs that forwards have not recovered, and [`backoff`] pauses payments
+//! through failing peers. [`capacity`] warns when the whole node runs low, and [`status`] has the
+//! agent's reports.
 
 #![deny(clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]

@@ -153,7 +153,8 @@ impl Proposal {
     /// A human-readable description.
     #[must_use]
     pub fn what(&self) -> String {
-        let (sat, to) = (thousands(self.quote.amount_sat), &self.need.alias);
+        let sat = thousands(self.quote.amount_sat);
+        let to = &self.need.alias;
         match &self.quote.source {
             Some(source) => format!("Move {sat} sat from {} to {to}", source.alias),
             None => format!("Let group cycles move up to {sat} sat to {to}"),
@@ -171,7 +172,9 @@ impl Proposal {
         if max_cost_msat == 0 {
             return "nothing".to_owned();
         }
-        let (cost, ppm, most) = (fee_text(cost_msat), self.quote.cost_ppm(), sat_up(max_cost_msat));
+        let cost = fee_text(cost_msat);
+        let ppm = self.quote.cost_ppm();
+        let most = sat_up(max_cost_msat);
         format!("{bound} {cost} ({ppm} ppm), at most {most}")
     }
 

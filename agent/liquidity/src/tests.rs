@@ -60,7 +60,8 @@ fn proposal(quote: Quote) -> Proposal {
 
 #[test]
 fn the_highest_value_less_cost_wins() {
-    let (need, book) = (need(Origin::Demand, 3_000), Spending::default());
+    let need = need(Origin::Demand, 3_000);
+    let book = Spending::default();
     let pick = |quotes| chosen(&need, quotes, &book);
     assert_eq!(pick(vec![paid_cycle(449), circular(500_000, 81)]), Ok(Method::Circular));
     assert_eq!(pick(vec![circular(500_000, 0), free_cycle(500_000)]), Ok(Method::Cycle));
@@ -126,7 +127,8 @@ fn deficits_follow_settings_and_count_pending_htlcs() {
 
 #[test]
 fn one_need_has_one_reservation_until_it_finishes() {
-    let (policy, mut book) = (policy(Mode::Act), Spending::default());
+    let policy = policy(Mode::Act);
+    let mut book = Spending::default();
     let held = book.reserve(&proposal(circular(500_000, 449)), &policy, NOW).unwrap();
     let second = proposal(circular(500_000, 81));
     assert_eq!(book.reserve(&second, &policy, NOW), Err(Reason::InProgress(Method::Circular)));
@@ -144,8 +146,10 @@ fn one_need_has_one_reservation_until_it_finishes() {
 #[test]
 fn every_paid_method_needs_its_approval_once() {
     for quote in [paid_cycle(10), circular(500_000, 81)] {
-        let (suggest, mut book) = (policy(Mode::Suggest), Spending::default());
-        let (refused, new) = (Err(Reason::NotApproved(quote.method)), proposal(quote));
+        let suggest = policy(Mode::Suggest);
+        let mut book = Spending::default();
+        let refused = Err(Reason::NotApproved(quote.method));
+        let new = proposal(quote);
         assert_eq!(book.reserve(&new, &policy(Mode::Observe), NOW), refused);
         book.propose(&[new], &suggest, NOW);
         let waiting = book.waiting().next().unwrap().clone();
@@ -163,7 +167,8 @@ fn every_paid_method_needs_its_approval_once() {
 
 #[test]
 fn a_proposal_is_replaced_when_the_need_has_shrunk_or_grown() {
-    let (policy, mut book) = (policy(Mode::Suggest), Spending::default());
+    let policy = policy(Mode::Suggest);
+    let mut book = Spending::default();
     let ids = |book: &Spending| book.waiting().map(|it| it.id.clone()).collect::<Vec<_>>();
     book.propose(&[proposal(circular(500_000, 81))], &policy, NOW);
     book.propose(&[proposal(circular(450_000, 81))], &policy, NOW);
@@ -190,8 +195,11 @@ proptest! {
     fn no_window_exceeds_a_limit(
         steps in prop::collection::vec((0..3_000_u64, 0..3_u8, 1..490_u64, any::<bool>()), 1..120)
     ) {
-        let (policy, mut book, mut now_s) = (policy(Mode::Act), Spending::default(), NOW);
-        let (mut paid, mut manual) = (Vec::<(u64, Method, u64)>::new(), Vec::new());
+        let policy = policy(Mode::Act);
+let mut book = Spending::default();
+let mut now_s = NOW;
+        let mut paid = Vec::<(u64, Method, u64)>::new();
+let mut manual = Vec::new();
         for (index, (wait_s, kind, cost_sat, finishes)) in (10..).zip(steps) {
             now_s += wait_s;
             let quote = if kind == 0 { paid_cycle(cost_sat) } else { circular(500_000, cost_sat) };

@@ -137,7 +137,8 @@ impl Spending {
     pub fn propose_fee_change(&mut self, change: FeeChange, now_s: u64) -> String {
         self.fee_changes.retain(|old| old.channel != change.channel);
         self.fee_changes_made = self.fee_changes_made.saturating_add(1);
-        let (id, state) = (format!("f{}", self.fee_changes_made), FeeChangeState::Waiting);
+        let id = format!("f{}", self.fee_changes_made);
+        let state = FeeChangeState::Waiting;
         let until_s = now_s.saturating_add(PROPOSAL_TTL_S);
         self.fee_changes.push(FeeChange { id: id.clone(), state, until_s, ..change });
         id

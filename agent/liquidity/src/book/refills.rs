@@ -1,4 +1,4 @@
-//! What recent rebalances into each channel have cost.
+//! Records the rates that recent rebalances into each channel have cost.
 
 use super::{COOLDOWN_MAX_S, Spending};
 use crate::record_time::RecordTime;
@@ -45,7 +45,7 @@ impl Spending {
         if known.len() >= RATES_PER_CHANNEL
             && let Some(newest) = known.last_mut()
         {
-            // Erring upwards only makes the channel ask more.
+            // Merge into the newest entry. A rate that is too high only makes the channel ask more.
             newest.time.advance(at_s);
             newest.ppm = newest.ppm.max(ppm);
             return;

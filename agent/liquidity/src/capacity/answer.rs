@@ -1,20 +1,23 @@
-//! Tells a swap with an unknown provider from demand, by the warning that it follows.
+//! Recognises the swaps with which an operator responds to a capacity warning.
+//!
+//! A swap with an unknown provider looks like any other payment, and would be counted as demand. So
+//! large payments in the right direction during a warning are assumed to be its remedy.
 
 use super::Direction;
 use serde::{Deserialize, Serialize};
 
-/// A swap may come in this many parts.
+/// The maximum number of payments into which a swap is assumed to be split.
 const PARTS: u64 = 20;
 
-/// The payments that are taken for the operator's answer to a warning, and not for demand.
+/// A filter for the payments that count as the operator's response to a warning, and not as demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The opposite of the warning's.
+    /// The direction of those payments, which is the opposite of the warning's.
     direction: Direction,
     from_s: u64,
-    /// `None` while the warning lasts.
+    /// The end of the period in which they count; `None` while the warning is open.
     until_s: Option<u64>,
-    /// A smaller payment is an ordinary one.
+    /// The minimum amount of such a payment. Smaller ones are ordinary demand.
     least_sat: u64,
     amount_sat: u64,
 }
@@ -22,7 +25,7 @@ pub struct Answer {
 impl Answer {
     /// `usual_sat` is the usual payment in the direction of the answer.
     pub(super) fn new(direction: Direction, amount_sat: u64, usual_sat: u64, now_s: u64) -> Self {
-        // Where payments flow both ways, only an unusual one can be told from the others.
+        // If the node has ordinary payments in this direction, only a larger one can be a swap.
         let least_sat = usual_sat.saturating_mul(2).clamp(amount_sat / PARTS, amount_sat / 2);
         Self { direction, from_s: now_s, until_s: None, least_sat, amount_sat }
     }
@@ -35,7 +38,7 @@ impl Answer {
         self.until_s = Some(until_s);
     }
 
-    /// Whether a payment can be a part of it.
+    /// Whether a payment can be a part of the response.
     #[must_use]
     pub fn fits(&self, direction: Direction, at_s: u64, sat: u64) -> bool {
         direction == self.direction
@@ -43,7 +46,7 @@ impl Answer {
             && sat >= self.least_sat
     }
 
-    /// Whether parts of this sum leave no room for another.
+    /// Whether the payments so far, of `answered_sat` in total, leave no room for another one.
     #[must_use]
     pub const fn is_complete(&self, answered_sat: u64) -> bool {
         answered_sat.saturating_add(self.least_sat) > self.amount_sat

@@ -1,9 +1,9 @@
-//! One warning from its start to its all-clear. Scripts swap once for each id, so this decides when
-//! another remedy is due.
+//! The state of one capacity warning, from its start to its all-clear. Scripts swap once for each
+//! warning id, so this state decides when a new id is issued.
 //!
-//! A customer's failed withdrawal can look exactly like a failed swap. A failure therefore holds
-//! back only the repetition of a whole remedy, and only while no swap has succeeded. It holds back
-//! no message: a new shortage is then a reminder under the old id.
+//! A customer's failed withdrawal can look exactly like a failed swap. A failure therefore delays
+//! only the repetition of a full remedy, and only while no swap has succeeded. It never suppresses
+//! a message: a new shortage is then reported as a reminder under the old id.
 
 use super::levels::Levels;
 use super::supply::Supply;
@@ -13,16 +13,18 @@ use serde::{Deserialize, Serialize};
 
 /// A failed swap can cost its prepayment, so the next one waits this long.
 const RETRY_AFTER_S: u64 = 86_400;
-/// After this many, it waits for the operator.
+/// After this many failed swaps, a new id needs the operator's approval.
 const MAX_FAILURES: usize = 2;
 /// Balances and payments are not read at one instant, so a payment that has settled can be missing
 /// from both. It counts as ended once it has been missing for this long.
 const ENDED_AFTER_S: u64 = 300;
 /// A channel that the node is funding counts for this long, in case its fee is too low to confirm.
 const OWN_OPENING_S: u64 = 3 * 86_400;
-/// A peer could otherwise postpone the remedy for weeks, with a funding that it never publishes.
+/// A channel that a peer is funding counts for only this long. The peer could otherwise postpone
+/// the remedy for weeks, with a funding transaction that it never publishes.
 const PEERS_OPENING_S: u64 = 86_400;
-/// A rise by this much, or by a twentieth of the target, is a remedy. The smallest swap is larger.
+/// A total counts as remedied once it rises by this much, or by a twentieth of its target if that
+/// is less. The smallest swap is larger.
 const REMEDY_SAT: u64 = 200_000;
 
 /// The events since the current id was issued.
@@ -49,7 +51,8 @@ struct Flight {
 }
 
 impl Flight {
-    /// The period after a reading that has or lacks them.
+    /// Continues, starts or ends the period. `is_present` says whether the node's current reading
+    /// lists such payments or channels.
     fn follow(earlier: Option<Self>, is_present: bool, now_s: u64) -> Option<Self> {
         if is_present {
             let since_s = earlier.map_or(now_s, |flight| flight.since_s);
@@ -69,7 +72,7 @@ pub(super) struct Episode {
     pub(super) least_sat: Option<u64>,
     /// The payments in flight that reduce the remedy.
     pub(super) in_flight_sat: u64,
-    /// The channels that are opening, and reduce it too.
+    /// The capacity of the channels that are opening, which also reduces the remedy.
     #[serde(default)]
     pub(super) opening_sat: u64,
     /// False if an earlier release, which asked no questions, has issued the id.
@@ -78,16 +81,16 @@ pub(super) struct Episode {
     /// Whether payments in flight, or ones that have only just ended, may still raise the total.
     #[serde(default)]
     pub(super) awaits_payments: bool,
-    /// The further shortages under the current id.
+    /// The number of further shortages that were reported under the current id.
     #[serde(default)]
     pub(super) reminders: u32,
     phase: Phase,
     /// The lowest total under the current id. Like the peak, it includes offline channels, so that
     /// a peer's return is no remedy.
     lowest_sat: u64,
-    /// When that id was issued.
+    /// When the current id was issued, in Unix seconds.
     reported_s: u64,
-    /// Whether it named the whole remedy then.
+    /// Whether the current id named the full remedy when it was issued.
     was_whole: bool,
     /// Whether a swap has failed under the current id.
     has_swap_failed: bool,
@@ -96,7 +99,7 @@ pub(super) struct Episode {
     opening: Option<Flight>,
     /// The failed swaps since the start, or since the operator's approval.
     failures: usize,
-    /// The time of the last one, or else of the start.
+    /// The time of the last failed swap, or else of the warning's start.
     failed_s: u64,
 }
 
@@ -152,8 +155,9 @@ impl Episode {
         self.reminders = self.reminders.saturating_add(1);
     }
 
-    /// Takes the amount that has answered the current id. No reading shows its rise if that was
-    /// used up while the agent was down, or before a backup was restored.
+    /// Records that payments of `answered_sat` have responded to the current id. The balances may
+    /// never show that rise, if it was used up while the agent was down, or before a backup was
+    /// restored.
     pub(super) fn follow_answers(
         &mut self,
         answered_sat: u64,
@@ -169,7 +173,7 @@ impl Episode {
         }
     }
 
-    /// Takes a reading, and returns whether a new id is due.
+    /// Updates the state from a reading of the node, and returns whether a new id is due.
     pub(super) fn advance(
         &mut self,
         direction: Direction,
@@ -189,7 +193,8 @@ impl Episode {
             return false;
         }
 
-        // A rise proves no swap: a customer or a peer can cause one at will.
+        // A rise of the total does not prove that a swap succeeded: a customer or a peer can cause
+        // one at will.
         let mut successes = reading.transfers.succeeded.iter();
         let is_failing = self.has_swap_failed
             && !successes.any(|swap| swap.direction != direction && swap.at_s >= self.reported_s);
@@ -230,8 +235,9 @@ impl Episode {
         (self.levels.target_sat / 20).clamp(1, REMEDY_SAT)
     }
 
-    /// Ordinary payments the other way are no remedy. Earlier swaps that were not recognised
-    /// inflate their size, hence the limit.
+    /// The smallest rise of the total that counts as a remedy. It exceeds a few ordinary payments
+    /// in the opposite direction. That part is capped, because earlier swaps that were not
+    /// recognised inflate the size of an ordinary payment.
     fn least_rise_sat(&self, direction: Direction, reading: &Reading) -> u64 {
         let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
         let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);

@@ -1,6 +1,9 @@
 //! How much the whole node can send and receive, and the warning when that runs low.
 //!
-//! No circular payment changes these totals, so the agent only warns, and names the amount.
+//! The *total* of a direction is the amount that the node can send, or receive, over all its usable
+//! channels. No circular payment changes it, so the agent only warns. A warning names a *remedy*,
+//! which is the amount to swap or to open a channel with. Operators' scripts make one swap for each
+//! warning id, so a new id is issued only when another swap is needed.
 
 mod answer;
 mod autoloop;
@@ -140,7 +143,7 @@ pub struct Reading {
     pub usage: ByDirection<Usage>,
     /// The payments in flight, the channels that are opening, and the failed swaps.
     pub transfers: Transfers,
-    /// The reason why that usage may be no demand.
+    /// By direction: the reason to doubt that `usage` is real demand, and not swaps or rebalances.
     pub doubts: ByDirection<Option<Doubt>>,
     /// The declared role.
     pub role: Option<Role>,
@@ -161,7 +164,7 @@ impl Reading {
         self.least_sat.get(direction).map(|sat| sat > 0).or(by_role)
     }
 
-    /// A role or a least amount settles every doubt.
+    /// The doubt about a direction's demand. A declared role or an operator's threshold removes it.
     fn doubt(&self, direction: Direction) -> Option<Doubt> {
         self.doubts.get(direction).filter(|_| self.declares(direction).is_none())
     }

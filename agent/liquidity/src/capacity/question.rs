@@ -1,6 +1,7 @@
-//! A shortage that may be none, because the payments behind it may be swaps or rebalances.
+//! A question to the operator, which replaces a capacity warning if the payments behind the
+//! shortage may be swaps or rebalances instead of real demand.
 //!
-//! It has neither an id nor an amount, so that no script can answer it.
+//! A question has neither an id nor an amount to swap, so that no script can act on it.
 
 use super::{Direction, Doubt, Role};
 use crate::amount::thousands;

@@ -5,7 +5,7 @@ use super::{Access, Direction, Reading, UnusableCause};
 use crate::amount::scale;
 use std::collections::BTreeMap;
 
-/// Wallets pay about 5,000 ppm for a whole route.
+/// A channel with this fee rate is unusable, as wallets pay about 5,000 ppm for a whole route.
 const PROHIBITIVE_PPM: u64 = 4_000;
 /// Wallets accept the same fee for a smaller payment as for one of this amount.
 const SMALL_PAYMENT_SAT: u64 = 10_000;
@@ -15,7 +15,7 @@ const PROHIBITIVE_CLTV_DELTA: u64 = 1_008;
 /// The peer's terms for one direction of a channel. The default lets every payment through.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PeerTerms {
-    /// Whether the peer has disabled it.
+    /// Whether the peer has disabled this direction.
     pub is_disabled: bool,
     /// The base fee.
     pub base_fee_msat: u64,
@@ -60,7 +60,7 @@ impl Access {
         }
     }
 
-    /// All that can move in it, in either direction.
+    /// The channel's usable balance on both sides, including pending HTLCs.
     const fn liquidity_sat(&self) -> u64 {
         let channel = &self.channel;
         let balances_sat = channel.can_send_sat.saturating_add(channel.can_receive_sat);
@@ -72,9 +72,9 @@ impl Access {
 pub(super) struct Share<'a> {
     pub(super) access: &'a Access,
     direction: Direction,
-    /// The most of a balance that would count.
+    /// The largest balance of the channel that would count towards the total.
     limit_sat: u64,
-    /// The part of that limit that holds whatever an incomplete graph still lacks.
+    /// The part of `limit_sat` that is certain even while the graph is incomplete.
     certain_limit_sat: u64,
     pub(super) cause: Option<UnusableCause>,
 }
@@ -127,15 +127,16 @@ pub(super) struct Room<'a> {
     pub(super) sat: u64,
 }
 
-/// The bounds of one total. Only a fall of the upper bound raises a warning, and only a rise of the
-/// lower one ends it, so that a passing uncertainty does neither.
+/// The lower and upper bounds of one total. Only a fall of the upper bound raises a warning, and
+/// only a rise of the lower one ends it, so that a temporary uncertainty does neither.
 #[derive(Default)]
 pub(super) struct Supply<'a> {
-    /// The amount that can be used now.
+    /// The lower bound: the amount that can be used now.
     pub(super) certain_sat: u64,
-    /// With pending HTLCs, peers that have only just gone, and those that the graph lacks so far.
+    /// The upper bound, which includes pending HTLCs, peers that have only just disconnected, and
+    /// peers that the graph lacks so far.
     pub(super) expected_sat: u64,
-    /// The most that swaps could make of it.
+    /// The largest amount to which swaps could raise the total.
     pub(super) total_sat: u64,
     /// The amount that a long outage has taken away.
     pub(super) offline_sat: u64,
@@ -173,8 +174,8 @@ impl<'a> Supply<'a> {
                     add(&mut lent_room_sat, limit_sat.saturating_sub(expected_sat));
                 }
             } else {
-                // After our restart, a peer that is gone for good looks the same. Its other side
-                // must not raise the threshold.
+                // After our restart, a peer that is gone for good also seems to have just
+                // disconnected. The other side of its channel must not raise the threshold.
                 add(&mut supply.total_sat, expected_sat.min(certain_limit_sat));
             }
 

@@ -1,15 +1,16 @@
-//! Raises and ends the warnings on the node's totals. It is stored, so a restart repeats none.
+//! Raises and ends the warnings on the node's totals. The state is stored, so that a restart does
+//! not repeat a warning.
 //!
 //! `tests/properties.rs` checks that:
-//! 1. a short outage, a restart, a pending HTLC or a syncing graph raises none and ends none;
+//! 1. a short outage, a restart, a pending HTLC or a syncing graph changes no warning;
 //! 2. the levels are fixed at the start, so the named remedy ends a warning, and only a rise does;
 //! 3. each new shortage is reported at once, also after a partial remedy: under a new id, or as a
 //!    reminder if swaps have failed and none has succeeded;
-//! 4. a total that lasts for months raises none;
+//! 4. a total that lasts for months raises no warning;
 //! 5. a script whose swaps all fail gets a second id after a day, and no third one.
 //!
-//! A forecast in doubt is a question instead. An id that has been issued stays a warning, because a
-//! full shop's sales become rare too.
+//! If the demand behind a shortage is in doubt, the operator gets a question instead of a warning.
+//! A warning that has been issued stays one, because a shop that cannot receive also has few sales.
 
 use super::episode::Episode;
 use super::levels::Levels;
@@ -29,23 +30,24 @@ pub struct CapacityWatch {
     warnings: BTreeMap<Direction, CapacityWarning>,
     /// The state of each open warning.
     episodes: BTreeMap<Direction, Episode>,
-    /// By the id of their warning, which sorts by time.
+    /// The filters for the operator's responses, by the id of their warning. The ids sort by time.
     answers: BTreeMap<String, Answer>,
-    /// A total that the answer to the opposite warning has taken below its threshold. It warns only
-    /// at half of this, or two automated swaps could undo each other without end.
+    /// A total that the response to the opposite warning has taken below its threshold. It causes a
+    /// warning only at half of this amount, or two automated swaps could undo each other forever.
     overshot_sat: BTreeMap<Direction, u64>,
-    /// The threshold of the last warning, until the total is clear by the present levels too. A new
-    /// channel raises those, and must not cause the next warning.
+    /// The threshold of the last warning, kept until the total also exceeds the present all-clear
+    /// level. A new channel raises the levels, which must not cause the next warning.
     last_threshold_sat: BTreeMap<Direction, u64>,
     /// The last warning that a change of the settings or a doubt has ended.
     withdrawn: BTreeMap<Direction, String>,
     questions: BTreeMap<Direction, CapacityQuestion>,
     /// The start of a shortage that has been left to the group's loans.
     awaits_loans_since_s: BTreeMap<Direction, u64>,
-    /// The open warnings that are left to them now. They are older than the node's ring.
+    /// The open warnings that now wait for the group's loans. They were raised before the node
+    /// joined its ring.
     #[serde(skip)]
     held_back: BTreeSet<Direction>,
-    /// As of the reading that the warnings rest on.
+    /// Whether the node had a declared role in the last reading.
     is_role_declared: bool,
 }
 
@@ -96,7 +98,8 @@ impl CapacityWatch {
         }
     }
 
-    /// Takes a reading, and returns the least change of a total that could change a warning.
+    /// Updates the warnings from a reading of the node. Returns the smallest change of a total, in
+    /// sat, that could change a warning.
     pub fn update(&mut self, reading: &Reading) -> u64 {
         // No swap helps a node without connections.
         if reading.is_outage() {
@@ -177,8 +180,8 @@ impl CapacityWatch {
         }
     }
 
-    /// Whether a shortage is left to the loans, which happens once. A script would otherwise pay
-    /// for a swap one epoch before a free cycle.
+    /// Whether a shortage still waits for the group's loans, which it does once for a limited time.
+    /// A script would otherwise pay for a swap one epoch before a free cycle.
     fn awaits_loans(
         &mut self,
         direction: Direction,
@@ -195,7 +198,8 @@ impl CapacityWatch {
         reading.now_s.abs_diff(since_s) < reading.loan_wait_s
     }
 
-    /// Ends a question with its doubt or its shortage, or brings it up to date.
+    /// Removes a question once its doubt or its shortage has ended, and otherwise updates its
+    /// amount.
     fn follow_question(
         &mut self,
         direction: Direction,
@@ -226,7 +230,8 @@ impl CapacityWatch {
         let upgraded = || Episode::new(Levels::of_stored(warning, reading), least_sat, now_s);
         let mut episode = self.episodes.get(&direction).copied().unwrap_or_else(upgraded);
 
-        // Only the operator changes the levels. Lost demand does not: a full shop has no sales.
+        // Only the operator's settings change the levels. Falling demand does not, because a shop
+        // that cannot receive has no sales.
         let mut is_wanted = reading.declares(direction) != Some(false);
         if episode.least_sat != least_sat {
             episode.least_sat = least_sat;

@@ -1,4 +1,5 @@
-//! The stored record of purchases and of the sales that recover them.
+//! The stored accounts of the payback limit: the costs of automatic rebalances (*purchases*), and
+//! the fees of the forwards that use the bought balance (*sales*).
 
 use super::rebates::RebateCosts;
 use super::trial::{READING_SKEW_S, Trial};
@@ -11,14 +12,15 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 const HOUR_S: u64 = 3_600;
-/// A large node risks this part of its recent fees.
+/// A large node's limit is its recent fee income divided by this.
 const INCOME_DIVISOR: u64 = 10;
-/// One peer gets this part of that, as it does of the default limit.
+/// One peer's limit is the node's divided by this, as it is for the default limits.
 const PEER_DIVISOR: u64 = 3;
-/// This part of a profit is risked again, so that a later loss never undoes all of it.
+/// A profit raises the limit by its amount divided by this, so that a later loss never undoes all
+/// of it.
 const PROFIT_DIVISOR: u64 = 2;
-/// A clock that is behind by less than this is waited for. Starting over at its time would credit
-/// the same forwards twice.
+/// A cursor is not moved back if the clock is behind it by less than this, because the same
+/// forwards would then be credited twice.
 const CLOCK_WAIT_S: u64 = 7 * DAY_S;
 /// The ids of this many purchases are kept. Any older purchase counts as booked.
 const PURCHASE_IDS_KEPT: usize = 256;
@@ -39,7 +41,8 @@ pub(crate) struct Purchase<'a> {
     pub(crate) at_s: u64,
 }
 
-/// The newest records of one kind that were booked. Passes read overlapping periods.
+/// The position of the newest booked record of one kind. Passes read overlapping periods, and each
+/// record must be booked once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Cursor {
     time: RecordTime,
@@ -136,7 +139,7 @@ impl Ledger {
         }
     }
 
-    /// Whether the id is new.
+    /// Records a purchase's id, and returns whether it is new.
     fn remember(&mut self, id: &str, at_s: u64) -> bool {
         if self.purchase_ids.insert(id.to_owned(), at_s).is_some() {
             return false;
@@ -158,7 +161,8 @@ impl Ledger {
             && !self.purchase_ids.contains_key(&mark.id)
     }
 
-    /// The time from which the node's payments can have taken stock; `None` if there is none.
+    /// The time from which the node's own payments can have used bought balance; `None` if none of
+    /// that is left.
     pub(crate) fn payments_needed_since_s(&self, now_s: u64) -> Option<u64> {
         let stocked_s = self.open_trials(now_s).filter_map(Trial::stocked_since_s).min()?;
         Some(stocked_s.max(self.withdrawn.time.get(now_s)))
@@ -210,7 +214,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the cost that it recovers.
+    /// Books an outflow against its peer's open trials, and returns the cost that it recovers.
     fn book_outflow(&mut self, mut outflow: Outflow<'_>, now_s: u64) -> u64 {
         let Some(trials) = self.trials.get_mut(&outflow.peer.to_string()) else { return 0 };
         let mut recovered_msat = 0;
@@ -223,8 +227,8 @@ impl Ledger {
         recovered_msat
     }
 
-    /// Limits each stock to what the balances leave of it. The balances of the `buying` peers may
-    /// include a purchase that is not booked yet.
+    /// Reduces each trial's stock to the amount that the peer's balance can still contain. The
+    /// balances of the `buying` peers may include a purchase that is not booked yet.
     pub(crate) fn check_stock(
         &mut self,
         activity: &Activity<'_>,
@@ -241,7 +245,7 @@ impl Ledger {
         for (peer, trials) in &mut self.trials {
             let mut balance = activity.balances.get(peer).copied().unwrap_or_default();
             let recent_sat = recent_sat.get(peer).copied().unwrap_or(0);
-            // Only a clock that was ahead leaves several open.
+            // A peer has several open trials only after a clock that was ahead.
             for trial in trials.iter_mut().rev().filter(|trial| trial.is_open(now_s)) {
                 trial.limit_to(balance, now_s);
                 if !buying.contains(peer) {

@@ -1,6 +1,8 @@
-//! One peer's purchases: their unrecovered cost, and the stock whose sale can recover it.
+//! A trial: the recent automatic rebalances into one peer's channels, and how much of their cost
+//! forwards have recovered.
 //!
-//! The stock lies on top of the peer's other balance, and leaves first, however it leaves.
+//! The *stock* is the local balance that those rebalances have bought, and a *sale* is a forward
+//! that uses it. Any outflow is assumed to use the stock before the peer's other balance.
 
 use super::{Bought, Outflow, PeerBalance, TRIAL_S};
 use crate::amount::scale;
@@ -17,12 +19,12 @@ pub(super) const READING_SKEW_S: u64 = 60;
 #[serde(default)]
 pub(super) struct Trial {
     pub(super) unrecovered_msat: u64,
-    /// Only sales of this amount count. Otherwise a channel's other income would pay for losing
-    /// rebalances without end.
+    /// The remaining stock. Only its sales count, or else a channel's other income would keep
+    /// paying for rebalances that lose money.
     pub(super) unsold_sat: u64,
     /// The bought balance that has left by anything but a forward.
     pub(super) withdrawn_sat: u64,
-    /// The fees of those sales beyond the cost.
+    /// The fees that sales have earned beyond the cost.
     pub(super) profit_msat: u64,
     /// Whether the last purchase was for a target or a threshold.
     pub(super) for_target: bool,
@@ -31,7 +33,7 @@ pub(super) struct Trial {
     pub(super) last_purchase: RecordTime,
     /// The unrecovered cost of which the operator was last notified.
     pub(super) notified_msat: u64,
-    /// The peer's balance beneath the stock. It cannot fall while any stock is left.
+    /// Our balance with the peer apart from the stock. It cannot fall while any stock is left.
     pub(super) base_sat: u64,
     /// Stock that a reading has found missing, and that a record up to `unexplained_until_s` may
     /// still account for.
@@ -86,7 +88,7 @@ impl Trial {
         earned_msat
     }
 
-    /// Sets a fee against the cost, and returns the rest of it.
+    /// Credits a fee against the unrecovered cost, and returns the rest of the fee.
     pub(super) fn recover(&mut self, fee_msat: u64) -> u64 {
         let recovered_msat = fee_msat.min(self.unrecovered_msat);
         self.unrecovered_msat -= recovered_msat;
@@ -111,13 +113,14 @@ impl Trial {
         if missing_sat > 0 {
             self.unsold_sat -= missing_sat;
             self.withdrawn_sat = self.withdrawn_sat.saturating_add(missing_sat);
-            // A steady trickle of losses must not keep the earlier ones open to a sale.
+            // Replace the earlier amount, or repeated small losses would let a later sale be
+            // credited for all of them.
             self.unexplained_sat = missing_sat;
             self.unexplained_until_s = now_s.saturating_add(READING_SKEW_S);
         }
     }
 
-    /// Notes that the peer's channels hold at least this much.
+    /// Records that our balance with the peer is at least `balance_sat`, stock included.
     pub(super) fn raise_base(&mut self, balance_sat: u64) {
         if self.unsold_sat > 0 {
             self.base_sat = self.base_sat.max(balance_sat.saturating_sub(self.unsold_sat));

@@ -1,4 +1,4 @@
-//! Why a channel is or is not being rebalanced.
+//! The report that explains why a channel is or is not being rebalanced.
 
 use super::{BidSummary, ChannelStatus, PaybackStatus, RequestStatus};
 use crate::amount::scale;

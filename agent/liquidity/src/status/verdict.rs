@@ -1,4 +1,4 @@
-//! Whether a ring works, and what it has achieved.
+//! The verdict on a ring: whether it works, and what it has achieved.
 
 use super::{ChannelStatus, RequestStatus};
 use serde::{Deserialize, Serialize};

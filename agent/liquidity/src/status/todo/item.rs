@@ -64,7 +64,7 @@ pub enum TodoKind {
     Mode,
     /// A budget holds a profitable rebalance back.
     Budget,
-    /// The fee limit does.
+    /// The fee limit holds a profitable rebalance back.
     FeeLimit,
     /// A payback limit is too small for a first rebalance.
     PaybackLimit,

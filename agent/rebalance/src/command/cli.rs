@@ -271,7 +271,8 @@ fn ask(args: &Args) -> Result<NamedRequest, Failure> {
         });
         named.chain(never).collect()
     };
-    let (from, to) = (side(&args.from, &args.not_from), side(&args.to, &args.not_to));
+    let from = side(&args.from, &args.not_from);
+    let to = side(&args.to, &args.not_to);
     Ok(NamedRequest { from, to, avoid: args.avoid.clone(), aim, max_ppm: args.max_ppm })
 }
 

@@ -38,7 +38,8 @@ impl Suggestion {
     #[must_use]
     pub fn ask(&self) -> NamedRequest {
         let max_ppm = crate::search::report::ppm(self.fee_msat, self.sat).saturating_add(1);
-        let (from, to) = (vec![self.from.clone()], vec![self.to.clone()]);
+        let from = vec![self.from.clone()];
+        let to = vec![self.to.clone()];
         NamedRequest { from, to, avoid: Vec::new(), aim: Aim::Amount(self.sat), max_ppm }
     }
 }
@@ -75,8 +76,10 @@ pub fn suggest(plan: &Report, rules: &Rules, state: &NodeState, days: u32) -> Ve
             shift(&mut state, to.0, amount_msat / 1_000);
             shift(&mut state, from.0, -amount_msat / 1_000);
         }
-        let (from, to) = (from.to_string(), to.to_string());
-        let (sat, fee_msat) = (one.sat, one.fee_msat);
+        let from = from.to_string();
+        let to = to.to_string();
+        let sat = one.sat;
+        let fee_msat = one.fee_msat;
         suggestions.push(Suggestion { from, to, sat, fee_msat, gain_msat, pays, unjudged });
     }
     suggestions

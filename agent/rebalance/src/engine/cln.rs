@@ -358,7 +358,8 @@ impl Payer for ClnPayer {
             let ids = self.last_hops.lock().unwrap_or_else(PoisonError::into_inner);
             last.channel_id = ids.get(&last.channel_id).copied().unwrap_or(last.channel_id);
         }
-        let (hash, last) = (hex(&payment.hash), hops.len());
+        let hash = hex(&payment.hash);
+        let last = hops.len();
         let label =
             self.labels.lock().unwrap_or_else(PoisonError::into_inner).remove(&payment.hash);
         let secret = hex(&payment.secret);
@@ -394,8 +395,9 @@ impl Payer for ClnPayer {
                     HeldState::Held(held) => {
                         let secrets = self.secrets.lock().unwrap_or_else(PoisonError::into_inner);
                         let secret = secrets.get(&hash).copied().unwrap_or_default();
-                        let (channel, msat, expiry) =
-                            (held.channel_id, held.amount_msat, held.expiry);
+                        let channel = held.channel_id;
+                        let msat = held.amount_msat;
+                        let expiry = held.expiry;
                         return Ok(Arrival { hash, secret, channel, msat, expiry });
                     }
                     HeldState::Claimed | HeldState::GivenBack => {

@@ -23,7 +23,7 @@ pub enum HeldHtlcs {
     /// Stuck HTLCs lock this many sat.
     #[error("HTLCs of {} sat are stuck in this channel", debal_liquidity::thousands(*.0))]
     Amount(u64),
-    /// There are this many.
+    /// This many HTLCs are stuck.
     #[error("{0} HTLCs are stuck in this channel")]
     Count(usize),
 }

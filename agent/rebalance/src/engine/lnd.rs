@@ -89,7 +89,8 @@ impl LndPayer {
     async fn own_channels(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
         let channels = self.lnd.list_channels_with_aliases().await?;
         let each = channels.iter().flat_map(|(open, aliases)| {
-            let (public, first_hop) = (open.public_id(), open.channel.channel_id);
+            let public = open.public_id();
+            let first_hop = open.channel.channel_id;
             let hidden = open.channel.private || aliases.local.contains(&public);
             let last_hop = aliases.peer.filter(|_| hidden).unwrap_or(public);
             let ids = ChannelIds { public, first_hop, last_hop };
@@ -392,7 +393,8 @@ impl Payer for LndPayer {
                 _ => HeldHtlc { channel: 0, amount_msat: 0, expiry: 0 },
             };
             let channel = self.ids().get(&one.channel).map_or(one.channel, |ids| ids.public);
-            let (secret, expiry) = (*invoice.payment_address.expose(), one.expiry);
+            let secret = *invoice.payment_address.expose();
+            let expiry = one.expiry;
             return Ok(Arrival { hash, secret, channel, msat: one.amount_msat, expiry });
         }
         Err(PayerError::NotHeld)

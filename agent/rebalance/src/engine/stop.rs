@@ -39,7 +39,8 @@ impl Stop {
         let stop = Self::new();
         let hangup = (!hangup_is_ignored()).then(SignalKind::hangup);
         for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {
-            let (mut signals, stop) = (signal(kind)?, stop.clone());
+            let mut signals = signal(kind)?;
+            let stop = stop.clone();
             tokio::spawn(async move {
                 signals.recv().await;
                 stop.request();

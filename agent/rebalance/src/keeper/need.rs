@@ -183,7 +183,8 @@ impl Survey<'_> {
     }
 
     fn no_demand(&self, channel: &ChannelState, demand: Demand) -> Reason {
-        let (local_percent, horizon_h) = (channel.local_percent(), self.terms.horizon_h);
+        let local_percent = channel.local_percent();
+        let horizon_h = self.terms.horizon_h;
         let daily_sat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day) / 1_000;
         if self.stays_disabled(channel.id) {
             Reason::Disabled

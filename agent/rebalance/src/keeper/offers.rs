@@ -215,7 +215,8 @@ impl Bidding {
         (channel, need): (&LocalChannel, &Need),
         mut lone: Vec<Result<Quote, Reason>>,
     ) -> Option<Vec<Result<Quote, Reason>>> {
-        let (policy, id) = (&survey.policy, need.channel);
+        let policy = &survey.policy;
+        let id = need.channel;
         let has_partners =
             terms.has_partners && terms.support.of(channel.peer) != GroupSupport::None;
         let bids = self.bids(survey, need).filter(|_| has_partners);
@@ -280,7 +281,8 @@ impl Bidding {
             GroupOffers { policy: Arc::clone(&survey.policy), ..GroupOffers::default() };
         let mut by_peer: BTreeMap<NodeKey, Vec<Offered<'_>>> = BTreeMap::new();
         for channel in &survey.node.channels {
-            let (state, need) = (survey.state_of(channel), needs.get(&channel.id));
+            let state = survey.state_of(channel);
+            let need = needs.get(&channel.id);
             offers.source_costs.insert(channel.id, survey.source_costs(&state));
             by_peer.entry(channel.peer).or_default().push(Offered { channel, state, need });
         }
@@ -428,7 +430,8 @@ impl Offered<'_> {
 
     /// The asks for the surplus and for balance below the target; `None` without a valuation.
     fn send_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms) -> Option<[Tier; 2]> {
-        let (policy, state) = (&survey.policy, &self.state);
+        let policy = &survey.policy;
+        let state = &self.state;
         let target_sat = survey.target_sat(state);
         let settings = policy.settings.channel(state.id, &state.peer);
         let default_sat = share(state.capacity_sat, policy.floor_ppm);

@@ -256,7 +256,8 @@ impl Survey<'_> {
     fn no_source(&self, target: u64) -> Reason {
         let mut floorless = Policy::clone(&self.policy);
         floorless.floor_ppm = 0;
-        let (least_sat, floor) = (self.policy.min_payment_sat(), self.policy.floor_ppm / 10_000);
+        let least_sat = self.policy.min_payment_sat();
+        let floor = self.policy.floor_ppm / 10_000;
         let others = self.possible_sources(target);
         let able =
             others.map(|it| self.state_of(it)).filter(|it| floorless.spare_sat(it) > least_sat);

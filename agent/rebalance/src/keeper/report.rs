@@ -31,7 +31,8 @@ impl ApprovalQueue {
         let state = self.state();
         let policy = &state.policy;
         let spent = state.book.read().spent(now_s);
-        let (fees_hour_msat, fees_day_msat) = (spent.hour_msat, spent.day_msat);
+        let fees_hour_msat = spent.hour_msat;
+        let fees_day_msat = spent.day_msat;
         let ceiling = policy.limits.ceiling();
         let account = state.book.read().node_payback(&policy.payback, now_s);
         let mut status = Status {

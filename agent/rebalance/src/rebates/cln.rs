@@ -104,7 +104,8 @@ impl RebateNode for ClnRebates {
         if let Some(text) = self.cln.invoice(&hash).await?.and_then(|invoice| invoice.bolt11) {
             return Ok(text);
         }
-        let (label, preimage) = (format!("debal-rebate-{hash}"), hex(&preimage));
+        let label = format!("debal-rebate-{hash}");
+        let preimage = hex(&preimage);
         Ok(self.cln.add_invoice(&label, &preimage, amount_msat, description, expiry_s).await?)
     }
 

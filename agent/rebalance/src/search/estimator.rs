@@ -291,8 +291,10 @@ impl Beliefs {
     pub(crate) fn quantiles(&self, way: Way, now_s: u64) -> impl Fn(f64) -> f64 + use<> {
         let bound = self.bound(way, now_s);
         let shape = self.shape(way, &bound, now_s);
-        let (low, high) = (bound.low_sat as f64, bound.high_sat as f64);
-        let (least, most) = (shape.below(bound.share(low)), shape.below(bound.share(high)));
+        let low = bound.low_sat as f64;
+        let high = bound.high_sat as f64;
+        let least = shape.below(bound.share(low));
+        let most = shape.below(bound.share(high));
         move |part| {
             if most - least < EPSILON {
                 return low + (high - low) * part;
@@ -340,7 +342,8 @@ mod tests {
 
     #[test]
     fn a_large_depleted_channel_is_not_expected_to_refill_within_minutes() {
-        let (mut beliefs, way) = (Beliefs::default(), Way { capacity_sat: 100_000_000, ..WAY });
+        let mut beliefs = Beliefs::default();
+        let way = Way { capacity_sat: 100_000_000, ..WAY };
         let unknown = beliefs.chance(way, 300_000, 100_000);
         beliefs.refused(way, 300_000, 100_000);
         let after = |seconds| beliefs.chance(way, 300_000, 100_000 + seconds);

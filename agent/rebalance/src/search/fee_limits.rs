@@ -55,7 +55,8 @@ impl FeeLimits {
     /// A route's fee limit in ppm; `None` if the route is too long, or the fee income lost on its
     /// source channel exceeds the income counted for its target channel.
     pub(crate) fn of_route(&self, ways: &[u32], max_ppm: u64) -> Option<u64> {
-        let (source, target) = (ways.first()?, ways.last().filter(|_| !self.is_too_long(ways))?);
+        let source = ways.first()?;
+        let target = ways.last().filter(|_| !self.is_too_long(ways))?;
         let limit = self.of_target(*target, max_ppm);
         match (self.relative.get(target), self.forgone.get(source)) {
             (Some(earned), Some(forgone)) => Some(limit.min(earned.checked_sub(*forgone)?)),

@@ -60,8 +60,8 @@ pub struct Edge {
     pub policies: [Option<Policy>; 2],
 }
 
-/// One direction of a channel. In [`RoutingGraph::arcs`], the direction that leaves the smaller public key
-/// has an even index, and the reverse direction follows it.
+/// One direction of a channel. In [`RoutingGraph::arcs`], the direction that leaves the smaller
+/// public key has an even index, and the reverse direction follows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arc {
     /// The index of the sending node.
@@ -292,7 +292,8 @@ impl RoutingGraph {
     /// are not in such an update, and are kept.
     pub fn correct(&mut self, number: u32, policy: Policy) -> bool {
         let Some(arc) = self.arcs.get_mut(number as usize) else { return false };
-        let (inbound_msat, inbound_ppm) = (arc.policy.inbound_msat, arc.policy.inbound_ppm);
+        let inbound_msat = arc.policy.inbound_msat;
+        let inbound_ppm = arc.policy.inbound_ppm;
         let policy = Policy { inbound_msat, inbound_ppm, ..policy };
         self.links.take();
         std::mem::replace(&mut arc.policy, policy) != policy
@@ -341,7 +342,8 @@ impl RoutingGraph {
         inbound: impl Fn(&Arc) -> (i64, i64),
         extras_msat: &[u64],
     ) -> Option<Vec<Hop>> {
-        let (mut amount_msat, mut delta) = (msat, last);
+        let mut amount_msat = msat;
+        let mut delta = last;
         let mut hops = Vec::with_capacity(ways.len());
         let mut next: Option<&Arc> = None;
         for (hop, number) in ways.iter().enumerate().rev() {

@@ -17,34 +17,34 @@ pub(crate) struct Packing {
 
 /// The optimal allocation of amounts to routes for one set of liquidity limits.
 #[derive(Clone, Debug, Default)]
-pub struct Best {
+pub struct Allocation {
     /// The total value of the amounts allocated to the routes.
-    pub worth: f64,
+    pub value: f64,
     /// The amount allocated to each route.
     pub amounts: Vec<f64>,
     /// Each route's reduced cost: the objective value lost by forcing one unit over that route.
-    pub regrets: Vec<f64>,
+    pub reduced_costs: Vec<f64>,
 }
 
 impl Packing {
     /// Finds the best allocation to routes within these non-negative liquidity limits. If the cap
     /// on simplex iterations is reached, the result is feasible but may not be optimal.
     #[must_use]
-    pub fn solve(&self, limits: &[f64]) -> Best {
+    pub fn solve(&self, limits: &[f64]) -> Allocation {
         self.solver(limits.len()).solve(limits)
     }
 
     /// Builds a reusable solver for this linear program, which has `rows` constraints.
     pub(crate) fn solver(&self, rows: usize) -> Solver<'_> {
-        let mut users = vec![Vec::new(); rows];
+        let mut by_row = vec![Vec::new(); rows];
         for (column, uses) in self.uses.iter().enumerate().take(self.values.len()) {
             for (row, part) in uses {
-                if let Some(users) = users.get_mut(*row as usize) {
-                    users.push((column, *part));
+                if let Some(entries) = by_row.get_mut(*row as usize) {
+                    entries.push((column, *part));
                 }
             }
         }
-        Solver { packing: self, users }
+        Solver { packing: self, by_row }
     }
 }
 
@@ -52,24 +52,24 @@ impl Packing {
 pub(crate) struct Solver<'a> {
     packing: &'a Packing,
     /// The (column, coefficient) pairs of each row of the constraint matrix.
-    users: Vec<Vec<(usize, f64)>>,
+    by_row: Vec<Vec<(usize, f64)>>,
 }
 
 impl Solver<'_> {
     /// Finds the best allocation to routes within these liquidity limits, by the simplex method.
-    pub(crate) fn solve(&self, limits: &[f64]) -> Best {
-        let mut table = Table::new(self, limits);
+    pub(crate) fn solve(&self, limits: &[f64]) -> Allocation {
+        let mut tableau = Tableau::new(self, limits);
         let mut rates = Rates { by_row: vec![0.0; limits.len()].into(), touched: Vec::new() };
         for _ in 0..8 * (limits.len() + self.packing.values.len()) + 50 {
-            let Some(column) = table.entering() else { break };
-            table.rates(column, &mut rates);
-            let Some((variable, step)) = table.leaving(column, &rates) else { break };
-            table.advance(column, step, &mut rates);
-            if table.pivot(variable, column, step).is_none() {
+            let Some(column) = tableau.entering() else { break };
+            tableau.rates(column, &mut rates);
+            let Some((variable, step)) = tableau.leaving(column, &rates) else { break };
+            tableau.advance(column, step, &mut rates);
+            if tableau.pivot(variable, column, step).is_none() {
                 break;
             }
         }
-        table.read()
+        tableau.into_allocation()
     }
 
     fn uses(&self, column: usize) -> &[(u32, f64)] {
@@ -96,14 +96,16 @@ struct BasicRoute {
 /// The simplex tableau, with a variable for each route's amount, then a slack variable for each
 /// liquidity limit. Few limits are ever reached, so only routes in the basis have a stored row; a
 /// slack variable's row is derived from these when needed.
-struct Table<'a> {
+struct Tableau<'a> {
     solver: &'a Solver<'a>,
-    used: Vec<BasicRoute>,
-    left: Box<[f64]>,
+    basic: Vec<BasicRoute>,
+    /// The unused part of each liquidity limit.
+    slacks: Box<[f64]>,
+    /// For each column: the objective's gain per unit of its variable.
     gains: Vec<f64>,
-    worth: f64,
+    value: f64,
     /// For each column of the simplex tableau: the index of its nonbasic (zero-valued) variable.
-    free: Vec<usize>,
+    nonbasic: Vec<usize>,
     /// Each route's column in the simplex tableau; `None` if the route is in the basis.
     columns: Vec<Option<usize>>,
 }
@@ -118,26 +120,28 @@ fn subtract(cells: &mut [f64], factor: f64, others: &[f64]) {
     }
 }
 
-impl<'a> Table<'a> {
+impl<'a> Tableau<'a> {
     fn new(solver: &'a Solver<'a>, limits: &[f64]) -> Self {
         let width = solver.packing.values.len();
         Self {
             solver,
-            used: Vec::new(),
-            left: limits.iter().map(|limit| limit.max(0.0)).collect(),
+            basic: Vec::new(),
+            slacks: limits.iter().map(|limit| limit.max(0.0)).collect(),
             gains: solver.packing.values.clone(),
-            worth: 0.0,
-            free: (0..width).collect(),
+            value: 0.0,
+            nonbasic: (0..width).collect(),
             columns: (0..width).map(Some).collect(),
         }
     }
 
     /// The column that enters the simplex basis next: the one with the highest gain per unit.
     fn entering(&self) -> Option<usize> {
-        let (mut best, mut most) = (None, EPSILON);
+        let mut best = None;
+        let mut highest_gain = EPSILON;
         for (column, gain) in self.gains.iter().enumerate() {
-            if *gain > most {
-                (best, most) = (Some(column), *gain);
+            if *gain > highest_gain {
+                best = Some(column);
+                highest_gain = *gain;
             }
         }
         best
@@ -145,8 +149,8 @@ impl<'a> Table<'a> {
 
     /// Fills `rates` with the liquidity that one unit of `column` consumes in each constraint.
     fn rates(&self, column: usize, rates: &mut Rates) {
-        let entering = self.free.get(column).map(|variable| (*variable, 1.0));
-        let basic = self.used.iter().map(|used| (used.route, -at(&used.cells, column)));
+        let entering = self.nonbasic.get(column).map(|variable| (*variable, 1.0));
+        let basic = self.basic.iter().map(|basic| (basic.route, -at(&basic.cells, column)));
         for (route, factor) in basic.chain(entering).filter(|(_, factor)| *factor != 0.0) {
             for (row, part) in self.solver.uses(route) {
                 let row = *row as usize;
@@ -162,16 +166,16 @@ impl<'a> Table<'a> {
     /// `column` grows, and the size of that step. A route wins a tie, and otherwise the first row.
     fn leaving(&self, column: usize, rates: &Rates) -> Option<(usize, f64)> {
         let mut best: Option<(usize, f64)> = None;
-        for used in &self.used {
-            let rate = at(&used.cells, column);
-            if rate > EPSILON && best.is_none_or(|(_, least)| used.amount / rate < least) {
-                best = Some((used.route, used.amount / rate));
+        for basic in &self.basic {
+            let rate = at(&basic.cells, column);
+            if rate > EPSILON && best.is_none_or(|(_, least)| basic.amount / rate < least) {
+                best = Some((basic.route, basic.amount / rate));
             }
         }
 
         for &row in rates.touched.iter().filter(|row| rates.by_row[**row] > EPSILON) {
-            let slack = self.free.len() + row;
-            let step = self.left[row] / rates.by_row[row];
+            let slack = self.nonbasic.len() + row;
+            let step = self.slacks[row] / rates.by_row[row];
             if best.is_none_or(|(other, least)| step < least || (step == least && slack < other)) {
                 best = Some((slack, step));
             }
@@ -182,29 +186,29 @@ impl<'a> Table<'a> {
     /// Raises the variable of `column` by `step`, and resets `rates` to zero.
     fn advance(&mut self, column: usize, step: f64, rates: &mut Rates) {
         for &row in &rates.touched {
-            self.left[row] = (self.left[row] - step * rates.by_row[row]).max(0.0);
+            self.slacks[row] = (self.slacks[row] - step * rates.by_row[row]).max(0.0);
             rates.by_row[row] = 0.0;
         }
         rates.touched.clear();
 
-        for used in &mut self.used {
-            used.amount = (used.amount - step * at(&used.cells, column)).max(0.0);
+        for basic in &mut self.basic {
+            basic.amount = (basic.amount - step * at(&basic.cells, column)).max(0.0);
         }
-        self.worth += step * at(&self.gains, column);
+        self.value += step * at(&self.gains, column);
     }
 
     /// Extracts the simplex tableau's row for a variable that leaves the basis.
     fn take_row(&mut self, variable: usize) -> Option<Vec<f64>> {
-        let place = |route: usize| self.used.iter().position(|used| used.route == route);
-        let Some(row) = variable.checked_sub(self.free.len()) else {
+        let place = |route: usize| self.basic.iter().position(|basic| basic.route == route);
+        let Some(row) = variable.checked_sub(self.nonbasic.len()) else {
             let place = place(variable)?;
-            return Some(self.used.swap_remove(place).cells);
+            return Some(self.basic.swap_remove(place).cells);
         };
-        let mut cells = vec![0.0; self.free.len()];
-        for (route, part) in self.solver.users.get(row)? {
+        let mut cells = vec![0.0; self.nonbasic.len()];
+        for (route, part) in self.solver.by_row.get(row)? {
             match self.columns.get(*route)? {
                 Some(column) => *cells.get_mut(*column)? += part,
-                None => subtract(&mut cells, *part, &self.used.get(place(*route)?)?.cells),
+                None => subtract(&mut cells, *part, &self.basic.get(place(*route)?)?.cells),
             }
         }
         Some(cells)
@@ -215,31 +219,32 @@ impl<'a> Table<'a> {
         let mut cells = self.take_row(variable)?;
         let scale = std::mem::replace(cells.get_mut(column)?, 1.0).recip();
         cells.iter_mut().for_each(|cell| *cell *= scale);
-        for row in self.used.iter_mut().map(|used| &mut used.cells).chain([&mut self.gains]) {
+        for row in self.basic.iter_mut().map(|basic| &mut basic.cells).chain([&mut self.gains]) {
             let factor = std::mem::take(row.get_mut(column)?);
             subtract(row, factor, &cells);
         }
-        let route = std::mem::replace(self.free.get_mut(column)?, variable);
+        let route = std::mem::replace(self.nonbasic.get_mut(column)?, variable);
         if let Some(place) = self.columns.get_mut(variable) {
             *place = Some(column);
         }
         if let Some(place) = self.columns.get_mut(route) {
             *place = None;
-            self.used.push(BasicRoute { route, amount, cells });
+            self.basic.push(BasicRoute { route, amount, cells });
         }
         Some(())
     }
 
-    fn read(self) -> Best {
-        let mut amounts = vec![0.0; self.free.len()];
-        for used in &self.used {
-            if let Some(amount) = amounts.get_mut(used.route) {
-                *amount = used.amount;
+    fn into_allocation(self) -> Allocation {
+        let mut amounts = vec![0.0; self.nonbasic.len()];
+        for basic in &self.basic {
+            if let Some(amount) = amounts.get_mut(basic.route) {
+                *amount = basic.amount;
             }
         }
-        let regret = |column: &Option<usize>| column.map_or(0.0, |it| -at(&self.gains, it));
-        let regrets = self.columns.iter().map(|column| regret(column).max(0.0)).collect();
-        Best { worth: self.worth, amounts, regrets }
+        let reduced_cost = |column: &Option<usize>| column.map_or(0.0, |it| -at(&self.gains, it));
+        let reduced_costs =
+            self.columns.iter().map(|column| reduced_cost(column).max(0.0)).collect();
+        Allocation { value: self.value, amounts, reduced_costs }
     }
 }
 
@@ -248,7 +253,7 @@ mod tests {
     use super::*;
 
     /// Two routes share a channel with liquidity 10; the first also needs one with liquidity 4.
-    fn shared(values: [f64; 2]) -> Best {
+    fn shared(values: [f64; 2]) -> Allocation {
         let uses = vec![vec![(0, 1.0), (1, 1.0)], vec![(0, 1.0)]];
         Packing { values: values.to_vec(), uses }.solve(&[10.0, 4.0])
     }
@@ -256,21 +261,21 @@ mod tests {
     #[test]
     fn the_better_route_is_filled_first() {
         let best = shared([3.0, 2.0]);
-        assert_eq!((best.worth, best.amounts), (24.0, vec![4.0, 6.0]));
+        assert_eq!((best.value, best.amounts), (24.0, vec![4.0, 6.0]));
     }
 
     #[test]
     fn the_best_route_is_unused_if_it_blocks_two_others() {
         let uses = vec![vec![(0, 1.0), (1, 1.0)], vec![(0, 1.0)], vec![(1, 1.0)]];
         let best = Packing { values: vec![3.0, 2.0, 2.0], uses }.solve(&[5.0, 7.0]);
-        assert_eq!((best.worth, best.amounts), (24.0, vec![0.0, 5.0, 7.0]));
-        assert_eq!(best.regrets, [1.0, 0.0, 0.0]);
+        assert_eq!((best.value, best.amounts), (24.0, vec![0.0, 5.0, 7.0]));
+        assert_eq!(best.reduced_costs, [1.0, 0.0, 0.0]);
     }
 
     #[test]
     fn a_worse_route_has_a_reduced_cost() {
         let best = shared([1.5, 2.0]);
-        assert_eq!((best.worth, best.amounts), (20.0, vec![0.0, 10.0]));
-        assert_eq!(best.regrets, [0.5, 0.0]);
+        assert_eq!((best.value, best.amounts), (20.0, vec![0.0, 10.0]));
+        assert_eq!(best.reduced_costs, [0.5, 0.0]);
     }
 }

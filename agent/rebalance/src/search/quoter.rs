@@ -1,7 +1,7 @@
 //! Repeated dry runs on one snapshot of the node.
 //!
-//! On the public graph, indexing it and running the GNN take several times longer than a search.
-//! So the index is built once per [`Quoter`], and the GNN runs once per set of balances.
+//! On the public graph, indexing it and running the GNN take several times longer than a search. So
+//! the index is built once per [`Quoter`], and the GNN runs only when its inputs have changed.
 
 use crate::engine::journal::{PaymentJournal, Seen, learned};
 use crate::engine::node::{HopResult, Info, LocalChannel, PublicGraph};

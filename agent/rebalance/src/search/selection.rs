@@ -7,11 +7,11 @@
 
 mod cheaper;
 
-use crate::search::amounts::{AmountRange, Beginning, begin};
+use crate::search::amounts::{AmountRange, FirstAmount, Sample, first_amount};
 use crate::search::estimator::Beliefs;
 use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::RoutingGraph;
-use crate::search::packing::{Best, Packing, Solver};
+use crate::search::packing::{Allocation, Packing, Solver};
 use crate::search::routes::Route;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,46 +24,46 @@ const SHORTLIST: usize = 8;
 const MIN_ATTEMPT_COST_SHARE: f64 = 0.005;
 /// After this many attempts to one target channel, the next must be expected to move 1 % of the
 /// remaining amount. The threshold grows quadratically, so that a run stops trying poor routes.
-const PATIENCE: f64 = 30.0;
+const ATTEMPTS_BEFORE_BACKOFF: f64 = 30.0;
 /// The maximum number of routes compared; the best-ranked are kept.
 const MAX_CANDIDATES: usize = 400;
 /// Multipliers of a payment's opportunity cost, tried in turn until some payment has a net gain.
-const STRICTNESS: [f64; 3] = [1.0, 0.25, 0.0625];
+const OPPORTUNITY_WEIGHTS: [f64; 3] = [1.0, 0.25, 0.0625];
 
 /// The tuning parameters of route selection. The defaults were tuned on 200 random networks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Weights {
     /// The number of samples of the network's liquidity.
-    pub drawn: usize,
+    pub samples: usize,
     /// The value of moving one sat, as a multiple of the fee limit. It exceeds 1, so that route
     /// selection favors moving more over saving fees.
-    pub worth: f64,
+    pub sat_value: f64,
     /// The weight of a payment's opportunity cost: the value lost by using liquidity that other
     /// routes need. It is high because a payment can be made later, but an overpaid fee is lost.
-    pub spoiled: f64,
+    pub opportunity_cost: f64,
     /// The amount that an HTLC must be expected to move to be worth sending, as a fraction of the
     /// mean amount per attempt.
-    pub price: f64,
+    pub attempt_cost: f64,
     /// The cap on the expected amount that makes an HTLC worth sending, as a fraction of the amount
     /// requested for its target channel.
-    pub price_most: f64,
+    pub max_attempt_cost: f64,
     /// The floor on the expected amount that makes an HTLC worth sending, in sat. The cap
-    /// `price_most` takes precedence.
-    pub price_least: f64,
+    /// `max_attempt_cost` takes precedence.
+    pub min_attempt_cost_sat: f64,
     /// A run allows one more concurrent HTLC each time it completes this many attempts.
-    pub wider: usize,
+    pub attempts_per_slot: usize,
 }
 
 impl Default for Weights {
     fn default() -> Self {
         Self {
-            drawn: 96,
-            worth: 3.0,
-            spoiled: 192.0,
-            price: 0.01,
-            price_most: 0.05,
-            price_least: 1_000.0,
-            wider: 5,
+            samples: 96,
+            sat_value: 3.0,
+            opportunity_cost: 192.0,
+            attempt_cost: 0.01,
+            max_attempt_cost: 0.05,
+            min_attempt_cost_sat: 1_000.0,
+            attempts_per_slot: 5,
         }
     }
 }
@@ -118,14 +118,14 @@ pub struct Past {
 }
 
 /// The candidate routes and liquidity samples from which the next payment is chosen.
-pub(crate) struct Board<'a> {
+pub(crate) struct Candidates<'a> {
     weights: Weights,
     wish: &'a Wish,
     routes: Vec<&'a Route>,
     packing: Packing,
     /// For each random sample: the liquidity of each channel direction, then the total amount to
     /// move, in sat.
-    drawn: Vec<Vec<f64>>,
+    samples: Vec<Vec<f64>>,
     /// By route: the indices of its liquidity constraints in the linear program.
     rows: Vec<Vec<usize>>,
     /// Directions in which an HTLC of ours is in flight.
@@ -140,9 +140,18 @@ pub(crate) struct Board<'a> {
     tries_cheaper: bool,
 }
 
+/// A candidate route whose first amount is not chosen yet.
+struct Prospect {
+    route: usize,
+    range: AmountRange,
+    samples: Vec<Sample>,
+    /// The value of the route's whole liquidity, summed over the samples.
+    rough_gain: f64,
+}
+
 /// The node's view of the network when it chooses a payment.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sight<'a> {
+pub(crate) struct NetworkView<'a> {
     /// The channel graph.
     pub map: &'a RoutingGraph,
     /// The liquidity estimates.
@@ -153,23 +162,47 @@ pub(crate) struct Sight<'a> {
     pub now_s: u64,
 }
 
-impl Sight<'_> {
-    /// Draws `drawn` random samples of the amount that a channel direction can forward, in sat.
-    fn sample_liquidity(&self, number: u32, drawn: usize) -> Vec<f64> {
-        let mut most = vec![0.0f64; drawn];
+impl NetworkView<'_> {
+    /// Draws `count` samples of the linear program's limits: the liquidity of each direction in
+    /// `arcs`, and then the total amount to move.
+    fn sample_limits(&self, arcs: &BTreeSet<u32>, wish: &Wish, count: usize) -> Vec<Vec<f64>> {
+        let own_limits_sat: BTreeMap<u32, u64> =
+            wish.from.iter().chain(&wish.to).map(|end| (end.arc, end.most_sat)).collect();
+
+        let mut samples = vec![Vec::new(); count];
+        for arc in arcs {
+            let liquidity = match own_limits_sat.get(arc) {
+                Some(limit_sat) => {
+                    // Subtract HTLCs in flight: our channel's HTLC limit may apply to their sum.
+                    let held = self.held.get(arc).copied().unwrap_or(0) as f64;
+                    let room = (self.max_htlc_sat(*arc) - held).max(0.0);
+                    vec![room.min(*limit_sat as f64); count]
+                }
+                None => self.sample_liquidity(*arc, count),
+            };
+            samples.iter_mut().zip(liquidity).for_each(|(limits, sat)| limits.push(sat));
+        }
+
+        samples.iter_mut().for_each(|limits| limits.push(wish.most_sat as f64));
+        samples
+    }
+
+    /// Draws `count` random samples of the amount that a channel direction can forward, in sat.
+    fn sample_liquidity(&self, number: u32, count: usize) -> Vec<f64> {
+        let mut liquidity = vec![0.0f64; count];
         for other in self.map.alike(number) {
             let Some(way) = self.map.arc(other).map(|arc| self.map.way(other, arc)) else {
                 continue;
             };
             let quantile = self.beliefs.quantiles(way, self.now_s);
-            for (most, part) in most.iter_mut().zip(parts(way.id, drawn)) {
+            for (sat, part) in liquidity.iter_mut().zip(stratified_quantiles(way.id, count)) {
                 // The two directions of a channel have complementary balances.
-                *most = most.max(quantile(if way.back { 1.0 - part } else { part }));
+                *sat = sat.max(quantile(if way.back { 1.0 - part } else { part }));
             }
         }
         let held = self.held.get(&number).copied().unwrap_or(0) as f64;
         let max_htlc_sat = self.max_htlc_sat(number);
-        most.into_iter().map(|most| (most - held).max(0.0).min(max_htlc_sat)).collect()
+        liquidity.into_iter().map(|sat| (sat - held).max(0.0).min(max_htlc_sat)).collect()
     }
 
     /// A direction's maximum HTLC in sat, less 1 % for the fees of later hops.
@@ -178,66 +211,56 @@ impl Sight<'_> {
     }
 }
 
-impl<'a> Board<'a> {
+impl<'a> Candidates<'a> {
     /// Builds the linear program for `routes`, and samples the liquidity of their channels.
     #[must_use]
-    pub fn new(sight: Sight<'_>, wish: &'a Wish, routes: &'a [Route], weights: Weights) -> Self {
+    pub fn new(
+        view: NetworkView<'_>,
+        wish: &'a Wish,
+        routes: &'a [Route],
+        weights: Weights,
+    ) -> Self {
         let routes: Vec<&Route> = routes.iter().take(MAX_CANDIDATES).collect();
         let arcs: BTreeSet<u32> = routes.iter().flat_map(|route| &route.ways).copied().collect();
-        let row: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
+
         // The linear program has one constraint per channel direction, then one on the total sent.
-        let all = row.len();
-        let value = weights.worth * (wish.max_ppm.max(1) as f64);
+        let row_of: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
+        let total_row = row_of.len();
+        let value = weights.sat_value * (wish.max_ppm.max(1) as f64);
         let mut packing = Packing::default();
         let mut rows = Vec::new();
         for route in &routes {
+            let forward = route.ways.iter().filter_map(|way| row_of.get(way).copied());
+            let forward: Vec<usize> = forward.chain([total_row]).collect();
+            // A payment adds liquidity to the reverse directions.
+            let reverse = route.ways.iter().filter_map(|way| row_of.get(&(way ^ 1)).copied());
+            let uses = forward.iter().map(|row| (*row as u32, 1.0));
+            let uses = uses.chain(reverse.map(|row| (row as u32, -1.0)));
+
             packing.values.push(value - route.milli_ppm as f64 / 1_000.0);
-            let own = route.ways.iter().filter_map(|way| row.get(way).copied());
-            let own: Vec<usize> = own.chain([all]).collect();
-            let back = route.ways.iter().filter_map(|way| row.get(&(way ^ 1)).copied());
-            let both = own.iter().map(|at| (*at, 1.0)).chain(back.map(|at| (at, -1.0)));
-            let index = |(at, part): (usize, f64)| (u32::try_from(at).unwrap_or(u32::MAX), part);
-            packing.uses.push(both.map(index).collect());
-            rows.push(own);
+            packing.uses.push(uses.collect());
+            rows.push(forward);
         }
-        let ends: BTreeMap<u32, u64> =
-            wish.from.iter().chain(&wish.to).map(|end| (end.arc, end.most_sat)).collect();
-        let mut drawn = vec![Vec::new(); weights.drawn];
-        for arc in &arcs {
-            let carries = match ends.get(arc) {
-                Some(most_sat) => {
-                    // Subtract HTLCs in flight: our channel's HTLC limit may apply to their sum.
-                    let held = sight.held.get(arc).copied().unwrap_or(0) as f64;
-                    let room = (sight.max_htlc_sat(*arc) - held).max(0.0);
-                    vec![room.min(*most_sat as f64); weights.drawn]
-                }
-                None => sight.sample_liquidity(*arc, weights.drawn),
-            };
-            drawn.iter_mut().zip(carries).for_each(|(limits, sat)| limits.push(sat));
-        }
-        drawn.iter_mut().for_each(|limits| limits.push(wish.most_sat as f64));
-        let busy = sight.held.iter().filter(|(_, sat)| **sat > 0).map(|(arc, _)| *arc).collect();
-        let smallest =
-            routes.iter().map(|route| smallest(sight.map, route, wish.max_ppm)).collect();
-        let minimum = vec![wish.least_sat; routes.len()];
+
+        let in_flight = view.held.iter().filter(|(_, sat)| **sat > 0).map(|(arc, _)| *arc);
         Self {
             weights,
             wish,
-            routes,
             packing,
-            drawn,
+            samples: view.sample_limits(&arcs, wish, weights.samples),
             rows,
-            busy,
-            smallest,
-            minimum,
+            busy: in_flight.collect(),
+            smallest: routes.iter().map(|route| smallest(view.map, route, wish.max_ppm)).collect(),
+            minimum: vec![wish.least_sat; routes.len()],
             largest: BTreeMap::new(),
             tries_cheaper: false,
+            routes,
         }
     }
 
     /// Applies each route's fee limit. Lowers a route's minimum payment, at most to `lowest_sat`,
     /// if it exceeds the maximum HTLC of the source or target channel.
-    pub(crate) fn limited(
+    pub(crate) fn with_fee_limits(
         mut self,
         map: &RoutingGraph,
         limits: &FeeLimits,
@@ -267,73 +290,89 @@ impl<'a> Board<'a> {
     /// `past` holds the earlier attempts by target.
     #[must_use]
     pub fn choose(&self, past: &BTreeMap<u32, Past>) -> Option<Choice> {
-        let solver = self.packing.solver(self.drawn.first()?.len());
-        let best: Vec<Best> = self.drawn.iter().map(|limits| solver.solve(limits)).collect();
-        let prices = self.attempt_costs(past, &best);
+        let solver = self.packing.solver(self.samples.first()?.len());
+        let allocations: Vec<Allocation> =
+            self.samples.iter().map(|limits| solver.solve(limits)).collect();
+        let costs = self.attempt_costs(past, &allocations);
+
         // Early in a run, avoid remote channels that carry one of our HTLCs: a second HTLC reveals
         // little more about their liquidity. In a long run, speed matters more.
         let tries: usize = past.values().map(|past| past.tries).sum();
-        let apart = tries < self.weights.wider.saturating_mul(2);
-        let pick = |care: f64| {
-            let finalists = self.shortlist(&best, &prices, care, apart).into_iter().take(FINALISTS);
-            let exact =
-                finalists.map(|(route, one)| self.evaluate(&solver, route, one, &best, care));
+        let avoids_busy = tries < self.weights.attempts_per_slot.saturating_mul(2);
+        let pick = |weight: f64| {
+            let shortlist = self.shortlist(&allocations, &costs, weight, avoids_busy);
+            let evaluated = shortlist
+                .into_iter()
+                .take(FINALISTS)
+                .map(|(route, first)| self.evaluate(&solver, route, first, &allocations, weight));
             let better = |a: Choice, b: Choice| if b.yields_sat > a.yields_sat { b } else { a };
-            exact.reduce(better).filter(|choice| choice.yields_sat > 0.0)
+            evaluated.reduce(better).filter(|choice| choice.yields_sat > 0.0)
         };
+
         // If routes compete for liquidity, opportunity costs can cancel every gain. Lower their
         // weight gradually, because ignoring them would rank routes by amount regardless of fees.
-        let choice = STRICTNESS
+        let choice = OPPORTUNITY_WEIGHTS
             .into_iter()
-            .find_map(|share| pick(self.weights.spoiled * share))
+            .find_map(|share| pick(self.weights.opportunity_cost * share))
             // As a last resort, with no HTLC in flight, ignore the liquidity other routes need.
             .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })?;
 
-        self.cheaper_attempt(&choice, past, &solver, &best, &prices).or(Some(choice))
+        self.cheaper_attempt(&choice, past, &solver, &allocations, &costs).or(Some(choice))
     }
 
-    /// The most promising routes, each with the amount to try first. `care` is the weight of the
-    /// opportunity cost; `apart` skips routes whose remote channels carry one of our HTLCs.
+    /// The most promising routes, each with the amount to try first. `weight` applies to the
+    /// opportunity cost; `avoids_busy` skips routes whose remote channels carry one of our HTLCs.
     fn shortlist(
         &self,
-        best: &[Best],
-        prices: &BTreeMap<u32, f64>,
-        care: f64,
-        apart: bool,
-    ) -> Vec<(usize, Beginning)> {
-        let mut hopes = Vec::new();
-        for route in (0..self.routes.len()).filter(|route| !apart || self.is_clear(*route)) {
-            let Some(limits) = self.limits(route, prices) else { continue };
-            let reach = self.liquidity(route).zip(best);
-            let reach: Vec<(f64, f64)> =
-                reach.map(|(most, best)| (most, self.net_value_share(route, best, care))).collect();
-            let enough = reach.iter().filter(|(most, _)| *most >= limits.least);
-            let hope: f64 = enough.map(|(most, part)| most * part).sum();
-            if hope > limits.price * best.len() as f64 / 2.0 {
-                hopes.push((hope, route, limits, reach));
+        allocations: &[Allocation],
+        costs: &BTreeMap<u32, f64>,
+        weight: f64,
+        avoids_busy: bool,
+    ) -> Vec<(usize, FirstAmount)> {
+        let mut prospects = Vec::new();
+        for route in (0..self.routes.len()).filter(|route| !avoids_busy || self.is_clear(*route)) {
+            let Some(range) = self.amount_range(route, costs) else { continue };
+            let sample = |(liquidity_sat, allocation)| Sample {
+                liquidity_sat,
+                value: self.net_value_share(route, allocation, weight),
+            };
+            let samples: Vec<Sample> = self.liquidity(route).zip(allocations).map(sample).collect();
+
+            let usable = samples.iter().filter(|sample| sample.liquidity_sat >= range.min_sat);
+            let rough_gain: f64 = usable.map(|sample| sample.liquidity_sat * sample.value).sum();
+            if rough_gain > range.attempt_cost * allocations.len() as f64 / 2.0 {
+                prospects.push(Prospect { route, range, samples, rough_gain });
             }
         }
-        hopes.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let begun = hopes.into_iter().filter_map(|(_, route, limits, mut reach)| {
-            reach.sort_by(|a, b| a.0.total_cmp(&b.0));
-            reach
-                .iter_mut()
-                .zip(self.liquidity_quantiles(route))
-                .for_each(|(drawn, sat)| drawn.0 = sat);
-            let Beginning { mut sat, brings } = begin(&reach, limits)?;
-            // Send the whole amount if `sat` would leave only a small remainder for another HTLC.
-            let small_remainder = limits.whole - sat < limits.least.min(limits.whole / 10.0);
-            if small_remainder && reach.last().is_some_and(|(most, _)| *most >= limits.whole) {
-                sat = limits.whole;
-            }
-            // The gain of this first HTLC alone. It is averaged with the gain of all payments
-            // planned on the route, because the later ones may take other routes.
-            let first: f64 = reach.iter().filter(|it| it.0 >= sat).map(|it| it.1 * sat).sum();
-            Some((route, Beginning { sat, brings: brings.midpoint(first) }))
-        });
-        let mut begun: Vec<(usize, Beginning)> = begun.take(SHORTLIST).collect();
-        begun.sort_by(|a, b| b.1.brings.total_cmp(&a.1.brings));
-        begun
+        prospects.sort_by(|a, b| b.rough_gain.total_cmp(&a.rough_gain));
+
+        let sized = prospects.into_iter().filter_map(|it| Some((it.route, self.size_payment(it)?)));
+        let mut shortlist: Vec<(usize, FirstAmount)> = sized.take(SHORTLIST).collect();
+        shortlist.sort_by(|a, b| b.1.gain.total_cmp(&a.1.gain));
+        shortlist
+    }
+
+    /// The amount to try first on a route; `None` if no attempt is worth its cost.
+    fn size_payment(&self, prospect: Prospect) -> Option<FirstAmount> {
+        let Prospect { route, range, mut samples, .. } = prospect;
+        samples.sort_by(|a, b| a.liquidity_sat.total_cmp(&b.liquidity_sat));
+        for (sample, quantile_sat) in samples.iter_mut().zip(self.liquidity_quantiles(route)) {
+            sample.liquidity_sat = quantile_sat;
+        }
+        let FirstAmount { mut sat, gain } = first_amount(&samples, range)?;
+
+        // Send the whole amount if `sat` would leave only a small remainder for another HTLC.
+        let is_remainder_small = range.max_sat - sat < range.min_sat.min(range.max_sat / 10.0);
+        let may_carry_all = samples.last().is_some_and(|top| top.liquidity_sat >= range.max_sat);
+        if is_remainder_small && may_carry_all {
+            sat = range.max_sat;
+        }
+
+        // The gain of this first HTLC alone is averaged with the gain of all payments planned on
+        // the route, because the later ones may take other routes.
+        let passing = samples.iter().filter(|sample| sample.liquidity_sat >= sat);
+        let first_gain: f64 = passing.map(|sample| sample.value * sat).sum();
+        Some(FirstAmount { sat, gain: gain.midpoint(first_gain) })
     }
 
     /// Whether none of our HTLCs is in flight on a route's intermediate channels.
@@ -347,89 +386,105 @@ impl<'a> Board<'a> {
     /// its channels' sampled balances, which reduces sampling noise.
     fn liquidity_quantiles(&self, route: usize) -> Vec<f64> {
         let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
-        let count = self.drawn.len() as f64;
-        let mut ends: Vec<(f64, usize)> = Vec::new();
-        let top = self.max_liquidity(rows);
+        let count = self.samples.len() as f64;
+        let max_sat = self.max_liquidity(rows);
+
+        let mut hop_samples: Vec<(f64, usize)> = Vec::new();
         for (hop, row) in rows.iter().enumerate() {
-            let each = self.drawn.iter().filter_map(|limits| limits.get(*row));
-            ends.extend(each.filter(|sat| **sat < top).map(|sat| (*sat, hop)));
+            let sampled = self.samples.iter().filter_map(|limits| limits.get(*row));
+            hop_samples.extend(sampled.filter(|sat| **sat < max_sat).map(|sat| (*sat, hop)));
         }
-        ends.sort_unstable_by(|a, b| a.0.total_cmp(&b.0));
-        let (mut left, mut passes, mut spread) = (vec![count; rows.len()], 1.0, Vec::new());
-        for (sat, hop) in ends {
-            let Some(left) = left.get_mut(hop) else { continue };
-            passes *= (*left - 1.0) / *left;
-            *left -= 1.0;
-            spread.resize(((1.0 - passes) * count + 0.5) as usize, sat);
+        hop_samples.sort_unstable_by(|a, b| a.0.total_cmp(&b.0));
+
+        // As the amount passes each sample, that hop's chance to carry it falls by one sample.
+        let mut samples_above = vec![count; rows.len()];
+        let mut chance = 1.0;
+        let mut quantiles = Vec::new();
+        for (sat, hop) in hop_samples {
+            chance *= (samples_above[hop] - 1.0) / samples_above[hop];
+            samples_above[hop] -= 1.0;
+            quantiles.resize(((1.0 - chance) * count + 0.5) as usize, sat);
         }
-        spread.resize(self.drawn.len(), top);
-        spread
+        quantiles.resize(self.samples.len(), max_sat);
+        quantiles
     }
 
     /// An upper bound on a route's liquidity in sat: the minimum, over its constraints `rows`, of
     /// the highest sampled value.
     fn max_liquidity(&self, rows: &[usize]) -> f64 {
         let most = |row: &usize| {
-            self.drawn.iter().filter_map(|limits| limits.get(*row)).copied().fold(0.0, f64::max)
+            self.samples.iter().filter_map(|limits| limits.get(*row)).copied().fold(0.0, f64::max)
         };
         rows.iter().map(most).fold(f64::MAX, f64::min)
     }
 
     /// By target channel: the amount in sat that an HTLC must be expected to move. It grows with
     /// the run's expected total, so that a large run skips small payments.
-    fn attempt_costs(&self, past: &BTreeMap<u32, Past>, best: &[Best]) -> BTreeMap<u32, f64> {
-        let Weights { price, price_most, price_least, .. } = self.weights;
-        let hope = best.iter().flat_map(|best| &best.amounts).sum::<f64>() / best.len() as f64;
-        let all = hope + past.values().map(|past| past.sat as f64).sum::<f64>();
+    fn attempt_costs(
+        &self,
+        past: &BTreeMap<u32, Past>,
+        allocations: &[Allocation],
+    ) -> BTreeMap<u32, f64> {
+        let Weights { attempt_cost, max_attempt_cost, min_attempt_cost_sat, .. } = self.weights;
+        let allocated = allocations.iter().flat_map(|allocation| &allocation.amounts);
+        let expected_sat = allocated.sum::<f64>() / allocations.len() as f64;
+        let total_sat = expected_sat + past.values().map(|past| past.sat as f64).sum::<f64>();
         let tries: usize = past.values().map(|past| past.tries).sum();
-        let usual =
-            (all * MIN_ATTEMPT_COST_SHARE.max(price / (tries as f64 + 1.0))).max(price_least);
-        let each = self.wish.to.iter().map(|end| {
-            let past = past.get(&end.arc).copied().unwrap_or_default();
-            let lacks = end.most_sat.min(self.wish.most_sat) as f64;
-            let tired = (past.tries as f64 / PATIENCE).powi(2) * lacks / 100.0;
-            let whole = lacks + past.sat as f64;
+        let share = MIN_ATTEMPT_COST_SHARE.max(attempt_cost / (tries as f64 + 1.0));
+        let usual_cost = (total_sat * share).max(min_attempt_cost_sat);
+
+        let cost_of = |target: &End| {
+            let past = past.get(&target.arc).copied().unwrap_or_default();
+            let missing_sat = target.most_sat.min(self.wish.most_sat) as f64;
+            let requested_sat = missing_sat + past.sat as f64;
+            let backoff =
+                (past.tries as f64 / ATTEMPTS_BEFORE_BACKOFF).powi(2) * missing_sat / 100.0;
+
             // If a target channel's maximum HTLC forces several payments, cap the attempt cost by
             // the amount still missing, so that a small last payment is sent too.
-            let split = self.largest.get(&end.arc).is_some_and(|sat| whole > *sat as f64);
-            let most = if split && past.sat > 0 { price_most * lacks } else { price_most * whole };
-            (end.arc, usual.min(most).max(tired))
-        });
-        each.collect()
+            let is_split =
+                self.largest.get(&target.arc).is_some_and(|sat| requested_sat > *sat as f64);
+            let basis_sat = if is_split && past.sat > 0 { missing_sat } else { requested_sat };
+            usual_cost.min(max_attempt_cost * basis_sat).max(backoff)
+        };
+        self.wish.to.iter().map(|target| (target.arc, cost_of(target))).collect()
+    }
+
+    /// The value of moving one sat over a route, after its fee.
+    fn route_value(&self, route: usize) -> f64 {
+        self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0)
     }
 
     /// The fraction of a payment's value that remains after subtracting the route's opportunity
-    /// cost in the allocation `best`, weighted by `spoiled`.
-    fn net_value_share(&self, route: usize, best: &Best, spoiled: f64) -> f64 {
-        let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
-        let regret = best.regrets.get(route).copied().unwrap_or(0.0);
-        1.0 - spoiled * regret / value
+    /// cost in `allocation`, multiplied by `weight`.
+    fn net_value_share(&self, route: usize, allocation: &Allocation, weight: f64) -> f64 {
+        let reduced_cost = allocation.reduced_costs.get(route).copied().unwrap_or(0.0);
+        1.0 - weight * reduced_cost / self.route_value(route)
     }
 
     /// A route's liquidity in each random sample of the channel balances, in sat.
     fn liquidity(&self, route: usize) -> impl Iterator<Item = f64> + '_ {
         let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
-        self.drawn.iter().map(move |limits| {
+        self.samples.iter().map(move |limits| {
             rows.iter().filter_map(|row| limits.get(*row)).copied().fold(f64::MAX, f64::min)
         })
     }
 
-    fn limits(&self, route: usize, prices: &BTreeMap<u32, f64>) -> Option<AmountRange> {
-        let (smallest, minimum) = (*self.smallest.get(route)?, *self.minimum.get(route)?);
-        let route = self.routes.get(route)?;
-        let end = |ends: &[End], arc: Option<&u32>| {
-            ends.iter().find(|end| Some(&end.arc) == arc).copied()
-        };
-        let from = end(&self.wish.from, route.ways.first())?;
-        let to = end(&self.wish.to, route.ways.last())?;
-        let whole = from.most_sat.min(to.most_sat).min(self.wish.most_sat) as f64;
+    fn amount_range(&self, route: usize, costs: &BTreeMap<u32, f64>) -> Option<AmountRange> {
+        let ways = &self.routes.get(route)?.ways;
+        let source = self.wish.from.iter().find(|end| Some(&end.arc) == ways.first())?;
+        let target = self.wish.to.iter().find(|end| Some(&end.arc) == ways.last())?;
+        let missing_sat = target.most_sat.min(self.wish.most_sat);
+        let max_sat = source.most_sat.min(missing_sat) as f64;
+
         // The last payment may be below the minimum payment, but only with no HTLC in flight, whose
         // failure would raise the remaining amount again.
-        let rest =
-            if self.busy.is_empty() { to.most_sat.min(self.wish.most_sat) } else { u64::MAX };
-        let least = minimum.min(rest).max(to.least_sat).max(smallest) as f64;
-        let price = prices.get(&to.arc).copied()?;
-        (whole >= least).then_some(AmountRange { price, whole, least })
+        let last_payment_sat = if self.busy.is_empty() { missing_sat } else { u64::MAX };
+        let min_sat = self.minimum[route].min(last_payment_sat);
+        let min_sat = min_sat.max(target.least_sat).max(self.smallest[route]) as f64;
+
+        let attempt_cost = costs.get(&target.arc).copied()?;
+        (max_sat >= min_sat).then_some(AmountRange { attempt_cost, max_sat, min_sat })
     }
 
     /// Computes a payment's exact expected gain: in each sample of channel balances, it reallocates
@@ -438,25 +493,33 @@ impl<'a> Board<'a> {
         &self,
         solver: &Solver<'_>,
         route: usize,
-        one: Beginning,
-        best: &[Best],
-        care: f64,
+        first: FirstAmount,
+        allocations: &[Allocation],
+        weight: f64,
     ) -> Choice {
-        let Beginning { sat, brings } = one;
-        let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
-        let (mut passes, mut error) = (0usize, 0.0);
-        for ((limits, best), most) in self.drawn.iter().zip(best).zip(self.liquidity(route)) {
-            if most < sat {
+        let FirstAmount { sat, gain } = first;
+        let mut successes = 0_usize;
+        // `gain` estimates the opportunity cost from reduced costs. This replaces that estimate.
+        let mut correction = 0.0;
+
+        let samples = self.samples.iter().zip(allocations).zip(self.liquidity(route));
+        for ((limits, allocation), liquidity_sat) in samples {
+            if liquidity_sat < sat {
                 continue;
             }
-            passes += 1;
-            let spoiled = self.lost_value(solver, route, sat, limits, best) / value;
-            error += sat * (1.0 - self.net_value_share(route, best, care)) - care * spoiled;
+            let estimated = sat * (1.0 - self.net_value_share(route, allocation, weight));
+            let lost_value = self.lost_value(solver, route, sat, limits, allocation);
+            successes += 1;
+            correction += estimated - weight * (lost_value / self.route_value(route));
         }
-        let ways = self.routes.get(route).map(|route| route.ways.clone()).unwrap_or_default();
-        let count = self.drawn.len().max(1) as f64;
-        let (chance, yields_sat) = (passes as f64 / count, (brings + error) / count);
-        Choice { ways, sat: sat as u64, chance, yields_sat }
+
+        let count = self.samples.len().max(1) as f64;
+        Choice {
+            ways: self.routes.get(route).map(|route| route.ways.clone()).unwrap_or_default(),
+            sat: sat as u64,
+            chance: successes as f64 / count,
+            yields_sat: (gain + correction) / count,
+        }
     }
 
     /// The value that one sample's best allocation loses if `sat` is paid over a route.
@@ -466,16 +529,15 @@ impl<'a> Board<'a> {
         route: usize,
         sat: f64,
         limits: &[f64],
-        best: &Best,
+        allocation: &Allocation,
     ) -> f64 {
-        let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
         let mut limits = limits.to_vec();
         for (row, part) in self.packing.uses.get(route).into_iter().flatten() {
             if let Some(limit) = limits.get_mut(*row as usize) {
                 *limit -= part * sat;
             }
         }
-        (best.worth - solver.solve(&limits).worth - value * sat).max(0.0)
+        (allocation.value - solver.solve(&limits).value - self.route_value(route) * sat).max(0.0)
     }
 }
 
@@ -483,41 +545,48 @@ impl<'a> Board<'a> {
 /// limit.
 fn smallest(map: &RoutingGraph, route: &Route, max_ppm: u64) -> u64 {
     let arcs: Vec<_> = route.ways.iter().filter_map(|way| map.arc(*way)).collect();
-    let fits = |sat: &u64| {
-        let arrives = sat.saturating_mul(1_000);
+    let remote_policies = || arcs.iter().skip(1).map(|arc| arc.policy);
+    let min_htlcs_sat = remote_policies().map(|policy| policy.min_msat.div_ceil(1_000));
+    let min_htlc_sat = min_htlcs_sat.max().unwrap_or(0).max(1);
+    if remote_policies().all(|policy| policy.base_msat == 0) {
+        return min_htlc_sat;
+    }
+
+    let is_within_limit = |sat: &u64| {
+        let delivered_msat = sat.saturating_mul(1_000);
         let hops = arcs.iter().zip(arcs.iter().skip(1)).rev();
-        let leaves = hops.fold(arrives, |msat, (into, out)| {
+        let sent_msat = hops.fold(delivered_msat, |msat, (into, out)| {
             msat.saturating_add(RoutingGraph::toll_msat(into.inbound, out, msat))
         });
-        leaves - arrives <= sat.saturating_mul(max_ppm) / 1_000
+        sent_msat - delivered_msat <= sat.saturating_mul(max_ppm) / 1_000
     };
-    let others = || arcs.iter().skip(1).map(|arc| arc.policy);
-    let taken = others().map(|policy| policy.min_msat.div_ceil(1_000)).max().unwrap_or(0).max(1);
-    if others().all(|policy| policy.base_msat == 0) {
-        return taken;
-    }
-    let mut doubled = std::iter::successors(Some(taken), |sat| sat.checked_mul(2));
-    let Some(mut high) = doubled.find(fits) else { return u64::MAX };
-    let mut low = (high / 2).max(taken);
+
+    // Double the amount until it is large enough, and then bisect.
+    let mut doubled = std::iter::successors(Some(min_htlc_sat), |sat| sat.checked_mul(2));
+    let Some(mut high) = doubled.find(is_within_limit) else { return u64::MAX };
+    let mut low = (high / 2).max(min_htlc_sat);
     while high - low > 1 {
         let middle = low.midpoint(high);
-        if fits(&middle) { high = middle } else { low = middle }
+        if is_within_limit(&middle) { high = middle } else { low = middle }
     }
     high
 }
 
 /// A channel's balance quantile (0 to 1) in each sample. This is Latin hypercube sampling: each
 /// stratum occurs once, in an order that the channel id determines.
-fn parts(id: u64, drawn: usize) -> Vec<f64> {
-    let mixed = |value: u64| {
+fn stratified_quantiles(id: u64, count: usize) -> Vec<f64> {
+    let splitmix = |value: u64| {
         let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         value ^ (value >> 31)
     };
-    let mut parts: Vec<f64> = (0..drawn).map(|at| (at as f64 + 0.5) / drawn as f64).collect();
-    for at in 1..drawn {
-        let random = mixed(mixed(id).wrapping_add(at as u64)) >> 32;
-        parts.swap(at, ((random * (at as u64 + 1)) >> 32) as usize);
+
+    let midpoint = |stratum: usize| (stratum as f64 + 0.5) / count as f64;
+    let mut quantiles: Vec<f64> = (0..count).map(midpoint).collect();
+    // A Fisher-Yates shuffle.
+    for index in 1..count {
+        let random = splitmix(splitmix(id).wrapping_add(index as u64)) >> 32;
+        quantiles.swap(index, ((random * (index as u64 + 1)) >> 32) as usize);
     }
-    parts
+    quantiles
 }

@@ -211,7 +211,8 @@ impl Read {
 
     /// The reason, if any, that the configuration forbids a channel as a source or target (`role`).
     fn exclusion(&self, channel: &LocalChannel, role: Role, options: &Options) -> Option<String> {
-        let (own, height) = (self.settings(channel, options), self.info.height);
+        let own = self.settings(channel, options);
+        let height = self.info.height;
         let (allowed, limit) = match role {
             Role::From => (own.check_source(channel.id, height), options.max_source_rate),
             _ => (own.check_target(channel.id, height), options.min_target_rate),
@@ -421,7 +422,8 @@ impl Read {
             Goal::Fill(_) => total(Role::To),
             Goal::Drain(_) => total(Role::To).min(total(Role::From)),
         };
-        let (from, to) = (from.collect(), to.collect());
+        let from = from.collect();
+        let to = to.collect();
         Wish { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
     }
 

@@ -50,7 +50,8 @@ async fn rebalance(
 
 /// Runs `debal ring` or `debal rebalance` in this process, and returns its exit code and output.
 fn run_command(is_ring: bool, words: &[String]) -> (u8, String) {
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let selected = |matches: &clap::ArgMatches, precedence| {
         select(
             &Inputs::new(debal_lightning::access::options::given(matches), None),

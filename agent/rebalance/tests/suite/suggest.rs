@@ -83,7 +83,8 @@ fn a_refill_that_sells_pays_and_one_that_nobody_wants_does_not() {
 /// The type of this field had no public name in `1dc3b08`, so the API check does not see into it.
 /// This only has to compile.
 const _: fn(&mut debal_rebalance::cli::Args) -> String = |args| {
-    let (access, path) = (&mut args.access, || Some(std::path::PathBuf::new()));
+    let access = &mut args.access;
+    let path = || Some(std::path::PathBuf::new());
     (access.lnddir, access.cert_path) = (path(), path());
     (access.macaroon_path, access.cln_rpc) = (path(), path());
     (access.grpc, access.rest, access.network) = (Some(String::new()), None, String::new());

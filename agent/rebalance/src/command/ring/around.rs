@@ -166,7 +166,8 @@ pub(crate) async fn widest_within(
     sat: u64,
     limits: RingLimits,
 ) -> Result<u64, Failure> {
-    let (mut low, mut high) = (0, sat);
+    let mut low = 0;
+    let mut high = sat;
     for _ in 0..MAX_PROBES {
         let middle = u64::midpoint(low, high);
         if high - low <= sat / RESOLUTION_DIVISOR || middle == low {

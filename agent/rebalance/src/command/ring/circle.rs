@@ -192,7 +192,8 @@ impl Circle {
     /// its HTLC limits exclude the amount.
     #[must_use]
     pub fn price(&self, read: &Read, sat: u64) -> Option<(Vec<Hop>, u64)> {
-        let (ways, msat) = (self.ways()?, sat.checked_mul(1_000)?);
+        let ways = self.ways()?;
+        let msat = sat.checked_mul(1_000)?;
         // Allow for the fees of parallel channels, as a member may forward over a costlier one.
         let hops = read.map.price(&ways, msat, FINAL_CLTV_DELTA, true)?;
         let fee = hops.first()?.amount_msat.checked_sub(msat)?;

@@ -55,7 +55,8 @@ impl RingState {
         let circle = Circle::new(&read, listed, amount.is_some())?;
         let sat = amount.unwrap_or(circle.middle_sat).min(ring.max_amount_sat.unwrap_or(u64::MAX));
         let has_explicit_amount = amount.is_some();
-        let (limits, remark) = (ring.limits.or_file(listed), String::new());
+        let limits = ring.limits.or_file(listed);
+        let remark = String::new();
         let mut members = members(&read, &circle, sat);
         let long = timelock(&read, &circle, limits.cltv());
         if let Some(member) = long.as_ref().and_then(|(at, _)| members.get_mut(*at)) {
@@ -85,7 +86,8 @@ impl RingState {
     fn done(&self) -> Option<String> {
         let (out, back) = self.circle.ends(&self.read)?;
         let near = self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
-        let (out, back) = (show::share(out), show::share(back));
+        let out = show::share(out);
+        let back = show::share(back);
         let pending = if self.has_large_htlcs() { " Pending HTLCs may change that." } else { "" };
         (near && !self.has_explicit_amount).then(|| {
             show::wrapped(&format!(
@@ -263,7 +265,8 @@ pub(super) async fn balance(
         false => Some(around::opened(node, &place, unix_s()).await?),
     };
     let mut seen = RingState::new(node, (ring, listed)).await?;
-    let (sat, limits) = (seen.sat, seen.limits);
+    let sat = seen.sat;
+    let limits = seen.limits;
     if seen.unready_members() > 0 {
         let then = next("Nothing moved. Once that is done:", "check", ring, None);
         let json = json!({"moved_sat": 0, "members": seen.members});

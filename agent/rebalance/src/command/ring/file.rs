@@ -1,7 +1,7 @@
-//! The members of a ring as people write them down: `igniter.conf`, or one key or name a line.
+//! Parses a ring's members from `igniter.conf`, or from a list with one key or alias on each line.
 //!
-//! It must never leave out a line that it does not understand: a ring with one member missing is
-//! another ring.
+//! The parser never skips a line that it does not understand, because a missing member would change
+//! the route.
 
 use super::pasted::{Entry, PastedList, Row, invalid};
 use crate::failure::Failure;
@@ -163,7 +163,9 @@ mod tests {
 
     #[test]
     fn igniters_file_is_read_as_it_is() {
-        let (one, two, me) = (hex("02"), hex("03"), "03".repeat(33));
+        let one = hex("02");
+        let two = hex("03");
+        let me = "03".repeat(33);
         let text = format!(
             "declare pub_keys=(\n    {one} # first hop\n    {two} # next\n    {me} # yours (last)\n)\n\n\
              AMOUNT=500000                        # value in satoshis\n\
@@ -188,7 +190,8 @@ mod tests {
             assert_eq!(words(&ring), ["a", "b", "c"], "{text}");
             assert_eq!((ring.amount_sat, ring.max_fee_sat), (Some(500_000), Some(100)), "{text}");
         }
-        let (one, two) = (hex("02"), hex("03"));
+        let one = hex("02");
+        let two = hex("03");
         assert_eq!(words(&read(&format!("{one}, {two}")).unwrap()), [&one, &two]);
     }
 

@@ -55,7 +55,8 @@ pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String 
     if circle.limited {
         let arcs = circle.links.iter().filter_map(|link| Some((link, read.map.arc(link.arc?)?)));
         if let Some((link, arc)) = arcs.min_by_key(|(_, arc)| arc.capacity_sat) {
-            let (from, to) = (Circle::name(read, &link.from), Circle::name(read, &link.to));
+            let from = Circle::name(read, &link.from);
+            let to = Circle::name(read, &link.to);
             text += &format!(
                 "The smallest channel limits the amount: {} to {}, {} sat.\n",
                 short(&from),

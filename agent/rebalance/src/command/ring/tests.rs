@@ -226,7 +226,8 @@ async fn a_second_run_takes_no_channel_past_its_middle() {
             line.capacity_sat = millions * 1_000_000;
             line.local_sat = line.capacity_sat - 20_000 - line.capacity_sat / 100;
         }
-        let (network, listed) = (Network::new(&lines), igniter(""));
+        let network = Network::new(&lines);
+        let listed = igniter("");
         let smallest = capacities.iter().min().unwrap() * 1_000_000;
         let first = follow(&network, &listed, "debal ring balance f").await;
         let moved = first.json["moved_sat"].as_u64().unwrap();
@@ -240,7 +241,8 @@ async fn a_second_run_takes_no_channel_past_its_middle() {
 async fn no_htlc_leaves_above_the_cltv_limit_and_the_member_is_named() {
     let mut lines = lines([0; 4]);
     lines[2].policies[0].delta = 1_850;
-    let (network, listed) = (Network::new(&lines), igniter(""));
+    let network = Network::new(&lines);
+    let listed = igniter("");
     let long = checked(&network, "ada bob cyd me", None).await.unwrap();
     assert_eq!((long.code, step_of(&long, "bob")), (4, "lower the CLTV delta"));
     assert!(long.text.replace("\n ", "").contains("--max-cltv 1930"), "{}", long.text);
@@ -254,14 +256,16 @@ async fn every_suggested_command_pays() {
     let mut lines = lines([0, 100, 30, 50]);
     lines[1].policies[0].base_msat = 1_000;
     for settings in ["", "AMOUNT=1500000"] {
-        let (network, listed) = (Network::new(&lines), igniter(settings));
+        let network = Network::new(&lines);
+        let listed = igniter(settings);
         let plan = kept(&network, (&options(None), &listed), None).await.unwrap();
         let cron = follow(&network, &listed, &plan.text).await;
         assert!((970_000..1_000_000).contains(&cron.json["moved_sat"].as_u64().unwrap()));
         assert_eq!(follow(&network, &listed, &plan.text).await.json["moved_sat"], 0);
     }
     lines[2].local_sat = 300_000;
-    let (network, listed) = (Network::new(&lines), igniter(""));
+    let network = Network::new(&lines);
+    let listed = igniter("");
     let less = check(&network, (&options(None), &listed), false).await.unwrap();
     let paid = follow(&network, &listed, &less.text).await;
     assert_eq!(paid.json["moved_sat"], less.json["carries_sat"], "{}", less.text);

@@ -73,7 +73,8 @@ async fn every_payment_of_a_long_run_counts_from_the_current_block() {
     let fake = node("0.21.2-beta").await;
     fake.with(|node| node.policy(chan_id(0)).max_htlc_msat = 110_000_000);
     let payer = LndPayer::new(client(&fake));
-    let (ask, terms) = (ask(300_000), Terms::default());
+    let ask = ask(300_000);
+    let terms = Terms::default();
     let done =
         rebalance(&payer, (&ask, &terms, &Options::default()), || fake.network().mine(30)).await;
     let done = done.unwrap();
@@ -140,7 +141,8 @@ async fn failed_attempts_are_deleted_where_the_node_permits() {
         assert_eq!(run(&fake, &ask(100_000)).await.moved_sat, 100_000);
         let code = FailureCode::ChannelDisabled.into();
         fake.network().refuse(chan_id(1), Failure { code, ..Failure::default() });
-        let (ask, options) = (ask(100_000), Options { keep_failed, ..Options::default() });
+        let ask = ask(100_000);
+        let options = Options { keep_failed, ..Options::default() };
         let terms = Terms::default();
         let done = rebalance(&payer, (&ask, &terms, &options), || {}).await;
         assert_eq!(done.unwrap().htlcs, 1);

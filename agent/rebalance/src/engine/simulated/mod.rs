@@ -1,8 +1,8 @@
 //! A simulated network that routes payments as lnd does, with hidden balances, exact fees,
 //! non-strict forwarding over parallel channels, and per-hop latency.
 //!
-//! For tests and comparisons. It must never be more forgiving than a real node: for example, a
-//! payment stays in flight after its caller stops waiting.
+//! Tests and benchmarks use it, so the simulation must not be more forgiving than a real node. For
+//! example, a payment stays in flight after its caller stops waiting.
 
 mod best;
 mod busy;
@@ -277,7 +277,8 @@ impl Inner {
         clock: &mut Duration,
     ) -> std::result::Result<Vec<(u32, u64)>, SendResult> {
         let mut locked: Vec<(u32, u64)> = Vec::new();
-        let (mut node, mut before) = (self.map.me(), None);
+        let mut node = self.map.me();
+        let mut before = None;
         for (at, hop) in payment.hops.iter().enumerate() {
             if let Some(failure) = self.misbehave(payment, at).await {
                 self.release(&locked, false);
@@ -439,7 +440,8 @@ impl Payer for Network {
     }
 
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
-        let (network, payment) = (Shared::clone(&self.0), payment.clone());
+        let network = Shared::clone(&self.0);
+        let payment = payment.clone();
         let task = tokio::spawn(async move {
             network.record_sent(&payment);
             let result = network.pay(&payment).await;

@@ -97,7 +97,8 @@ impl<'a> Sender<'a> {
         let tight = if filled < 0.5 { 0.0 } else { 0.5 / (1.0 + ((1.0 - filled) * 40.0).exp()) };
         // Without a conclusive result for this hop, lnd averages the a priori success probability
         // with the results of the same node's other hops.
-        let (mut sum, mut count) = (APRIORI_PROBABILITY * (1.0 - tight), 1.0);
+        let mut sum = APRIORI_PROBABILITY * (1.0 - tight);
+        let mut count = 1.0;
         for pair in self.tried.get(arc.from as usize).into_iter().flatten() {
             if msat <= pair.passed || msat >= pair.failed {
                 let known = if msat <= pair.passed { PREVIOUS_SUCCESS_PROBABILITY } else { 0.0 };
@@ -112,7 +113,8 @@ impl<'a> Sender<'a> {
 
     /// Prepends a hop to `path`, using the most expensive eligible channel of `parallel`.
     fn extend(&self, path: &Path, parallel: &[(u32, Arc)], request: &Request<'_>) -> Option<Path> {
-        let (me, msat) = (self.network.map().me(), path.receives as u64);
+        let me = self.network.map().me();
+        let msat = path.receives as u64;
         let fits = |(number, arc): &&(u32, Arc)| {
             if arc.from == me {
                 let has =
@@ -127,7 +129,8 @@ impl<'a> Sender<'a> {
             parallel.iter().filter(fits).max_by(|a, b| fee_of(&a.1).total_cmp(&fee_of(&b.1)))?;
         let inbound = arc.inbound.0 as f64 + arc.inbound.1 as f64 * path.receives * 1e-6;
         let inbound = if arc.to == me { 0.0 } else { inbound.max(-path.fee) };
-        let (sends, amount) = (path.receives + inbound, request.sat as f64 * 1e3);
+        let sends = path.receives + inbound;
+        let amount = request.sat as f64 * 1e3;
         if sends - amount > amount * request.max_ppm as f64 * 1e-6 {
             return None;
         }
@@ -141,7 +144,8 @@ impl<'a> Sender<'a> {
         let chance = path.chance * chance;
         let weight = path.weight + (fee + inbound).max(0.0) + sends * f64::from(delta) * 15e-9;
         let attempt = (1e5 + amount * 1e-3) * ((0.5 - 0.45 * request.time_pref).recip() - 1.0);
-        let (distance, receives) = (weight + attempt / chance, sends + fee);
+        let distance = weight + attempt / chance;
+        let receives = sends + fee;
         (chance >= MIN_ROUTE_PROBABILITY).then_some(Path {
             arc: *number,
             distance,
@@ -156,7 +160,8 @@ impl<'a> Sender<'a> {
     #[must_use]
     pub fn query(&self, request: &Request<'_>) -> Option<Vec<u32>> {
         let map = self.network.map();
-        let (me, last) = (map.me(), map.arc(request.to)?.from);
+        let me = map.me();
+        let last = map.arc(request.to)?.from;
         let receives = request.sat as f64 * 1e3;
         let end = Path { arc: 0, distance: 0.0, weight: 0.0, chance: 1.0, receives, fee: 0.0 };
         // The index in `paths` of each node's best path; zero if there is none yet.
@@ -233,7 +238,8 @@ impl<'a> Sender<'a> {
 
 /// Builds the circular route from our node, following the channel that `next` gives for each node.
 fn route(map: &RoutingGraph, next: impl Fn(u32) -> Option<u32>) -> Option<Vec<u32>> {
-    let (mut ways, mut node) = (Vec::new(), map.me());
+    let mut ways = Vec::new();
+    let mut node = map.me();
     while ways.len() < map.nodes() {
         let way = next(node)?;
         ways.push(way);

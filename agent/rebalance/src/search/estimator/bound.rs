@@ -174,32 +174,41 @@ impl Entry {
         if !way.back {
             return self;
         }
-        let ([low, high], own_moved_sat) = (self.by, self.own_moved_sat.saturating_neg());
+        let [low, high] = self.by;
+        let own_moved_sat = self.own_moved_sat.saturating_neg();
         let own = self.own.map(Bound::back);
         Self { bound: self.bound.back(), by: [high, low], own_moved_sat, own, ..self }
     }
 
     /// Raises the lower liquidity bound to `sat`; `now` holds the bounds after decay.
     pub(super) fn at_least(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
-        let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
+        let Self { bound, by: [low_by, high_by], .. } = self;
         let sat = sat.min(bound.usable_sat);
         if sat > now.high_sat {
-            (bound.high_sat, bound.high_at_s, *high_by) = (bound.usable_sat, 0, None);
+            bound.high_sat = bound.usable_sat;
+            bound.high_at_s = 0;
+            *high_by = None;
         }
         if sat > now.low_sat {
-            (bound.low_sat, bound.low_at_s, *low_by) = (sat, at_s, by);
+            bound.low_sat = sat;
+            bound.low_at_s = at_s;
+            *low_by = by;
         }
         bound.high_sat = bound.high_sat.max(bound.low_sat);
     }
 
     /// Lowers the upper liquidity bound to `sat`; `now` holds the bounds after decay.
     pub(super) fn at_most(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
-        let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
+        let Self { bound, by: [low_by, high_by], .. } = self;
         if sat < now.low_sat {
-            (bound.low_sat, bound.low_at_s, *low_by) = (0, 0, None);
+            bound.low_sat = 0;
+            bound.low_at_s = 0;
+            *low_by = None;
         }
         if sat < now.high_sat {
-            (bound.high_sat, bound.high_at_s, *high_by) = (sat, at_s, by);
+            bound.high_sat = sat;
+            bound.high_at_s = at_s;
+            *high_by = by;
         }
         bound.low_sat = bound.low_sat.min(bound.high_sat);
     }
@@ -207,17 +216,19 @@ impl Entry {
     /// Lowers a direction's liquidity bounds after a payment of `sat` over it. If a parallel
     /// channel may have carried the payment (`surely` is false), only the lower bound falls.
     pub(super) fn shift(&mut self, sat: u64, surely: bool, by: Option<Witness>, at_s: u64) {
-        let (bound, [_, high_by]) = (&mut self.bound, &mut self.by);
+        let Self { bound, by: [_, high_by], .. } = self;
         bound.low_sat = bound.low_sat.saturating_sub(sat);
         if surely {
             // The payment caps the sender's liquidity at the usable capacity less `sat`. Without a
             // timestamp, this upper bound would count as expired.
             if bound.high_at_s == 0 {
-                (bound.high_at_s, *high_by) = (at_s, by);
+                bound.high_at_s = at_s;
+                *high_by = by;
             }
             bound.high_sat = bound.high_sat.saturating_sub(sat);
             let more = i64::try_from(sat).unwrap_or(i64::MAX);
-            (bound.moved_sat, bound.moved_at_s) = (bound.moved_sat.saturating_add(more), at_s);
+            bound.moved_sat = bound.moved_sat.saturating_add(more);
+            bound.moved_at_s = at_s;
         }
     }
 }

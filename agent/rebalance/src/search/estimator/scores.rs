@@ -152,7 +152,8 @@ impl Beliefs {
             return;
         }
         let entry = self.recorded(way);
-        let (claimed, [low_by, high_by]) = (entry.bound.now(now_s), entry.by);
+        let claimed = entry.bound.now(now_s);
+        let [low_by, high_by] = entry.by;
         let fits = sat <= claimed.usable_sat;
         let promised = low_by.filter(|_| sat <= claimed.low_sat).map(|by| (by, passed));
         let denied = high_by.filter(|_| fits && sat > claimed.high_sat).map(|by| (by, !passed));

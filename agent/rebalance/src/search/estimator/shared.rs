@@ -55,33 +55,43 @@ impl Beliefs {
 
     /// Records the local balance range that `member` published for the sending end of `way`.
     pub fn hear_balance(&mut self, way: Way, local_sat: (u64, u64), member: Witness, now_s: u64) {
-        let (found, now) = (self.recorded(way), self.bound(way, now_s));
+        let recorded = self.recorded(way);
+        let now = self.bound(way, now_s);
         let sendable =
             |sat: u64| sat.saturating_sub(way.capacity_sat / RESERVE).min(now.usable_sat);
-        let (low_sat, high_sat) = (sendable(local_sat.0), sendable(local_sat.1));
+        let low_sat = sendable(local_sat.0);
+        let high_sat = sendable(local_sat.1);
+
+        // The report replaces the bounds only if no more credible source has set one.
         let held = [now.low_sat > 0, now.high_sat < now.usable_sat];
-        let mut rivals = found.by.into_iter().zip(held).filter(|(_, held)| *held);
+        let mut rivals = recorded.by.into_iter().zip(held).filter(|(_, held)| *held);
         if low_sat > high_sat || !rivals.all(|(other, _)| self.outranks(member, other, now_s)) {
             return self.hear_bounds(way, (low_sat, high_sat), member, now_s);
         }
         self.apply_report(way, now_s, |entry, _| {
-            let (low_at_s, high_at_s) = (now_s, now_s);
-            entry.bound = Bound { low_sat, high_sat, low_at_s, high_at_s, ..entry.bound };
-            (entry.by, entry.stated_at_s) = ([Some(member); 2], now_s);
+            entry.bound =
+                Bound { low_sat, high_sat, low_at_s: now_s, high_at_s: now_s, ..entry.bound };
+            entry.by = [Some(member); 2];
+            entry.stated_at_s = now_s;
         });
     }
 
     /// Records a member's report that `way` could send an amount in this range at `at_s`. A
     /// conflicting liquidity bound prevails if it is our own, newer or more credible.
     pub fn hear_bounds(&mut self, way: Way, sendable_sat: (u64, u64), member: Witness, at_s: u64) {
-        let ((low_sat, high_sat), found) = (sendable_sat, self.recorded(way));
-        let (now, [low_by, high_by]) = (self.decayed(&found, at_s), found.by);
-        if low_sat > high_sat || at_s < found.stated_at_s || self.credibility(member, at_s) == 0.0 {
+        let (low_sat, high_sat) = sendable_sat;
+        let recorded = self.recorded(way);
+        let now = self.decayed(&recorded, at_s);
+        let [low_by, high_by] = recorded.by;
+        if low_sat > high_sat
+            || at_s < recorded.stated_at_s
+            || self.credibility(member, at_s) == 0.0
+        {
             return;
         }
         let wins = |other, other_at_s| at_s >= other_at_s && self.outranks(member, other, at_s);
-        let raises = low_sat <= now.high_sat || wins(high_by, found.bound.high_at_s);
-        let lowers = high_sat >= now.low_sat || wins(low_by, found.bound.low_at_s);
+        let raises = low_sat <= now.high_sat || wins(high_by, recorded.bound.high_at_s);
+        let lowers = high_sat >= now.low_sat || wins(low_by, recorded.bound.low_at_s);
         if raises {
             self.apply_report(way, at_s, |entry, now| {
                 entry.at_least(now, low_sat, Some(member), at_s)
@@ -97,10 +107,10 @@ impl Beliefs {
     /// Records that a member's payment moved `sat` over `way`. `surely` is false if a parallel
     /// channel may have carried the payment.
     pub fn hear_move(&mut self, way: Way, sat: u64, surely: bool, member: Witness, at_s: u64) {
-        let found = self.recorded(way);
+        let recorded = self.recorded(way);
         // Skip a payment older than the channel's last published balance, which includes it.
-        if at_s >= found.stated_at_s && self.credibility(member, at_s) > 0.0 {
-            let sat = sat.min(found.bound.usable_sat);
+        if at_s >= recorded.stated_at_s && self.credibility(member, at_s) > 0.0 {
+            let sat = sat.min(recorded.bound.usable_sat);
             self.apply_report(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
         }
     }
@@ -109,14 +119,15 @@ impl Beliefs {
     pub fn own_findings(&self, now_s: u64) -> impl Iterator<Item = OwnFinding> + '_ {
         let ids = self.entries.iter().filter(|(_, entry)| entry.own_at_s > 0).map(|(id, _)| *id);
         let all = ids.filter_map(|id| self.own_finding(id));
-        all.filter(move |found| now_s < found.at_s.saturating_add(FADE_S))
+        all.filter(move |finding| now_s < finding.at_s.saturating_add(FADE_S))
     }
 
     /// The liquidity of the channel `id`, if our own HTLCs have measured it.
     #[must_use]
     pub fn own_finding(&self, id: u64) -> Option<OwnFinding> {
         let entry = self.entries.get(&id).filter(|entry| entry.own_at_s > 0)?;
-        let (bound, [low_by, high_by]) = (entry.bound.now(entry.own_at_s), entry.by);
+        let bound = entry.bound.now(entry.own_at_s);
+        let [low_by, high_by] = entry.by;
         Some(OwnFinding {
             id,
             low_sat: (low_by.is_none() && bound.low_sat > 0).then_some(bound.low_sat),

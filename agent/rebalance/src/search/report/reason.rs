@@ -300,7 +300,8 @@ impl<'a> Reasons<'a> {
             let arcs = |ends: &[End], least: u64| -> Vec<u32> {
                 ends.iter().filter(|end| end.most_sat >= least).map(|end| end.arc).collect()
             };
-            let (from, to) = (arcs(&wish.from, sat), arcs(&wish.to, 1));
+            let from = arcs(&wish.from, sat);
+            let to = arcs(&wish.to, 1);
             let max_ppm = DIAGNOSIS_MAX_PPM.max(wish.max_ppm);
             let query = Query { from: &from, to: &to, max_ppm, sat, barred, now_s: *now_s };
             cheapest(map, beliefs, &query, &|route| self.settles_reason(route))

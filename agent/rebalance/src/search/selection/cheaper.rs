@@ -3,8 +3,8 @@
 //! Payments are ranked by the amount that they should move, so a cheap route on which a large HTLC
 //! has failed comes last. By then, expensive payments have used up its source or its target.
 
-use super::{Board, Choice, FINALISTS, Past};
-use crate::search::packing::{Best, Solver};
+use super::{Candidates, Choice, FINALISTS, Past};
+use crate::search::packing::{Allocation, Solver};
 use crate::search::routes::Route;
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ struct Attempt {
     saving: f64,
 }
 
-impl Board<'_> {
+impl Candidates<'_> {
     /// Enables these attempts. A dry run must not, as it takes every payment for successful.
     pub(crate) fn trying_cheaper(self, tries_cheaper: bool) -> Self {
         Self { tries_cheaper, ..self }
@@ -35,8 +35,8 @@ impl Board<'_> {
         choice: &Choice,
         past: &BTreeMap<u32, Past>,
         solver: &Solver<'_>,
-        allocations: &[Best],
-        prices: &BTreeMap<u32, f64>,
+        allocations: &[Allocation],
+        costs: &BTreeMap<u32, f64>,
     ) -> Option<Choice> {
         let target = choice.ways.last()?;
         if !self.tries_cheaper || past.get(target)?.tries < RANKED_ATTEMPTS {
@@ -44,9 +44,9 @@ impl Board<'_> {
         }
 
         let chosen = self.routes.iter().find(|route| route.ways == choice.ways)?;
-        let min_saving = MIN_SAVING * prices.get(target)? * self.wish.max_ppm as f64;
+        let min_saving = MIN_SAVING * costs.get(target)? * self.wish.max_ppm as f64;
         let mut attempts: Vec<Attempt> = (0..self.routes.len())
-            .filter_map(|route| self.attempt_instead(route, chosen, choice.sat, prices))
+            .filter_map(|route| self.attempt_instead(route, chosen, choice.sat, costs))
             .filter(|attempt| attempt.saving > min_saving)
             .collect();
         attempts.sort_by(|one, other| other.saving.total_cmp(&one.saving));
@@ -72,7 +72,7 @@ impl Board<'_> {
         route: usize,
         chosen: &Route,
         chosen_sat: u64,
-        prices: &BTreeMap<u32, f64>,
+        costs: &BTreeMap<u32, f64>,
     ) -> Option<Attempt> {
         let candidate = self.routes.get(route)?;
         if candidate.ways.last() != chosen.ways.last() || !self.is_clear(route) {
@@ -80,27 +80,32 @@ impl Board<'_> {
         }
 
         let saved_ppm = chosen.milli_ppm.checked_sub(candidate.milli_ppm)? as f64 / 1_000.0;
-        let limits = self.limits(route, prices)?;
-        let max_sat = limits.least.max(chosen_sat as f64);
-        let samples = self.drawn.len() as f64;
+        let range = self.amount_range(route, costs)?;
+        let max_sat = range.min_sat.max(chosen_sat as f64);
+        let samples = self.samples.len() as f64;
 
         let attempt = |(rank, liquidity_sat): (usize, f64)| {
             let sat = liquidity_sat.min(max_sat);
             let chance = 1.0 - rank as f64 / samples;
-            let strands_remainder = (1.0..limits.least).contains(&(limits.whole - sat));
+            let strands_remainder = (1.0..range.min_sat).contains(&(range.max_sat - sat));
             let attempt = Attempt { route, sat, chance, saving: chance * sat * saved_ppm };
-            (sat >= limits.least && !strands_remainder).then_some(attempt)
+            (sat >= range.min_sat && !strands_remainder).then_some(attempt)
         };
         let attempts = self.liquidity_quantiles(route).into_iter().enumerate().filter_map(attempt);
         attempts.max_by(|one, other| one.saving.total_cmp(&other.saving))
     }
 
-    fn expected_loss(&self, attempt: &Attempt, solver: &Solver<'_>, allocations: &[Best]) -> f64 {
+    fn expected_loss(
+        &self,
+        attempt: &Attempt,
+        solver: &Solver<'_>,
+        allocations: &[Allocation],
+    ) -> f64 {
         let Attempt { route, sat, .. } = *attempt;
-        let samples = self.drawn.iter().zip(allocations).zip(self.liquidity(route));
-        let losses = samples
-            .filter(|(_, liquidity_sat)| *liquidity_sat >= sat)
-            .map(|((limits, best), _)| self.lost_value(solver, route, sat, limits, best));
-        losses.sum::<f64>() / self.drawn.len() as f64
+        let samples = self.samples.iter().zip(allocations).zip(self.liquidity(route));
+        let successes = samples.filter(|(_, liquidity_sat)| *liquidity_sat >= sat);
+        let losses =
+            successes.map(|((limits, best), _)| self.lost_value(solver, route, sat, limits, best));
+        losses.sum::<f64>() / self.samples.len() as f64
     }
 }

@@ -26,7 +26,9 @@ impl Session<'_> {
         if !std::mem::take(&mut self.stale) {
             return;
         }
-        (self.fresh, self.affected) = (true, 0);
+        self.fresh = true;
+        self.affected = 0;
+
         let targets = self.targets();
         self.active_targets = targets.iter().map(|end| end.arc).collect();
         self.routes = self.search(&self.now.beliefs, &targets);
@@ -47,10 +49,11 @@ impl Session<'_> {
             let is_last_resort = self.suspects.last_resort.contains(target);
             by_terms.entry(SearchTerms { max_ppm, is_last_resort }).or_default().push(*target);
         }
+
+        // The best routes depend on the amount, so search at a small, a medium and the whole one.
         let least = wish.least_sat.min(whole);
-        for sat in
-            BTreeSet::from([least, least.saturating_mul(whole).isqrt().max(whole / 8), whole])
-        {
+        let medium = least.saturating_mul(whole).isqrt().max(whole / 8);
+        for sat in BTreeSet::from([least, medium, whole]) {
             let from = wish.from.iter().filter(free).filter(|end| end.most_sat >= sat / 2);
             let from: Vec<u32> = from.map(|end| end.arc).collect();
             for (terms, to) in &by_terms {

@@ -22,7 +22,9 @@ impl Session<'_> {
             Outcome::Failed { at, .. } => *at,
             Outcome::Hangs | Outcome::NotSent(_) => 0,
         };
-        let (now_s, paid) = (self.now_s(), matches!(outcome, Outcome::Paid(_)));
+        let now_s = self.now_s();
+        let paid = matches!(outcome, Outcome::Paid(_));
+
         let Start { map, beliefs, wish, barred, .. } = &mut self.now;
         for way in choice.ways.iter().take(passed) {
             let alike: Vec<_> = map

@@ -24,7 +24,7 @@ use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::{Hop, RoutingGraph};
 use crate::search::report::RunOutcome;
 use crate::search::routes::{MAX_DELTA, Route};
-use crate::search::selection::{Board, Choice, End, Past, Sight, Weights, Wish};
+use crate::search::selection::{Candidates, Choice, End, NetworkView, Past, Weights, Wish};
 use crate::search::stuck::PendingRoute;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -132,9 +132,13 @@ pub struct Session<'a> {
     spent_msat: u64,
     /// Fees of a dry run, which are not in the journal.
     dry_run_fees_msat: u64,
+    /// By channel direction: the amount of our HTLCs in flight, in sat.
     held: BTreeMap<u32, u64>,
+    /// By target channel.
     past: BTreeMap<u32, Past>,
+    /// The routes that broke a fee, HTLC or CLTV limit when they were priced.
     rejected_routes: BTreeSet<Vec<u32>>,
+    /// By channel direction: the number of policy updates that failures have carried.
     corrected: BTreeMap<u32, u8>,
     routes: Vec<Route>,
     /// The candidate routes found when other members' liquidity reports are ignored.
@@ -147,8 +151,11 @@ pub struct Session<'a> {
     given_up: BTreeSet<u32>,
     /// By target channel: the number of payments that arrived over another channel instead.
     wrong_arrivals: BTreeMap<u32, u8>,
+    /// The number of candidate routes that payment results have affected since the last search.
     affected: usize,
+    /// Whether the route search must be repeated before the next payment.
     stale: bool,
+    /// Whether no payment has ended since the last route search.
     fresh: bool,
     rules: Rules,
     stop: Stop,
@@ -309,7 +316,8 @@ impl<'a> Session<'a> {
     /// The current limit on concurrent HTLCs. The first attempts are sequential, so that each
     /// benefits from the previous result; the limit then grows to speed up a long run.
     fn in_flight_limit(&self) -> usize {
-        let more = self.tries.len().checked_div(self.now.weights.wider).unwrap_or(MAX_IN_FLIGHT);
+        let attempts_per_slot = self.now.weights.attempts_per_slot;
+        let more = self.tries.len().checked_div(attempts_per_slot).unwrap_or(MAX_IN_FLIGHT);
         if self.verifying { 1 } else { more.saturating_add(1).min(MAX_IN_FLIGHT) }
     }
 
@@ -347,21 +355,28 @@ impl<'a> Session<'a> {
 
     fn choose(&self, beliefs: &Beliefs, routes: &[Route], tries_cheaper: bool) -> Option<Choice> {
         let Start { map, wish, weights, .. } = &self.now;
-        let sight = Sight { map, beliefs, held: &self.held, now_s: self.now_s() };
+        let view = NetworkView { map, beliefs, held: &self.held, now_s: self.now_s() };
         let lowest_sat = self.rules.lowest_sat.unwrap_or(wish.least_sat);
-        let board = Board::new(sight, wish, routes, *weights).trying_cheaper(tries_cheaper);
-        board.limited(map, &self.rules.fees, lowest_sat).choose(&self.past)
+        let candidates =
+            Candidates::new(view, wish, routes, *weights).trying_cheaper(tries_cheaper);
+        candidates.with_fee_limits(map, &self.rules.fees, lowest_sat).choose(&self.past)
     }
 
     /// Reduces a payment to the largest amount whose fee fits `left_msat`. It bisects, because base
     /// fees do not scale with the amount.
     fn fit_to_budget(&self, mut choice: Choice, left_msat: u64) -> Option<Ready> {
-        let (mut low, mut high, mut best) = (self.now.wish.least_sat.max(1), choice.sat, None);
+        let mut low = self.now.wish.least_sat.max(1);
+        let mut high = choice.sat;
+        let mut best = None;
+
         while low < high {
             choice.sat = low.midpoint(high);
             match self.price(&choice) {
                 Some(ready) if ready.fee_msat > left_msat => high = choice.sat,
-                ready => (low, best) = (choice.sat + 1, ready.or(best)),
+                ready => {
+                    low = choice.sat + 1;
+                    best = ready.or(best);
+                }
             }
         }
         best
@@ -384,14 +399,14 @@ impl<'a> Session<'a> {
     fn price(&self, choice: &Choice) -> Option<Ready> {
         let msat = choice.sat.checked_mul(1_000)?;
         let max_ppm = self.rules.fees.of_route(&choice.ways, self.now.wish.max_ppm)?;
-        let most = u128::from(msat) * u128::from(max_ppm) / 1_000_000;
+        let max_fee_msat = u128::from(msat) * u128::from(max_ppm) / 1_000_000;
         [true, false].into_iter().find_map(|safe| {
             let hops = self.now.map.price(&choice.ways, msat, FINAL_CLTV_DELTA, safe)?;
             // A node may have raised its CLTV delta since the route was found.
             let first = hops.first().filter(|hop| hop.delta <= MAX_DELTA + FINAL_CLTV_DELTA)?;
             let fee_msat = first.amount_msat.checked_sub(msat)?;
             let choice = choice.clone();
-            (u128::from(fee_msat) <= most).then_some(Ready { choice, hops, fee_msat })
+            (u128::from(fee_msat) <= max_fee_msat).then_some(Ready { choice, hops, fee_msat })
         })
     }
 
@@ -413,10 +428,11 @@ impl<'a> Session<'a> {
         self.dry_run_fees_msat = self.dry_run_fees_msat.saturating_add(*fee_msat);
         self.count(choice, true);
         self.learn(choice, &outcome);
-        let (ways, sat, fee_msat) = (choice.ways.clone(), choice.sat, *fee_msat);
-        let one = Try { ways, sat, fee_msat, outcome, at_ms: 0 };
-        (self.on_attempt)(&self.now.map, &one);
-        self.tries.push(one);
+
+        let ways = choice.ways.clone();
+        let attempt = Try { ways, sat: choice.sat, fee_msat: *fee_msat, outcome, at_ms: 0 };
+        (self.on_attempt)(&self.now.map, &attempt);
+        self.tries.push(attempt);
         self.fresh = false;
     }
 
@@ -468,7 +484,8 @@ impl<'a> Session<'a> {
     /// The channels over which a payment may arrive. With non-strict forwarding the peer may use a
     /// parallel channel, which must be a substitute or a target that also needs the amount.
     fn arrivals(&self, choice: &Choice) -> Vec<u64> {
-        let (map, wish) = (&self.now.map, &self.now.wish);
+        let map = &self.now.map;
+        let wish = &self.now.wish;
         let last = choice.ways.last().and_then(|way| map.arc(*way));
         let wants = |end: &&End| end.most_sat >= choice.sat;
         let others = wish.to.iter().filter(wants).filter_map(|end| map.arc(end.arc));
@@ -559,9 +576,9 @@ impl<'a> Session<'a> {
         }
 
         let at_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let one = Try { ways: choice.ways, sat: choice.sat, fee_msat, outcome, at_ms };
-        (self.on_attempt)(&self.now.map, &one);
-        self.tries.push(one);
+        let attempt = Try { ways: choice.ways, sat: choice.sat, fee_msat, outcome, at_ms };
+        (self.on_attempt)(&self.now.map, &attempt);
+        self.tries.push(attempt);
         self.fresh = false;
         Ok(())
     }

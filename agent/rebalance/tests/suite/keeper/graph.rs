@@ -125,7 +125,8 @@ async fn a_failed_refresh_is_retried_after_growing_pauses_until_the_graph_is_too
 
 #[tokio::test(start_paused = true)]
 async fn a_channel_that_the_graph_lacks_does_not_have_it_read_in_every_pass() {
-    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
     world.unlisted.store(world.with("cyd").await.id, Ordering::Relaxed);
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     keeper.graph_s = 100;
@@ -141,7 +142,8 @@ async fn a_channel_that_the_graph_lacks_does_not_have_it_read_in_every_pass() {
 async fn a_reused_route_search_quotes_what_a_new_one_does() {
     let mut passes = Vec::new();
     for graph_s in [0, 3_600] {
-        let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+        let world = World::new(&[("cyd", 100_000)]);
+        let directory = tempfile::tempdir().unwrap();
         let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
         keeper.graph_s = graph_s;
         let before = pass(&mut keeper, &world, NOW).await;

@@ -87,9 +87,11 @@ fn methods(proposals: &[Proposal]) -> BTreeSet<Method> {
 
 #[tokio::test(start_paused = true)]
 async fn the_group_goes_first_at_no_more_than_the_cost_alone_and_for_one_epoch() {
-    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let (mut member, cyd) = (Member::new(&world).await, world.with("cyd").await);
+    let mut member = Member::new(&world).await;
+    let cyd = world.with("cyd").await;
     assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
     let bids = member.offer_for(&cyd).unwrap().receive.clone();
 
@@ -108,14 +110,17 @@ async fn the_group_goes_first_at_no_more_than_the_cost_alone_and_for_one_epoch()
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_observer() {
-    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Suggest), directory.path());
-    let (mut member, cyd) = (Member::new(&world).await, world.with("cyd").await);
+    let mut member = Member::new(&world).await;
+    let cyd = world.with("cyd").await;
     member.pass(&mut keeper, false).await;
     let free = &member.offer_for(&cyd).unwrap().receive;
     assert!(free.total_sat() > 0 && whole_msat(free) == 0, "{free:?}");
 
-    let (approvals, policy) = (Arc::clone(&keeper.approvals), keeper.approvals.policy());
+    let approvals = Arc::clone(&keeper.approvals);
+    let policy = keeper.approvals.policy();
     let id =
         serde_json::json!(approvals.proposals())["approvals"][0]["id"].as_str().unwrap().to_owned();
     let approved = approvals.resolve(&id, true, NOW).unwrap();
@@ -139,9 +144,11 @@ async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_obser
 
 #[tokio::test(start_paused = true)]
 async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_target_its_fee_limit() {
-    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let (mut member, cyd) = (Member::new(&world).await, world.with("cyd").await);
+    let mut member = Member::new(&world).await;
+    let cyd = world.with("cyd").await;
     let mut policy = Policy::clone(&keeper.approvals.policy());
     policy.enforce_target = true;
     keeper.approvals.set_policy(policy.clone());
@@ -149,8 +156,8 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
     let (source, offer) = member.offers.peers.iter().find(|it| it.1.send.total_sat() > 0).unwrap();
     assert_eq!(offer.send.iter().map(|tier| tier.price_ppm).collect::<Vec<_>>(), [0, 1_000]);
 
-    let (source, mut settings) = (*source, ChannelSettings::default());
-    settings.never_source = Some(true);
+    let source = *source;
+    let mut settings = ChannelSettings { never_source: Some(true), ..ChannelSettings::default() };
     policy.settings.insert_peer(&source, settings);
     keeper.approvals.set_policy(policy.clone());
     member.terms.public.remove(&cyd.id);
@@ -167,15 +174,16 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
 
 #[tokio::test(start_paused = true)]
 async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
-    let (world, directory) = (World::new(&[]), tempfile::tempdir().unwrap());
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let (mut member, peer) = (Member::new(&world).await, world.with("ada").await.peer);
+    let mut member = Member::new(&world).await;
+    let peer = world.with("ada").await.peer;
     let mut parallel = debal_rebalance::engine::Payer::channels(&world).await.unwrap();
     parallel.retain(|channel| channel.peer == peer);
     parallel.sort_by_key(|channel| channel.local_sat);
-    let (mut policy, mut settings) =
-        (Policy::clone(&keeper.approvals.policy()), ChannelSettings::default());
-    settings.never_target = Some(true);
+    let mut policy = Policy::clone(&keeper.approvals.policy());
+    let settings = ChannelSettings { never_target: Some(true), ..ChannelSettings::default() };
     policy.settings.insert_channel(parallel[1].id, settings);
     // Otherwise the full channel would cover its need.
     let own_target = ChannelSettings { target_ppm: Some(500_000), ..ChannelSettings::default() };

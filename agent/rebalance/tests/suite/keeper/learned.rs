@@ -14,7 +14,8 @@ fn constant(output: f32) -> NeedModel {
 
 #[tokio::test(start_paused = true)]
 async fn a_model_that_only_advises_changes_no_proposal() {
-    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     let by_rule = pass(&mut keeper, &world, NOW).await;
     keeper.approvals.set_advisor(Advisor::advising(constant(-9.0)));
@@ -29,7 +30,8 @@ async fn a_model_that_only_advises_changes_no_proposal() {
 #[tokio::test(start_paused = true)]
 async fn the_greediest_model_stays_within_targets_settings_and_budgets() {
     let world = World::new(&[("cyd", 200_000), ("eve", 200_000)]);
-    let (cyd, eve) = (world.with("cyd").await, world.with("eve").await);
+    let cyd = world.with("cyd").await;
+    let eve = world.with("eve").await;
     let directory = tempfile::tempdir().unwrap();
     let terms = Terms { day_msat: 60_000, fee_max_ppm: 700, ..terms(Mode::Act) };
     let (mut keeper, _) = keeper(&world, terms, directory.path());

@@ -228,7 +228,8 @@ impl StateSource for Past<'_> {
             "time_lock_delta": 80, "min_htlc_msat": 1_000, "max_htlc_msat": 990_000_000_000_u64 });
         let limits = json!({ "chan_reserve_sat": 10_000, "min_htlc_msat": 1,
             "max_pending_amt_msat": 990_000_000_000_u64 });
-        let (mut channels, mut forwards) = (Vec::new(), Vec::new());
+        let mut channels = Vec::new();
+        let mut forwards = Vec::new();
         for channel in self.world.channels().await.unwrap() {
             let id = ChannelId(channel.id).to_string();
             channels.push(json!({ "chan_id": id, "remote_pubkey": "02", "active": true,
@@ -356,7 +357,9 @@ async fn acting_refills_what_sells_and_takes_nobody_below_its_floor() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let before = world.locals().await;
-    let (mut moved, mut spent, mut now_s) = (0, 0, NOW);
+    let mut moved = 0;
+    let mut spent = 0;
+    let mut now_s = NOW;
     for _ in 0..12 {
         let found = pass(&mut keeper, &world, now_s).await;
         let Some(best) = found.first() else { break };
@@ -368,7 +371,8 @@ async fn acting_refills_what_sells_and_takes_nobody_below_its_floor() {
     assert!(spent <= terms(Mode::Act).day_msat && spent > 0);
     let after = world.locals().await;
     for channel in world.network.channels().await.unwrap() {
-        let (was, is) = (before[&channel.id], after[&channel.id]);
+        let was = before[&channel.id];
+        let is = after[&channel.id];
         let half = channel.capacity_sat / 2;
         // What leaves carries the fee as well.
         assert!(is >= was || is + 2_000 >= half, "{was} {is} of {}", channel.capacity_sat);
@@ -484,7 +488,8 @@ fn set(keeper: &LiquidityManager<'_>, channel: u64, change: impl FnOnce(&mut Cha
 
 #[tokio::test(start_paused = true)]
 async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
-    let (world, directory) = (World::new(&[]), tempfile::tempdir().unwrap());
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let cyd = world.with("cyd").await;
     let target_sat = Some(cyd.local_sat + 300_000);

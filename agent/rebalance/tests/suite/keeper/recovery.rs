@@ -37,7 +37,8 @@ async fn no_budget_is_exceeded_at_whatever_moment_the_keeper_is_killed() {
     let mut paid_unseen = 0;
     // A hop takes 150 ms: each budget meets a kill in every step of a payment.
     for (after_ms, terms) in (10..1_200).step_by(50).zip(tight.into_iter().cycle()) {
-        let (world, directory) = (World::new(&[("cyd", 300_000)]), tempfile::tempdir().unwrap());
+        let world = World::new(&[("cyd", 300_000)]);
+        let directory = tempfile::tempdir().unwrap();
         let fortune = async || world.locals().await.values().sum::<u64>();
         let had = fortune().await;
         for life in 0..3 {

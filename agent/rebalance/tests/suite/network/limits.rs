@@ -10,7 +10,8 @@ use debal_rebalance::search::targets::{Aim, NamedRequest};
 
 /// Options in which the channel on this line of the network has settings of its own.
 fn with_channel(line: u64, change: fn(&mut ChannelSettings)) -> Options {
-    let (mut options, mut own) = (Options::default(), ChannelSettings::default());
+    let mut options = Options::default();
+    let mut own = ChannelSettings::default();
     change(&mut own);
     options.settings.insert_channel(channel_id(line), own);
     options
@@ -43,10 +44,12 @@ async fn settings_keep_channels_out_even_when_they_are_named() {
         |own| own.min_age_blocks = Some(4_320),
     ];
     for change in changes {
-        let (network, options) = (Network::new(&star(2, 0)), with_channel(2, change));
+        let network = Network::new(&star(2, 0));
+        let options = with_channel(2, change);
         let done = run_with(&network, &half(300), &options).await;
         assert!(moved_to(&done, "p0") == 0 && moved_to(&done, "p1") > 330_000, "{done:?}");
-        let (ask, terms) = (NamedRequest { to: words("p0"), ..half(300) }, Terms::default());
+        let ask = NamedRequest { to: words("p0"), ..half(300) };
+        let terms = Terms::default();
         let named = rebalance_at(&network, &ask, &terms, &options, 1, &mut |_, _, _| {}).await;
         assert_eq!(named.unwrap_err().code, 3);
     }
@@ -63,7 +66,8 @@ async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
         max_ppm: 300,
         avoid: vec![],
     };
-    let (mut ceiling, mut floor) = (Options::default(), Options::default());
+    let mut ceiling = Options::default();
+    let mut floor = Options::default();
     (ceiling.ceiling_percent, floor.floor_percent) = (Some(25), Some(50));
     let mut lines = star(1, 0);
     for (ask, options, source_sat, most_sat) in [
@@ -72,7 +76,8 @@ async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
         (fixed, floor, 45_203_000, 199_980),
     ] {
         lines[0].local_sat = source_sat;
-        let (network, mut moved) = (Network::new(&lines), 0);
+        let network = Network::new(&lines);
+        let mut moved = 0;
         for _ in 0..4 {
             moved += run_with(&network, &ask, &options).await.moved_sat;
         }
@@ -86,7 +91,8 @@ async fn the_fee_limit_follows_the_rates_of_target_and_source() {
     let mut lines = star(2, 0);
     (lines[2].policies[0].ppm, lines[4].policies[0].ppm) = (150, 400);
     lines[0].policies[0].ppm = 120;
-    let (mut ratio, mut lost) = (Options::default(), Options::default());
+    let mut ratio = Options::default();
+    let mut lost = Options::default();
     ratio.fee_ratio_ppm = Some(500_000);
     (lost.fee_ratio_ppm, lost.lost_profit) = (Some(500_000), true);
     for (options, refilled) in [

@@ -89,7 +89,9 @@ async fn optimum(network: &Network, max_ppm: u64) -> Best {
 
 #[tokio::test(start_paused = true)]
 async fn one_command_comes_near_the_optimum_that_knows_every_balance() {
-    let (mut reached, mut possible, mut htlcs) = (0.0, 0.0, 0);
+    let mut reached = 0.0;
+    let mut possible = 0.0;
+    let mut htlcs = 0;
     for (name, network) in networks() {
         let most = optimum(&network, 1_000).await;
         let done = run(&network, &half(1_000), &Terms::default()).await;
@@ -127,7 +129,8 @@ async fn who_is_excepted_on_one_side_still_serves_on_the_other() {
         let rows = plan.channels.iter().filter(|row| row.role == role);
         rows.map(|row| row.channel.clone()).collect()
     };
-    let (pays, paid) = (ends(&all, "pays")[0].clone(), ends(&all, "is paid")[0].clone());
+    let pays = ends(&all, "pays")[0].clone();
+    let paid = ends(&all, "is paid")[0].clone();
     let ask = NamedRequest { from: vec![format!("!{pays}"), format!("!{paid}")], ..half(300) };
     let less = run(&network, &ask, &terms).await;
     assert!(!ends(&less, "pays").contains(&pays), "{less:?}");
@@ -295,7 +298,8 @@ impl Payer for Wrong {
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let last = payment.hops.last().unwrap().id;
         let delay = self.slow.filter(|(channel, _)| *channel == last).unwrap_or_default().1;
-        let (network, payment) = (self.network.clone(), payment.clone());
+        let network = self.network.clone();
+        let payment = payment.clone();
         let sent = tokio::spawn(async move {
             tokio::time::sleep(delay).await;
             network.send(&payment).await
@@ -401,8 +405,8 @@ async fn a_stopped_run_ends_within_seconds_and_leaves_nothing_held() {
         let slow = Some((channel_id(2), Duration::from_secs(delay_s)));
         let node = Wrong { network: Network::new(&star(1, 0)), slow, ..Wrong::new(|_| {}) };
         let before: u64 = balances(&node.network).await.iter().sum();
-        let (stop, mut options) = (Stop::new(), Options::default());
-        options.stop = Some(stop.clone());
+        let stop = Stop::new();
+        let options = Options { stop: Some(stop.clone()), ..Options::default() };
         let request = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             stop.request();

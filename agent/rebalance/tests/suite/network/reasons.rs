@@ -35,8 +35,8 @@ async fn the_needed_limit_is_the_smallest_that_moves_the_amount() {
     assert_eq!(reason(&plan(&triangle(0, 50), &half(20)).await).needs_ppm, Some(101));
     for (base_msat, ppm) in [(0, 50), (0, 777), (1_000, 50), (1_000, 499), (25_000, 15)] {
         for aim in [Aim::Share(50), Aim::Amount(300_000), Aim::Amount(7_000)] {
-            let (lines, ask) =
-                (triangle(base_msat, ppm), |max_ppm| NamedRequest { aim, ..half(max_ppm) });
+            let lines = triangle(base_msat, ppm);
+            let ask = |max_ppm| NamedRequest { aim, ..half(max_ppm) };
             let needs = reason(&plan(&lines, &ask(20)).await).needs_ppm.unwrap();
             let done = run(&Network::new(&lines), &ask(needs), &Terms::default()).await;
             assert_eq!(done.moved_sat, done.wished_sat, "{base_msat} {ppm} {aim:?}: {done:?}");

@@ -59,8 +59,10 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
     std::fs::write(&file, text).unwrap();
     let (directory, port) = lab.place(0);
     let ring = |command: &str, more: &[&str]| {
-        let (grpc, state) = (format!("127.0.0.1:{port}"), listed.path().display().to_string());
-        let (file, directory) = (file.display().to_string(), directory.display().to_string());
+        let grpc = format!("127.0.0.1:{port}");
+        let state = listed.path().display().to_string();
+        let file = file.display().to_string();
+        let directory = directory.display().to_string();
         let node = ["--lnddir", &directory, "--network", "regtest", "--grpc", &grpc];
         let state = if command == "balance" { vec!["--state-dir", &state] } else { vec![] };
         let words = [command, &file].into_iter().chain(node).chain(state);

@@ -9,14 +9,14 @@ use crate::search::graph::{Arc, RoutingGraph};
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLists<T> {
     /// The offset of each node's list in `items`, followed by the total length.
-    starts: Vec<usize>,
+    starts: Box<[usize]>,
     items: Vec<T>,
 }
 
 impl<T> NodeLists<T> {
     /// Calls `append` for each node in turn, which adds that node's items to the vector.
     fn build(nodes: usize, mut append: impl FnMut(u32, &mut Vec<T>)) -> Self {
-        let mut starts = vec![0; nodes + 1];
+        let mut starts = vec![0; nodes + 1].into_boxed_slice();
         let mut items = Vec::new();
         for node in 0..nodes {
             append(node as u32, &mut items);
@@ -31,8 +31,7 @@ impl<T> NodeLists<T> {
 
     /// The list of a node of the graph.
     pub fn of(&self, node: u32) -> &[T] {
-        let starts = self.starts.as_slice();
-        &self.items[starts[node as usize]..starts[node as usize + 1]]
+        &self.items[self.starts[node as usize]..self.starts[node as usize + 1]]
     }
 }
 

@@ -79,11 +79,11 @@ impl Solver<'_> {
 
 /// The liquidity that one unit of a column consumes in each constraint. Only a few dozen of several
 /// hundred rows are affected, so those are listed.
-struct Rates {
+struct Rates<'a> {
     /// All zero between two pivots.
     by_row: Box<[f64]>,
-    /// The rows that may be nonzero, in any order and with repetitions.
-    touched: Vec<usize>,
+    /// The matrix columns that were added up. Only their rows can be nonzero.
+    touched: Vec<&'a [(u32, f64)]>,
 }
 
 /// A route in the basis, with its row of the simplex dictionary.
@@ -148,23 +148,21 @@ impl<'a> Tableau<'a> {
     }
 
     /// Fills `rates` with the liquidity that one unit of `column` consumes in each constraint.
-    fn rates(&self, column: usize, rates: &mut Rates) {
+    fn rates(&self, column: usize, rates: &mut Rates<'a>) {
         let entering = self.nonbasic.get(column).map(|variable| (*variable, 1.0));
         let basic = self.basic.iter().map(|basic| (basic.route, -at(&basic.cells, column)));
         for (route, factor) in basic.chain(entering).filter(|(_, factor)| *factor != 0.0) {
-            for (row, part) in self.solver.uses(route) {
-                let row = *row as usize;
-                if row < rates.by_row.len() {
-                    rates.by_row[row] += factor * part;
-                    rates.touched.push(row);
-                }
+            let uses = self.solver.uses(route);
+            for (row, part) in uses {
+                rates.by_row[*row as usize] += factor * part;
             }
+            rates.touched.push(uses);
         }
     }
 
     /// The simplex ratio test: the basic variable that reaches zero first as the variable of
     /// `column` grows, and the size of that step. A route wins a tie, and otherwise the first row.
-    fn leaving(&self, column: usize, rates: &Rates) -> Option<(usize, f64)> {
+    fn leaving(&self, column: usize, rates: &Rates<'_>) -> Option<(usize, f64)> {
         let mut best: Option<(usize, f64)> = None;
         for basic in &self.basic {
             let rate = at(&basic.cells, column);
@@ -173,21 +171,33 @@ impl<'a> Tableau<'a> {
             }
         }
 
-        for &row in rates.touched.iter().filter(|row| rates.by_row[**row] > EPSILON) {
-            let slack = self.nonbasic.len() + row;
-            let step = self.slacks[row] / rates.by_row[row];
-            if best.is_none_or(|(other, least)| step < least || (step == least && slack < other)) {
-                best = Some((slack, step));
+        for &uses in &rates.touched {
+            for (row, _) in uses {
+                let row = *row as usize;
+                if rates.by_row[row] <= EPSILON {
+                    continue;
+                }
+
+                let slack = self.nonbasic.len() + row;
+                let step = self.slacks[row] / rates.by_row[row];
+                if best
+                    .is_none_or(|(other, least)| step < least || (step == least && slack < other))
+                {
+                    best = Some((slack, step));
+                }
             }
         }
         best
     }
 
     /// Raises the variable of `column` by `step`, and resets `rates` to zero.
-    fn advance(&mut self, column: usize, step: f64, rates: &mut Rates) {
-        for &row in &rates.touched {
-            self.slacks[row] = (self.slacks[row] - step * rates.by_row[row]).max(0.0);
-            rates.by_row[row] = 0.0;
+    fn advance(&mut self, column: usize, step: f64, rates: &mut Rates<'_>) {
+        for &uses in &rates.touched {
+            for (row, _) in uses {
+                let row = *row as usize;
+                self.slacks[row] = (self.slacks[row] - step * rates.by_row[row]).max(0.0);
+                rates.by_row[row] = 0.0;
+            }
         }
         rates.touched.clear();
 

@@ -152,11 +152,23 @@ impl<'a> Penalties<'a> {
     }
 }
 
-/// An entry of a priority queue: a node or a label, with its cost. The lower index wins a tie.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Queued {
-    cost: u64,
-    index: usize,
+/// A priority queue of node or label indices, by ascending cost. The lower index wins a tie.
+#[derive(Default)]
+struct Queue {
+    /// Cost and index are packed into one integer, which compares without a branch.
+    heap: BinaryHeap<Reverse<u128>>,
+}
+
+impl Queue {
+    fn push(&mut self, cost: u64, index: usize) {
+        self.heap.push(Reverse((u128::from(cost) << 64) | index as u128));
+    }
+
+    /// Removes the best entry, and returns its cost and index.
+    fn pop(&mut self) -> Option<(u64, usize)> {
+        let Reverse(packed) = self.heap.pop()?;
+        Some(((packed >> 64) as u64, packed as u64 as usize))
+    }
 }
 
 /// Dijkstra's algorithm: the lowest sum of fees and penalties from any node in `starts` to each
@@ -172,13 +184,13 @@ fn lowest_costs(
     let initial = |node: usize| if links.of(node as u32).is_empty() { 0 } else { UNREACHABLE };
     let mut lowest: Box<[u64]> = (0..links.nodes()).map(initial).collect();
 
-    let mut queue = BinaryHeap::new();
+    let mut queue = Queue::default();
     for node in starts {
         lowest[*node as usize] = 0;
-        queue.push(Reverse(Queued { cost: 0, index: *node as usize }));
+        queue.push(0, *node as usize);
     }
 
-    while let Some(Reverse(Queued { cost, index: node })) = queue.pop() {
+    while let Some((cost, node)) = queue.pop() {
         if lowest[node] < cost {
             continue;
         }
@@ -193,7 +205,7 @@ fn lowest_costs(
             let cost = cost.saturating_add(penalty(link.arc));
             if cost < lowest[next] {
                 lowest[next] = cost;
-                queue.push(Reverse(Queued { cost, index: next }));
+                queue.push(cost, next);
             }
         }
     }
@@ -332,18 +344,22 @@ impl Search<'_> {
 
         // Each visit of a source channel's peer completes at most one route over that channel.
         let max_routes = MAX_ROUTES.min(self.predecessors.sources.len() * usize::from(MAX_VISITS));
-        let mut queue = BinaryHeap::from([self.queued(0)]);
+
         let mut visits: Box<[u8]> = vec![0; self.map.nodes()].into();
         let mut routes = Vec::new();
+        let mut queue = Queue::default();
+        queue.push(0, 0);
 
         for _ in 0..MAX_STEPS {
             if routes.len() == max_routes {
                 break;
             }
-            let Some(Reverse(Queued { index, .. })) = queue.pop() else { break };
+            let Some((_, index)) = queue.pop() else { break };
             let label = self.labels[index];
-            if self.labels.get(index + 1).is_some_and(|next| next.parent == label.parent) {
-                queue.push(self.queued(index + 1));
+            if let Some(next) = self.labels.get(index + 1)
+                && next.parent == label.parent
+            {
+                queue.push(next.total_cost, index + 1);
             }
 
             if label.sender == self.map.me() {
@@ -364,15 +380,11 @@ impl Search<'_> {
 
             let first_child = self.labels.len();
             self.extend(index, target);
-            if first_child < self.labels.len() {
-                queue.push(self.queued(first_child));
+            if let Some(child) = self.labels.get(first_child) {
+                queue.push(child.total_cost, first_child);
             }
         }
         routes
-    }
-
-    fn queued(&self, index: usize) -> Reverse<Queued> {
-        Reverse(Queued { cost: self.labels[index].total_cost, index })
     }
 
     /// The labels from `first` to the target channel.

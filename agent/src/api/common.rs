@@ -4,7 +4,7 @@
 
 use super::channel_id;
 use crate::error::ApiError;
-use crate::fees::undo::{UndoError, take_back};
+use crate::fees::undo::{UndoError, revert_change};
 use crate::liquidity::LiquidityService;
 use crate::store::DataDir;
 use crate::{clock, task};
@@ -12,7 +12,7 @@ use debal_fees_manager::FeeNode;
 use debal_rebalance::keeper::NotOpen;
 use debal_rebalance::search::names::Names;
 use debal_types::ChannelId;
-use debal_web::Door;
+use debal_web::LoginLinks;
 use debal_web::notify::Notifier;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -99,7 +99,7 @@ pub(crate) async fn roll_back(
         let runtime = runtime.map_err(|error| failed(error.to_string()))?;
         runtime.block_on(async {
             let node = connect().await.map_err(failed)?;
-            take_back(node.as_ref(), &history, id).await.map_err(|error| {
+            revert_change(node.as_ref(), &history, id).await.map_err(|error| {
                 let kind = match error {
                     UndoError::NotOpen(_) => "not_found",
                     UndoError::Manager(_) => "failed",
@@ -125,7 +125,7 @@ pub(crate) async fn test_message(notifier: Option<&Notifier>) -> Result<Value, A
 }
 
 /// Issues a login link for the dashboard.
-pub(crate) fn web_link(door: Option<&Door>, at: Option<&str>) -> Result<Value, ApiError> {
+pub(crate) fn web_link(door: Option<&LoginLinks>, at: Option<&str>) -> Result<Value, ApiError> {
     let Some(door) = door else {
         let text = "the dashboard is disabled; start the agent with --web, or set web.listen";
         return Err(ApiError::new("unsupported", text));

@@ -9,7 +9,7 @@ use crate::liquidity::{LiquidityService, now_s};
 use crate::store::DataDir;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
 use debal_liquidity::status::{Explanation, GroupStatus, Status};
-use debal_web::Door;
+use debal_web::LoginLinks;
 use debal_web::notify::Notifier;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ pub(crate) struct DaemonApi {
     pub(crate) earlier_events: Vec<Value>,
     pub(crate) directory: PathBuf,
     /// Makes login links, if the dashboard is served.
-    pub(crate) door: Option<Door>,
+    pub(crate) door: Option<LoginLinks>,
     /// Sends notifications, if any service is configured.
     pub(crate) notifier: watch::Receiver<Option<Notifier>>,
     /// Becomes true when the operator requests a stop.

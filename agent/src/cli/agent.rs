@@ -3,7 +3,7 @@
 //! The log goes to standard error, and never contains a secret.
 
 use super::log::Log;
-use super::{Failure, Shown, locate};
+use super::{CommandOutput, Failure, locate};
 use crate::api::PAUSED;
 use crate::config::volume;
 use crate::config::{
@@ -185,7 +185,7 @@ impl Launch {
         Ok(Self { config, liquidity, check_only: args.check })
     }
 
-    pub(super) fn check(&self) -> Result<Shown, Failure> {
+    pub(super) fn check(&self) -> Result<CommandOutput, Failure> {
         let config = &self.config;
         super::log::log_filter(&config.log)?;
         let changes = self.liquidity.sources.changes()?;
@@ -222,7 +222,7 @@ impl Launch {
         let paused = if is_paused { format!("{PAUSED}\n") } else { String::new() };
         let text =
             format!("{changes}{warnings}configuration is valid: {role}, {name} mode\n{paused}");
-        Ok(Shown::new(json, text))
+        Ok(CommandOutput::new(json, text))
     }
 
     /// The parts of the rule file that this configuration leaves without effect.
@@ -239,7 +239,7 @@ impl Launch {
     pub(super) fn run(
         &self,
         agent: impl AsyncFnOnce() -> Result<(), Failure>,
-    ) -> Result<Shown, Failure> {
+    ) -> Result<CommandOutput, Failure> {
         let log = Log::start(&self.config.log)?;
         tracing::debug!(config = ?self.config, "configuration");
 
@@ -263,7 +263,7 @@ impl Launch {
             std::process::exit(failure.code.into());
         }
         outcome?;
-        Ok(Shown::new(json!({ "stopped": true }), String::new()))
+        Ok(CommandOutput::new(json!({ "stopped": true }), String::new()))
     }
 
     pub(super) async fn run_daemon(&self) -> Result<(), Failure> {

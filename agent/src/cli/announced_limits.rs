@@ -2,7 +2,7 @@
 
 use super::report::{Entry, paragraph, table};
 use super::show::sat;
-use super::{Failure, Shown, agent};
+use super::{CommandOutput, Failure, agent};
 use crate::config::{AgentConfig, Baking, LiquidityConfig, NodeAccess};
 use crate::daemon::configured_node;
 use crate::liquidity::{is_excluded, now_s};
@@ -54,7 +54,7 @@ fn failed(error: impl std::fmt::Display) -> Failure {
     Failure::failed(error.to_string())
 }
 
-pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let path = agent::existing_config(args.config, args.data_dir)?;
     let sources = agent::sources(Some(path), Vec::new());
     let config = AgentConfig::load(sources.clone())?;
@@ -117,7 +117,7 @@ fn lowered(directory: &DataDir) -> Result<Vec<Row>, Failure> {
     Ok(rows.collect())
 }
 
-fn list(config: &AgentConfig, directory: &DataDir) -> Result<Shown, Failure> {
+fn list(config: &AgentConfig, directory: &DataDir) -> Result<CommandOutput, Failure> {
     let (json, table) = show(&lowered(directory)?, "own limit sat");
     let unrecorded = unrecorded(config, directory)?;
 
@@ -131,7 +131,7 @@ fn list(config: &AgentConfig, directory: &DataDir) -> Result<Shown, Failure> {
     } else if text.is_empty() {
         text += "No limit is lowered.\n";
     }
-    Ok(Shown::new(json!({ "lowered": json, "unrecorded": unrecorded }), text))
+    Ok(CommandOutput::new(json!({ "lowered": json, "unrecorded": unrecorded }), text))
 }
 
 /// The channels whose limit has the mark and no record. There are none if the node cannot be read.
@@ -193,7 +193,7 @@ struct Restoration {
 }
 
 impl Restoration {
-    async fn run(mut self) -> Result<Shown, Failure> {
+    async fn run(mut self) -> Result<CommandOutput, Failure> {
         let history = FeeHistory::open(&self.directory.fee_history()).map_err(failed)?;
         let ids = history.channel_ids().map_err(failed)?;
         self.settings.follow_channels(|id| ids.current(id));
@@ -240,6 +240,6 @@ impl Restoration {
         text.extend(notes.iter().map(|note| paragraph(note)));
 
         let code = u8::from(read_back.iter().any(|limit| limit.error.is_some()));
-        Ok(Shown { json: json!({ "restored": restored, "notes": notes }), text, code })
+        Ok(CommandOutput { json: json!({ "restored": restored, "notes": notes }), text, code })
     }
 }

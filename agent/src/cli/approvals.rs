@@ -2,7 +2,7 @@
 
 use super::args::Target;
 use super::show::{indented, text};
-use super::{Failure, Shown, client, typed};
+use super::{CommandOutput, Failure, client, typed};
 use debal_liquidity::status::todo::{DISMISSED_DAYS, TodoItem, TodoKind};
 use debal_liquidity::status::{Proposals, Status};
 use debal_web::ControlRequest;
@@ -10,7 +10,7 @@ use debal_web::words::line;
 use serde_json::Value;
 
 /// Runs `debal approvals`, which lists the proposals in the words and order of the to-do list.
-pub fn list(target: &Target) -> Result<Shown, Failure> {
+pub fn list(target: &Target) -> Result<CommandOutput, Failure> {
     let answer = client::ask(target, &ControlRequest::Approvals)?;
     let proposals: Proposals = typed(&answer)?;
     let status: Status = typed(&client::ask(target, &ControlRequest::Status)?)?;
@@ -37,11 +37,11 @@ pub fn list(target: &Target) -> Result<Shown, Failure> {
         _ => "No approvals are pending. `debal why CHANNEL` explains a channel's state.\n",
     };
     out.push_str(next);
-    Ok(Shown::new(answer, out))
+    Ok(CommandOutput::new(answer, out))
 }
 
 /// `debal approve` and `debal decline`.
-pub fn decide(target: &Target, id: String, approve: bool) -> Result<Shown, Failure> {
+pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutput, Failure> {
     let op = if approve { ControlRequest::Approve { id } } else { ControlRequest::Decline { id } };
     let answer = client::ask(target, &op)?;
     let title = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
@@ -60,13 +60,13 @@ pub fn decide(target: &Target, id: String, approve: bool) -> Result<Shown, Failu
     };
     let label = if approve || answer["kind"] == "swap_retry" { "approved:" } else { "declined:" };
     let text = indented(9, label, &format!("{title}{outcome}"));
-    Ok(Shown::new(answer, text))
+    Ok(CommandOutput::new(answer, text))
 }
 
 /// `debal test-message`.
-pub(crate) fn test_message(target: &Target) -> Result<Shown, Failure> {
+pub(crate) fn test_message(target: &Target) -> Result<CommandOutput, Failure> {
     let answer = client::ask(target, &ControlRequest::TestMessage)?;
     let services = answer["sent"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let text = format!("sent by {}\n", services.collect::<Vec<_>>().join(", "));
-    Ok(Shown::new(answer, text))
+    Ok(CommandOutput::new(answer, text))
 }

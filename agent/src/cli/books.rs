@@ -4,7 +4,7 @@
 
 use super::filter::{HistoryCommand, Moves, Rows, Since};
 use super::routes::{self, Attempt, GroupCycles};
-use super::{Failure, Shown, paid, show};
+use super::{CommandOutput, Failure, paid, show};
 use crate::clock;
 use crate::store::reader::{HistoryReader, ON_CHAIN, REBATES, Selection, net_msat, signed};
 use comfy_table::{Cell, ContentArrangement};
@@ -56,7 +56,7 @@ impl Aliases {
 }
 
 /// Runs one of the history commands.
-pub fn run(command: HistoryCommand) -> Result<Shown, Failure> {
+pub fn run(command: HistoryCommand) -> Result<CommandOutput, Failure> {
     match command {
         HistoryCommand::Payments { direction, failed, min_sat, rows } => {
             let found = paid::payments(&rows, msat(min_sat), |row_direction, outcome| {
@@ -86,7 +86,7 @@ pub fn run(command: HistoryCommand) -> Result<Shown, Failure> {
     }
 }
 
-fn cycles(options: &Moves, kind: Option<&str>, all: bool) -> Result<Shown, Failure> {
+fn cycles(options: &Moves, kind: Option<&str>, all: bool) -> Result<CommandOutput, Failure> {
     let (records, selection) = select(options)?;
     let wanted = |row_kind: MoveKind| kind.is_none_or(|name| json!(row_kind) == name);
     let mut rows = records.rebalances(&selection, |row| wanted(row.kind))?;
@@ -130,7 +130,11 @@ fn select(options: &Moves) -> Result<(HistoryReader, Selection), Failure> {
     Ok((records, selection))
 }
 
-fn moves(options: &Rows, records: &HistoryReader, rows: Vec<MoveRow>) -> Result<Shown, Failure> {
+fn moves(
+    options: &Rows,
+    records: &HistoryReader,
+    rows: Vec<MoveRow>,
+) -> Result<CommandOutput, Failure> {
     let rows = options.newest(rows)?;
     let net = rows.iter().map(net_msat).fold(0, i64::saturating_add);
     let moved = rows.iter().map(amount_msat).fold(0, u64::saturating_add);
@@ -139,7 +143,11 @@ fn moves(options: &Rows, records: &HistoryReader, rows: Vec<MoveRow>) -> Result<
     Ok(shown(&options.since, &options.span(), &rows, &Aliases::of_peers(records), &footer))
 }
 
-fn events(options: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
+fn events(
+    options: &Rows,
+    kind: Option<&str>,
+    channel: Option<&str>,
+) -> Result<CommandOutput, Failure> {
     let target = &options.since.target;
     let directory = super::client::directory_of(target)?;
     let records = HistoryReader::open(&directory)?;
@@ -200,18 +208,18 @@ pub(super) fn shown<R: Listed>(
     rows: &[R],
     aliases: &Aliases,
     footer: &str,
-) -> Shown {
+) -> CommandOutput {
     if since.json {
         let names = R::FIELDS.iter().map(|name| name.replace(' ', "_"));
         let record = |row: &R| names.clone().zip(row.fields()).collect::<Value>();
-        return Shown::new(rows.iter().map(record).collect(), String::new());
+        return CommandOutput::new(rows.iter().map(record).collect(), String::new());
     }
     if since.csv {
-        return Shown::new(Value::Null, csv(rows));
+        return CommandOutput::new(Value::Null, csv(rows));
     }
     if rows.is_empty() {
         let [from, to] = [span.start, span.end.min(clock::unix_ms())].map(clock::date_time);
-        return Shown::new(Value::Null, format!("no records from {from} to {to} UTC\n"));
+        return CommandOutput::new(Value::Null, format!("no records from {from} to {to} UTC\n"));
     }
 
     let mut table = show::table(R::COLUMNS);
@@ -222,7 +230,7 @@ pub(super) fn shown<R: Listed>(
     for row in rows {
         table.add_row(row.cells(aliases));
     }
-    Shown::new(Value::Null, format!("{}\n{footer}", table.trim_fmt()))
+    CommandOutput::new(Value::Null, format!("{}\n{footer}", table.trim_fmt()))
 }
 
 /// Formats an amount in sat, with its msat as decimals.

@@ -2,7 +2,7 @@
 
 use super::args::Target;
 use super::show::{list, number, right, table, text, thousands};
-use super::{Failure, Shown, client};
+use super::{CommandOutput, Failure, client};
 use comfy_table::Cell;
 use debal_web::ControlRequest;
 use debal_web::words;
@@ -30,7 +30,7 @@ fn alias(value: &Value) -> Cell {
 
 pub(super) fn rebates(
     RebatesArgs { settle, clear, target }: RebatesArgs,
-) -> Result<Shown, Failure> {
+) -> Result<CommandOutput, Failure> {
     let answer = client::ask(&target, &ControlRequest::Rebates { settle, clear })?;
     let mut accounts_table =
         table(&["member", "owes you", "you owe", "disputed", "credit used", "state"]);
@@ -65,7 +65,7 @@ pub(super) fn rebates(
         // In a group the payment goes on in the background.
         code |= u8::from(account["unsettled"]["reason"] != "pending");
     }
-    Ok(Shown { json: answer, text, code })
+    Ok(CommandOutput { json: answer, text, code })
 }
 
 fn tiers(tiers: &[Value]) -> Cell {

@@ -1,6 +1,6 @@
 //! `debal doctor`: runs the node checks and prints their findings.
 
-use super::{Failure, Shown, agent};
+use super::{CommandOutput, Failure, agent};
 use crate::config::{AgentConfig, LiquidityConfig};
 use crate::doctor::{Check, Doctor, Finding, Probes, Severity};
 use serde_json::json;
@@ -28,7 +28,7 @@ pub struct Args {
     lnd_conf: Option<PathBuf>,
 }
 
-pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let sources = agent::sources(args.config.or(args.data_dir.map(agent::config_of)), args.set);
     let config = AgentConfig::load(sources.clone())?;
     let mut doctor = Doctor::new(&config, &LiquidityConfig::load(&sources)?).ok_or_else(|| {
@@ -53,7 +53,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
 
     let ok = findings.iter().all(|finding| finding.severity != Severity::Error);
     let text = findings.iter().map(row).collect();
-    Ok(Shown { json: json!({ "ok": ok, "findings": findings }), text, code: u8::from(!ok) })
+    Ok(CommandOutput { json: json!({ "ok": ok, "findings": findings }), text, code: u8::from(!ok) })
 }
 
 fn row(finding: &Finding) -> String {

@@ -6,7 +6,7 @@ mod trust;
 
 use super::args::Target;
 use super::show::{number, sat, text};
-use super::{Failure, Shown, client, group_statement, group_status};
+use super::{CommandOutput, Failure, client, group_statement, group_status};
 use crate::api::{Term, find_invitation};
 use crate::group::{DEFAULT_INVITATION_S, WHICH_GROUP};
 use debal_protocol::group::limits::EPOCH_MS;
@@ -106,7 +106,7 @@ struct Subject {
     target: Target,
 }
 
-pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure> {
+pub(super) fn run(Args { action, mut selection }: Args) -> Result<CommandOutput, Failure> {
     let group = &mut selection;
     match action {
         Action::Create { name, epoch_ms, target } => {
@@ -126,7 +126,7 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
                     text(&status, "name")
                 ),
             };
-            Ok(Shown::new(status, text))
+            Ok(CommandOutput::new(status, text))
         }
         Action::Invite { hours, address, target } => invite(&target, group, hours, address),
         Action::Join { invitation, yes, target } => {
@@ -142,7 +142,7 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
                 "voter" => format!("{} is now a voter.\n", text(&answer, "alias")),
                 _ => pending(&answer, "promote", "promotion_votes"),
             };
-            Ok(Shown::new(answer, text))
+            Ok(CommandOutput::new(answer, text))
         }
         Action::Remove(Subject { member, target }) => {
             let answer =
@@ -151,13 +151,13 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
                 Value::Null => format!("{} has been removed.\n", text(&answer, "alias")),
                 _ => pending(&answer, "remove", "removal_votes"),
             };
-            Ok(Shown::new(answer, text))
+            Ok(CommandOutput::new(answer, text))
         }
         Action::Trust(args) => trust::run(args, group),
         Action::Leave { yes, target } => leave(&target, group, yes),
         Action::Rejoin { target } => {
             let text = "The list applies again; `debal group status` shows the progress.\n";
-            Ok(Shown::new(
+            Ok(CommandOutput::new(
                 group.ask(&target, &ControlRequest::GroupRejoin { group: None })?,
                 text.to_owned(),
             ))
@@ -166,7 +166,7 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
 }
 
 /// Votes for each guest. A guest whose promotion completes meanwhile needs no vote.
-fn promote_all(target: &Target, group: &mut Selection) -> Result<Shown, Failure> {
+fn promote_all(target: &Target, group: &mut Selection) -> Result<CommandOutput, Failure> {
     group.require(target)?;
 
     let guests = || -> Result<(Value, Vec<String>), Failure> {
@@ -193,7 +193,7 @@ fn promote_all(target: &Target, group: &mut Selection) -> Result<Shown, Failure>
         count => format!("Voted to promote {count} guests."),
     };
     let text = format!("{summary}\n\n{}", group_status::text(&status));
-    Ok(Shown::new(status, text))
+    Ok(CommandOutput::new(status, text))
 }
 
 fn pending(answer: &Value, verb: &str, votes: &str) -> String {
@@ -212,7 +212,7 @@ fn invite(
     group: &mut Selection,
     hours: u64,
     addresses: Vec<String>,
-) -> Result<Shown, Failure> {
+) -> Result<CommandOutput, Failure> {
     let request = ControlRequest::GroupInvite {
         group: None,
         expires_in_s: Some(hours.saturating_mul(HOUR_S)),
@@ -229,7 +229,7 @@ fn invite(
     }
     print_stderr(&wrapped(&advice, 0));
     let text = format!("{}\n", text(&answer, "invitation"));
-    Ok(Shown::new(answer, text))
+    Ok(CommandOutput::new(answer, text))
 }
 
 /// Prints to standard error, so that scripts can parse standard output.
@@ -262,7 +262,7 @@ fn unsettled(cycles: &Value) -> Option<String> {
     owed.iter().any(|msat| *msat >= 1_000).then(|| wrapped(&text, 0))
 }
 
-fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Failure> {
+fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<CommandOutput, Failure> {
     let preview = match group.ask(target, &ControlRequest::PreviewDeparture { group: None }) {
         Err(failure) if failure.kind == WHICH_GROUP => return Err(failure),
         // The departure reports any other failure.
@@ -295,7 +295,7 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Fai
         let command = format!("debal group rejoin{}", group.option());
         text += &wrapped(&format!("This outranks the list, until you run `{command}`."), 0);
     }
-    Ok(Shown::new(answer, text))
+    Ok(CommandOutput::new(answer, text))
 }
 
 /// The matters that stay open after this node has left a group.
@@ -309,7 +309,12 @@ pub(super) fn departure_notes(answer: &Value) -> String {
     text
 }
 
-fn join(pasted: &str, yes: bool, target: &Target, group: &mut Selection) -> Result<Shown, Failure> {
+fn join(
+    pasted: &str,
+    yes: bool,
+    target: &Target,
+    group: &mut Selection,
+) -> Result<CommandOutput, Failure> {
     let parsed = find_invitation(pasted).map_err(|error| Failure::invalid(error.message))?;
     let invitation = parsed.encode();
     let terms = group.ask(
@@ -328,7 +333,7 @@ fn join(pasted: &str, yes: bool, target: &Target, group: &mut Selection) -> Resu
     let status = super::join_progress::join(target, group, invitation)?;
     let members = status["members"].as_array().map_or(0, Vec::len);
     let text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
-    Ok(Shown::new(status, text))
+    Ok(CommandOutput::new(status, text))
 }
 
 /// The consequences of membership for this node, as its agent describes them.

@@ -6,7 +6,7 @@ use super::filter::Days;
 use super::group::overview;
 use super::group::selection::{Selection, groups_of};
 use super::show::{right, sat, table, thousands};
-use super::{Failure, Shown, client, group_status};
+use super::{CommandOutput, Failure, client, group_status};
 use crate::books::group::{GroupStatement, Purchase, Trade};
 use crate::store::reader::signed;
 use crate::{api, clock};
@@ -34,7 +34,7 @@ pub(super) struct Args {
     target: Target,
 }
 
-pub(super) fn run(args: &Args, group: &Selection) -> Result<Shown, Failure> {
+pub(super) fn run(args: &Args, group: &Selection) -> Result<CommandOutput, Failure> {
     let period = args.period.span_of(args.days);
     if period.is_empty() || period.start > clock::unix_ms() {
         return Err(Failure::usage("--since is after --until, or in the future"));
@@ -62,7 +62,7 @@ pub(super) fn run(args: &Args, group: &Selection) -> Result<Shown, Failure> {
             status["statement_error"] = json!(error.message);
         }
     }
-    Ok(Shown::new(status, shown))
+    Ok(CommandOutput::new(status, shown))
 }
 
 fn text(statement: &GroupStatement) -> String {

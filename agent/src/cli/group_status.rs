@@ -1,6 +1,6 @@
 //! Formats a group's status and its certificates as text.
 
-use super::Shown;
+use super::CommandOutput;
 use super::show::table;
 use debal_liquidity::status::{GroupMember, GroupState, GroupStatus, MemberTrust};
 use debal_protocol::group::certificate::VerifiedCertificate;
@@ -149,7 +149,7 @@ fn members(status: &GroupStatus) -> String {
     text
 }
 
-pub(super) fn certificate(verified: VerifiedCertificate, members: &[Value]) -> Shown {
+pub(super) fn certificate(verified: VerifiedCertificate, members: &[Value]) -> CommandOutput {
     let VerifiedCertificate { group, roster, epoch, round, leader, issuer, .. } = verified;
     let keys = |keys: &[NodeKey]| keys.iter().map(ToString::to_string).collect::<Vec<_>>();
     let name = debal_text::visible(&verified.name);
@@ -194,7 +194,7 @@ pub(super) fn certificate(verified: VerifiedCertificate, members: &[Value]) -> S
         "counted": keys(&verified.counted),
         "not_counted": keys(&verified.not_counted),
     });
-    Shown::new(json, text)
+    CommandOutput::new(json, text)
 }
 
 #[cfg(test)]

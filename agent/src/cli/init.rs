@@ -1,6 +1,6 @@
 //! `debal init`: a new data directory, and with `--lnddir` the connection to that lnd.
 
-use super::{Failure, Shown};
+use super::{CommandOutput, Failure};
 use crate::init;
 use crate::store::DEFAULT_DIRECTORY;
 use debal_lightning::access::lnd_conf::{self, LndConf};
@@ -21,7 +21,7 @@ pub struct Args {
     lnddir: Option<PathBuf>,
 }
 
-pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let config = args.data_dir.join(init::CONFIG_NAME);
     let mut text = init::new_config(args.full);
     if let Some(directory) = &args.lnddir {
@@ -57,7 +57,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
          To rebalance together with other nodes, see `debal group --help`.\n",
         config.display(),
     );
-    Ok(Shown::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 /// A key of `[lightning]`.

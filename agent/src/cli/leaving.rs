@@ -1,7 +1,7 @@
 //! `debal stop`, `pause`, `resume` and `drain`.
 
 use super::args::Target;
-use super::{Failure, Shown, client};
+use super::{CommandOutput, Failure, client};
 use crate::api::PAUSED;
 use crate::store::DataDir;
 use debal_web::ControlRequest;
@@ -16,7 +16,7 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `debal stop`, and waits until the agent has exited.
-pub fn stop(target: &Target) -> Result<Shown, Failure> {
+pub fn stop(target: &Target) -> Result<CommandOutput, Failure> {
     let directory = client::directory_of(target).ok().map(DataDir::new);
     let was_running = client::is_running(target).unwrap_or(false);
     let answer = match client::ask(target, &ControlRequest::Stop) {
@@ -41,11 +41,11 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
 
     let mut text = "stopped\n".to_owned();
     text.extend(directory.as_ref().and_then(super::announced_limits::remaining_note));
-    Ok(Shown::new(answer, text))
+    Ok(CommandOutput::new(answer, text))
 }
 
 /// Runs `debal pause`, or `debal resume` if `off` is set.
-pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
+pub(super) fn pause(target: &Target, off: bool) -> Result<CommandOutput, Failure> {
     match client::ask(target, &ControlRequest::SetRebalancing { enabled: off }) {
         Err(failure) if failure.kind == client::TIMED_OUT && !off => {
             return Err(store_pause(target, failure));
@@ -58,7 +58,7 @@ pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
     } else {
         format!("{PAUSED}\nThe pause lasts until `debal resume`, also after a restart.\n")
     };
-    Ok(Shown::new(json!({ "rebalancing": off }), text))
+    Ok(CommandOutput::new(json!({ "rebalancing": off }), text))
 }
 
 /// Stores a pause for an agent that does not respond, and says so in the failure's message.
@@ -72,7 +72,7 @@ fn store_pause(target: &Target, mut failure: Failure) -> Failure {
 }
 
 /// Runs `debal drain`, and waits until no payment is pending. With `off`, ends the drain.
-pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
+pub fn drain(target: &Target, off: bool) -> Result<CommandOutput, Failure> {
     let answer = client::ask(target, &ControlRequest::Drain { on: !off })?;
     if off {
         let text = if answer["paused"] == true {
@@ -80,7 +80,7 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
         } else {
             "cycles and payments resumed\n"
         };
-        return Ok(Shown::new(json!({ "draining": false }), text.to_owned()));
+        return Ok(CommandOutput::new(json!({ "draining": false }), text.to_owned()));
     }
 
     let shows_progress = std::io::stderr().is_terminal();
@@ -90,7 +90,7 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
         if open == 0 {
             let text = "drained: nothing is pending. Run `debal stop` to stop the agent, or `debal \
                         drain --off` to resume\n";
-            return Ok(Shown::new(json!({ "draining": true, "open": 0 }), text.to_owned()));
+            return Ok(CommandOutput::new(json!({ "draining": true, "open": 0 }), text.to_owned()));
         }
         if shows_progress {
             eprint!("\rwaiting for {open} open transfers ...");

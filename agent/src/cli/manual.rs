@@ -3,7 +3,7 @@
 //! Both come from the clap definitions, so they always match the parser.
 
 use super::Cli;
-use super::{Failure, Shown};
+use super::{CommandOutput, Failure};
 use clap::{Command, CommandFactory};
 use clap_complete::Shell;
 use serde_json::json;
@@ -33,21 +33,21 @@ fn charge_lnd() -> Command {
 }
 
 /// The script that lets a shell complete `debal`.
-pub(super) fn completions(shell: Shell) -> Shown {
+pub(super) fn completions(shell: Shell) -> CommandOutput {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut commands(), "debal", &mut script);
     let script = String::from_utf8_lossy(&script).into_owned();
-    Shown::new(json!({ "shell": shell.to_string(), "script": script }), script)
+    CommandOutput::new(json!({ "shell": shell.to_string(), "script": script }), script)
 }
 
 /// Writes one manual page for each command.
-pub(super) fn pages(directory: &Path) -> Result<Shown, Failure> {
+pub(super) fn pages(directory: &Path) -> Result<CommandOutput, Failure> {
     let written = std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(commands(), directory));
     written.map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
     let first = directory.join("debal.1");
     let text = format!("wrote one page per command; start with: man {}\n", first.display());
-    Ok(Shown::new(json!({ "directory": directory, "first": first }), text))
+    Ok(CommandOutput::new(json!({ "directory": directory, "first": first }), text))
 }
 
 #[cfg(test)]

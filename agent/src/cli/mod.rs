@@ -123,13 +123,13 @@ impl Failure {
 }
 
 /// The result of a command, in both output formats, with its exit code.
-pub(crate) struct Shown {
+pub(crate) struct CommandOutput {
     pub(crate) json: Value,
     pub(crate) text: String,
     pub(crate) code: u8,
 }
 
-impl Shown {
+impl CommandOutput {
     pub(crate) const fn new(json: Value, text: String) -> Self {
         Self { json, text, code: 0 }
     }
@@ -223,7 +223,7 @@ fn rebalance_arguments(args: &[OsString]) -> Option<Vec<String>> {
     (command == "rebalance").then(|| before.iter().chain(after).cloned().collect())
 }
 
-fn dispatch(command: Command) -> Result<Shown, Failure> {
+fn dispatch(command: Command) -> Result<CommandOutput, Failure> {
     match command {
         Command::Init(args) => init::run(args),
         Command::Set(args) => set::run(args),
@@ -233,12 +233,15 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
         Command::Verify { file } => verify(&file),
         Command::Status { check, verbose, target } => {
             let shown = show_status(&target, verbose)?;
-            Ok(Shown { code: u8::from(check && shown.json["unhealthy"].is_string()), ..shown })
+            Ok(CommandOutput {
+                code: u8::from(check && shown.json["unhealthy"].is_string()),
+                ..shown
+            })
         }
         Command::Why { channel, verbose, target } => {
             let answer = client::ask(&target, &ControlRequest::Why { channel })?;
             let text = why::text(&typed(&answer)?, verbose);
-            Ok(Shown::new(answer, text))
+            Ok(CommandOutput::new(answer, text))
         }
         Command::Approvals { target } => approvals::list(&target),
         Command::Approve { id, target } => approvals::decide(&target, id, true),
@@ -250,19 +253,19 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
             let answer =
                 selection.send(&target, &ControlRequest::Certificate { group: None, epoch })?;
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
-            Ok(Shown::new(answer, text))
+            Ok(CommandOutput::new(answer, text))
         }
         Command::Permissions(args) => permissions::run(args),
         Command::WebLink { at, target } => {
             let answer = client::ask(&target, &ControlRequest::WebLink { at })?;
             let text = format!("{}\n", answer["link"].as_str().unwrap_or_default());
-            Ok(Shown::new(answer, text))
+            Ok(CommandOutput::new(answer, text))
         }
         Command::TestMessage { target } => approvals::test_message(&target),
         Command::Top { target } => {
             let source = Arc::new(debal_web::ControlClient::new(client::socket_of(&target)?));
             debal_web::top(source).map_err(|error| Failure::failed(error.to_string()))?;
-            Ok(Shown::new(json!({}), String::new()))
+            Ok(CommandOutput::new(json!({}), String::new()))
         }
         Command::History(command) => books::run(command),
         Command::Pause { off, target } => leaving::pause(&target, off),
@@ -283,22 +286,22 @@ fn typed<T: serde::de::DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
     })
 }
 
-fn show_status(target: &Target, verbose: bool) -> Result<Shown, Failure> {
+fn show_status(target: &Target, verbose: bool) -> Result<CommandOutput, Failure> {
     let answer = client::ask(target, &ControlRequest::Status)?;
     let text = status::text(&typed(&answer)?, verbose);
-    Ok(Shown::new(answer, text))
+    Ok(CommandOutput::new(answer, text))
 }
 
-fn show_privacy(target: &Target) -> Result<Shown, Failure> {
+fn show_privacy(target: &Target) -> Result<CommandOutput, Failure> {
     let privacy = client::ask(target, &ControlRequest::Privacy)?;
     let text = match privacy["groups"].as_array() {
         Some(groups) => groups.iter().map(cycles::privacy).collect::<Vec<_>>().join("\n"),
         None => cycles::privacy(&privacy),
     };
-    Ok(Shown::new(privacy, text + &cycles::learned_rates() + &announced_limits::privacy()))
+    Ok(CommandOutput::new(privacy, text + &cycles::learned_rates() + &announced_limits::privacy()))
 }
 
-fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
+fn run_agent(args: agent::Args) -> Result<CommandOutput, Failure> {
     let launch = agent::Launch::load(args)?;
     if launch.check_only {
         return launch.check();
@@ -306,7 +309,7 @@ fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
     launch.run(async || launch.run_daemon().await)
 }
 
-fn verify(file: &Path) -> Result<Shown, Failure> {
+fn verify(file: &Path) -> Result<CommandOutput, Failure> {
     let read = |file: &Path| {
         let mut bytes = Vec::new();
         let opened = std::fs::File::open(file)?;

@@ -1,9 +1,11 @@
 //! `debal permissions`: bakes a macaroon, or prints the command for one or for a rune.
 
-use super::{Failure, Shown, agent};
+use super::{CommandOutput, Failure, agent};
 use crate::config::{AgentConfig, BAKED_NAME, Baking, LiquidityConfig, NodeAccess, SettingsFile};
 use crate::node::Requirements;
-use crate::node::permission::{GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group};
+use crate::node::permission::{
+    GROUP_TASKS, Task, UnknownTask, bake_macaroon, create_rune, with_group,
+};
 use debal_lightning::lnd::bakery::ROOT_KEY_ID;
 use debal_lightning::lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
 use serde_json::json;
@@ -43,7 +45,7 @@ pub struct Args {
 #[derive(Clone, Debug)]
 struct Tasks(Vec<Task>);
 
-fn parse_task(word: &str) -> Result<Tasks, NoTask> {
+fn parse_task(word: &str) -> Result<Tasks, UnknownTask> {
     Ok(Tasks(match word {
         "rebalance" => vec![Task::Observe, Task::Settle],
         "group" => GROUP_TASKS.to_vec(),
@@ -51,7 +53,7 @@ fn parse_task(word: &str) -> Result<Tasks, NoTask> {
     }))
 }
 
-pub(super) fn run(mut args: Args) -> Result<Shown, Failure> {
+pub(super) fn run(mut args: Args) -> Result<CommandOutput, Failure> {
     args.config = args.config.or(args.data_dir.take().map(agent::config_of));
     if args.bake {
         return bake(args);
@@ -81,11 +83,11 @@ pub(super) fn run(mut args: Args) -> Result<Shown, Failure> {
 }
 
 /// Bakes the macaroon that a configuration file needs.
-pub(super) fn bake_for(config: &std::path::Path) -> Result<Shown, Failure> {
+pub(super) fn bake_for(config: &std::path::Path) -> Result<CommandOutput, Failure> {
     bake(Args { config: Some(config.to_owned()), ..Args::default() })
 }
 
-fn bake(args: Args) -> Result<Shown, Failure> {
+fn bake(args: Args) -> Result<CommandOutput, Failure> {
     let path = agent::existing_config(args.config, super::args::data_dir_from_environment())?;
     let sources = agent::sources(Some(path.clone()), Vec::new());
     let config = AgentConfig::load(sources.clone())?;
@@ -120,10 +122,10 @@ fn bake(args: Args) -> Result<Shown, Failure> {
         SettingsFile::new(sources).set(&[change].into())?;
         text += "Saved lightning.macaroon_path. If the agent is running, restart it.\n";
     }
-    Ok(Shown::new(json!({ "macaroon": baking.file, "methods": methods }), text))
+    Ok(CommandOutput::new(json!({ "macaroon": baking.file, "methods": methods }), text))
 }
 
-fn commands(tasks: &[Task], group: bool, profit: bool) -> Shown {
+fn commands(tasks: &[Task], group: bool, profit: bool) -> CommandOutput {
     let (mut lnd, mut cln) =
         if group { with_group(tasks) } else { (bake_macaroon(tasks), create_rune(tasks)) };
 
@@ -147,5 +149,5 @@ fn commands(tasks: &[Task], group: bool, profit: bool) -> Shown {
     let text = format!(
         "lnd:\n  {lnd}\n\nCore Lightning (no rune is needed for its RPC socket):\n  {cln}\n"
     );
-    Shown::new(json!({ "bake_macaroon": lnd, "create_rune": cln }), text)
+    CommandOutput::new(json!({ "bake_macaroon": lnd, "create_rune": cln }), text)
 }

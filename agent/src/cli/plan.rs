@@ -6,7 +6,7 @@ use super::filter::Rows;
 use super::group::selection::Selection;
 use super::routes::{EVENT_KIND, describe, outcome, percent, sender};
 use super::show::{list, number, right, sat, table, text, thousands};
-use super::{Failure, Shown, client, paid};
+use super::{CommandOutput, Failure, client, paid};
 use crate::clock;
 use crate::store::reader::signed;
 use comfy_table::Cell;
@@ -33,7 +33,7 @@ fn labelled(label: &str, text: &str) -> String {
 
 /// Runs `debal cycles ID`. The history has this node's cycles, and a running agent also has the
 /// others'.
-pub(super) fn cycle(id: &str, options: &Rows) -> Result<Shown, Failure> {
+pub(super) fn cycle(id: &str, options: &Rows) -> Result<CommandOutput, Failure> {
     let prefix = id.to_ascii_lowercase();
     let is_named = |cycle: &Value| !prefix.is_empty() && text(cycle, "id").starts_with(&prefix);
     let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_named(&row.detail);
@@ -53,7 +53,7 @@ pub(super) fn cycle(id: &str, options: &Rows) -> Result<Shown, Failure> {
         return Err(Failure::invalid(format!("several ids begin with {id:?}; give more digits")));
     }
     let text = details(&newest);
-    Ok(Shown::new(newest, text))
+    Ok(CommandOutput::new(newest, text))
 }
 
 /// The source of a cycle's probability. It follows from the route, because the history of earlier
@@ -164,7 +164,7 @@ fn party_table(hops: &[Value]) -> String {
 }
 
 /// Runs `debal group plan`.
-pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure> {
+pub(super) fn epoch(target: &Target, group: &Selection) -> Result<CommandOutput, Failure> {
     let plan = group.send(target, &ControlRequest::GroupPlan { group: None })?;
     let remaining = span(number(&plan, "remaining_s"));
     let mut out = plan["label"].as_str().map(|label| labelled("group", label)).unwrap_or_default();
@@ -199,7 +199,7 @@ pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure
         let channels: Vec<&str> = list(bid, "channels").iter().filter_map(Value::as_str).collect();
         out += &wrapped(&format!("{}: {}.", channels.join(", "), text(bid, "text")), 2);
     }
-    Ok(Shown::new(plan, out))
+    Ok(CommandOutput::new(plan, out))
 }
 
 fn loan_table(loans: &[Value]) -> String {

@@ -1,7 +1,7 @@
 //! The figures and tables of `debal profit` and `debal advise`.
 
 use super::books::exact_sat;
-use super::{Shown, csv, show};
+use super::{CommandOutput, csv, show};
 use comfy_table::{Cell, ContentArrangement, Table};
 use debal_web::words::plain;
 use serde_json::Value;
@@ -17,10 +17,10 @@ pub(super) fn object(record: Record) -> Value {
 }
 
 /// Formats the rows as CSV. `blank` supplies the header, which is printed even without rows.
-pub(super) fn csv(blank: &Record, records: impl Iterator<Item = Record>) -> Shown {
+pub(super) fn csv(blank: &Record, records: impl Iterator<Item = Record>) -> CommandOutput {
     let header: Vec<&str> = blank.iter().map(|(name, _)| *name).collect();
     let rows = records.map(|record| record.into_iter().map(|(_, value)| value).collect());
-    Shown::new(Value::Null, csv::write(&header, rows))
+    CommandOutput::new(Value::Null, csv::write(&header, rows))
 }
 
 /// A sum in whole sat, as `status` and the dashboard show it; with decimals below one sat.

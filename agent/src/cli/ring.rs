@@ -7,7 +7,7 @@ mod terms;
 
 use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
 use super::args::Target;
-use super::{Failure, Shown, agent, client, typed};
+use super::{CommandOutput, Failure, agent, client, typed};
 use crate::config::{AgentConfig, LiquidityConfig, RingName, SavedRing, SettingsFile};
 use crate::group::RingState;
 use crate::store::DataDir;
@@ -74,9 +74,9 @@ pub(super) fn run(words: &[String]) -> ExitCode {
     print(Host::open(data_dir).and_then(write), is_json)
 }
 
-fn print(result: Result<Shown, Failure>, is_json: bool) -> ExitCode {
+fn print(result: Result<CommandOutput, Failure>, is_json: bool) -> ExitCode {
     match result {
-        Ok(Shown { json, text, .. }) => {
+        Ok(CommandOutput { json, text, .. }) => {
             let text = if is_json { format!("{json}\n") } else { text };
             // A closed pipe, as with `| head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());

@@ -1,7 +1,7 @@
 //! `debal set`: lists settings, or checks them and saves them in the configuration file.
 
 use super::args::Target;
-use super::{Failure, Shown, agent, reload};
+use super::{CommandOutput, Failure, agent, reload};
 use crate::config::{
     AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, Sources,
     read_members, table,
@@ -82,7 +82,7 @@ fn read_remaining_input() -> Result<String, Failure> {
 }
 
 /// The starter keys, and all others that the operator has set.
-fn list(file: &SettingsFile) -> Result<Shown, Failure> {
+fn list(file: &SettingsFile) -> Result<CommandOutput, Failure> {
     let written = file.written_keys()?;
     let others =
         written.iter().map(String::as_str).filter(|key| !table::STARTER_KEYS.contains(key));
@@ -104,7 +104,7 @@ fn list(file: &SettingsFile) -> Result<Shown, Failure> {
     text.extend(notes.iter().map(|note| debal_text::wrapped(note, 2)));
     text += "\nChange one with `debal set mode MODE`, `set budget SAT` or `set KEY VALUE`.\n";
     let json = json!({ "config": file.sources().file, "values": values, "notes": notes });
-    Ok(Shown::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 fn ineffective(file: &SettingsFile) -> Result<Vec<String>, Failure> {
@@ -168,7 +168,7 @@ fn check_before_saving(path: &Path, sources: &Sources, changes: &Changes) -> Res
     Ok(())
 }
 
-pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let changes = changes(&args)?;
     let path = agent::existing_config(args.config, args.data_dir)?;
     let sources = agent::sources(Some(path.clone()), Vec::new());
@@ -216,5 +216,5 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let lines = changed.iter().chain([&saved]).chain(&notes);
     let text = lines.map(|line| debal_text::wrapped(line, 2)).collect();
     let json = json!({ "config": path, "saved": keys, "needs_restart": restart, "notes": notes });
-    Ok(Shown::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }

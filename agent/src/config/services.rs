@@ -24,12 +24,12 @@ pub struct FeesConfig {
     /// The rule file.
     pub rules: PathBuf,
     /// The parameters of the valuation.
-    pub model: Model,
+    pub model: Valuation,
 }
 
 /// The parameters with which a rebalance is valued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Model {
+pub struct Valuation {
     /// The hours over which its expected fee income is counted.
     pub horizon_h: u32,
     /// The days over which demand is observed.
@@ -107,7 +107,7 @@ pub(crate) fn fees(read: &Reader) -> Option<FeesConfig> {
     }
     Some(FeesConfig {
         rules: read.path("fees.rules"),
-        model: Model {
+        model: Valuation {
             horizon_h: read.whole32("fees.horizon_h"),
             demand_days: read.whole32("fees.demand_days"),
             margin_ppm: read.share("fees.margin"),

@@ -14,7 +14,7 @@ use crate::supervisor::{Supervisor, Task};
 use crate::{books, task, web};
 use debal_crypto::SeedFile;
 use debal_web::notify::Notifier;
-use debal_web::{Door, Setup, Web};
+use debal_web::{LoginLinks, Setup, Web};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -82,7 +82,7 @@ impl Services {
         &mut self,
         config: &AgentConfig,
         liquidity: &LiquidityConfig,
-    ) -> Result<(Option<Door>, watch::Receiver<Option<Notifier>>), StartError> {
+    ) -> Result<(Option<LoginLinks>, watch::Receiver<Option<Notifier>>), StartError> {
         let web = match &config.web {
             Some(dashboard) => {
                 let setup = Setup {
@@ -168,7 +168,7 @@ pub(super) async fn serve_metrics(
             if api.manager.overdue().is_none()
                 && wait_for_queue(api.manager.approvals()).await.is_ok()
             {
-                metrics.observe_beside(api.manager.node().access.kind(), &api.node_status());
+                metrics.observe_status(api.manager.node().access.kind(), &api.node_status());
             }
             metrics.text().unwrap_or_default()
         }

@@ -4,7 +4,7 @@ use super::{Check, Doctor, Finding, Probes, Severity, services, slots};
 use crate::node::{self, Requirements, Task};
 use debal_lightning::access::lnd_conf::{self, LndConf};
 use debal_lightning::lnd::{
-    CertificateProblem, Error, Lnd, LndConfig, Macaroon, PlaceError, Prefer, Version,
+    CertificateProblem, Error, Lnd, LndConfig, LndConfigError, Macaroon, Prefer, Version,
 };
 use debal_lightning::node::lnd::hold_expiry_delta;
 use debal_text::TextError;
@@ -62,14 +62,14 @@ pub(super) async fn examine(doctor: &Doctor, place: &LndConfig, probes: Probes) 
     findings
 }
 
-const fn setting_fix(error: &PlaceError) -> &'static str {
+const fn setting_fix(error: &LndConfigError) -> &'static str {
     match error {
-        PlaceError::Address(_) => "Correct lightning.grpc or lightning.rest",
-        PlaceError::Certificate(_) => {
+        LndConfigError::Address(_) => "Correct lightning.grpc or lightning.rest",
+        LndConfigError::Certificate(_) => {
             "Set lightning.lnddir to a directory that this user can read, or lightning.cert_path \
              to a copy of tls.cert"
         }
-        PlaceError::Macaroon(_) => {
+        LndConfigError::Macaroon(_) => {
             "Set lightning.macaroon_path to a macaroon that this user can read; `debal \
              permissions` prints the command that bakes one"
         }

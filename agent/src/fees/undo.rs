@@ -45,7 +45,7 @@ fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
 }
 
 /// Restores the whole policy that a change has replaced, and returns that change.
-pub(crate) async fn take_back(
+pub(crate) async fn revert_change(
     node: &dyn FeeNode,
     history: &Path,
     id: i64,

@@ -93,7 +93,7 @@ impl From<NodeError> for ApiError {
     fn from(error: NodeError) -> Self {
         let kind = match &error {
             NodeError::Permissions { .. } | NodeError::Taken(_) => "refused",
-            NodeError::Node(error) if error.is_passing() => "unavailable",
+            NodeError::Node(error) if error.is_transient() => "unavailable",
             _ => "failed",
         };
         Self::new(kind, error.to_string())

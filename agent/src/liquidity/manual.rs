@@ -23,7 +23,7 @@ use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::names::Names;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::{self, execute_ask, usual_state};
-use debal_rebalance::search::session::{FeeAllowance, Try};
+use debal_rebalance::search::session::{FeeAllowance, PaymentAttempt};
 use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_store::history::MoveRow;
 use debal_types::{ChannelId, NodeKey};
@@ -344,7 +344,7 @@ impl Manual {
 
         let key = self.key.get().filter(|_| !dry_run);
         let place = key.map(|key| moves::place(&self.directory, key));
-        let mut log = |graph: &RoutingGraph, _: &Names, attempt: &Try| {
+        let mut log = |graph: &RoutingGraph, _: &Names, attempt: &PaymentAttempt| {
             let paid = place.as_ref().zip(moves::of(graph, attempt));
             if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
                 tracing::warn!(%error, "failed to record a manual payment");

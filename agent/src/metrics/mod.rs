@@ -184,7 +184,7 @@ impl Metrics {
     }
 
     /// Sets the gauges from the status of a node of any kind.
-    pub(crate) fn observe_beside(&self, kind: &str, status: &Status) {
+    pub(crate) fn observe_status(&self, kind: &str, status: &Status) {
         let gauges = &self.gauges;
         for (window, left_msat) in [
             ("hour", status.budget_hour_msat.saturating_sub(status.fees_hour_msat)),

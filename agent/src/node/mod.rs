@@ -28,7 +28,7 @@ use debal_lightning::ldk::LdkNode;
 use debal_lightning::lnd::payments::Payments;
 use debal_lightning::lnd::payments::rebates::Rebates;
 use debal_lightning::lnd::{
-    ClosedChannel, Config, Grant, Lnd, LndConfig, PlaceError, Prefer, Transport,
+    ClosedChannel, Config, Grant, Lnd, LndConfig, LndConfigError, Prefer, Transport,
 };
 use debal_lightning::node::MemberNode;
 use debal_lightning::node::peers::PeerLink;
@@ -234,7 +234,7 @@ impl NodeClient {
     }
 }
 
-fn invalid_settings(error: &PlaceError) -> ConfigError {
+fn invalid_settings(error: &LndConfigError) -> ConfigError {
     invalid(format!("lightning: {}", error.see("lightning.cert_path", "lightning.macaroon_path")))
 }
 

@@ -2,7 +2,7 @@
 
 use super::{NodeClient, lnd_config, lnd_reader};
 use crate::config::{ConfigError, NodeAccess};
-use debal_lightning::cln::payments::around::Around;
+use debal_lightning::cln::payments::around::CircularPayments;
 use debal_lightning::cln::{Cln, Timeouts};
 use debal_types::NodeKey;
 
@@ -130,7 +130,7 @@ impl NodeClient {
     /// The label of a payment of Core Lightning; empty if it has none.
     pub(crate) async fn payment_label(&self, hash: &str) -> Result<String, RecordError> {
         let NodeAccess::Cln { socket } = &self.access else { return Err(RecordError::Unsupported) };
-        Ok(Around::new(socket.clone(), Timeouts::default()).label(hash).await?)
+        Ok(CircularPayments::new(socket.clone(), Timeouts::default()).label(hash).await?)
     }
 
     /// Takes the lock that keeps a pass and the books' thread from reading the payments at once.

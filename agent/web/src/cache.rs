@@ -69,7 +69,7 @@ impl CachedSource {
     pub async fn send(&self, request: ControlRequest) -> Answer {
         let closed = |_| Refusal::new("stopped", "the agent is stopping");
         let permit = self.permits.acquire().await.map_err(closed)?;
-        let is_write = request.is_order();
+        let is_write = request.is_write();
         let mut answer = match request {
             ControlRequest::ReadNumber { text, unit, old } => {
                 crate::number::read(&text, &unit, old.as_deref())

@@ -47,6 +47,6 @@ pub use http::serve_unavailable;
 pub use money::date;
 pub use secret::Secret;
 pub use serve::PASSWORD_MIN;
-pub use serve::{Door, Setup, Web, WebError};
+pub use serve::{LoginLinks, Setup, Web, WebError};
 pub use source::{Answer, Refusal, Source};
 pub use top::top;

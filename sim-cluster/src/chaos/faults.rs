@@ -264,7 +264,7 @@ impl<'a> Faults<'a> {
         for (fault, node, _) in over {
             match fault {
                 Fault::KillNode | Fault::KillBoth => {
-                    self.network.begin_again(node).map_err(failed)?
+                    self.network.start_again(node).map_err(failed)?
                 }
                 Fault::PauseNode => self.signal_node(node, process::Signal::CONT)?,
                 Fault::CutAgents => {

@@ -1,14 +1,14 @@
 //! Serves a run's live page on the loopback interface, and opens it in the user's browser.
 
 use crate::run::Page;
-use debal_web::{Door, Setup, Web};
+use debal_web::{LoginLinks, Setup, Web};
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
 
 /// Serves until the runtime ends. If that fails, it warns and returns `None`, and the run goes on.
-pub(crate) async fn serve(page: &Page) -> Option<Door> {
+pub(crate) async fn serve(page: &Page) -> Option<LoginLinks> {
     let setup = Setup { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Setup::default() };
     let web = Web::open(setup, Arc::new(page.clone())).await.map_err(warn).ok()?;
     let door = web.door();
@@ -23,7 +23,7 @@ fn warn(error: impl std::fmt::Display) {
 /// Prints a single-use link, and opens another one if there is a desktop.
 ///
 /// Unlike an agent's link, this one may appear in a log, because it leads only to test nodes.
-pub fn open(door: &Door) {
+pub fn open(door: &LoginLinks) {
     match door.link(None) {
         Ok(link) => eprintln!("watch it live: {link}"),
         Err(error) => warn(error),

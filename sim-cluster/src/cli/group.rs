@@ -9,7 +9,7 @@ use crate::launch::Backend;
 use crate::report::{self};
 use crate::run::experiment::{self, ArmError, ArmFailure, Controls};
 use crate::run::{Page, Progress};
-use debal_web::Door;
+use debal_web::LoginLinks;
 use std::time::Instant;
 
 pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
@@ -72,7 +72,7 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
 async fn attend(
     command: &GroupCommand,
     controls: &Controls,
-    door: Option<&Door>,
+    door: Option<&LoginLinks>,
     progress: &Progress,
     interrupts: &mut Interrupts,
 ) {

@@ -4,7 +4,7 @@
 use crate::error::ClusterError;
 use crate::fault::{Fault, FaultHandle};
 use clap::{Args, Subcommand};
-use debal_web::{ControlClient, ControlError, Door};
+use debal_web::{ControlClient, ControlError, LoginLinks};
 use serde::Deserialize;
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt as _;
@@ -93,7 +93,7 @@ impl ControlSocket {
     pub(super) async fn serve(
         out: &Path,
         faults: FaultHandle,
-        door: Option<Door>,
+        door: Option<LoginLinks>,
     ) -> Result<Self, ClusterError> {
         let path = out.join(SOCKET_NAME);
         if UnixStream::connect(&path).await.is_ok() {
@@ -128,7 +128,11 @@ fn listen(directory: &Path, path: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-async fn answer(mut stream: UnixStream, faults: FaultHandle, door: Option<Door>) -> io::Result<()> {
+async fn answer(
+    mut stream: UnixStream,
+    faults: FaultHandle,
+    door: Option<LoginLinks>,
+) -> io::Result<()> {
     let mut line = String::new();
     BufReader::new((&mut stream).take(REQUEST_MAX_BYTES)).read_line(&mut line).await?;
     let (id, result) = match serde_json::from_str(&line)? {

@@ -14,7 +14,7 @@ use debal_lightning::ldk::wire::routing::{History, RouteHtlc};
 use debal_lightning::lnd::payments::{self, Outcome, PaymentAddress, PaymentHash, Payments, Route};
 use debal_lightning::lnd::{Config, LndConfig, Prefer};
 use debal_nodes::lnd::{
-    ForwardInterceptor, Ground, InterceptedForward, LndAudit, LndNetwork, NewChannel, Rest,
+    ForwardInterceptor, InterceptedForward, LndAudit, LndNetwork, LndProcesses, NewChannel, Rest,
     commitment_msat, list, number, programs, text,
 };
 use debal_plan::topology::{Channel, Graph, Policy};
@@ -216,7 +216,7 @@ impl Nodes for LndNetwork {
     }
 
     fn check_processes(&self) -> Result<(), ClusterError> {
-        self.ground(Ground::check_alive).map_err(failed)
+        self.ground(LndProcesses::check_alive).map_err(failed)
     }
 }
 

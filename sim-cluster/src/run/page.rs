@@ -275,7 +275,7 @@ impl Member {
 #[async_trait]
 impl Source for Member {
     async fn ask(&self, ask: ControlRequest) -> Answer {
-        let answer = self.socket(ask.is_order())?.ask(ask.clone()).await;
+        let answer = self.socket(ask.is_write())?.ask(ask.clone()).await;
         let mut answer = answer
             .map_err(|refusal| if refusal.kind == "no_agent" { not_running() } else { refusal })?;
         let state = self.page.state();

@@ -119,7 +119,7 @@ async fn every_command_works_on_a_scripted_lnd() {
     let certificate = path("tls.cert");
     let macaroon = path("small.macaroon");
     std::fs::write(&certificate, fake.certificate_pem()).unwrap();
-    std::fs::write(&macaroon, fake.least_macaroon()).unwrap();
+    std::fs::write(&macaroon, fake.least_privilege_macaroon()).unwrap();
     let read = Certificate::read(certificate.as_ref()).unwrap();
     let config = Config::new(read, Macaroon::read(macaroon.as_ref()).unwrap(), Prefer::Grpc);
     let grpc = fake.grpc();

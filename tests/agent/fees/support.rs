@@ -28,7 +28,8 @@ impl Operator {
         let directory = tempfile::tempdir().unwrap();
         let operator = Self { fake, directory };
         std::fs::write(operator.path("tls.cert"), operator.fake.certificate_pem()).unwrap();
-        std::fs::write(operator.path("small.macaroon"), operator.fake.least_macaroon()).unwrap();
+        std::fs::write(operator.path("small.macaroon"), operator.fake.least_privilege_macaroon())
+            .unwrap();
         operator.rules("[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 777\n");
         operator
     }

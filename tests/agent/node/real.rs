@@ -3,7 +3,7 @@
 use super::{fee_changes, start, start_with_rules, wait_for_polls};
 use crate::common::Agent;
 use debal_lightning::node::permission::{Task, bake_macaroon};
-use debal_nodes::lnd::Ground;
+use debal_nodes::lnd::LndProcesses;
 use debal_test_support::{needs, wait_for};
 use debal_tests::lnd_lab as lab;
 use serde_json::Value;
@@ -147,10 +147,10 @@ fn the_agent_observes_a_real_node_with_a_read_only_macaroon_and_acts_when_allowe
 #[test]
 fn only_one_agent_marks_a_node_that_deletes_cancelled_invoices() {
     let lnd_dir = tempfile::tempdir().unwrap();
-    let ports = debal_lightning::ports::reserve_many(Ground::ports(1)).unwrap();
+    let ports = debal_lightning::ports::reserve_many(LndProcesses::ports(1)).unwrap();
     let options = ["--gc-canceled-invoices-on-the-fly"];
     let ground =
-        Ground::start(&lab::programs().unwrap(), lnd_dir.path(), 1, ports, &options).unwrap();
+        LndProcesses::start(&lab::programs().unwrap(), lnd_dir.path(), 1, ports, &options).unwrap();
     let lightning = format!(
         "grpc = \"127.0.0.1:{}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"",
         ground.node_ports(0)[0],

@@ -150,7 +150,7 @@ impl Fake {
     }
 
     /// A macaroon that grants exactly the methods of the least-privilege list.
-    pub fn least_macaroon(&self) -> Vec<u8> {
+    pub fn least_privilege_macaroon(&self) -> Vec<u8> {
         let uris: Vec<(&str, &str)> = LEAST.iter().map(|name| ("uri", *name)).collect();
         self.bake(&uris)
     }

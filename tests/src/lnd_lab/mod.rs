@@ -6,7 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use debal_lightning::lnd::{Certificate, Config, Macaroon, Prefer};
-use debal_nodes::lnd::Ground;
+use debal_nodes::lnd::LndProcesses;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ struct ChannelToOpen {
 
 /// The nodes and their chain. Their directory is dropped last.
 pub struct Lab {
-    ground: Ground,
+    ground: LndProcesses,
     nodes: usize,
     channels: Vec<ChannelToOpen>,
     directory: tempfile::TempDir,
@@ -81,8 +81,8 @@ impl Lab {
 
     fn with(programs: &Path, nodes: usize, channels: Vec<ChannelToOpen>) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let ports = ports(Ground::ports(nodes));
-        let ground = Ground::start(programs, directory.path(), nodes, ports, &[]).unwrap();
+        let ports = ports(LndProcesses::ports(nodes));
+        let ground = LndProcesses::start(programs, directory.path(), nodes, ports, &[]).unwrap();
         let lab = Self { ground, nodes, channels, directory };
         lab.connect();
         lab

@@ -82,7 +82,7 @@ impl Cln {
     }
 
     /// Whether the node `by` has disabled its direction of a channel; `None` if the graph lacks it.
-    pub async fn is_switched_off(&self, channel_id: u64, by: &str) -> Result<Option<bool>> {
+    pub async fn is_disabled_by(&self, channel_id: u64, by: &str) -> Result<Option<bool>> {
         let params = json!({"short_channel_id": format_channel_id(channel_id)});
         let halves = self.half_channels(params).await?;
         Ok(halves.iter().find(|half| half.source == by).map(|half| !half.active))

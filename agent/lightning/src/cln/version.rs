@@ -17,7 +17,7 @@ impl Version {
     /// The oldest supported version, which is the first to report both policies of a channel.
     pub const OLDEST_SUPPORTED: Self = Self { year: 24, month: 2, patch: 0 };
     /// The first version whose graph distinguishes an offline peer from a disabled channel.
-    pub const TELLS_SWITCHES: Self = Self { year: 25, month: 2, patch: 0 };
+    pub const REPORTS_DISABLED_CHANNELS: Self = Self { year: 25, month: 2, patch: 0 };
 
     /// Parses the start of a text such as `v24.08.1` or `v25.02-12-gabcdef-modded`. Versions before
     /// 22.11 have the year 0.

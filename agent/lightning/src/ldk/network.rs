@@ -352,7 +352,7 @@ impl LdkNetwork {
     /// Kills a node and starts it again; returns once it responds and its channels can be used.
     pub async fn restart(&mut self, number: usize) -> Result<(), NetworkError> {
         self.kill(number)?;
-        self.begin_again(number)?;
+        self.start_again(number)?;
         self.ready(number).await
     }
 
@@ -371,7 +371,7 @@ impl LdkNetwork {
     ///
     /// # Errors
     /// The program or its directory cannot be used.
-    pub fn begin_again(&mut self, number: usize) -> Result<(), NetworkError> {
+    pub fn start_again(&mut self, number: usize) -> Result<(), NetworkError> {
         let program = self.program.clone();
         let member = self.member_mut(number)?;
         let started = program.node(&member.place);

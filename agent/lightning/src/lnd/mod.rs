@@ -114,7 +114,7 @@ pub use history::{Forward, ForwardPages, HistoryQuery};
 pub use htlc::{HtlcEvent, HtlcEventKind, HtlcEvents, HtlcKind, LinkFailure};
 pub use macaroon::{Grant, Macaroon};
 pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, permissions};
-pub use place::{LndConfig, PlaceError};
+pub use place::{LndConfig, LndConfigError};
 pub use types::{
     Activity, Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport,
     HtlcLimits, Identity, PendingHtlc, State, Transaction, TxId,

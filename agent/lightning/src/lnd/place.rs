@@ -52,7 +52,7 @@ impl fmt::Debug for LndConfig {
 
 /// The invalid part of an [`LndConfig`]; the caller names the option that sets it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PlaceError {
+pub enum LndConfigError {
     /// The certificate.
     #[error(transparent)]
     Certificate(#[from] CertificateProblem),
@@ -64,7 +64,7 @@ pub enum PlaceError {
     Address(Error),
 }
 
-impl PlaceError {
+impl LndConfigError {
     /// Formats the error with the name of the option that selects another file.
     #[must_use]
     pub fn see(&self, certificate: &str, macaroon: &str) -> String {
@@ -80,8 +80,8 @@ impl LndConfig {
     /// Reads the certificate and the macaroon, without connecting.
     ///
     /// # Errors
-    /// [`PlaceError`] names the part that cannot be used.
-    pub fn config(&self, prefer: Prefer) -> Result<Config, PlaceError> {
+    /// [`LndConfigError`] names the part that cannot be used.
+    pub fn config(&self, prefer: Prefer) -> Result<Config, LndConfigError> {
         self.load(prefer, false)
     }
 
@@ -89,13 +89,13 @@ impl LndConfig {
     /// client reads a missing file when it first needs it.
     ///
     /// # Errors
-    /// [`PlaceError`] names the part that exists and cannot be used.
-    pub fn config_awaiting_files(&self, prefer: Prefer) -> Result<Config, PlaceError> {
+    /// [`LndConfigError`] names the part that exists and cannot be used.
+    pub fn config_awaiting_files(&self, prefer: Prefer) -> Result<Config, LndConfigError> {
         self.load(prefer, true)
     }
 
     /// The address of one interface, if it is used.
-    pub fn address(&self, transport: Transport) -> Result<Option<Address>, PlaceError> {
+    pub fn address(&self, transport: Transport) -> Result<Option<Address>, LndConfigError> {
         let text = match transport {
             Transport::Grpc => self.grpc.clone().or_else(|| self.rest.is_none().then(default_grpc)),
             Transport::Rest => self.rest.clone(),
@@ -103,7 +103,7 @@ impl LndConfig {
         let Some(text) = text.as_deref() else { return Ok(None) };
 
         let text = ConnectUri::parse(text).map_or(text, |uri| uri.address);
-        Address::parse(text, transport.default_port()).map(Some).map_err(PlaceError::Address)
+        Address::parse(text, transport.default_port()).map(Some).map_err(LndConfigError::Address)
     }
 
     /// The file from which the macaroon is read, if that succeeds.
@@ -118,7 +118,7 @@ impl LndConfig {
         self.load_certificate(false).ok()?.pins.first().map(|pin| hex::encode(&pin.der))
     }
 
-    fn load(&self, prefer: Prefer, awaits_files: bool) -> Result<Config, PlaceError> {
+    fn load(&self, prefer: Prefer, awaits_files: bool) -> Result<Config, LndConfigError> {
         let grpc = self.address(Transport::Grpc)?;
         let rest = self.address(Transport::Rest)?;
         let certificate = self.load_certificate(awaits_files)?;
@@ -131,8 +131,8 @@ impl LndConfig {
         self.grpc.iter().chain(&self.rest).find_map(|text| ConnectUri::parse(text))
     }
 
-    fn uri_parameter(&self, name: &str) -> Result<Option<Vec<u8>>, PlaceError> {
-        self.uri().map_or(Ok(None), |uri| uri.parameter(name)).map_err(PlaceError::Address)
+    fn uri_parameter(&self, name: &str) -> Result<Option<Vec<u8>>, LndConfigError> {
+        self.uri().map_or(Ok(None), |uri| uri.parameter(name)).map_err(LndConfigError::Address)
     }
 
     fn lnd_directory(&self) -> PathBuf {
@@ -140,7 +140,7 @@ impl LndConfig {
         self.directory.clone().unwrap_or_else(|| home().join(".lnd"))
     }
 
-    fn load_certificate(&self, awaits_file: bool) -> Result<Certificate, PlaceError> {
+    fn load_certificate(&self, awaits_file: bool) -> Result<Certificate, LndConfigError> {
         if self.public_certificate {
             let system = Certificate::of_authorities();
             return Ok(match (system, &self.certificate) {
@@ -169,11 +169,11 @@ impl LndConfig {
     }
 
     /// A macaroon that is named overrides the URI's, which is usually the admin macaroon.
-    fn load_macaroon(&self, awaits_file: bool) -> Result<Macaroon, PlaceError> {
+    fn load_macaroon(&self, awaits_file: bool) -> Result<Macaroon, LndConfigError> {
         let source = if let Some(path) = &self.macaroon {
             Source::File(path.clone())
         } else if let Some(bytes) = self.uri_parameter("macaroon")? {
-            return Macaroon::from_bytes(bytes).map_err(PlaceError::Macaroon);
+            return Macaroon::from_bytes(bytes).map_err(LndConfigError::Macaroon);
         } else {
             Source::Directory { directory: self.lnd_directory(), network: self.network.clone() }
         };
@@ -181,7 +181,7 @@ impl LndConfig {
         if awaits_file && source.is_absent() {
             return Ok(Macaroon::unread(source));
         }
-        source.read().map_err(PlaceError::Macaroon)
+        source.read().map_err(LndConfigError::Macaroon)
     }
 }
 

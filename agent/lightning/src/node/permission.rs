@@ -22,7 +22,7 @@ pub enum Task {
 /// The error for an unknown task name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a task; use observe, fees, settle or join")]
-pub struct NoTask(String);
+pub struct UnknownTask(String);
 
 impl Task {
     /// All tasks. The first three are in ascending order of privilege.
@@ -97,11 +97,11 @@ impl fmt::Display for Task {
 }
 
 impl FromStr for Task {
-    type Err = NoTask;
+    type Err = UnknownTask;
 
-    fn from_str(text: &str) -> Result<Self, NoTask> {
+    fn from_str(text: &str) -> Result<Self, UnknownTask> {
         let found = Self::ALL.into_iter().find(|task| task.name() == text);
-        found.ok_or_else(|| NoTask(text.chars().take(40).collect()))
+        found.ok_or_else(|| UnknownTask(text.chars().take(40).collect()))
     }
 }
 

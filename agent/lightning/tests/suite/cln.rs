@@ -53,8 +53,8 @@ async fn a_node_is_read_with_numbers_as_new_and_as_old_versions_write_them() {
         assert_eq!((peer.alias.as_str(), peer.channels), ("SHOP", 2));
         assert_eq!(cln.graph_node(&format!("02{:064}", 9)).await.unwrap(), None);
         assert_eq!(cln.channels_into(PEERS[0]).await.unwrap().len(), 2);
-        assert_eq!(cln.is_switched_off(chan_id(2), PEERS[1]).await.unwrap(), Some(true));
-        assert_eq!(cln.is_switched_off(chan_id(1), PEERS[0]).await.unwrap(), None);
+        assert_eq!(cln.is_disabled_by(chan_id(2), PEERS[1]).await.unwrap(), Some(true));
+        assert_eq!(cln.is_disabled_by(chan_id(1), PEERS[0]).await.unwrap(), None);
         assert!(fake.calls().iter().all(|call| allow_list().any(|name| name == call)));
     }
 }
@@ -193,11 +193,11 @@ async fn forwards_are_read_from_where_their_time_begins_over_pages_and_gaps() {
 
 #[tokio::test]
 async fn no_route_of_more_than_twenty_hops_reaches_the_node() {
-    use debal_lightning::cln::payments::around::{Around, Hop};
+    use debal_lightning::cln::payments::around::{CircularPayments, Hop};
     use debal_lightning::cln::payments::rebates::Rebates;
 
     let fake = Fake::start(sample());
-    let circular = Around::new(fake.socket(), Timeouts::default());
+    let circular = CircularPayments::new(fake.socket(), Timeouts::default());
     let rebates = Rebates::new(fake.socket(), Timeouts::default());
     let hash = "ab".repeat(32);
     let hop = Hop { channel_id: 1, to: format!("02{hash}"), amount_msat: 1_000, delay: 40 };

@@ -13,7 +13,7 @@ use crate::search::names::Names;
 use crate::search::options::Options;
 use crate::search::report::{FinalReport, Report, payment};
 use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
-use crate::search::session::{FeeAllowance, Try};
+use crate::search::session::{FeeAllowance, PaymentAttempt};
 use crate::search::targets::{Aim, LEAST_SAT, NamedRequest};
 use clap::{CommandFactory, Parser};
 use debal_lightning::access::selection::Selection;
@@ -306,7 +306,7 @@ fn work(
         }
         let place = terms.state.as_ref().filter(|_| !args.dry_run);
         let place = place.map(|state| moves::place(state, &info.key));
-        let mut tell = |map: &RoutingGraph, names: &Names, one: &Try| {
+        let mut tell = |map: &RoutingGraph, names: &Names, one: &PaymentAttempt| {
             let mut err = err.borrow_mut();
             if !args.json {
                 let mut shown = payment(map, names, one);

@@ -22,7 +22,7 @@ use crate::engine::splice::{limit_replaced, uncovered_hop};
 use crate::search::graph::{Edge, Policy};
 use async_trait::async_trait;
 use debal_lightning::cln::Timeouts;
-use debal_lightning::cln::payments::around::{Around, Course, HalfEdge, Hop};
+use debal_lightning::cln::payments::around::{CircularPayments, HalfEdge, Hop, SendPayState};
 use debal_lightning::cln::payments::{
     ChannelReading, ChannelUpdate, HeldState, Holder, Leg, Payments,
 };
@@ -45,7 +45,7 @@ const HOLD_POLL_INTERVALS_MS: [u64; 5] = [50, 50, 100, 200, 400];
 /// Sends circular payments through a Core Lightning node.
 #[derive(Debug)]
 pub struct ClnPayer {
-    around: Around,
+    around: CircularPayments,
     holds: Payments,
     /// The payment secret that the hold plugins require of each returning HTLC, by payment hash.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
@@ -131,7 +131,7 @@ impl ClnPayer {
     /// Creates a client for the node's RPC socket, without connecting yet.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
-        let around = Around::new(socket.clone(), Timeouts::default());
+        let around = CircularPayments::new(socket.clone(), Timeouts::default());
         let holds = Payments::new(socket, Timeouts::default());
         Self {
             around,
@@ -364,19 +364,21 @@ impl Payer for ClnPayer {
             self.labels.lock().unwrap_or_else(PoisonError::into_inner).remove(&payment.hash);
         let secret = hex(&payment.secret);
         match self.around.send_labelled(&hops, &hash, &secret, label.as_deref()).await {
-            Ok(Course::Failed { at, code }) => return Ok(classify_failure(at, &code, None, last)),
+            Ok(SendPayState::Failed { at, code }) => {
+                return Ok(classify_failure(at, &code, None, last));
+            }
             Ok(_) | Err(debal_lightning::cln::Error::Ambiguous { .. }) => {}
             Err(error) => return Err(PayerError::rejected(error)),
         }
         let mut missed = 0;
         while missed < STATUS_POLLS {
             match self.around.course_with_update(&hash, WAIT_S).await {
-                Ok((Course::Paid, _)) => return Ok(SendResult::Paid),
-                Ok((Course::Failed { at, code }, update)) => {
+                Ok((SendPayState::Paid, _)) => return Ok(SendResult::Paid),
+                Ok((SendPayState::Failed { at, code }, update)) => {
                     return Ok(classify_failure(at, &code, update, last));
                 }
-                Ok((Course::InFlight, _)) => missed = 0,
-                Ok((Course::Unknown, _)) | Err(_) => {
+                Ok((SendPayState::InFlight, _)) => missed = 0,
+                Ok((SendPayState::Unknown, _)) | Err(_) => {
                     missed += 1;
                     tokio::time::sleep(Duration::from_secs(1)).await;
                 }
@@ -446,9 +448,9 @@ impl Payer for ClnPayer {
         // The hold plugins no longer accept the returning HTLC, but the outgoing HTLC may still be
         // pending.
         Ok(match self.around.course(&hex(&hash), 0).await? {
-            Course::InFlight => PaymentStatus::Open,
-            Course::Paid => PaymentStatus::Paid,
-            Course::Failed { .. } | Course::Unknown => PaymentStatus::Over,
+            SendPayState::InFlight => PaymentStatus::Open,
+            SendPayState::Paid => PaymentStatus::Paid,
+            SendPayState::Failed { .. } | SendPayState::Unknown => PaymentStatus::Over,
         })
     }
 

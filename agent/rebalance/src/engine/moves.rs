@@ -5,7 +5,7 @@
 
 use crate::engine::Outcome;
 use crate::search::graph::RoutingGraph;
-use crate::search::session::Try;
+use crate::search::session::PaymentAttempt;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
@@ -42,7 +42,7 @@ pub fn place(state: &Path, node: &NodeKey) -> PathBuf {
 
 /// Returns the record of a payment attempt, or `None` unless it settled.
 #[must_use]
-pub fn of(map: &RoutingGraph, one: &Try) -> Option<Move> {
+pub fn of(map: &RoutingGraph, one: &PaymentAttempt) -> Option<Move> {
     let Outcome::Paid(to) = one.outcome else { return None };
     let from = map.arc(*one.ways.first()?)?.id;
     Some(paid((from, to), one.sat, one.fee_msat))

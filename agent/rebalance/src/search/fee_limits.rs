@@ -1,7 +1,7 @@
 //! The fee limit of each pair of source and target channel.
 
 use crate::search::options::Options;
-use crate::search::targets::{Place, Read, Role};
+use crate::search::targets::{ChannelAssignment, IndexedSnapshot, Role};
 use std::collections::BTreeMap;
 
 /// With `--lost-profit`, the highest fee rate that a target channel is assumed to earn.
@@ -20,7 +20,11 @@ pub(crate) struct FeeLimits {
 }
 
 impl FeeLimits {
-    pub(crate) fn new(read: &Read, places: &[Place], options: &Options) -> Self {
+    pub(crate) fn new(
+        read: &IndexedSnapshot,
+        places: &[ChannelAssignment],
+        options: &Options,
+    ) -> Self {
         let mut limits = Self { max_hops: options.max_hops, ..Self::default() };
         for place in places {
             let Some(arc) = place.arc else { continue };

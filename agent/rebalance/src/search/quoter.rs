@@ -11,7 +11,7 @@ use crate::search::options::Options;
 use crate::search::report::RunResult;
 use crate::search::request::Request;
 use crate::search::run::{RunError, Terms, place_of, search};
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use std::path::Path;
 
 /// The stored results of a node's earlier circular payments.
@@ -38,7 +38,7 @@ impl RoutingHistory {
 /// Plans circular payments, and sends none.
 #[derive(Debug)]
 pub struct Quoter {
-    pub(crate) read: Read,
+    pub(crate) read: IndexedSnapshot,
     model: ModelGraph,
     journal: PaymentJournal,
 }
@@ -98,7 +98,7 @@ impl Quoter {
     ) -> Self {
         let RoutingHistory { beliefs, open_htlcs, journal } = history;
         Self {
-            read: Read::indexed((map, &model), node, (beliefs, &open_htlcs), now_s),
+            read: IndexedSnapshot::indexed((map, &model), node, (beliefs, &open_htlcs), now_s),
             model,
             journal,
         }

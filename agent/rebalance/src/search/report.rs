@@ -14,8 +14,8 @@ use crate::engine::node::FailureReason;
 use crate::search::names::Names;
 use crate::search::options::Options;
 use crate::search::request::Goal;
-use crate::search::session::{Start, Try};
-use crate::search::targets::{NamedRequest, Place, Read, Role};
+use crate::search::session::{PaymentAttempt, RunState};
+use crate::search::targets::{ChannelAssignment, IndexedSnapshot, NamedRequest, Role};
 use debal_types::{ChannelId, NodeKey};
 use reason::Reasons;
 use serde::Serialize;
@@ -139,7 +139,7 @@ pub struct Attempt {
     /// The short channel id of the source channel.
     pub source: u64,
     /// The route, amount, fee and outcome.
-    pub payment: Try,
+    pub payment: PaymentAttempt,
 }
 
 /// The reason that a channel moved less than its requested amount.
@@ -165,7 +165,11 @@ pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
 }
 
 /// A description of a payment's outcome.
-fn outcome(map: &crate::search::graph::RoutingGraph, names: &Names, one: &Try) -> String {
+fn outcome(
+    map: &crate::search::graph::RoutingGraph,
+    names: &Names,
+    one: &PaymentAttempt,
+) -> String {
     match &one.outcome {
         Outcome::Paid(_) => "paid".to_owned(),
         Outcome::Failed { at, why } => {
@@ -194,7 +198,11 @@ fn outcome(map: &crate::search::graph::RoutingGraph, names: &Names, one: &Try) -
 
 /// Describes a payment attempt with node aliases and short channel ids.
 #[must_use]
-pub fn payment(map: &crate::search::graph::RoutingGraph, names: &Names, one: &Try) -> Payment {
+pub fn payment(
+    map: &crate::search::graph::RoutingGraph,
+    names: &Names,
+    one: &PaymentAttempt,
+) -> Payment {
     let arcs = || one.ways.iter().filter_map(|way| map.arc(*way));
     let name = |node: u32| names.of(&map.key(node));
     Payment {
@@ -211,10 +219,10 @@ pub fn payment(map: &crate::search::graph::RoutingGraph, names: &Names, one: &Tr
 /// Builds the report of a run. `broke` is true if a fee budget was exhausted.
 #[must_use]
 pub fn report(
-    (read, ask): (&Read, &NamedRequest),
-    places: &[Place],
-    now: &Start,
-    tries: &[Try],
+    (read, ask): (&IndexedSnapshot, &NamedRequest),
+    places: &[ChannelAssignment],
+    now: &RunState,
+    tries: &[PaymentAttempt],
     broke: bool,
 ) -> Report {
     let requested_sat = ask.goal().requested_sat(places, &Options::default());
@@ -224,9 +232,9 @@ pub fn report(
 }
 
 pub(crate) fn describe(
-    (read, goal): (&Read, Goal),
-    places: &[Place],
-    (now, tries): (&Start, &[Try]),
+    (read, goal): (&IndexedSnapshot, Goal),
+    places: &[ChannelAssignment],
+    (now, tries): (&RunState, &[PaymentAttempt]),
     ending: &RunOutcome,
 ) -> RunResult {
     let paid = || tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
@@ -239,11 +247,11 @@ pub(crate) fn describe(
     let is_target =
         |id: u64| places.iter().any(|place| place.role == Role::To && place.channel.id == id);
     // A payment that arrived on a substitute counts for the target of its route.
-    let target_of = |one: &Try| match one.outcome {
+    let target_of = |one: &PaymentAttempt| match one.outcome {
         Outcome::Paid(id) if is_target(id) => Some(id),
         _ => arc_id(one.ways.last()),
     };
-    let mut row = |place: &Place| {
+    let mut row = |place: &ChannelAssignment| {
         let id = place.channel.id;
         let moved = paid().filter(|one| match place.role {
             Role::From => arc_id(one.ways.first()) == Some(id),
@@ -282,8 +290,9 @@ pub(crate) fn describe(
         payments: tries.iter().map(|one| payment(&now.map, &read.names, one)).collect(),
         ..Report::default()
     };
-    let attempt =
-        |one: &Try| Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() });
+    let attempt = |one: &PaymentAttempt| {
+        Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() })
+    };
     RunResult {
         report,
         attempts: tries.iter().filter_map(attempt).collect(),

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::search::names::{Miss, Named};
 use crate::search::options::Options;
-use crate::search::targets::{Aim, NamedRequest, Place, Read, Role};
+use crate::search::targets::{Aim, ChannelAssignment, IndexedSnapshot, NamedRequest, Role};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
@@ -53,7 +53,7 @@ pub(crate) enum Goal {
 
 impl Goal {
     /// The amount that would complete the run.
-    pub(crate) fn requested_sat(self, places: &[Place], options: &Options) -> u64 {
+    pub(crate) fn requested_sat(self, places: &[ChannelAssignment], options: &Options) -> u64 {
         let total = |role| {
             places.iter().filter(|place| place.role == role).map(|place| place.wish_sat).sum()
         };
@@ -81,7 +81,11 @@ impl NamedRequest {
         }
     }
 
-    pub(crate) fn resolve(&self, read: &Read, note: Note<'_>) -> Result<Request, Failure> {
+    pub(crate) fn resolve(
+        &self,
+        read: &IndexedSnapshot,
+        note: Note<'_>,
+    ) -> Result<Request, Failure> {
         Ok(Request {
             sources: read.resolve_own(&self.from, note)?,
             targets: read.resolve_own(&self.to, note)?,
@@ -92,7 +96,7 @@ impl NamedRequest {
     }
 }
 
-impl Read {
+impl IndexedSnapshot {
     /// Resolves the channel and peer names in `words` to our channels, skipping closed ones. Fails
     /// if all selected channels are closed, because an empty selection would allow any channel.
     fn resolve_own(&self, words: &[String], note: Note<'_>) -> Result<Selection, Failure> {

@@ -15,9 +15,11 @@ use crate::search::options::Options;
 use crate::search::report::{RunOutcome, RunResult, StopReason, describe};
 use crate::search::request::{Note, Request};
 use crate::search::selection::Weights;
-use crate::search::session::{FeeAllowance, MAX_ATTEMPTS, Rules, Session, Start, Try};
+use crate::search::session::{
+    FeeAllowance, MAX_ATTEMPTS, PaymentAttempt, Rules, RunState, Session,
+};
 use crate::search::stuck::PendingRoute;
-use crate::search::targets::{NamedRequest, Read};
+use crate::search::targets::{IndexedSnapshot, NamedRequest};
 use debal_types::NodeKey;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -149,9 +151,9 @@ pub async fn execute_ask(
     node: RunNode<'_>,
     (ask, terms, options): (&NamedRequest, &Terms, &Options),
     now_s: u64,
-    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
     note: Note<'_>,
-) -> Result<(RunResult, Read), Failure> {
+) -> Result<(RunResult, IndexedSnapshot), Failure> {
     let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
     unless_stopped(options, run.read_channel_points(node, &ask.avoid)).await?;
     let request = ask.resolve(&run.read, note)?;
@@ -173,7 +175,7 @@ async fn unless_stopped<T>(
 /// A rebalance run with its journal open and a snapshot of the node loaded.
 struct Run {
     journal: PaymentJournal,
-    read: Read,
+    read: IndexedSnapshot,
     ended_before: usize,
     began: Instant,
 }
@@ -217,7 +219,7 @@ impl Run {
         node: RunNode<'_>,
         avoid: &[String],
     ) -> Result<(), RunError> {
-        let Read { names, channels, .. } = &mut self.read;
+        let IndexedSnapshot { names, channels, .. } = &mut self.read;
         let is_foreign =
             |word: &&String| is_channel_point(word) && names.channels(word, channels).is_err();
         if let Some(word) = avoid.iter().find(is_foreign) {
@@ -234,7 +236,7 @@ impl Run {
         &mut self,
         node: RunNode<'_>,
         request: (&Request, &Terms, &Options),
-        on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
+        on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
         note: Note<'_>,
     ) -> Result<RunResult, RunError> {
         let state = (&mut self.journal, &mut self.read);
@@ -253,9 +255,9 @@ fn arcs_of(map: &RoutingGraph, [from, to]: [NodeKey; 2]) -> impl Iterator<Item =
 /// Pays or plans from a snapshot of the node. A dry run needs no `node`.
 pub(crate) async fn search(
     node: Option<RunNode<'_>>,
-    (journal, read): (&mut PaymentJournal, &mut Read),
+    (journal, read): (&mut PaymentJournal, &mut IndexedSnapshot),
     (request, terms, options): (&Request, &Terms, &Options),
-    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
     note: Note<'_>,
 ) -> Result<RunResult, RunError> {
     let places = read.places_with(request, options, note).map_err(RunError::Request)?;
@@ -266,7 +268,7 @@ pub(crate) async fn search(
     let fees = FeeLimits::new(read, &places, options);
     let limits = read.limits(&places, request, options);
 
-    let start = Start {
+    let start = RunState {
         // Lend the graph to the session: cloning it would take longer than a route search.
         map: std::mem::take(&mut read.map),
         beliefs: read.beliefs.clone(),
@@ -292,7 +294,7 @@ pub(crate) async fn search(
         stuck_cycles: options.stuck_cycles.iter().map(route_of).collect(),
     };
 
-    let mut each = |map: &RoutingGraph, one: &Try| on_attempt(map, &read.names, one);
+    let mut each = |map: &RoutingGraph, one: &PaymentAttempt| on_attempt(map, &read.names, one);
     let mut session = Session::on(node, journal, &mut each, start).with_rules(rules);
     let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
 
@@ -338,13 +340,13 @@ pub(crate) async fn read(
     (beliefs, seen): (crate::search::estimator::Beliefs, Vec<Seen>),
     options: &Options,
     now_s: u64,
-) -> Result<Read, RunError> {
+) -> Result<IndexedSnapshot, RunError> {
     let all =
         tokio::try_join!(node.payer.channels(), node.payer.channel_aliases(), node.graph(now_s));
     let (mut channels, aliases, graph) = all?;
     options.limit_sending(&mut channels);
 
-    let mut read = Read::new((info, channels, &graph), (beliefs, &seen), now_s);
+    let mut read = IndexedSnapshot::new((info, channels, &graph), (beliefs, &seen), now_s);
     read.names = read.names.with_aliases(&aliases);
     read.beliefs.import(&read.map, &node.payer.hop_results().await, now_s);
     Ok(read)

@@ -70,7 +70,7 @@ impl Default for Weights {
 
 /// A source or target channel, with the amounts that it may send or receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct End {
+pub struct EndChannel {
     /// The channel direction, as an index into [`RoutingGraph::arcs`].
     pub arc: u32,
     /// The maximum amount still to send or receive.
@@ -82,11 +82,11 @@ pub struct End {
 
 /// The channels, amounts and fee limit of a rebalance, as input to the search.
 #[derive(Clone, Debug, Default)]
-pub struct Wish {
+pub struct SearchGoal {
     /// The source channels.
-    pub from: Vec<End>,
+    pub from: Vec<EndChannel>,
     /// The target channels.
-    pub to: Vec<End>,
+    pub to: Vec<EndChannel>,
     /// The maximum total amount still to move.
     pub most_sat: u64,
     /// The fee limit.
@@ -110,7 +110,7 @@ pub struct Choice {
 
 /// The totals of a run's earlier attempts to one target channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Past {
+pub struct TargetProgress {
     /// The amount settled or in flight.
     pub sat: u64,
     /// The number of attempts.
@@ -120,7 +120,7 @@ pub struct Past {
 /// The candidate routes and liquidity samples from which the next payment is chosen.
 pub(crate) struct Candidates<'a> {
     weights: Weights,
-    wish: &'a Wish,
+    wish: &'a SearchGoal,
     routes: Vec<&'a Route>,
     packing: Packing,
     /// For each random sample: the liquidity of each channel direction, then the total amount to
@@ -165,7 +165,12 @@ pub(crate) struct NetworkView<'a> {
 impl NetworkView<'_> {
     /// Draws `count` samples of the linear program's limits: the liquidity of each direction in
     /// `arcs`, and then the total amount to move.
-    fn sample_limits(&self, arcs: &BTreeSet<u32>, wish: &Wish, count: usize) -> Vec<Vec<f64>> {
+    fn sample_limits(
+        &self,
+        arcs: &BTreeSet<u32>,
+        wish: &SearchGoal,
+        count: usize,
+    ) -> Vec<Vec<f64>> {
         let own_limits_sat: BTreeMap<u32, u64> =
             wish.from.iter().chain(&wish.to).map(|end| (end.arc, end.most_sat)).collect();
 
@@ -216,7 +221,7 @@ impl<'a> Candidates<'a> {
     #[must_use]
     pub fn new(
         view: NetworkView<'_>,
-        wish: &'a Wish,
+        wish: &'a SearchGoal,
         routes: &'a [Route],
         weights: Weights,
     ) -> Self {
@@ -289,7 +294,7 @@ impl<'a> Candidates<'a> {
     /// The route and amount with the highest expected gain; `None` if no attempt is worthwhile.
     /// `past` holds the earlier attempts by target.
     #[must_use]
-    pub fn choose(&self, past: &BTreeMap<u32, Past>) -> Option<Choice> {
+    pub fn choose(&self, past: &BTreeMap<u32, TargetProgress>) -> Option<Choice> {
         let solver = self.packing.solver(self.samples.first()?.len());
         let allocations: Vec<Allocation> =
             self.samples.iter().map(|limits| solver.solve(limits)).collect();
@@ -422,7 +427,7 @@ impl<'a> Candidates<'a> {
     /// the run's expected total, so that a large run skips small payments.
     fn attempt_costs(
         &self,
-        past: &BTreeMap<u32, Past>,
+        past: &BTreeMap<u32, TargetProgress>,
         allocations: &[Allocation],
     ) -> BTreeMap<u32, f64> {
         let Weights { attempt_cost, max_attempt_cost, min_attempt_cost_sat, .. } = self.weights;
@@ -433,7 +438,7 @@ impl<'a> Candidates<'a> {
         let share = MIN_ATTEMPT_COST_SHARE.max(attempt_cost / (tries as f64 + 1.0));
         let usual_cost = (total_sat * share).max(min_attempt_cost_sat);
 
-        let cost_of = |target: &End| {
+        let cost_of = |target: &EndChannel| {
             let past = past.get(&target.arc).copied().unwrap_or_default();
             let missing_sat = target.most_sat.min(self.wish.most_sat) as f64;
             let requested_sat = missing_sat + past.sat as f64;

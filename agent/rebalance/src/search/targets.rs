@@ -13,7 +13,7 @@ use crate::search::graph::RoutingGraph;
 use crate::search::names::{Named, Names};
 use crate::search::options::Options;
 use crate::search::request::{Goal, Note, Request, Selection};
-use crate::search::selection::{End, Wish};
+use crate::search::selection::{EndChannel, SearchGoal};
 use debal_liquidity::ChannelSettings;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -73,7 +73,7 @@ pub enum Absent {
 
 /// One of our channels, with its role and amount in a rebalance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct ChannelAssignment {
     /// The channel.
     pub channel: LocalChannel,
     /// Whether the channel is a source, a target or neither.
@@ -98,7 +98,7 @@ struct Levels {
 
 /// A snapshot of the node, its channels and its graph.
 #[derive(Clone, Debug)]
-pub struct Read {
+pub struct IndexedSnapshot {
     /// The node's identity and block height.
     pub info: Info,
     /// The node's own channels.
@@ -115,7 +115,7 @@ pub struct Read {
     pub now_s: u64,
 }
 
-impl Read {
+impl IndexedSnapshot {
     /// Builds the node's snapshot. Pending HTLCs listed in `known` keep their first-seen time.
     #[must_use]
     pub fn new(
@@ -255,7 +255,7 @@ impl Read {
     ///
     /// # Errors
     /// A name is unknown or ambiguous, or a channel is both a source and a target.
-    pub fn places(&self, ask: &NamedRequest) -> Result<Vec<Place>, Failure> {
+    pub fn places(&self, ask: &NamedRequest) -> Result<Vec<ChannelAssignment>, Failure> {
         let request =
             NamedRequest { avoid: Vec::new(), ..ask.clone() }.resolve(self, &mut |_| {})?;
         self.places_with(&request, &Options::default(), &mut |_| {})
@@ -266,7 +266,7 @@ impl Read {
         request: &Request,
         options: &Options,
         note: Note<'_>,
-    ) -> Result<Vec<Place>, Failure> {
+    ) -> Result<Vec<ChannelAssignment>, Failure> {
         let from = self.side(&request.sources, Role::From, options, note)?;
         let to = self.side(&request.targets, Role::To, options, note)?;
         if let Some(both) = from.named.intersection(&to.named).next() {
@@ -282,7 +282,7 @@ impl Read {
             let out = self.map.leaving(channel.id, self.map.me());
             let arc = out.map(|out| if role == Role::To { out ^ 1 } else { out });
             let absent = self.absent(channel, arc.is_some()).filter(|_| role != Role::Idle);
-            Place { channel: channel.clone(), role, wish_sat, arc, absent }
+            ChannelAssignment { channel: channel.clone(), role, wish_sat, arc, absent }
         };
         Ok(self.channels.iter().map(place).collect())
     }
@@ -322,13 +322,13 @@ impl Read {
     /// The limits against which each payment of a run is checked.
     pub(crate) fn limits(
         &self,
-        places: &[Place],
+        places: &[ChannelAssignment],
         request: &Request,
         options: &Options,
     ) -> BalanceLimits {
         let mut limits = options.limits.clone();
 
-        for Place { channel, role, wish_sat, .. } in places {
+        for ChannelAssignment { channel, role, wish_sat, .. } in places {
             let levels = self.levels(channel, request, options);
             limits.capacities_sat.entry(channel.id).or_insert(channel.capacity_sat);
             let strict = |sat: u64| Bound::strict(channel.id, sat);
@@ -387,7 +387,7 @@ impl Read {
 
     /// Converts the channels' roles and amounts into the input of the search.
     #[must_use]
-    pub fn wish(&self, ask: &NamedRequest, places: &[Place]) -> Wish {
+    pub fn wish(&self, ask: &NamedRequest, places: &[ChannelAssignment]) -> SearchGoal {
         self.wish_for(ask.goal(), ask.max_ppm, places, &[])
     }
 
@@ -395,9 +395,9 @@ impl Read {
         &self,
         goal: Goal,
         max_ppm: u64,
-        places: &[Place],
+        places: &[ChannelAssignment],
         substitutes: &[u64],
-    ) -> Wish {
+    ) -> SearchGoal {
         let present = |role: Role| {
             places.iter().filter(move |place| place.role == role && place.absent.is_none())
         };
@@ -406,11 +406,11 @@ impl Read {
         let from = present(Role::From).filter_map(|place| {
             let can = place.channel.can_send_sat;
             let most_sat = place.wish_sat.min(can.saturating_sub(fee(can)));
-            Some(End { arc: place.arc?, most_sat, least_sat: 0 })
+            Some(EndChannel { arc: place.arc?, most_sat, least_sat: 0 })
         });
         let to = present(Role::To).filter_map(|place| {
             let most_sat = place.wish_sat.min(place.channel.can_receive_sat);
-            Some(End {
+            Some(EndChannel {
                 arc: place.arc?,
                 most_sat,
                 least_sat: self.min_unambiguous_sat(place, places, substitutes),
@@ -424,12 +424,17 @@ impl Read {
         };
         let from = from.collect();
         let to = to.collect();
-        Wish { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
+        SearchGoal { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
     }
 
     /// The smallest payment to a target channel that is too large for any unwanted parallel
     /// channel. The peer may forward over any channel that has the balance.
-    fn min_unambiguous_sat(&self, place: &Place, places: &[Place], substitutes: &[u64]) -> u64 {
+    fn min_unambiguous_sat(
+        &self,
+        place: &ChannelAssignment,
+        places: &[ChannelAssignment],
+        substitutes: &[u64],
+    ) -> u64 {
         let Some(arc) = place.arc else { return 0 };
         let alike: Vec<u64> =
             self.map.alike(arc).filter_map(|arc| self.map.arc(arc).map(|arc| arc.id)).collect();

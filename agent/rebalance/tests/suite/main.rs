@@ -19,7 +19,7 @@ use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::names::Names;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::{Terms, execute_ask};
-use debal_rebalance::search::session::Try;
+use debal_rebalance::search::session::PaymentAttempt;
 use debal_rebalance::search::targets::NamedRequest;
 use debal_rebalance::{Options, cli, ring};
 use debal_text::Parsed;
@@ -31,7 +31,7 @@ async fn rebalance_at(
     terms: &Terms,
     options: &Options,
     now_s: u64,
-    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
 ) -> Result<Report, Failure> {
     let node = RunNode::new(node);
     Ok(execute_ask(node, (ask, terms, options), now_s, on_attempt, &mut |_| {}).await?.0.report)
@@ -42,7 +42,7 @@ async fn rebalance(
     node: &dyn Payer,
     ask: &NamedRequest,
     terms: &Terms,
-    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
 ) -> Result<Report, Failure> {
     let now_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     rebalance_at(node, ask, terms, &Options::default(), now_s, on_attempt).await

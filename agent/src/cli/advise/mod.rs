@@ -5,7 +5,7 @@ mod text;
 
 use super::args::Target;
 use super::node_books::{Connection, Location, NodeBooks, block_on, no_node, progress};
-use super::{Failure, Shown};
+use super::{CommandOutput, Failure};
 use crate::books::advice::{Advice, is_excluded_by};
 use crate::books::commands::Commands;
 use crate::books::peers::{self, Candidate};
@@ -89,15 +89,15 @@ impl Report {
     }
 }
 
-pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
+pub(super) fn run(args: &Args) -> Result<CommandOutput, Failure> {
     let report = block_on(report(args))?;
     Ok(if args.json {
-        Shown::new(report.json(), String::new())
+        CommandOutput::new(report.json(), String::new())
     } else if args.csv {
         report.gaps.iter().for_each(|gap| eprintln!("debal: {gap}"));
         report.csv()
     } else {
-        Shown::new(Value::Null, report.text())
+        CommandOutput::new(Value::Null, report.text())
     })
 }
 

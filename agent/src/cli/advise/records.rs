@@ -3,7 +3,7 @@
 use super::{Peer, Report};
 use crate::books::DAY_MS;
 use crate::books::advice::{ChannelAdvice, Doubt, Protection, Verdict};
-use crate::cli::Shown;
+use crate::cli::CommandOutput;
 use crate::cli::report::{self, Record};
 use crate::clock;
 use debal_types::ChannelId;
@@ -110,7 +110,7 @@ impl Report {
         })
     }
 
-    pub(super) fn csv(&self) -> Shown {
+    pub(super) fn csv(&self) -> CommandOutput {
         let spread = |record: Record| -> Record {
             let value = |column| record.iter().find(|(name, _)| *name == column);
             let value = |column| value(column).map_or(Value::Null, |(_, value)| value.clone());

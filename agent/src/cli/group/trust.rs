@@ -3,7 +3,7 @@
 use super::selection::Selection;
 use crate::cli::args::Target;
 use crate::cli::show::table;
-use crate::cli::{Failure, Shown, client, typed};
+use crate::cli::{CommandOutput, Failure, client, typed};
 use debal_liquidity::status::{GroupStatus, MemberTrust, Status};
 use debal_web::ControlRequest;
 use debal_web::words::plain;
@@ -30,7 +30,7 @@ pub(super) struct Args {
 pub(super) fn run(
     Args { member, all, revoke, target }: Args,
     group: &mut Selection,
-) -> Result<Shown, Failure> {
+) -> Result<CommandOutput, Failure> {
     if all || member.is_some() {
         group.ask(&target, &ControlRequest::GroupTrust { group: None, member, revoke })?;
     }
@@ -50,7 +50,7 @@ pub(super) fn run(
     };
     let entry = |group: &GroupStatus| json!({ "label": group.label, "members": members_of(group) });
     let entries: Vec<_> = groups.iter().map(entry).collect();
-    Ok(Shown::new(json!({ "members": oldest, "groups": entries }), text))
+    Ok(CommandOutput::new(json!({ "members": oldest, "groups": entries }), text))
 }
 
 fn members_of(group: &GroupStatus) -> &[MemberTrust] {

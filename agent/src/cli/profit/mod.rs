@@ -6,7 +6,7 @@ mod text;
 use super::filter::{Days, Since};
 use super::node_books::{Location, NodeBooks, block_on};
 use super::report::{self, Record};
-use super::{Failure, Shown};
+use super::{CommandOutput, Failure};
 use crate::books::returns::{ChannelReturn, Returns};
 use crate::books::totals::{Statement, Totals};
 use crate::books::{Books, DAY_MS, LateStart, Part};
@@ -59,7 +59,7 @@ struct Report {
     returns: Returns,
 }
 
-pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
+pub(super) fn run(args: &Args) -> Result<CommandOutput, Failure> {
     let Args { by, period: days, since, access } = args;
     let requested = days.span(since);
     if requested.is_empty() || requested.start > clock::unix_ms() {
@@ -88,7 +88,7 @@ pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
     };
 
     if !since.json && !since.csv {
-        return Ok(Shown::new(Value::Null, report.text(*by)));
+        return Ok(CommandOutput::new(Value::Null, report.text(*by)));
     }
     for note in report.gaps() {
         eprintln!("debal: {note}");
@@ -107,7 +107,10 @@ pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
         By::Node => (report.node_record(), vec![report.node_record()]),
     };
     if since.json {
-        return Ok(Shown::new(records.into_iter().map(report::object).collect(), String::new()));
+        return Ok(CommandOutput::new(
+            records.into_iter().map(report::object).collect(),
+            String::new(),
+        ));
     }
     Ok(report::csv(&blank, records.into_iter()))
 }

@@ -2,7 +2,7 @@
 
 use super::{AgentState, Host, bullets, parse_name};
 use crate::cli::group::{confirm, departure_notes, print_stderr, selection};
-use crate::cli::{Failure, Shown, client};
+use crate::cli::{CommandOutput, Failure, client};
 use crate::config::RingName;
 use crate::group::RingChange;
 use debal_rebalance::ring::EndOptions;
@@ -10,7 +10,7 @@ use debal_text::wrapped;
 use debal_web::ControlRequest;
 use serde_json::{Value, json};
 
-pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
+pub(super) fn run(host: &Host, options: &EndOptions) -> Result<CommandOutput, Failure> {
     let ring = select(host, parse_name(options.ring_name.as_deref())?)?;
     let settings = &[(ring.key(), None)].into();
     // Only a running agent can notify the other members.
@@ -43,7 +43,7 @@ pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
             &format!("\n{}  {}\n", wrapped(&format!("{}:", remainder.text), 0), remainder.command);
     }
     let json = json!({ "ring": ring, "left": left, "effects": effects, "remainder": remainder });
-    Ok(Shown::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 fn select(host: &Host, named: Option<RingName>) -> Result<RingName, Failure> {

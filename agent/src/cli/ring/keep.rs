@@ -5,7 +5,7 @@ use super::terms::Terms;
 use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
 use crate::cli::node_books::block_on;
-use crate::cli::{Failure, Shown, permissions, reload};
+use crate::cli::{CommandOutput, Failure, permissions, reload};
 use crate::config::NodeAccess;
 use crate::config::{
     ANNOUNCE_LIMITS, AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, OWN_NODES,
@@ -29,7 +29,7 @@ pub(super) fn run(
     members: &[ListedMember],
     options: &SetupOptions,
     file_stem: Option<&str>,
-) -> Result<Shown, Failure> {
+) -> Result<CommandOutput, Failure> {
     let liquidity = LiquidityConfig::load(host.file.sources())?;
     let entries: Vec<String> = members.iter().map(ToString::to_string).collect();
     let list = NewList {
@@ -80,7 +80,7 @@ pub(super) fn run(
             "first_correction": outlook.to_json(),
         });
         let next = "Nothing was written. To accept, use --write in place of --dry-run.\n";
-        return Ok(Shown::new(json, terms.text() + next));
+        return Ok(CommandOutput::new(json, terms.text() + next));
     }
 
     print_stderr(&terms.text());
@@ -109,7 +109,7 @@ fn ring_mode(liquidity: &LiquidityConfig, config: &AgentConfig) -> Mode {
 }
 
 /// Reports a running agent that may not have taken the changes, and returns whether there is one.
-fn add_obstacle(shown: &mut Shown, host: &Host) -> bool {
+fn add_obstacle(shown: &mut CommandOutput, host: &Host) -> bool {
     let is_running = host.state == AgentState::Running;
     let warning = is_running.then(|| reload::warning(&host.target)).flatten();
     shown.json["needs_restart"] = json!([]);
@@ -195,7 +195,7 @@ fn report(
     placement: &Placement,
     changes: &Changes,
     effects: &[String],
-) -> Result<Shown, Failure> {
+) -> Result<CommandOutput, Failure> {
     let keys: Vec<&str> = changes.keys().map(String::as_str).collect();
     let mut text = wrapped(&format!("Saved {} in {}.", keys.join(", "), host.path.display()), 2);
     text.extend(bake_if_needed(host.file.sources(), &host.path)?);
@@ -214,7 +214,7 @@ fn report(
         "dropped": placement.dropped,
         "effects": effects,
     });
-    Ok(Shown::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 /// A note, if Core Lightning lacks the plugins through which the agents exchange messages.

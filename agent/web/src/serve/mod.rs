@@ -102,17 +102,17 @@ struct AppState {
 /// The dashboard's server, which is listening but not yet running.
 pub struct Web {
     listener: TcpListener,
-    links: Door,
+    links: LoginLinks,
 }
 
 /// Issues login links for a server.
 #[derive(Clone)]
-pub struct Door {
+pub struct LoginLinks {
     state: Arc<AppState>,
     address: SocketAddr,
 }
 
-impl Door {
+impl LoginLinks {
     /// A login link that works once, within 15 minutes. `base` is the page's URL behind a proxy;
     /// without it, the link has the server's own address.
     ///
@@ -162,12 +162,12 @@ impl Web {
             members: source.members().into_iter().map(CachedSource::new).map(Arc::new).collect(),
             source: Arc::new(CachedSource::new(source)),
         });
-        Ok(Self { listener, links: Door { state, address } })
+        Ok(Self { listener, links: LoginLinks { state, address } })
     }
 
     /// A handle that issues login links, also while the server runs.
     #[must_use]
-    pub fn door(&self) -> Door {
+    pub fn door(&self) -> LoginLinks {
         self.links.clone()
     }
 

@@ -5,7 +5,7 @@
 use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE};
 use debal_test_support::needs;
-use debal_web::{Answer, ControlRequest, Door, Refusal, Setup, Source, Web};
+use debal_web::{Answer, ControlRequest, LoginLinks, Refusal, Setup, Source, Web};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ const CROSS_ORIGIN_REQUESTS: &str = r#"(async () => {
   return told.join("");
 })()"#;
 
-pub fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> Door {
+pub fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> LoginLinks {
     let setup = Setup { listen: "127.0.0.1:0".parse().unwrap(), ..Setup::default() };
     let web = runtime.block_on(Web::open(setup, Arc::clone(fake) as Arc<_>)).unwrap();
     let door = web.door();
@@ -44,7 +44,7 @@ pub fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> Door {
 }
 
 /// Opens the page with a login link, and waits until it shows the node.
-pub fn log_in(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Page {
+pub fn log_in(browser: &mut Browser, door: &LoginLinks, width: u32, dark: bool) -> Page {
     let page = browser.open(&door.link(None).unwrap(), width, dark);
     browser.until(&page, READY);
     assert_eq!(browser.eval(&page, "location.hash"), "", "the key leaves the address");
@@ -52,7 +52,7 @@ pub fn log_in(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Pag
 }
 
 /// Asserts that the page has logged no error, and has sent no request to another origin.
-pub fn assert_clean(browser: &mut Browser, page: &Page, door: &Door) {
+pub fn assert_clean(browser: &mut Browser, page: &Page, door: &LoginLinks) {
     assert_eq!(browser.faults(page), Vec::<String>::new());
     let own = format!("http://{}/", door.address());
     let urls = browser.requested_urls(page);
@@ -107,7 +107,7 @@ fn locked(browser: &mut Browser, runtime: &Runtime) {
     let text = browser.eval(&page, "document.body.textContent").to_string();
     assert!(text.contains("debal web-link") && !text.contains("ACINQ"), "{text}");
     assert!(!text.contains("Corner Shop"), "{text}");
-    browser.shoot(&page, "locked");
+    browser.screenshot(&page, "locked");
     assert_clean(browser, &page, &door);
 }
 
@@ -117,7 +117,7 @@ fn first_start(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#verdict", "No channels yet");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
     assert_no_missing_features(&shown);
-    browser.shoot(&page, "first-start");
+    browser.screenshot(&page, "first-start");
     assert_clean(browser, &page, &door);
 }
 
@@ -149,7 +149,7 @@ fn bare(browser: &mut Browser, runtime: &Runtime) {
     browser.click(&page, ".name");
     browser.shows(&page, "#channel", "Blocked by");
     assert_no_missing_features(&browser.eval(&page, "document.body.innerText").to_string());
-    browser.shoot(&page, "bare");
+    browser.screenshot(&page, "bare");
     assert_clean(browser, &page, &door);
 }
 
@@ -163,7 +163,7 @@ fn paused(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(text("mode"), "Act mode, paused");
     assert!(text("verdict").as_str().unwrap().starts_with("Rebalancing is paused. "));
     assert!(text("todo").as_str().unwrap().contains("also holds the fee rules"));
-    browser.shoot(&page, "paused");
+    browser.screenshot(&page, "paused");
     browser.click(&page, "#todo [aria-label^=Resume]");
     browser.until(&page, "document.getElementById('mode').innerText === 'Act mode'");
 }
@@ -194,7 +194,7 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#channel", "Demand per day");
     assert_eq!(browser.eval(&page, "document.activeElement.matches('#channel h1')"), true);
 
-    browser.shoot(&page, "observe-dark");
+    browser.screenshot(&page, "observe-dark");
     assert_clean(browser, &page, &door);
 }
 
@@ -203,8 +203,8 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &fake);
     let page = log_in(browser, &door, WIDE, false);
     browser.shows(&page, "#todo", "earns up to 410 sat within 90 days");
-    browser.shoot(&page, "suggest");
-    assert_eq!(browser.nameless(&page), Vec::<String>::new());
+    browser.screenshot(&page, "suggest");
+    assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
     browser.click(&page, "#todo .main");
     browser.until(&page, "!document.querySelector('#todo li')");
     assert_eq!(fake.write_requests(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
@@ -212,7 +212,7 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "fees");
     browser.click(&page, "#fees button");
     browser.until(&page, "document.querySelector('#sure').open");
-    browser.shoot(&page, "rollback");
+    browser.screenshot(&page, "rollback");
     assert_eq!(fake.write_requests().len(), 1, "nothing is set back before it is confirmed");
     browser.eval(&page, "document.querySelector('#sure [value=yes]').click()");
     browser.until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
@@ -307,7 +307,7 @@ fn daily_routine(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#activity", "insufficient local balance");
     browser.visit(&page, "group");
     browser.shows(&page, "#statement", "22 settled cycles");
-    browser.shoot(&page, "member-group");
+    browser.screenshot(&page, "member-group");
     browser.fill(&page, "#statement .period", "90");
     browser.eval(
         &page,
@@ -342,7 +342,7 @@ fn daily_routine(browser: &mut Browser, runtime: &Runtime) {
             ControlRequest::GroupInvite { group: None, expires_in_s: None, addresses: Vec::new() }
         ]
     );
-    browser.shoot(&page, "invitation");
+    browser.screenshot(&page, "invitation");
     assert_clean(browser, &page, &door);
 }
 
@@ -358,7 +358,7 @@ fn lists(browser: &mut Browser, page: &Page) {
     browser.shows(page, "#activity", "example → alice → grace → erin → dave → example");
     browser.shows(page, "#activity", "Settled · probability 83 % · 27 sat below own quote");
     browser.shows(page, "#activity", "Failed: insufficient liquidity from grace to erin");
-    browser.shoot(page, "member");
+    browser.screenshot(page, "member");
     cycle_picture(browser, page, "cycle");
 }
 
@@ -368,7 +368,7 @@ fn cycle_picture(browser: &mut Browser, page: &Page, shot: &str) {
     browser.shows(page, "#cycle", "grace\nfee 6 sat (50 ppm) · probability 85 %");
     browser.shows(page, "#cycle", "opener · price 1.2 sat, share 5.2 sat");
     assert_eq!(browser.eval(page, "document.querySelectorAll('#cycle circle').length"), 5);
-    browser.shoot(page, shot);
+    browser.screenshot(page, shot);
     browser.click(page, "#cycle button");
 }
 
@@ -381,8 +381,8 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.eval(page, "document.querySelector('[name=ppm]').focus()");
     browser.key(page, "Enter");
     browser.shows(page, "#rebalance .result", "Nothing was sent.");
-    assert_eq!(browser.nameless(page), Vec::<String>::new());
-    browser.shoot(page, "rebalance");
+    assert_eq!(browser.unlabelled_controls(page), Vec::<String>::new());
+    browser.screenshot(page, "rebalance");
     browser.click(page, "#rebalance [value=pay]");
     browser.shows(page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
     let order = |dry_run| {
@@ -399,7 +399,7 @@ fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.fill(page, "dialog[open] [name=floor]", "10");
     browser.click(page, "#settings [value=save]");
     browser.shows(page, "#settings .result", "Not saved: floor is set by a --set flag");
-    browser.shoot(page, "settings");
+    browser.screenshot(page, "settings");
     for (name, text) in [("floor", ""), ("target", "57"), ("never_source", "true")] {
         browser.fill(page, &format!("#settings [name={name}]"), text);
     }
@@ -419,7 +419,7 @@ fn phone(browser: &mut Browser, runtime: &Runtime) {
     for view in ["", "fees", "group", "history", "settings", "channels"] {
         browser.visit(&page, view);
         assert_fits_phone(browser, &page, &format!("phone-{view}"));
-        assert_eq!(browser.nameless(&page), Vec::<String>::new());
+        assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
     }
     browser.click(&page, ".name");
     browser.shows(&page, "#channel .charts", "Forwarded out, sat per day");
@@ -478,7 +478,7 @@ pub fn assert_fits_phone(browser: &mut Browser, page: &Page, name: &str) {
     let wide = "[...document.querySelectorAll('body *')].filter(one => \
         one.getBoundingClientRect().right > innerWidth + 1 && !one.closest('svg')).map(one => \
         one.id + one.className)";
-    browser.shoot(page, name);
+    browser.screenshot(page, name);
     assert_eq!(browser.eval(page, wide), json!([]));
     assert_eq!(browser.eval(page, "document.documentElement.scrollWidth"), PHONE);
 }
@@ -567,7 +567,7 @@ fn many_channels(browser: &mut Browser, runtime: &Runtime) {
         let measured = "performance.getEntriesByName('channels shown')[0].duration";
         let shown_ms = browser.eval(&page, measured).as_f64().unwrap();
         assert_eq!(browser.eval(&page, "document.querySelectorAll('.row').length"), channels);
-        browser.shoot(&page, &format!("channels-{channels}"));
+        browser.screenshot(&page, &format!("channels-{channels}"));
         browser.close(page);
         println!("{channels} channels shown in {shown_ms:.0} ms");
     }

@@ -5,7 +5,8 @@ use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE, node};
 use debal_test_support::needs;
 use debal_web::{
-    AdminAction, Answer, ControlRequest, Door, NEEDS_PASSWORD, Refusal, Secret, Setup, Source, Web,
+    AdminAction, Answer, ControlRequest, LoginLinks, NEEDS_PASSWORD, Refusal, Secret, Setup,
+    Source, Web,
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -102,7 +103,7 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
             browser.shows(&page, "#group-network", &format!("Network of {size} members"));
             assert_eq!(count(browser, &page, "#group-network circle"), circles);
             assert_eq!(count(browser, &page, ".balances li"), rows);
-            assert_eq!(browser.nameless(&page), Vec::<String>::new());
+            assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
 
             let top = |id| format!("document.getElementById('{id}').getBoundingClientRect().top");
             browser.until(&page, &format!("{} < {}", top("group-network"), top("tasks")));
@@ -110,7 +111,7 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
             if width == PHONE {
                 assert_fits_phone(browser, &page, &format!("phone-network-{size}"));
             } else {
-                browser.shoot(&page, &format!("network-{size}"));
+                browser.screenshot(&page, &format!("network-{size}"));
             }
 
             if size > rows {
@@ -130,11 +131,11 @@ fn several_rings(browser: &mut Browser, runtime: &Runtime) {
         let page = log_in(browser, &door, width, false);
         browser.shows(&page, "#group-network", "of 3 members");
         assert_eq!(count(browser, &page, "#rings button"), if rings == 1 { 0 } else { rings });
-        assert_eq!(browser.nameless(&page), Vec::<String>::new());
+        assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
         if width == PHONE {
             assert_fits_phone(browser, &page, &format!("phone-rings-{rings}"));
         } else {
-            browser.shoot(&page, &format!("rings-{rings}"));
+            browser.screenshot(&page, &format!("rings-{rings}"));
         }
 
         if rings == 3 {
@@ -267,7 +268,7 @@ impl Listed {
     }
 }
 
-fn serve_admin(runtime: &Runtime, agent: &Arc<Listed>) -> Door {
+fn serve_admin(runtime: &Runtime, agent: &Arc<Listed>) -> LoginLinks {
     let password = Some(Secret::new(PASSWORD.to_owned()));
     let setup =
         Setup { listen: "127.0.0.1:0".parse().unwrap(), password, admin: true, ..Setup::default() };
@@ -300,7 +301,7 @@ fn editing(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "settings");
     browser.shows(&page, "#listed", "Listed nodes are trusted");
     assert_eq!(browser.eval(&page, &format!("{field}.value")), format!("{own}\n{second}"));
-    assert_eq!(browser.nameless(&page), Vec::<String>::new());
+    assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
     assert_fits_phone(browser, &page, "phone-list");
 
     browser.fill(&page, "#listed textarea", &format!(" {own}\n\n{second}\n"));

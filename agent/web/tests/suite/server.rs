@@ -1,14 +1,14 @@
 //! Tests the HTTP server over real connections: logins, origins, permissions and limits.
 
 use crate::fake::Fake;
-use debal_web::{ControlRequest, Door, Secret, Setup, Web};
+use debal_web::{ControlRequest, LoginLinks, Secret, Setup, Web};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 struct Site {
     fake: Arc<Fake>,
-    door: Door,
+    door: LoginLinks,
 }
 
 async fn site() -> Site {

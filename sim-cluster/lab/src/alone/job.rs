@@ -10,8 +10,8 @@ use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::journal::PaymentJournal;
 use debal_rebalance::engine::simulated::Network;
 use debal_rebalance::search::graph::RoutingGraph;
-use debal_rebalance::search::session::{Session, Start, Try};
-use debal_rebalance::search::targets::{Aim, NamedRequest, Read, Role};
+use debal_rebalance::search::session::{PaymentAttempt, RunState, Session};
+use debal_rebalance::search::targets::{Aim, IndexedSnapshot, NamedRequest, Role};
 
 /// An arbitrary time. No estimate decays within a run.
 pub const NOW_S: u64 = 1_800_000_000;
@@ -50,10 +50,10 @@ struct Snapshot {
 }
 
 /// Reads the node as `debal rebalance` does.
-pub async fn read(network: &Network) -> Result<Read, BenchError> {
+pub async fn read(network: &Network) -> Result<IndexedSnapshot, BenchError> {
     let all = tokio::try_join!(network.info(), network.channels(), network.graph());
     let (info, channels, graph) = all.map_err(broken)?;
-    Ok(Read::new((info, channels, &graph), Default::default(), NOW_S))
+    Ok(IndexedSnapshot::new((info, channels, &graph), Default::default(), NOW_S))
 }
 
 impl<'a> Job<'a> {
@@ -61,7 +61,7 @@ impl<'a> Job<'a> {
     /// empty.
     pub fn new(
         network: &'a Network,
-        read: &Read,
+        read: &IndexedSnapshot,
         to: Vec<String>,
         max_ppm: u64,
     ) -> Result<Self, BenchError> {
@@ -138,17 +138,17 @@ impl<'a> Job<'a> {
     }
 
     /// Runs `debal rebalance`. It takes the graph from `read`, and puts it back afterwards.
-    pub async fn debal(&self, read: &mut Read) -> Result<Measurement, BenchError> {
+    pub async fn debal(&self, read: &mut IndexedSnapshot) -> Result<Measurement, BenchError> {
         let places = read.places(&self.request).map_err(|failure| broken(failure.message))?;
         let wish = read.wish(&self.request, &places);
         let height = read.info.height;
         let map = std::mem::take(&mut read.map);
         let beliefs = read.beliefs.clone();
-        let start = Start { map, beliefs, wish, now_s: NOW_S, height, ..Start::default() };
+        let start = RunState { map, beliefs, wish, now_s: NOW_S, height, ..RunState::default() };
 
         let work = async {
             let mut journal = PaymentJournal::default();
-            let mut on_attempt = |_: &RoutingGraph, _: &Try| {};
+            let mut on_attempt = |_: &RoutingGraph, _: &PaymentAttempt| {};
             let mut session = Session::on(
                 Some(debal_rebalance::search::RunNode::new(self.network)),
                 &mut journal,

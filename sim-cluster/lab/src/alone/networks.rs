@@ -1,18 +1,18 @@
 //! The 13-node networks of B7: those on which the real tools were measured, and random variants.
 
 use crate::benchmarks::BenchError;
-use debal_rebalance::engine::simulated::{Line, read};
+use debal_rebalance::engine::simulated::{SimulatedChannel, read};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::stream;
 
 /// Subgraphs of the public graph, by name. Our node is the first end of its channels.
-pub fn shipped() -> Vec<(String, Vec<Line>)> {
+pub fn shipped() -> Vec<(String, Vec<SimulatedChannel>)> {
     read(include_str!("../../../../agent/rebalance/tests/networks.txt"))
 }
 
 /// A shipped network in which all balances and policies but our own are drawn anew.
-pub fn drawn(seed: u64) -> Result<Vec<Line>, BenchError> {
+pub fn drawn(seed: u64) -> Result<Vec<SimulatedChannel>, BenchError> {
     let mut rng = stream(seed, "small network", 0);
     let lines = shipped().choose(&mut rng).map(|(_, lines)| lines.clone());
     let mut lines = lines.ok_or_else(|| super::broken("no built-in network is available"))?;

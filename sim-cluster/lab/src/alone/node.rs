@@ -11,7 +11,7 @@ use debal_fees::learned::RefillCosts;
 use debal_fees::state::{FailedForward, Forward};
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::payback::INCOME_DAYS;
-use debal_rebalance::engine::simulated::{Line, Network};
+use debal_rebalance::engine::simulated::{Network, SimulatedChannel};
 use debal_rebalance::keeper::StateSource;
 use debal_rebalance::keeper::pass::{FeePolicies, Fees};
 use debal_rebalance::search::graph::Policy;
@@ -67,7 +67,7 @@ pub struct RoutingNode {
 
 impl RoutingNode {
     /// All channels are open. `rules` is the text of a rule file.
-    pub fn new(lines: &[Line], rules: &str) -> Result<Self, BenchError> {
+    pub fn new(lines: &[SimulatedChannel], rules: &str) -> Result<Self, BenchError> {
         let network = Network::new(lines).without_waiting();
         let map = network.map();
         let own = || map.arcs().iter().enumerate().filter(|(_, arc)| arc.from == map.me());

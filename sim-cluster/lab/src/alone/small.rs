@@ -8,7 +8,7 @@ use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::experiment::Watch;
 use crate::benchmarks::report::{Column, Report, Row};
-use debal_rebalance::engine::simulated::{Best, Line, Network, Sender, best};
+use debal_rebalance::engine::simulated::{Best, Network, Sender, SimulatedChannel, best};
 
 /// The network, the fee limit in ppm, and the HTLCs that each real tool sent in one run on lnd
 /// 0.20.1, in the order of [`Tool::ALL`].
@@ -52,7 +52,7 @@ pub const PLOTS: [(&str, &str); 1] = [("of_optimum", "Amount moved, % of the opt
 type Runs = Vec<Vec<(Measurement, Best)>>;
 
 async fn case(
-    lines: &[Line],
+    lines: &[SimulatedChannel],
     max_ppm: u64,
     seeds: std::ops::Range<u64>,
 ) -> Result<Runs, BenchError> {

@@ -37,7 +37,7 @@ pub fn programs() -> Result<PathBuf> {
 
 /// A btcd process and its lnd nodes. The fields are dropped in order, so the nodes stop first.
 #[derive(Debug)]
-pub struct Ground {
+pub struct LndProcesses {
     nodes: Vec<Option<Process>>,
     chain: Option<Process>,
     programs: PathBuf,
@@ -49,7 +49,7 @@ pub struct Ground {
     aliases: Vec<String>,
 }
 
-impl Ground {
+impl LndProcesses {
     /// The number of ports that a network with this many nodes needs.
     #[must_use]
     pub const fn ports(nodes: usize) -> usize {

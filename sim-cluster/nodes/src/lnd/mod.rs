@@ -1,6 +1,6 @@
 //! Real lnd nodes on a private btcd chain, for tests and clusters.
 //!
-//! [`Ground`] starts the processes, and calls them through `lncli` and `btcctl`. [`LndNetwork`]
+//! [`LndProcesses`] starts the processes, and calls them through `lncli` and `btcctl`. [`LndNetwork`]
 //! builds on it: it opens channels, sets their fees and audits the funds. Every process listens on
 //! 127.0.0.1, and exits with its parent even if that is killed. This module contacts only the nodes
 //! that it has started.
@@ -15,7 +15,7 @@ mod process;
 mod rest;
 
 pub use audit::{LndAudit, commitment_msat};
-pub use ground::{Ground, programs};
+pub use ground::{LndProcesses, programs};
 pub use intercept::{ForwardInterceptor, InterceptedForward};
 pub use network::{LndNetwork, NewChannel, Opened, Policy};
 pub use process::Process;

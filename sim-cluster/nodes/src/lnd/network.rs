@@ -4,7 +4,7 @@
 //! A channel's initial balances come from the amount that its opener pushes to the other end.
 
 use crate::lnd::rest::{Rest, list, number, text};
-use crate::lnd::{Failed, Ground, Result, failed};
+use crate::lnd::{Failed, LndProcesses, Result, failed};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use futures::future::join_all;
@@ -90,7 +90,7 @@ pub struct Member {
 /// A chain and its nodes. Dropping it kills all their processes.
 #[derive(Debug)]
 pub struct LndNetwork {
-    ground: Mutex<Ground>,
+    ground: Mutex<LndProcesses>,
     /// The nodes, by their numbers.
     pub members: Vec<Member>,
     pub(crate) opened: Vec<Opened>,
@@ -116,7 +116,8 @@ impl LndNetwork {
         std::fs::create_dir_all(directory).map_err(failed)?;
         // Other processes get paths in it, and may have another working directory.
         let directory = directory.canonicalize().map_err(failed)?;
-        let ports = debal_lightning::ports::reserve_many(Ground::ports(nodes)).map_err(failed)?;
+        let ports =
+            debal_lightning::ports::reserve_many(LndProcesses::ports(nodes)).map_err(failed)?;
         let programs = programs.to_owned();
 
         let defaults = [
@@ -126,7 +127,8 @@ impl LndNetwork {
             "--numgraphsyncpeers=100",
         ];
         let options = [&defaults, options].concat();
-        let begin = move || Ground::start_named(&programs, &directory, aliases, ports, &options);
+        let begin =
+            move || LndProcesses::start_named(&programs, &directory, aliases, ports, &options);
         let ground = tokio::task::spawn_blocking(begin).await.map_err(failed)??;
 
         let mut members = Vec::new();
@@ -145,7 +147,7 @@ impl LndNetwork {
     }
 
     /// Calls `action` with exclusive access to the processes.
-    pub fn ground<T>(&self, action: impl FnOnce(&mut Ground) -> T) -> T {
+    pub fn ground<T>(&self, action: impl FnOnce(&mut LndProcesses) -> T) -> T {
         action(&mut self.ground.lock().unwrap_or_else(PoisonError::into_inner))
     }
 

@@ -197,10 +197,10 @@ impl ClnNode {
     ) -> Result<Channel, NodeError> {
         let mut remote_policy = channel.peer_policy.as_ref().map(policy);
         // Older versions also report a side as disabled while its owner is offline.
-        let is_reliable = channel.active || version >= Version::TELLS_SWITCHES;
+        let is_reliable = channel.active || version >= Version::REPORTS_DISABLED_CHANNELS;
         if let Some(policy) = remote_policy.as_mut().filter(|_| needs.peer_switches && is_reliable)
         {
-            let off = self.cln.is_switched_off(channel.channel_id, &channel.peer).await;
+            let off = self.cln.is_disabled_by(channel.channel_id, &channel.peer).await;
             let what = format!("the channel {}", debal_fees::scid::show(channel.channel_id));
             policy.disabled = self.optional(&what, off).await?.flatten().unwrap_or(false);
         }

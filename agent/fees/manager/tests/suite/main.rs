@@ -19,7 +19,7 @@ use debal_tests::lnd_fake::Fake;
 
 async fn connected(fake: &Fake) -> LndNode {
     let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
-    let macaroon = Macaroon::from_bytes(fake.least_macaroon()).unwrap();
+    let macaroon = Macaroon::from_bytes(fake.least_privilege_macaroon()).unwrap();
     let config = Config::new(certificate, macaroon, Prefer::Grpc);
     let config = Config { grpc: Some(fake.grpc().parse().unwrap()), ..config };
     LndNode::connect(Lnd::new(config).unwrap(), false).await.unwrap()

@@ -37,7 +37,7 @@ const UNPARSEABLE_ONION: i64 = 202;
 const FAILURE_CODES: [i64; 4] = [UNPARSEABLE_ONION, 203, 204, 209];
 const NO_SUCH_PAYMENT: i64 = 208;
 
-/// The methods of [`Around`]. Those for holding are in [`super::allow_list`].
+/// The methods of [`CircularPayments`]. Those for holding are in [`super::allow_list`].
 static METHODS: [Method; 9] = [
     read(GET_INFO, MIB, 1),
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
@@ -51,7 +51,7 @@ static METHODS: [Method; 9] = [
     read(LIST_LAYERS, 32 * MIB, 1),
 ];
 
-/// Names of the methods an [`Around`] may call.
+/// Names of the methods an [`CircularPayments`] may call.
 pub fn allow_list() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|method| method.name)
 }
@@ -73,7 +73,7 @@ pub(super) fn route(hops: &[Hop]) -> Result<Vec<Value>> {
 
 /// A client that sends circular payments.
 #[derive(Debug)]
-pub struct Around {
+pub struct CircularPayments {
     calls: Payments,
 }
 
@@ -109,7 +109,7 @@ pub struct Hop {
 
 /// The state of a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Course {
+pub enum SendPayState {
     /// The node has no payment with this hash.
     Unknown,
     /// The payment may be in flight.
@@ -195,20 +195,23 @@ impl RawHalfEdge {
 }
 
 /// Reads the position and the cause of a failure from the node's error.
-pub(super) fn failed(rpc_error: &RpcError) -> Course {
+pub(super) fn failed(rpc_error: &RpcError) -> SendPayState {
     let data = &rpc_error.data;
     let position = data.get("erring_index").and_then(Value::as_u64);
     if position.is_none() && rpc_error.code == UNPARSEABLE_ONION {
         // lnd's name for it, so that callers treat both nodes alike.
-        return Course::Failed { at: 0, code: "UNREADABLE_FAILURE".to_owned() };
+        return SendPayState::Failed { at: 0, code: "UNREADABLE_FAILURE".to_owned() };
     }
 
     let at = position.unwrap_or(0);
     let name = data.get("failcodename").and_then(Value::as_str).unwrap_or(&rpc_error.message);
-    Course::Failed { at: usize::try_from(at).unwrap_or(usize::MAX), code: printable(name, 200) }
+    SendPayState::Failed {
+        at: usize::try_from(at).unwrap_or(usize::MAX),
+        code: printable(name, 200),
+    }
 }
 
-impl Around {
+impl CircularPayments {
     /// Creates a client for the node's socket, without connecting.
     #[must_use]
     pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
@@ -272,7 +275,12 @@ impl Around {
     /// # Errors
     /// [`crate::cln::Error::Ambiguous`] if the payment may have been sent. After any other error,
     /// nothing was sent.
-    pub async fn send(&self, hops: &[Hop], payment_hash: &str, secret: &str) -> Result<Course> {
+    pub async fn send(
+        &self,
+        hops: &[Hop],
+        payment_hash: &str,
+        secret: &str,
+    ) -> Result<SendPayState> {
         self.send_labelled(hops, payment_hash, secret, None).await
     }
 
@@ -290,7 +298,7 @@ impl Around {
         payment_hash: &str,
         secret: &str,
         label: Option<&str>,
-    ) -> Result<Course> {
+    ) -> Result<SendPayState> {
         let mut params = json!({
             "route": route(hops)?, "payment_hash": payment_hash,
             "payment_secret": secret, "groupid": GROUP_ID,
@@ -300,8 +308,8 @@ impl Around {
         }
 
         match self.calls.cln.try_call::<Value>(SEND_PAY, params).await? {
-            Ok(_) => Ok(Course::InFlight),
-            Err(rpc_error) if rpc_error.code == ALREADY_PAID => Ok(Course::InFlight),
+            Ok(_) => Ok(SendPayState::InFlight),
+            Err(rpc_error) if rpc_error.code == ALREADY_PAID => Ok(SendPayState::InFlight),
             Err(rpc_error) if FAILURE_CODES.contains(&rpc_error.code) => Ok(failed(&rpc_error)),
             Err(rpc_error) => Err(rpc_error.error(SEND_PAY)),
         }
@@ -329,7 +337,7 @@ impl Around {
     }
 
     /// The state of a payment. Waits up to `wait_s` seconds for it to end.
-    pub async fn course(&self, payment_hash: &str, wait_s: u32) -> Result<Course> {
+    pub async fn course(&self, payment_hash: &str, wait_s: u32) -> Result<SendPayState> {
         Ok(self.course_with_update(payment_hash, wait_s).await?.0)
     }
 
@@ -339,14 +347,14 @@ impl Around {
         &self,
         payment_hash: &str,
         wait_s: u32,
-    ) -> Result<(Course, Option<ChannelUpdate>)> {
+    ) -> Result<(SendPayState, Option<ChannelUpdate>)> {
         let params = json!({"payment_hash": payment_hash, "timeout": wait_s});
         let Err(rpc_error) = self.calls.cln.try_call::<Complete>(WAIT_SEND_PAY, params).await?
         else {
-            return Ok((Course::Paid, None));
+            return Ok((SendPayState::Paid, None));
         };
         let course = match rpc_error.code {
-            NO_SUCH_PAYMENT => Course::Unknown,
+            NO_SUCH_PAYMENT => SendPayState::Unknown,
             STILL_WAITING => self.check_pending(payment_hash).await?,
             code if FAILURE_CODES.contains(&code) => failed(&rpc_error),
             _ => return Err(rpc_error.error(WAIT_SEND_PAY)),
@@ -357,23 +365,23 @@ impl Around {
 
     /// Checks whether a pending payment really exists. A node that was killed just after it
     /// accepted a payment lists it as pending for ever, although it has sent no HTLC.
-    async fn check_pending(&self, payment_hash: &str) -> Result<Course> {
+    async fn check_pending(&self, payment_hash: &str) -> Result<SendPayState> {
         let params = json!({"payment_hash": payment_hash});
         let sent: SendPayList = self.calls.cln.call(LIST_SEND_PAYS, params).await?;
         let Some(SendPayEntry { created_at }) = sent.payments.last() else {
-            return Ok(Course::InFlight);
+            return Ok(SendPayState::InFlight);
         };
         let age = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         if age.saturating_sub(Duration::from_secs(*created_at)) < LOST_AFTER {
-            return Ok(Course::InFlight);
+            return Ok(SendPayState::InFlight);
         }
 
         let channels = self.calls.list_channels().await?;
         let mut htlcs = channels.iter().flat_map(|channel| &channel.htlcs);
         if htlcs.any(|htlc| !htlc.incoming && htlc.payment_hash == payment_hash) {
-            return Ok(Course::InFlight);
+            return Ok(SendPayState::InFlight);
         }
         let code = "it was never sent, because the node restarted".to_owned();
-        Ok(Course::Failed { at: 0, code })
+        Ok(SendPayState::Failed { at: 0, code })
     }
 }

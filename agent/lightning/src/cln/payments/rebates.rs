@@ -4,7 +4,7 @@
 //! keys and preimages are in hex.
 
 use super::ChannelReading;
-use super::around::{Course, Hop, failed, route};
+use super::around::{Hop, SendPayState, failed, route};
 use super::method::{SEND_PAY, WAIT_SEND_PAY};
 use crate::cln::channel::Channel;
 use crate::cln::client::Cln;
@@ -368,7 +368,7 @@ impl Rebates {
         }
 
         Ok(response.err().and_then(|rpc_error| match failed(&rpc_error) {
-            Course::Failed { at, .. } => Some(at),
+            SendPayState::Failed { at, .. } => Some(at),
             _ => None,
         }))
     }

@@ -26,7 +26,8 @@ async fn only_the_pinned_certificate_is_accepted() {
     let stranger = usual().await;
     for transport in BOTH {
         let pinned = Certificate::from_pem(stranger.certificate_pem().as_bytes()).unwrap();
-        let settings = Config { certificate: pinned, ..config(&fake, fake.least_macaroon()) };
+        let settings =
+            Config { certificate: pinned, ..config(&fake, fake.least_privilege_macaroon()) };
         let lnd = only_with(&fake, transport, settings);
         assert_eq!(problem(lnd.get_info().await), CertificateProblem::Different);
     }
@@ -57,7 +58,7 @@ async fn a_copy_of_the_certificate_without_its_key_is_refused() {
     let copied = Some(fake.certificate_pem().to_owned());
     let impostor = shaped(Shape { copied, ..Shape::default() }).await;
     for transport in BOTH {
-        let lnd = only_with(&impostor, transport, config(&fake, fake.least_macaroon()));
+        let lnd = only_with(&impostor, transport, config(&fake, fake.least_privilege_macaroon()));
         let found = problem(lnd.get_info().await);
         assert!(matches!(found, CertificateProblem::Handshake(_)), "{found}");
     }
@@ -72,7 +73,7 @@ async fn a_certificate_that_the_node_renewed_is_read_again_from_its_file() {
     for transport in BOTH {
         std::fs::write(&file, old.certificate_pem()).unwrap();
         let certificate = Certificate::read(&file).unwrap();
-        let settings = Config { certificate, ..config(&new, new.least_macaroon()) };
+        let settings = Config { certificate, ..config(&new, new.least_privilege_macaroon()) };
         let lnd = only_with(&new, transport, settings);
         assert_eq!(problem(lnd.get_info().await), CertificateProblem::Different);
         std::fs::write(&file, new.certificate_pem()).unwrap();
@@ -90,7 +91,7 @@ async fn a_certificate_may_be_one_that_an_authority_signed_for_this_name() {
     for transport in BOTH {
         let trusting = |fake: &Fake| {
             let certificate = Certificate::signed_by(&list).unwrap();
-            let settings = Config { certificate, ..config(fake, fake.least_macaroon()) };
+            let settings = Config { certificate, ..config(fake, fake.least_privilege_macaroon()) };
             only_with(fake, transport, settings)
         };
         trusting(&signed).get_info().await.unwrap();
@@ -103,7 +104,7 @@ async fn a_certificate_may_be_one_that_an_authority_signed_for_this_name() {
 #[tokio::test]
 async fn the_other_port_is_named_where_the_wrong_one_was_given() {
     let fake = usual().await;
-    let settings = || config(&fake, fake.least_macaroon());
+    let settings = || config(&fake, fake.least_privilege_macaroon());
     let grpc = Config { grpc: Some(fake.rest().parse().unwrap()), ..settings() };
     let why = Lnd::new(grpc).unwrap().get_info().await.unwrap_err().to_string();
     assert!(why.contains("does not speak gRPC; is that the REST port? Use --rest"), "{why}");
@@ -117,7 +118,7 @@ async fn a_host_name_of_the_certificate_is_accepted() {
     let fake = usual().await;
     let port = |address: String| address.rsplit_once(':').unwrap().1.parse().unwrap();
     for transport in BOTH {
-        let settings = config(&fake, fake.least_macaroon());
+        let settings = config(&fake, fake.least_privilege_macaroon());
         let host = "localhost".to_owned();
         let settings = match transport {
             Transport::Grpc => {
@@ -184,7 +185,7 @@ async fn no_error_or_debug_text_shows_the_macaroon() {
 #[tokio::test]
 async fn the_audit_tells_least_from_admin_without_asking_the_node() {
     let fake = usual().await;
-    let least = Macaroon::from_bytes(fake.least_macaroon()).unwrap().grants().unwrap();
+    let least = Macaroon::from_bytes(fake.least_privilege_macaroon()).unwrap().grants().unwrap();
     assert_eq!(least.len(), 14);
     let found = audit(&least);
     assert!(found.missing.is_empty() && found.excess.is_empty(), "{found:?}");
@@ -251,13 +252,13 @@ async fn everything_the_client_can_do_stays_on_the_allow_list() {
 #[tokio::test]
 async fn a_client_needs_an_address_and_uses_the_only_one_it_has() {
     let fake = usual().await;
-    let settings = config(&fake, fake.least_macaroon());
+    let settings = config(&fake, fake.least_privilege_macaroon());
     assert!(matches!(Lnd::new(settings), Err(Error::Invalid(_))));
     let settings = Config {
         rest: Some(fake.rest().parse().unwrap()),
         prefer: Prefer::Grpc,
         limits: limits(),
-        ..config(&fake, fake.least_macaroon())
+        ..config(&fake, fake.least_privilege_macaroon())
     };
     assert_eq!(Lnd::new(settings).unwrap().transport(), Transport::Rest);
 }
@@ -276,7 +277,7 @@ async fn a_macaroon_is_read_as_hex_or_base64_from_a_file_or_in_its_place() {
     let fake = usual().await;
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("tls.cert"), fake.certificate_pem()).unwrap();
-    let macaroon = fake.least_macaroon();
+    let macaroon = fake.least_privilege_macaroon();
     for text in [hex::encode(&macaroon), BASE64_STANDARD.encode(&macaroon)] {
         let mut settings = settings_in(&fake, directory.path());
         std::fs::write(directory.path().join("debal.macaroon"), format!("{text}\n")).unwrap();
@@ -293,7 +294,7 @@ async fn an_lndconnect_uri_needs_no_file_and_is_never_printed() {
     let pem = fake.certificate_pem().lines().filter(|line| !line.starts_with("-----"));
     let der = BASE64_STANDARD.decode(pem.collect::<String>()).unwrap();
     let [certificate, macaroon] =
-        [der, fake.least_macaroon()].map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
+        [der, fake.least_privilege_macaroon()].map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
     let uri = |start: String| Some(format!("{start}?cert={certificate}&macaroon={macaroon}"));
     let grpc = uri(format!("lndconnect://{}", fake.grpc()));
     let rest = uri(format!("lndconnect://{}", fake.rest()));
@@ -326,7 +327,7 @@ async fn files_that_appear_late_or_are_replaced_are_read() {
 
         fake.expire(&first);
         assert!(matches!(lnd.get_info().await, Err(Error::Denied { .. })));
-        std::fs::write(&file, fake.least_macaroon()).unwrap();
+        std::fs::write(&file, fake.least_privilege_macaroon()).unwrap();
         lnd.get_info().await.unwrap();
     }
 }

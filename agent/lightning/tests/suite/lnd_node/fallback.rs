@@ -49,7 +49,7 @@ async fn a_second_address_that_refuses_the_macaroon_is_not_kept() {
     let mut config = Config {
         grpc: Some(own.grpc().parse().unwrap()),
         certificate: Certificate::from_pem(shared.as_bytes()).unwrap(),
-        ..config(&own, own.least_macaroon())
+        ..config(&own, own.least_privilege_macaroon())
     };
     config.set_grpc_fallback(Some(stranger.grpc().parse().unwrap()));
     let lnd = Lnd::new(config).unwrap();
@@ -131,7 +131,7 @@ async fn a_refused_certificate_on_one_port_falls_back_and_on_both_is_told() {
             grpc: Some(grpc.parse().unwrap()),
             rest: Some(rest.parse().unwrap()),
             prefer,
-            ..config(own, fake.least_macaroon())
+            ..config(own, fake.least_privilege_macaroon())
         };
         let lnd = Lnd::new(settings(&fake)).unwrap();
         lnd.get_info().await.unwrap();

@@ -78,7 +78,8 @@ async fn a_write_into_a_dead_connection_is_sent_once_on_a_new_one() {
 async fn a_slow_node_times_out_and_answers_later_calls() {
     join_all(BOTH.map(async |transport| {
         let fake = usual().await;
-        let config = Config { limits: impatient(), ..config(&fake, fake.least_macaroon()) };
+        let config =
+            Config { limits: impatient(), ..config(&fake, fake.least_privilege_macaroon()) };
         let lnd = only_with(&fake, transport, config);
         fake.fail(CHAN_INFO, 1, Fault::Slow(Duration::from_secs(3_600)));
         let result = lnd.get_chan_info(chan_id(0)).await;
@@ -97,7 +98,8 @@ async fn a_node_that_accepts_and_says_nothing_is_unavailable() {
     join_all(BOTH.map(async |transport| {
         let fake = usual().await;
         fake.door(wire(transport), Door::Hang);
-        let config = Config { limits: impatient(), ..config(&fake, fake.least_macaroon()) };
+        let config =
+            Config { limits: impatient(), ..config(&fake, fake.least_privilege_macaroon()) };
         let lnd = only_with(&fake, transport, config);
         assert!(matches!(lnd.get_info().await, Err(Error::Unavailable { .. })));
         assert!(fake.calls().is_empty());
@@ -173,7 +175,8 @@ async fn a_stream_that_is_silent_from_the_start_is_open_all_the_same() {
     // A server that sends its head with its first event, as old nodes do.
     join_all(BOTH.map(async |transport| {
         let fake = usual().await;
-        let config = Config { limits: impatient(), ..config(&fake, fake.least_macaroon()) };
+        let config =
+            Config { limits: impatient(), ..config(&fake, fake.least_privilege_macaroon()) };
         let lnd = only_with(&fake, transport, config);
         let name = "/routerrpc.Router/SubscribeHtlcEvents";
         fake.fail(name, 1, Fault::Slow(Duration::from_secs(4)));

@@ -53,7 +53,7 @@ fn config(fake: &Fake, macaroon: Vec<u8>) -> Config {
 
 /// A client that knows one transport only.
 fn only(fake: &Fake, transport: Transport) -> Lnd {
-    only_with(fake, transport, config(fake, fake.least_macaroon()))
+    only_with(fake, transport, config(fake, fake.least_privilege_macaroon()))
 }
 
 fn only_with(fake: &Fake, transport: Transport, config: Config) -> Lnd {
@@ -75,7 +75,7 @@ fn both(fake: &Fake, preferred: Transport, limits: Timeouts) -> Lnd {
         rest: Some(fake.rest().parse().unwrap()),
         prefer,
         limits,
-        ..config(fake, fake.least_macaroon())
+        ..config(fake, fake.least_privilege_macaroon())
     };
     Lnd::new(config).unwrap()
 }

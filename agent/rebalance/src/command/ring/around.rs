@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::search::graph::Hop;
 use crate::search::options::Options;
 use crate::search::stuck::{PendingRoute, StuckRoutes};
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use std::time::Duration;
 
 /// The maximum number of probes in the search for the largest amount that the ring can carry.
@@ -63,7 +63,7 @@ impl Price {
 ///
 /// # Errors
 /// A channel is missing, or its HTLC limits exclude the amount.
-pub fn price(read: &Read, circle: &Circle, sat: u64) -> Result<Price, Failure> {
+pub fn price(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Result<Price, Failure> {
     let (hops, fee_msat) = circle.price(read, sat).ok_or_else(|| {
         let text = format!(
             "the ring does not accept an HTLC of {} sat; `debal ring check` shows why",
@@ -79,7 +79,7 @@ pub fn price(read: &Read, circle: &Circle, sat: u64) -> Result<Price, Failure> {
 /// Classifies an HTLC failure. Returns `None` if it updated a policy in the graph, so that the
 /// caller retries.
 fn classify_failure(
-    read: &mut Read,
+    read: &mut IndexedSnapshot,
     circle: &Circle,
     at: usize,
     why: &FailureReason,
@@ -108,7 +108,12 @@ fn classify_failure(
 
 /// Returns the route and fee for sending `sat`, or fails if they exceed the fee or CLTV limit.
 /// Called before every attempt, because members can change their policies.
-fn permitted(read: &Read, circle: &Circle, sat: u64, limits: RingLimits) -> Result<Price, Failure> {
+fn permitted(
+    read: &IndexedSnapshot,
+    circle: &Circle,
+    sat: u64,
+    limits: RingLimits,
+) -> Result<Price, Failure> {
     if let Some((_, text)) = timelock(read, circle, limits.cltv()) {
         return Err(Failure::failed("timelock", text));
     }
@@ -119,7 +124,7 @@ fn permitted(read: &Read, circle: &Circle, sat: u64, limits: RingLimits) -> Resu
 
 pub(crate) async fn probe_within(
     node: &dyn Payer,
-    (read, circle): (&mut Read, &Circle),
+    (read, circle): (&mut IndexedSnapshot, &Circle),
     sat: u64,
     limits: RingLimits,
 ) -> Result<Found, Failure> {
@@ -162,7 +167,7 @@ pub(crate) async fn probe_within(
 /// Probes for the largest amount below `sat` that the ring carries; 0 if none is worth a payment.
 pub(crate) async fn widest_within(
     node: &dyn Payer,
-    (read, circle): (&mut Read, &Circle),
+    (read, circle): (&mut IndexedSnapshot, &Circle),
     sat: u64,
     limits: RingLimits,
 ) -> Result<u64, Failure> {
@@ -202,7 +207,7 @@ fn pay_options(options: &Options) -> PayOptions {
 
 fn check_stuck_payments(
     journal: &PaymentJournal,
-    read: &Read,
+    read: &IndexedSnapshot,
     circle: &Circle,
 ) -> Result<(), Failure> {
     let stuck = StuckRoutes::new(&read.map, journal.stuck_routes());
@@ -217,7 +222,7 @@ fn check_stuck_payments(
 pub(crate) async fn move_within(
     node: &dyn Payer,
     journal: &mut PaymentJournal,
-    (read, circle): (&mut Read, &Circle),
+    (read, circle): (&mut IndexedSnapshot, &Circle),
     (sat, limits): (u64, RingLimits),
     options: &Options,
 ) -> Result<(Found, u64), Failure> {

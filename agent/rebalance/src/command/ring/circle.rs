@@ -10,7 +10,7 @@ use crate::engine::pay::FINAL_CLTV_DELTA;
 use crate::failure::Failure;
 use crate::search::graph::{Arc, Hop};
 use crate::search::names::{Miss, Named};
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ pub struct Circle {
 }
 
 /// Resolves the members' node keys, ours first. Also returns whether ours was missing from `ring`.
-fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<NodeKey>, bool), Failure> {
+fn keys(read: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool), Failure> {
     let nodes: BTreeSet<NodeKey> =
         read.map.arcs().iter().map(|arc| read.map.key(arc.from)).chain([read.info.key]).collect();
     let mut keys = Vec::new();
@@ -79,12 +79,12 @@ fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<NodeKey>, bool), Failure> {
 }
 
 /// Picks among parallel channels: enabled ones first, then the largest, then the newest.
-fn best(read: &Read, arcs: &[u32]) -> Option<u32> {
+fn best(read: &IndexedSnapshot, arcs: &[u32]) -> Option<u32> {
     let usable = |arc: &Arc| (!arc.policy.disabled, arc.capacity_sat, arc.id);
     arcs.iter().copied().max_by_key(|arc| read.map.arc(*arc).map(usable))
 }
 
-fn links(read: &Read, keys: &[NodeKey], channel: Option<u64>) -> Vec<Link> {
+fn links(read: &IndexedSnapshot, keys: &[NodeKey], channel: Option<u64>) -> Vec<Link> {
     let mut between: BTreeMap<(NodeKey, NodeKey), Vec<u32>> = BTreeMap::new();
     for (number, arc) in (0u32..).zip(read.map.arcs()) {
         let ends = (read.map.key(arc.from), read.map.key(arc.to));
@@ -121,7 +121,7 @@ impl Circle {
     /// # Errors
     /// A member is unknown, ambiguous or listed twice, there are fewer than three, or the outgoing
     /// channel does not lead to the first member.
-    pub fn new(read: &Read, ring: &RingFile, fixed: bool) -> Result<Self, Failure> {
+    pub fn new(read: &IndexedSnapshot, ring: &RingFile, fixed: bool) -> Result<Self, Failure> {
         let (keys, added) = keys(read, ring)?;
         // The ring file may give a zero-conf channel's alias, as lnd lists it; use the graph's id.
         let channel = ring.channel.map(|id| {
@@ -173,7 +173,10 @@ impl Circle {
 
     /// Returns our outgoing and our incoming channel.
     #[must_use]
-    pub fn ends<'a>(&self, read: &'a Read) -> Option<(&'a LocalChannel, &'a LocalChannel)> {
+    pub fn ends<'a>(
+        &self,
+        read: &'a IndexedSnapshot,
+    ) -> Option<(&'a LocalChannel, &'a LocalChannel)> {
         let own = |link: Option<&Link>| {
             let id = read.map.arc(link?.arc?)?.id;
             read.channels.iter().find(|channel| channel.id == id)
@@ -191,7 +194,7 @@ impl Circle {
     /// Returns the hops and the fee in msat for sending `sat`, or `None` if a channel is missing or
     /// its HTLC limits exclude the amount.
     #[must_use]
-    pub fn price(&self, read: &Read, sat: u64) -> Option<(Vec<Hop>, u64)> {
+    pub fn price(&self, read: &IndexedSnapshot, sat: u64) -> Option<(Vec<Hop>, u64)> {
         let ways = self.ways()?;
         let msat = sat.checked_mul(1_000)?;
         // Allow for the fees of parallel channels, as a member may forward over a costlier one.
@@ -202,7 +205,7 @@ impl Circle {
 
     /// A member's alias for display; "you" for our own node.
     #[must_use]
-    pub fn name(read: &Read, key: &NodeKey) -> String {
+    pub fn name(read: &IndexedSnapshot, key: &NodeKey) -> String {
         if *key == read.info.key {
             return "you".to_owned();
         }
@@ -211,7 +214,7 @@ impl Circle {
 
     /// The short channel id of one hop of the ring; `None` if its two nodes share no channel.
     #[must_use]
-    pub fn id(read: &Read, link: &Link) -> Option<ChannelId> {
+    pub fn id(read: &IndexedSnapshot, link: &Link) -> Option<ChannelId> {
         read.map.arc(link.arc?).map(|arc| ChannelId(arc.id))
     }
 }

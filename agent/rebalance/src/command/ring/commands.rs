@@ -19,7 +19,7 @@ use crate::failure::Failure;
 use crate::search::RunNode;
 use crate::search::options::Options;
 use crate::search::run::{self, unix_s, usual_state};
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use debal_text::shell_word;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -29,7 +29,7 @@ use std::time::Duration;
 const TOLERANCE_PERCENT: u64 = 1;
 
 /// Reads the node's current channels and graph.
-pub(super) async fn read_node(node: &dyn Payer) -> Result<Read, Failure> {
+pub(super) async fn read_node(node: &dyn Payer) -> Result<IndexedSnapshot, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
     Ok(run::read(RunNode::new(node), info, Default::default(), &Options::default(), unix_s())
         .await?)
@@ -37,7 +37,7 @@ pub(super) async fn read_node(node: &dyn Payer) -> Result<Read, Failure> {
 
 /// A ring, and the actions that its members must take before it can carry an amount.
 struct RingState {
-    read: Read,
+    read: IndexedSnapshot,
     circle: Circle,
     sat: u64,
     /// The operator chose the amount.
@@ -342,7 +342,7 @@ fn moved_text(seen: &RingState, fee_msat: u64) -> Shown {
 
 /// Fee limits `(ppm, sat)` for a recurring `debal ring balance`. They cover the current fees for
 /// any amount that it may choose, in each direction that costs at most [`UNUSUAL_PPM`].
-fn recurring_limits(read: &Read, circle: &Circle) -> Option<(u64, u64)> {
+fn recurring_limits(read: &IndexedSnapshot, circle: &Circle) -> Option<(u64, u64)> {
     let capacities = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
     let largest = capacities.map(|arc| arc.capacity_sat / 2).min()?;
     let (out, back) = circle.ends(read)?;
@@ -357,7 +357,11 @@ fn recurring_limits(read: &Read, circle: &Circle) -> Option<(u64, u64)> {
 }
 
 /// Formats `debal ring balance` for a crontab: with absolute paths, and with `%` escaped.
-fn cron_command(read: &Read, circle: &Circle, (ring, listed): (&Ring, &RingFile)) -> String {
+fn cron_command(
+    read: &IndexedSnapshot,
+    circle: &Circle,
+    (ring, listed): (&Ring, &RingFile),
+) -> String {
     let program = std::env::current_exe().ok().filter(|path| path.ends_with("debal"));
     let program = program.map_or_else(|| "debal".to_owned(), |path| path.display().to_string());
     let words = file_and_node(ring, &|path| match path.to_str() {

@@ -1,7 +1,7 @@
 //! Setup instructions for keeping a ring balanced with an agent on each member's node.
 
 use super::circle::Circle;
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use serde::Serialize;
 use std::path::Path;
 
@@ -24,7 +24,7 @@ pub struct Founder {
 }
 
 /// Derives the default name of the group from our node's alias.
-fn default_network_name(read: &Read) -> String {
+fn default_network_name(read: &IndexedSnapshot) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let name: String = read.info.name.chars().map(plain).take(20).collect();
     let name = name.trim_matches('-');
@@ -32,7 +32,7 @@ fn default_network_name(read: &Read) -> String {
 }
 
 /// Proposes a group of the ring's members.
-pub(super) fn plan(read: &Read, circle: &Circle, name: Option<String>) -> Plan {
+pub(super) fn plan(read: &IndexedSnapshot, circle: &Circle, name: Option<String>) -> Plan {
     let founder = |link: &super::circle::Link| Founder {
         name: Circle::name(read, &link.from),
         key: link.from.to_string(),

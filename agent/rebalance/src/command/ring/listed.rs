@@ -6,7 +6,7 @@ use super::file::Document;
 use super::pasted::{Entry, Form, PastedList};
 use crate::failure::Failure;
 use crate::search::names::Named;
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -51,7 +51,7 @@ impl MemberList {
 
     /// Validates a parsed member list, and rejects members given by alias. `graph` serves only
     /// to suggest their node keys in the error.
-    pub(super) fn of(list: PastedList, graph: Option<&Read>) -> Result<Self, Failure> {
+    pub(super) fn of(list: PastedList, graph: Option<&IndexedSnapshot>) -> Result<Self, Failure> {
         let aliases = Vec::from_iter(list.entries.iter().filter(|entry| entry.form == Form::Alias));
         if !aliases.is_empty() {
             return Err(alias_refusal(&aliases, graph));
@@ -90,7 +90,7 @@ fn address_note(entry: &Entry) -> Option<String> {
 }
 
 /// The error for members listed by alias, which suggests their keys from the graph.
-fn alias_refusal(aliases: &[&Entry], read: Option<&Read>) -> Failure {
+fn alias_refusal(aliases: &[&Entry], read: Option<&IndexedSnapshot>) -> Failure {
     let found = |listed: &Entry| {
         let read = read?;
         let senders = read.map.arcs().iter().map(|arc| read.map.key(arc.from));

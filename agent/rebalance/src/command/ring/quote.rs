@@ -11,7 +11,7 @@ use crate::engine::node::{Info, LocalChannel, PublicGraph};
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::estimator::Beliefs;
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use debal_types::NodeKey;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +74,7 @@ impl RingSnapshot {
     #[must_use]
     pub fn quote(&self, now_s: u64) -> Option<RingQuote> {
         let node = (self.info.clone(), self.channels.clone(), &self.graph);
-        let read = Read::new(node, (Beliefs::default(), &[]), now_s);
+        let read = IndexedSnapshot::new(node, (Beliefs::default(), &[]), now_s);
         let quotes = self.routes().into_values().filter_map(|route| quote(&read, &route));
         quotes.max_by_key(|quote| quote.amount_sat)
     }
@@ -106,7 +106,7 @@ impl RingSnapshot {
     }
 }
 
-fn quote(read: &Read, route: &[NodeKey]) -> Option<RingQuote> {
+fn quote(read: &IndexedSnapshot, route: &[NodeKey]) -> Option<RingQuote> {
     let circle = Circle::new(read, &ring_file(route.iter().map(NodeKey::to_string)), false).ok()?;
     let amount_sat = circle.middle_sat;
     let (outgoing, incoming) = circle.ends(read)?;

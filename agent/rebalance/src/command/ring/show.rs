@@ -9,7 +9,7 @@ pub(super) use crate::command::output::wrapped;
 use crate::command::output::{splice, thousands};
 use crate::engine::node::LocalChannel;
 use crate::search::report::SplicingChannel;
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 
 /// The width of the alias column, in characters.
 const NAME: usize = 14;
@@ -40,14 +40,14 @@ pub(super) fn share(channel: &LocalChannel) -> u64 {
 }
 
 /// Names the pending splices of our two channels.
-pub(super) fn splices(read: &Read, circle: &Circle) -> String {
+pub(super) fn splices(read: &IndexedSnapshot, circle: &Circle) -> String {
     let own = circle.ends(read).into_iter().flat_map(|(out, back)| [out, back]);
     own.filter_map(|channel| SplicingChannel::of(read, channel)).map(|own| splice(&own)).collect()
 }
 
 /// Notes for the operator: a splice is pending, our node was added to the list, the smallest
 /// channel limits the amount, or our own fee is still set high to deter forwards.
-pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String {
+pub(super) fn notes(read: &IndexedSnapshot, circle: &Circle, members: &[Member]) -> String {
     let mut text = splices(read, circle);
     if circle.added {
         text += "Your own node is not in the list; it was added to close the ring.\n";
@@ -76,7 +76,7 @@ pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String 
 }
 
 /// Describes where and why an HTLC of `sat` failed in the ring.
-pub(super) fn stopped(read: &Read, circle: &Circle, found: &Found, sat: u64) -> String {
+pub(super) fn stopped(read: &IndexedSnapshot, circle: &Circle, found: &Found, sat: u64) -> String {
     let at = match found {
         Found::Through => return String::new(),
         Found::Balance(at) | Found::Stopped(at, _) => *at,

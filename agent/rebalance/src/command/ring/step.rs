@@ -5,7 +5,7 @@ use super::limits::RingLimits;
 use crate::command::output::thousands;
 use crate::search::graph::{Arc, RoutingGraph};
 use crate::search::routes::MAX_DELTA;
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use serde::Serialize;
 
 /// The fee rate with which members deter forwards until their ring is balanced.
@@ -46,7 +46,7 @@ fn step(code: &'static str, text: impl Into<String>) -> Option<Step> {
 }
 
 /// The action required before one of our channels can send (if `pays`) or receive `sat`.
-fn own_channel_step(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
+fn own_channel_step(read: &IndexedSnapshot, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
     let channel = read.channels.iter().find(|channel| channel.id == arc.id)?;
     let can = if pays { channel.can_send_sat } else { channel.can_receive_sat };
     if !channel.usable {
@@ -64,7 +64,7 @@ fn own_channel_step(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step
 }
 
 /// The HTLC amount in msat on each channel of the ring: `sat` plus the fees of all later hops.
-fn htlc_amounts(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
+fn htlc_amounts(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<u64> {
     let arcs: Vec<_> = circle.links.iter().map(|link| read.map.arc(link.arc?)).collect();
     let mut msat = sat.saturating_mul(1_000);
     let mut amounts = vec![msat];
@@ -82,7 +82,7 @@ fn htlc_amounts(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
     amounts
 }
 
-fn policy_step(read: &Read, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
+fn policy_step(read: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
     let policy = &arc.policy;
     let next = Circle::name(read, &link.to);
     if policy.disabled {
@@ -117,7 +117,7 @@ fn policy_step(read: &Read, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
 
 /// All members in the order of the payment, each with its next step for moving `sat`.
 #[must_use]
-pub fn members(read: &Read, circle: &Circle, sat: u64) -> Vec<Member> {
+pub fn members(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Member> {
     let last = circle.links.len().saturating_sub(1);
     let one = |(at, (link, msat)): (usize, (&Link, u64))| {
         let arc = link.arc.and_then(|arc| read.map.arc(arc));
@@ -147,7 +147,12 @@ pub fn members(read: &Read, circle: &Circle, sat: u64) -> Vec<Member> {
 
 /// Asks the members with the highest fees to lower them, so that moving `sat` costs at most
 /// `limit_msat`.
-pub(super) fn lower_fees(read: &Read, circle: &Circle, members: &mut [Member], terms: (u64, u64)) {
+pub(super) fn lower_fees(
+    read: &IndexedSnapshot,
+    circle: &Circle,
+    members: &mut [Member],
+    terms: (u64, u64),
+) {
     let (sat, limit_msat) = terms;
     let amounts = htlc_amounts(read, circle, sat);
     let fees = (1..).zip(amounts.windows(2)).filter_map(|(at, pair)| match pair {
@@ -170,7 +175,11 @@ pub(super) fn lower_fees(read: &Read, circle: &Circle, members: &mut [Member], t
 
 /// If the members' CLTV deltas add up to more than `limit`, returns the ring position of the member
 /// with the largest delta, and advice for the operator.
-pub(super) fn timelock(read: &Read, circle: &Circle, limit: u32) -> Option<(usize, String)> {
+pub(super) fn timelock(
+    read: &IndexedSnapshot,
+    circle: &Circle,
+    limit: u32,
+) -> Option<(usize, String)> {
     let deltas = circle.links.iter().enumerate().skip(1);
     let deltas = deltas.filter_map(|(at, link)| Some((read.map.arc(link.arc?)?.policy.delta, at)));
     let blocks = deltas.clone().map(|(delta, _)| delta).fold(0, u32::saturating_add);
@@ -188,6 +197,6 @@ pub(super) fn timelock(read: &Read, circle: &Circle, limit: u32) -> Option<(usiz
 
 /// Returns advice for the operator if the ring's CLTV deltas exceed the default limit in total.
 #[must_use]
-pub fn too_long(read: &Read, circle: &Circle) -> Option<String> {
+pub fn too_long(read: &IndexedSnapshot, circle: &Circle) -> Option<String> {
     timelock(read, circle, MAX_DELTA).map(|(_, text)| text)
 }

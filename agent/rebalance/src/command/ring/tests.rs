@@ -5,7 +5,7 @@ use super::commands::{balance, check, kept, read_node};
 use super::file;
 use crate::engine::Payer;
 use crate::engine::simulated::CustomerPayment;
-use crate::engine::simulated::{Line, Network, read};
+use crate::engine::simulated::{Network, SimulatedChannel, read};
 use crate::failure::Failure;
 use clap::Parser;
 use std::time::Duration;
@@ -16,7 +16,7 @@ fn ring(fees: [u64; 4]) -> Network {
     Network::new(&lines(fees))
 }
 
-fn lines(fees: [u64; 4]) -> Vec<Line> {
+fn lines(fees: [u64; 4]) -> Vec<SimulatedChannel> {
     let [me, ada, bob, cyd] = fees;
     let text = format!(
         "network ring\n\
@@ -164,7 +164,8 @@ async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Shown
         ring: Ring,
     }
     let (_, words) = text.rsplit_once("debal ring balance ").expect(text);
-    let line = Line::parse_from(std::iter::once("balance").chain(words.split_whitespace()));
+    let line =
+        SimulatedChannel::parse_from(std::iter::once("balance").chain(words.split_whitespace()));
     let state = tempfile::tempdir().unwrap();
     let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
     let done = balance(network, (&line.ring, listed), paying).await.expect(text);

@@ -4,7 +4,7 @@
 //! channel with a neighbour of its line.
 
 use super::pasted::{Entry, Form, PastedList};
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ impl PastedList {
     }
 
     /// Makes a member of each skipped line that is the alias of a node at that place in the ring.
-    pub(super) fn restore_aliases(&mut self, read: &Read) {
+    pub(super) fn restore_aliases(&mut self, read: &IndexedSnapshot) {
         // The last line comes first, so that each of several aliases has its successor.
         let lines =
             self.prose.iter().rev().filter_map(|prose| Some((prose.line, prose.alias.clone()?)));
@@ -31,7 +31,7 @@ impl PastedList {
         }
     }
 
-    fn fits_at(&self, index: usize, candidate: &Entry, read: &Read) -> bool {
+    fn fits_at(&self, index: usize, candidate: &Entry, read: &IndexedSnapshot) -> bool {
         let is_named = |entry: &Entry, key: &NodeKey| match entry.form {
             Form::Alias => read.names.of(key).trim().to_lowercase() == entry.word.to_lowercase(),
             _ => key.to_string() == entry.word,

@@ -41,7 +41,7 @@ const HEIGHT: u32 = 800;
 
 /// A channel of the simulated network.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct SimulatedChannel {
     /// The aliases of the channel's two nodes.
     pub ends: [String; 2],
     /// The channel capacity.
@@ -110,8 +110,8 @@ fn key(name: &str) -> NodeKey {
 /// capacity and the first node's balance (sat), then each node's base fee (msat), fee rate (ppm)
 /// and inbound fee rate (ppm).
 #[must_use]
-pub fn read(text: &str) -> Vec<(String, Vec<Line>)> {
-    let mut networks: Vec<(String, Vec<Line>)> = Vec::new();
+pub fn read(text: &str) -> Vec<(String, Vec<SimulatedChannel>)> {
+    let mut networks: Vec<(String, Vec<SimulatedChannel>)> = Vec::new();
     for line in text.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
         if let ["network", name] = words.as_slice() {
@@ -132,7 +132,7 @@ pub fn read(text: &str) -> Vec<(String, Vec<Line>)> {
             inbound_ppm: *inbound,
             ..Policy::default()
         };
-        let line = Line {
+        let line = SimulatedChannel {
             ends: [(*a).to_owned(), (*b).to_owned()],
             capacity_sat: capacity.unsigned_abs(),
             local_sat: local.unsigned_abs(),
@@ -146,7 +146,7 @@ pub fn read(text: &str) -> Vec<(String, Vec<Line>)> {
 impl Network {
     /// Sets the network up; the node `me` is ours.
     #[must_use]
-    pub fn new(lines: &[Line]) -> Self {
+    pub fn new(lines: &[SimulatedChannel]) -> Self {
         let mut edges = Vec::new();
         let mut sendable = BTreeMap::new();
         let mut names = BTreeMap::new();

@@ -5,7 +5,7 @@ use crate::engine::Payer;
 use crate::engine::node::{LocalChannel, OpenHtlc};
 use crate::engine::pay::read_channels;
 use crate::engine::stop::Stop;
-use crate::search::targets::Read;
+use crate::search::targets::IndexedSnapshot;
 use debal_liquidity::status::PendingSplice;
 use debal_types::ChannelId;
 use serde::Serialize;
@@ -32,7 +32,7 @@ pub(crate) struct SplicingChannel {
 }
 
 impl SplicingChannel {
-    pub(crate) fn of(read: &Read, channel: &LocalChannel) -> Option<Self> {
+    pub(crate) fn of(read: &IndexedSnapshot, channel: &LocalChannel) -> Option<Self> {
         Some(Self {
             splice: channel.splice?,
             channel: ChannelId(channel.id).to_string(),
@@ -61,7 +61,7 @@ impl FinalReport {
     pub(crate) async fn read(
         node: &dyn Payer,
         result: RunResult,
-        read: &Read,
+        read: &IndexedSnapshot,
         stop: &Stop,
     ) -> Self {
         let RunResult { report, open_payments, may_be_held: needs_another_run, .. } = result;

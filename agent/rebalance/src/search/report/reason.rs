@@ -13,10 +13,10 @@ use crate::search::fee_limits::FeeLimits;
 use crate::search::names::Names;
 use crate::search::request::Goal;
 use crate::search::routes::{Query, Route, cheapest};
-use crate::search::selection::End;
-use crate::search::session::{Start, Try};
+use crate::search::selection::EndChannel;
+use crate::search::session::{PaymentAttempt, RunState};
 use crate::search::stuck::StuckRoutes;
-use crate::search::targets::{Absent, Place, Read, Role};
+use crate::search::targets::{Absent, ChannelAssignment, IndexedSnapshot, Role};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,7 @@ fn plain(code: &'static str, text: impl Into<String>) -> Reason {
 }
 
 /// The reason that a channel could take no part in the run, if there is one.
-pub(super) fn unusable(read: &Read, place: &Place) -> Option<Reason> {
+pub(super) fn unusable(read: &IndexedSnapshot, place: &ChannelAssignment) -> Option<Reason> {
     match (place.absent, read.held_htlcs(&place.channel)) {
         (Some(Absent::Hangs(_)), Some(held)) => Some(plain("hangs", held.to_string())),
         (Some(absent), _) => Some(absence(absent)),
@@ -124,8 +124,8 @@ pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal, ending: &Run
 /// Determines why each target channel received less than requested.
 pub(super) struct Reasons<'a> {
     names: &'a Names,
-    now: &'a Start,
-    tries: &'a [Try],
+    now: &'a RunState,
+    tries: &'a [PaymentAttempt],
     ending: &'a RunOutcome,
     /// The cheapest routes to all targets, whatever the fee limit.
     routes: OnceCell<Vec<Route>>,
@@ -134,13 +134,13 @@ pub(super) struct Reasons<'a> {
 impl<'a> Reasons<'a> {
     pub(super) fn new(
         names: &'a Names,
-        (now, tries): (&'a Start, &'a [Try]),
+        (now, tries): (&'a RunState, &'a [PaymentAttempt]),
         ending: &'a RunOutcome,
     ) -> Self {
         Self { names, now, tries, ending, routes: OnceCell::new() }
     }
 
-    pub(super) fn of(&self, place: &Place) -> Shortfall {
+    pub(super) fn of(&self, place: &ChannelAssignment) -> Shortfall {
         let Some(arc) = place.arc else { return absence(Absent::Unlisted).into() };
         if self.ending.cut == Some(StopReason::Interrupted) {
             return plain("interrupted", "the run was stopped").into();
@@ -172,7 +172,7 @@ impl<'a> Reasons<'a> {
     fn stuck(&self, target: u32) -> Option<Reason> {
         let mut stuck = self.tries.iter().filter(|one| one.outcome == Outcome::Hangs);
         let sources = &self.now.wish.from;
-        let usable = |end: &End| {
+        let usable = |end: &EndChannel| {
             end.most_sat >= self.now.wish.least_sat && !self.now.barred.contains(&end.arc)
         };
         let text = if self.ending.may_be_held {
@@ -225,7 +225,7 @@ impl<'a> Reasons<'a> {
 
     /// The explanation for a payment that failed on an outdated channel policy, if the run then
     /// excluded that channel.
-    fn outdated_policy(&self, one: &Try) -> Option<Reason> {
+    fn outdated_policy(&self, one: &PaymentAttempt) -> Option<Reason> {
         let Outcome::Failed { at, why: FailureReason::Policy(_) } = one.outcome else {
             return None;
         };
@@ -294,10 +294,10 @@ impl<'a> Reasons<'a> {
 
     fn routes(&self) -> &[Route] {
         self.routes.get_or_init(|| {
-            let Start { map, beliefs, wish, barred, now_s, .. } = self.now;
+            let RunState { map, beliefs, wish, barred, now_s, .. } = self.now;
             let largest = wish.to.iter().map(|end| end.most_sat).max().unwrap_or(0);
             let sat = wish.least_sat.min(wish.most_sat).min(largest).max(1);
-            let arcs = |ends: &[End], least: u64| -> Vec<u32> {
+            let arcs = |ends: &[EndChannel], least: u64| -> Vec<u32> {
                 ends.iter().filter(|end| end.most_sat >= least).map(|end| end.arc).collect()
             };
             let from = arcs(&wish.from, sat);
@@ -331,7 +331,7 @@ impl<'a> Reasons<'a> {
     /// The fee limit needed to move `left` sat over a route. Base fees weigh most on small amounts,
     /// so the rate is that of the smallest payment expected.
     fn needed_ppm(&self, route: &Route, left: u64) -> Option<u64> {
-        let Start { map, beliefs, wish, now_s, .. } = self.now;
+        let RunState { map, beliefs, wish, now_s, .. } = self.now;
         let [source, between @ .., _] = route.ways.as_slice() else { return None };
         let whole = left.min(wish.from.iter().find(|end| end.arc == *source)?.most_sat);
         let likely = between.iter().filter_map(|way| {

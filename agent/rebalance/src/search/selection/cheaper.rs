@@ -3,7 +3,7 @@
 //! Payments are ranked by the amount that they should move, so a cheap route on which a large HTLC
 //! has failed comes last. By then, expensive payments have used up its source or its target.
 
-use super::{Candidates, Choice, FINALISTS, Past};
+use super::{Candidates, Choice, FINALISTS, TargetProgress};
 use crate::search::packing::{Allocation, Solver};
 use crate::search::routes::Route;
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ impl Candidates<'_> {
     pub(super) fn cheaper_attempt(
         &self,
         choice: &Choice,
-        past: &BTreeMap<u32, Past>,
+        past: &BTreeMap<u32, TargetProgress>,
         solver: &Solver<'_>,
         allocations: &[Allocation],
         costs: &BTreeMap<u32, f64>,

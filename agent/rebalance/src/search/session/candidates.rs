@@ -2,12 +2,12 @@
 //!
 //! A target must be abandoned only after a search that used all results so far.
 
-use super::{Session, Start};
+use super::{RunState, Session};
 use crate::engine::Outcome;
 use crate::engine::node::FailureReason;
 use crate::search::estimator::Beliefs;
 use crate::search::routes::{Query, Route, find};
-use crate::search::selection::{Choice, End};
+use crate::search::selection::{Choice, EndChannel};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most target channels rebalanced together; the work per HTLC is quadratic in their number.
@@ -37,10 +37,10 @@ impl Session<'_> {
         }
     }
 
-    fn search(&self, beliefs: &Beliefs, targets: &[End]) -> Vec<Route> {
+    fn search(&self, beliefs: &Beliefs, targets: &[EndChannel]) -> Vec<Route> {
         let wish = &self.now.wish;
-        let free = |end: &&End| end.most_sat > 0 && !self.now.barred.contains(&end.arc);
-        let most = |ends: &[End]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
+        let free = |end: &&EndChannel| end.most_sat > 0 && !self.now.barred.contains(&end.arc);
+        let most = |ends: &[EndChannel]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
         let whole = most(&wish.from).min(most(targets)).min(wish.most_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
         let mut by_terms: BTreeMap<SearchTerms, Vec<u32>> = BTreeMap::new();
@@ -104,17 +104,17 @@ impl Session<'_> {
     }
 
     /// The next batch of target channels, lowest last-hop fee rate first.
-    fn targets(&self) -> Vec<End> {
-        let Start { map, wish, barred, .. } = &self.now;
-        let open = |end: &End| {
+    fn targets(&self) -> Vec<EndChannel> {
+        let RunState { map, wish, barred, .. } = &self.now;
+        let open = |end: &EndChannel| {
             end.most_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
         };
-        let mut ends: Vec<End> = wish.to.iter().copied().filter(open).collect();
+        let mut ends: Vec<EndChannel> = wish.to.iter().copied().filter(open).collect();
 
         // A peer to which a payment is stuck comes last, as it may hold the next one too.
         let stuck_peers = &self.suspects.stuck.last_peers;
         let is_clear =
-            |end: &End| map.arc(end.arc).is_none_or(|arc| !stuck_peers.contains(&arc.from));
+            |end: &EndChannel| map.arc(end.arc).is_none_or(|arc| !stuck_peers.contains(&arc.from));
         if ends.iter().any(is_clear) {
             ends.retain(is_clear);
         }

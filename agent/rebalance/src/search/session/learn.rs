@@ -1,10 +1,10 @@
 //! Updates a run's liquidity estimates from each payment's outcome.
 
-use super::{Session, Start};
+use super::{RunState, Session};
 use crate::engine::Outcome;
 use crate::engine::failures::Finding;
 use crate::engine::verify::Refusal;
-use crate::search::selection::{Choice, End};
+use crate::search::selection::{Choice, EndChannel};
 
 /// The policy updates accepted per channel direction and run; one more excludes the direction.
 const MAX_POLICY_UPDATES: u8 = 2;
@@ -25,7 +25,7 @@ impl Session<'_> {
         let now_s = self.now_s();
         let paid = matches!(outcome, Outcome::Paid(_));
 
-        let Start { map, beliefs, wish, barred, .. } = &mut self.now;
+        let RunState { map, beliefs, wish, barred, .. } = &mut self.now;
         for way in choice.ways.iter().take(passed) {
             let alike: Vec<_> = map
                 .alike(*way)
@@ -43,7 +43,8 @@ impl Session<'_> {
         match outcome {
             Outcome::Paid(channel) => {
                 let first = choice.ways.first().copied();
-                let came = |end: &End| map.arc(end.arc).is_some_and(|arc| arc.id == *channel);
+                let came =
+                    |end: &EndChannel| map.arc(end.arc).is_some_and(|arc| arc.id == *channel);
                 let less = |value: &mut u64| *value = value.saturating_sub(choice.sat);
                 let from = wish.from.iter_mut().filter(|end| Some(end.arc) == first);
                 from.for_each(|end| less(&mut end.most_sat));
@@ -113,7 +114,7 @@ impl Session<'_> {
         let sat = amount_sat.saturating_add(self.held.get(&way).copied().unwrap_or(0));
         let now_s = self.now_s();
 
-        let Start { map, beliefs, .. } = &mut self.now;
+        let RunState { map, beliefs, .. } = &mut self.now;
         let alike = map.alike(way).filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)));
         alike.for_each(|other| beliefs.refused(other, sat, now_s));
     }

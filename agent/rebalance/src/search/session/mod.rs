@@ -24,7 +24,9 @@ use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::{Hop, RoutingGraph};
 use crate::search::report::RunOutcome;
 use crate::search::routes::{MAX_DELTA, Route};
-use crate::search::selection::{Candidates, Choice, End, NetworkView, Past, Weights, Wish};
+use crate::search::selection::{
+    Candidates, Choice, EndChannel, NetworkView, SearchGoal, TargetProgress, Weights,
+};
 use crate::search::stuck::PendingRoute;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -51,7 +53,7 @@ pub struct FeeAllowance {
 
 /// A payment attempt and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Try {
+pub struct PaymentAttempt {
     /// The route, as indices into [`RoutingGraph::arcs`].
     pub ways: Vec<u32>,
     /// The amount to deliver, excluding fees.
@@ -66,7 +68,7 @@ pub struct Try {
 
 /// A payment that is priced and ready to send.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Ready {
+pub struct PricedPayment {
     /// The route and amount.
     pub choice: Choice,
     /// The amount and CLTV expiry of each hop.
@@ -83,13 +85,13 @@ struct InFlight {
 
 /// The initial state of a run, which its session then updates.
 #[derive(Clone, Debug, Default)]
-pub struct Start {
+pub struct RunState {
     /// The channel graph.
     pub map: RoutingGraph,
     /// The liquidity estimates.
     pub beliefs: Beliefs,
     /// The source and target channels, and the amounts to move.
-    pub wish: Wish,
+    pub wish: SearchGoal,
     /// The fee budget.
     pub budget: FeeAllowance,
     /// The channel directions that are excluded from routes.
@@ -125,9 +127,9 @@ pub struct Session<'a> {
     /// The paying node; `None` in a dry run that only has a snapshot.
     node: Option<RunNode<'a>>,
     journal: &'a mut PaymentJournal,
-    on_attempt: &'a mut dyn FnMut(&RoutingGraph, &Try),
+    on_attempt: &'a mut dyn FnMut(&RoutingGraph, &PaymentAttempt),
     /// The current graph, liquidity estimates and remaining amounts.
-    pub now: Start,
+    pub now: RunState,
     began: Instant,
     spent_msat: u64,
     /// Fees of a dry run, which are not in the journal.
@@ -135,7 +137,7 @@ pub struct Session<'a> {
     /// By channel direction: the amount of our HTLCs in flight, in sat.
     held: BTreeMap<u32, u64>,
     /// By target channel.
-    past: BTreeMap<u32, Past>,
+    past: BTreeMap<u32, TargetProgress>,
     /// The routes that broke a fee, HTLC or CLTV limit when they were priced.
     rejected_routes: BTreeSet<Vec<u32>>,
     /// By channel direction: the number of policy updates that failures have carried.
@@ -177,7 +179,7 @@ pub struct Session<'a> {
     /// Whether the node did not confirm the cancellation of a payment.
     may_be_held: bool,
     /// The payment attempts, in order of completion.
-    pub tries: Vec<Try>,
+    pub tries: Vec<PaymentAttempt>,
     /// Whether a fee budget was exhausted.
     pub broke: bool,
 }
@@ -187,8 +189,8 @@ impl<'a> Session<'a> {
     pub fn on(
         node: Option<RunNode<'a>>,
         journal: &'a mut PaymentJournal,
-        on_attempt: &'a mut dyn FnMut(&RoutingGraph, &Try),
-        start: Start,
+        on_attempt: &'a mut dyn FnMut(&RoutingGraph, &PaymentAttempt),
+        start: RunState,
     ) -> Self {
         let mut session = Self {
             node,
@@ -309,7 +311,7 @@ impl<'a> Session<'a> {
 
     /// Returns the final state, the attempts, and whether a fee budget was exhausted.
     #[must_use]
-    pub fn finish(self) -> (Start, Vec<Try>, bool) {
+    pub fn finish(self) -> (RunState, Vec<PaymentAttempt>, bool) {
         (self.now, self.tries, self.broke)
     }
 
@@ -322,7 +324,7 @@ impl<'a> Session<'a> {
     }
 
     /// The next payment to attempt; `None` if no route is worth an HTLC or the budget is exhausted.
-    pub fn next_payment(&mut self) -> Option<Ready> {
+    pub fn next_payment(&mut self) -> Option<PricedPayment> {
         let has_failures =
             self.tries.iter().any(|attempt| matches!(attempt.outcome, Outcome::Failed { .. }));
         loop {
@@ -354,7 +356,7 @@ impl<'a> Session<'a> {
     }
 
     fn choose(&self, beliefs: &Beliefs, routes: &[Route], tries_cheaper: bool) -> Option<Choice> {
-        let Start { map, wish, weights, .. } = &self.now;
+        let RunState { map, wish, weights, .. } = &self.now;
         let view = NetworkView { map, beliefs, held: &self.held, now_s: self.now_s() };
         let lowest_sat = self.rules.lowest_sat.unwrap_or(wish.least_sat);
         let candidates =
@@ -364,7 +366,7 @@ impl<'a> Session<'a> {
 
     /// Reduces a payment to the largest amount whose fee fits `left_msat`. It bisects, because base
     /// fees do not scale with the amount.
-    fn fit_to_budget(&self, mut choice: Choice, left_msat: u64) -> Option<Ready> {
+    fn fit_to_budget(&self, mut choice: Choice, left_msat: u64) -> Option<PricedPayment> {
         let mut low = self.now.wish.least_sat.max(1);
         let mut high = choice.sat;
         let mut best = None;
@@ -396,7 +398,7 @@ impl<'a> Session<'a> {
     }
 
     /// Computes the hop amounts and the fee; `None` if they violate a fee, HTLC or CLTV limit.
-    fn price(&self, choice: &Choice) -> Option<Ready> {
+    fn price(&self, choice: &Choice) -> Option<PricedPayment> {
         let msat = choice.sat.checked_mul(1_000)?;
         let max_ppm = self.rules.fees.of_route(&choice.ways, self.now.wish.max_ppm)?;
         let max_fee_msat = u128::from(msat) * u128::from(max_ppm) / 1_000_000;
@@ -406,7 +408,11 @@ impl<'a> Session<'a> {
             let first = hops.first().filter(|hop| hop.delta <= MAX_DELTA + FINAL_CLTV_DELTA)?;
             let fee_msat = first.amount_msat.checked_sub(msat)?;
             let choice = choice.clone();
-            (u128::from(fee_msat) <= max_fee_msat).then_some(Ready { choice, hops, fee_msat })
+            (u128::from(fee_msat) <= max_fee_msat).then_some(PricedPayment {
+                choice,
+                hops,
+                fee_msat,
+            })
         })
     }
 
@@ -420,8 +426,8 @@ impl<'a> Session<'a> {
     }
 
     /// Records a payment as successful without sending it, for dry runs.
-    pub(crate) fn suppose(&mut self, ready: &Ready) {
-        let Ready { choice, fee_msat, .. } = ready;
+    pub(crate) fn suppose(&mut self, ready: &PricedPayment) {
+        let PricedPayment { choice, fee_msat, .. } = ready;
         let last = choice.ways.last().and_then(|way| self.now.map.arc(*way));
         let outcome = Outcome::Paid(last.map_or(0, |arc| arc.id));
         self.spent_msat = self.spent_msat.saturating_add(*fee_msat);
@@ -430,7 +436,8 @@ impl<'a> Session<'a> {
         self.learn(choice, &outcome);
 
         let ways = choice.ways.clone();
-        let attempt = Try { ways, sat: choice.sat, fee_msat: *fee_msat, outcome, at_ms: 0 };
+        let attempt =
+            PaymentAttempt { ways, sat: choice.sat, fee_msat: *fee_msat, outcome, at_ms: 0 };
         (self.on_attempt)(&self.now.map, &attempt);
         self.tries.push(attempt);
         self.fresh = false;
@@ -440,7 +447,9 @@ impl<'a> Session<'a> {
         let Some(node) = self.node.filter(|_| self.tries.len() < MAX_ATTEMPTS) else {
             return Ok(false);
         };
-        let Some(Ready { choice, hops, fee_msat }) = self.next_payment() else { return Ok(false) };
+        let Some(PricedPayment { choice, hops, fee_msat }) = self.next_payment() else {
+            return Ok(false);
+        };
         if !self.has_free_slots(&choice) || self.awaits_failing_peer(&choice) {
             return Ok(false);
         }
@@ -487,7 +496,7 @@ impl<'a> Session<'a> {
         let map = &self.now.map;
         let wish = &self.now.wish;
         let last = choice.ways.last().and_then(|way| map.arc(*way));
-        let wants = |end: &&End| end.most_sat >= choice.sat;
+        let wants = |end: &&EndChannel| end.most_sat >= choice.sat;
         let others = wish.to.iter().filter(wants).filter_map(|end| map.arc(end.arc));
         let others = others.filter(|arc| last.is_some_and(|last| last.from == arc.from));
         let first = choice.ways.first().and_then(|way| map.arc(*way)).map(|arc| arc.id);
@@ -576,7 +585,8 @@ impl<'a> Session<'a> {
         }
 
         let at_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let attempt = Try { ways: choice.ways, sat: choice.sat, fee_msat, outcome, at_ms };
+        let attempt =
+            PaymentAttempt { ways: choice.ways, sat: choice.sat, fee_msat, outcome, at_ms };
         (self.on_attempt)(&self.now.map, &attempt);
         self.tries.push(attempt);
         self.fresh = false;

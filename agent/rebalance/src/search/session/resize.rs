@@ -5,7 +5,7 @@ use crate::engine::limits::{Breach, net_of_fee};
 use crate::engine::node::LocalChannel;
 use crate::engine::pay::read_channels;
 use crate::search::report::Cause;
-use crate::search::selection::{Choice, End};
+use crate::search::selection::{Choice, EndChannel};
 use std::collections::BTreeMap;
 
 /// The share of a channel's room that each retry after a superseded part uses, in percent. Under
@@ -54,7 +54,12 @@ impl Session<'_> {
         self.stale = true;
     }
 
-    fn resize_channel(&mut self, end: &mut End, limit: Breach, channels: Option<&[LocalChannel]>) {
+    fn resize_channel(
+        &mut self,
+        end: &mut EndChannel,
+        limit: Breach,
+        channels: Option<&[LocalChannel]>,
+    ) {
         let room_sat = channels.map_or(end.most_sat, |channels| self.fit(*end, limit, channels));
 
         let superseded = self.resizing.superseded_parts.get(&end.arc).copied().unwrap_or(0);
@@ -70,7 +75,7 @@ impl Session<'_> {
     }
 
     /// The part of a channel's remaining amount that its limits and its liquidity still allow.
-    fn fit(&mut self, end: End, limit: Breach, channels: &[LocalChannel]) -> u64 {
+    fn fit(&mut self, end: EndChannel, limit: Breach, channels: &[LocalChannel]) -> u64 {
         let id = self.now.map.arc(end.arc).map(|arc| arc.id);
         let Some(channel) = channels.iter().find(|channel| Some(channel.id) == id) else {
             return 0;

@@ -3,7 +3,7 @@
 //! Most hops of such a route are sound. So the suspicion is lifted in steps when nothing else
 //! remains, as far as the harm of another attempt is bounded.
 
-use super::{Session, Start};
+use super::{RunState, Session};
 use crate::search::selection::Choice;
 use crate::search::stuck::{MAX_PER_NODE, StuckRoutes};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ pub(super) struct Suspects {
 impl Session<'_> {
     /// Derives the restrictions anew from the stuck payments and cycles.
     pub(super) fn update_stuck_routes(&mut self) {
-        let Start { map, wish, .. } = &self.now;
+        let RunState { map, wish, .. } = &self.now;
         let stuck =
             StuckRoutes::new(map, self.journal.stuck_routes().chain(&self.rules.stuck_cycles));
 

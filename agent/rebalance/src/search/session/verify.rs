@@ -3,7 +3,7 @@
 //! A member that reports a cheap channel as empty may own the expensive route around it. So each
 //! choice is compared with the one that the node would make from its own results alone.
 
-use super::{Session, Start};
+use super::{RunState, Session};
 use crate::search::report::ppm;
 use crate::search::routes::Route;
 use crate::search::selection::Choice;
@@ -34,7 +34,7 @@ impl Session<'_> {
     /// The amount that tests a member's liquidity report: the route's reported liquidity plus one
     /// minimum payment, so that a single failed HTLC confirms the report.
     fn trial_sat(&self, choice: &Choice) -> u64 {
-        let Start { map, beliefs, wish, .. } = &self.now;
+        let RunState { map, beliefs, wish, .. } = &self.now;
         let [_, between @ .., target] = choice.ways.as_slice() else { return choice.sat };
         let most_sat = |number: u32| {
             let (bound, _) = beliefs.chances(map.way(number, map.arc(number)?), self.now_s());

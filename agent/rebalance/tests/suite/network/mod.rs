@@ -17,7 +17,7 @@ use debal_rebalance::engine::node::{
 use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
 };
-use debal_rebalance::engine::simulated::{Best, Line, Network, best, read};
+use debal_rebalance::engine::simulated::{Best, Network, SimulatedChannel, best, read};
 use debal_rebalance::search::graph::Edge;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
@@ -194,7 +194,7 @@ async fn a_limit_that_is_too_low_is_answered_with_the_one_that_is_needed() {
 }
 
 /// From a large, full channel with `hub` back by so many empty ones; the hub asks a fixed fee.
-fn star(peers: usize, base_msat: u64) -> Vec<Line> {
+fn star(peers: usize, base_msat: u64) -> Vec<SimulatedChannel> {
     let mut text = "network star\nme hub 90000000 89000000 0 0 0 0 0 0\n".to_owned();
     for peer in 0..peers {
         text += &format!("hub p{peer} 500000 480000 {base_msat} 100 0 0 0 0\n");

@@ -2,13 +2,13 @@
 
 use super::{half, run, run_with, star, words};
 use debal_rebalance::Options;
-use debal_rebalance::engine::simulated::{Line, Network, read};
+use debal_rebalance::engine::simulated::{Network, SimulatedChannel, read};
 use debal_rebalance::search::report::{Reason, Report};
 use debal_rebalance::search::run::Terms;
 use debal_rebalance::search::targets::{Aim, NamedRequest};
 
 /// We have 95 % towards ada and 5 % towards bob. Both charge this base fee and rate.
-fn triangle(base_msat: u64, ppm: u64) -> Vec<Line> {
+fn triangle(base_msat: u64, ppm: u64) -> Vec<SimulatedChannel> {
     let text = format!(
         "network triangle\nme ada 4000000 3800000 0 0 0 0 0 0\n\
          ada bob 10000000 5000000 {base_msat} {ppm} 0 0 0 0\n\
@@ -17,11 +17,11 @@ fn triangle(base_msat: u64, ppm: u64) -> Vec<Line> {
     read(&text).swap_remove(0).1
 }
 
-async fn plan(lines: &[Line], ask: &NamedRequest) -> Report {
+async fn plan(lines: &[SimulatedChannel], ask: &NamedRequest) -> Report {
     run(&Network::new(lines), ask, &Terms { dry_run: true, ..Terms::default() }).await
 }
 
-async fn run_command(lines: &[Line], ask: &NamedRequest) -> Report {
+async fn run_command(lines: &[SimulatedChannel], ask: &NamedRequest) -> Report {
     let options = Options { is_command_line: true, ..Options::default() };
     run_with(&Network::new(lines), ask, &options).await
 }

@@ -197,7 +197,7 @@ impl Browser {
     }
 
     /// The roles of the controls and images that have no accessible name.
-    pub fn nameless(&mut self, page: &Page) -> Vec<String> {
+    pub fn unlabelled_controls(&mut self, page: &Page) -> Vec<String> {
         let tree = self.call(Some(page), "Accessibility.getFullAXTree", json!({}));
         let used =
             ["button", "link", "textbox", "searchbox", "combobox", "checkbox", "meter", "img"];
@@ -219,7 +219,7 @@ impl Browser {
     }
 
     /// Saves a screenshot of the whole page, if `DEBAL_SHOTS` names a directory.
-    pub fn shoot(&mut self, page: &Page, name: &str) {
+    pub fn screenshot(&mut self, page: &Page, name: &str) {
         let Some(directory) = std::env::var_os("DEBAL_SHOTS") else { return };
         // Rows off the screen are not drawn, so the screen becomes as high as the page.
         let height = self.eval(page, "Math.min(document.documentElement.scrollHeight + 300, 4000)");

@@ -267,7 +267,7 @@ impl Source for Fake {
         }
 
         let mut state = self.state.lock().unwrap();
-        if ask.is_order() {
+        if ask.is_write() {
             state.write_requests.push(ask.clone());
         }
         let full = state.full;

@@ -9,7 +9,7 @@ use crate::alone::run::Customers;
 use crate::alone::{DAY_S, HOUR_S, networks};
 use crate::benchmarks::BenchError;
 use debal_plan::topology::random::{Weighted, beta, exponential, normal, open_unit, stream};
-use debal_rebalance::engine::simulated::Line;
+use debal_rebalance::engine::simulated::SimulatedChannel;
 use debal_rebalance::search::graph::Policy;
 use rand::Rng;
 use sim_cluster::cli::SparseVariant as Variant;
@@ -207,7 +207,12 @@ pub struct World {
     payments: Vec<Payment>,
 }
 
-fn line(ends: [String; 2], capacity_sat: u64, local_share: f64, rates_ppm: [f64; 2]) -> Line {
+fn line(
+    ends: [String; 2],
+    capacity_sat: u64,
+    local_share: f64,
+    rates_ppm: [f64; 2],
+) -> SimulatedChannel {
     let policy = |ppm: f64| Policy {
         ppm: ppm.round() as u64,
         delta: 40,
@@ -216,7 +221,7 @@ fn line(ends: [String; 2], capacity_sat: u64, local_share: f64, rates_ppm: [f64;
         ..Policy::default()
     };
     let local_sat = (capacity_sat as f64 * local_share) as u64;
-    Line { ends, capacity_sat, local_sat, policies: rates_ppm.map(policy) }
+    SimulatedChannel { ends, capacity_sat, local_sat, policies: rates_ppm.map(policy) }
 }
 
 impl World {

@@ -164,7 +164,7 @@ async fn pay_and_kill_at(network: &mut LdkNetwork, point: KillPoint, msat: u64) 
     network.kill(1).unwrap();
     signal(network, 0, Signal::CONT);
     signal(network, 2, Signal::CONT);
-    network.begin_again(1).unwrap();
+    network.start_again(1).unwrap();
     network.ready(1).await.unwrap();
     payment.await.unwrap()
 }

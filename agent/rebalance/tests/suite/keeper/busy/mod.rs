@@ -7,7 +7,7 @@ mod seeded;
 use crate::keeper::{NOW, Past, World, keeper, terms};
 use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{
-    CustomerPayment, Line, Network, PeerFault, SentHtlc, Splice, read,
+    CustomerPayment, Network, PeerFault, SentHtlc, SimulatedChannel, Splice, read,
 };
 use debal_rebalance::keeper::{LiquidityManager, Mode, Terms};
 use debal_rebalance::search::report::Report;
@@ -33,7 +33,7 @@ struct Shape {
 impl Shape {
     const SIMPLE: Self = Self { sources: 1, targets: 1, hubs: 2, part_sat: TARGET_SAT };
 
-    fn lines(self) -> Vec<Line> {
+    fn lines(self) -> Vec<SimulatedChannel> {
         let mut text = "network busy\n".to_owned();
         let mut connect = |peer: String, capacity_sat: u64, percent: u64| {
             text +=

@@ -7,7 +7,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | [`search`] | chooses one node's routes and amounts, and learns from each result |
-//! | [`keeper`] | runs a pass: finds each channel's need, quotes it, and pays within a reserved budget |
+//! | [`keeper`] | runs a pass: finds each channel's need, quotes it, and pays within a budget |
 //! | [`group`] | plans a leader's cycles and cost shares, and checks a route for its opener |
 //! | `rebates` | pays and receives the rebates of a group's cycles |
 //! | `command` | `debal rebalance` ([`cli`]) and `debal ring` |

@@ -88,7 +88,7 @@ impl Visitor<'_> {
     }
 
     fn shoot(&mut self, name: &str) {
-        self.browser.shoot(&self.page, name);
+        self.browser.screenshot(&self.page, name);
     }
 
     fn kills_the_leader(&mut self) -> Result<(), Overloaded> {
@@ -137,7 +137,7 @@ impl Visitor<'_> {
         self.partitions()?;
         self.heals("Ended the partition")?;
         assert_eq!(self.browser.faults(&self.page), Vec::<String>::new());
-        assert_eq!(self.browser.nameless(&self.page), Vec::<String>::new());
+        assert_eq!(self.browser.unlabelled_controls(&self.page), Vec::<String>::new());
 
         self.browser.resize(&self.page, PHONE);
         let width = self.browser.eval(&self.page, "document.documentElement.scrollWidth");

@@ -19,7 +19,7 @@ const CEILINGS: [Ceiling; 5] = [
     Ceiling { directory: "protocol/src/", vague_comments: 0, packed_lets: 0 },
     Ceiling { directory: "agent/rebalance/src/group/", vague_comments: 0, packed_lets: 0 },
     Ceiling { directory: "agent/src/group/", vague_comments: 0, packed_lets: 0 },
-    Ceiling { directory: "", vague_comments: 2_606, packed_lets: 1_292 },
+    Ceiling { directory: "", vague_comments: 51, packed_lets: 53 },
 ];
 
 fn opens_vaguely(comment: &str) -> bool {

@@ -217,7 +217,7 @@ fn a_broken_file_of_vectors_is_named_and_the_others_are_run() {
     assert_eq!(code, 3, "{out}");
     let lines: Vec<&str> = out.lines().collect();
     assert!(lines[0].starts_with("a.json") && lines[0].contains("not run: "), "{out}");
-    assert!(lines[0].contains("line 1, column 12"), "{out}");
+    assert!(lines[0].contains("line 1, column 11: Unterminated array"), "{out}");
     assert!(lines[1].contains("the list of cases is missing"), "{out}");
     assert!(lines[2].ends_with("1 of 1 pass"), "{out}");
     assert_eq!(lines[3], "1 passed, 0 failed, 2 files not run");

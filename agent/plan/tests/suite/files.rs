@@ -251,8 +251,8 @@ fn a_problem_is_read_with_marks_comments_and_trailing_commas() {
     }
 
     for (text, words) in [
-        (text.replace('"', "'"), "line 1: single quotes"),
-        (text.replace("0.01", "None"), "line 2: None is Python"),
+        (text.replace('"', "'"), "line 1, column 2: Single-quoted strings"),
+        (text.replace("0.01", "None"), "line 2, column 39"),
         (String::new(), "the file is empty"),
     ] {
         let (code, _, err) = command(&["solve", &files.write("p.json", &text)]);

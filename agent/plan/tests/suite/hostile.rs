@@ -158,7 +158,7 @@ fn mutated_files_end_every_command_with_a_known_code() {
 fn deep_nesting_is_refused_with_its_place() {
     for deep in ["[".repeat(1_000_000), "{\"a\":".repeat(200_000)] {
         let error = parse_json(&deep).unwrap_err();
-        assert!(error.reason.contains("nested too deep"), "{error}");
+        assert!(error.reason.contains("nesting depth exceeded"), "{error}");
     }
     let error = parse_toml(&format!("a = {}", "[".repeat(1_000_000))).unwrap_err();
     assert_eq!(error.line, 1);

@@ -1,8 +1,8 @@
 //! Plans a group's cycles over the public graph.
 //!
-//! Every member holds a [`CyclePlanner`] and feeds it the group's gossip. The leader uses it to plan,
-//! and an opener to check its route. It reads no clock, and only [`CyclePlanner::sync`] touches the
-//! disk.
+//! Every member holds a [`CyclePlanner`] and feeds it the group's gossip. The leader uses it to
+//! plan, and an opener to check its route. It reads no clock, and only [`CyclePlanner::sync`]
+//! touches the disk.
 //!
 //! Start reading at `plan`, which runs these steps:
 //!

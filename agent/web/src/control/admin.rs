@@ -86,7 +86,8 @@ pub enum AdminAction {
         /// The channel.
         channel: String,
     },
-    /// Reverts the newest change of a fee that is set by hand. The fee rules still skip the channel.
+    /// Reverts the newest change of a fee that is set by hand. The fee rules still skip the
+    /// channel.
     RevertHeldFee {
         /// The change's number.
         id: i64,
@@ -133,8 +134,8 @@ pub enum AdminAction {
         /// The highest rate.
         max_ppm: u32,
     },
-    /// See [`crate::ControlRequest::SetChannelSettings`]. With `web.admin` it arrives here from either
-    /// route, like the remaining requests.
+    /// See [`crate::ControlRequest::SetChannelSettings`]. With `web.admin` it arrives here from
+    /// either route, like the remaining requests.
     SetChannelSettings {
         /// The channel.
         channel: String,

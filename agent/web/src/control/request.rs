@@ -118,7 +118,8 @@ pub enum ControlRequest {
         reservation: u64,
     },
     /// Has the agent execute a manual rebalance within its budget. The answer comes at the end,
-    /// like that of `debal rebalance --json`, with `limited_by` if the budget was the tighter limit.
+    /// like that of `debal rebalance --json`, with `limited_by` if the budget was the tighter
+    /// limit.
     RunRebalance {
         /// The source channel; without one, any that has local balance to spare.
         from: Option<String>,

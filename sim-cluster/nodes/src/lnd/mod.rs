@@ -1,9 +1,9 @@
 //! Real lnd nodes on a private btcd chain, for tests and clusters.
 //!
-//! [`LndProcesses`] starts the processes, and calls them through `lncli` and `btcctl`. [`LndNetwork`]
-//! builds on it: it opens channels, sets their fees and audits the funds. Every process listens on
-//! 127.0.0.1, and exits with its parent even if that is killed. This module contacts only the nodes
-//! that it has started.
+//! [`LndProcesses`] starts the processes, and calls them through `lncli` and `btcctl`.
+//! [`LndNetwork`] builds on it: it opens channels, sets their fees and audits the funds. Every
+//! process listens on 127.0.0.1, and exits with its parent even if that is killed. This module
+//! contacts only the nodes that it has started.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

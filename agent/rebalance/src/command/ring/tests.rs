@@ -164,8 +164,7 @@ async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Shown
         ring: Ring,
     }
     let (_, words) = text.rsplit_once("debal ring balance ").expect(text);
-    let line =
-        SimulatedChannel::parse_from(std::iter::once("balance").chain(words.split_whitespace()));
+    let line = Line::parse_from(std::iter::once("balance").chain(words.split_whitespace()));
     let state = tempfile::tempdir().unwrap();
     let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
     let done = balance(network, (&line.ring, listed), paying).await.expect(text);

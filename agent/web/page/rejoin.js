@@ -4,13 +4,21 @@ import { administer, isAdmin } from "./admin.js";
 import { say } from "./panels.js";
 import { el } from "./words.js";
 
-/** Whether the page can do what the verdict of this group advises. */
+/** @typedef {{ label?: string, ring?: string, verdict?: { command?: string | null } | null }} Group */
+
+/**
+ * Whether the page can do what the verdict of this group advises.
+ * @param {Group | null | undefined} group
+ * @returns {group is Group}
+ */
 export const canRejoin = group => isAdmin() && Boolean(group?.verdict?.command?.startsWith("debal group rejoin"));
 
+/** @param {Group} group */
 async function rejoin({ label, ring }) {
   const what = `Rejoin the ring ${ring}. Its listed nodes can then see this node's balances again.`;
   const answer = await administer({ op: "rejoin_group", group: label }, what).catch(error => say(error.message));
   if (answer) say("The ring's list applies again.");
 }
 
+/** @param {Group} group */
 export const rejoinButton = group => el("button", { type: "button", onclick: () => rejoin(group) }, "Rejoin…");

@@ -14,7 +14,8 @@ fn listed(directory: &Path) -> Vec<PathBuf> {
 
 fn compare(client: &str, config: &mut prost_build::Config, with_descriptors: bool) {
     let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent/lightning");
-    let (protos, fresh) = (package.join("proto").join(client), tempfile::tempdir().unwrap());
+    let protos = package.join("proto").join(client);
+    let fresh = tempfile::tempdir().unwrap();
     let mut descriptors = protox::compile(listed(&protos), [&protos]).unwrap();
     config.out_dir(fresh.path()).compile_fds(descriptors.clone()).unwrap();
     if with_descriptors {

@@ -7,7 +7,6 @@ mod cycle_rooms;
 mod docs;
 mod features;
 mod isolation;
-mod plain_code;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -233,7 +232,7 @@ fn no_tracked_text_names_a_path_of_one_machine() {
     assert_none("paths of one machine", &offenders);
 }
 
-/// What each crate may import. Words stand for crates: `debal-` is left out.
+/// The crates that each crate may import, without the prefix `debal-`.
 const LAYERS: &[(&str, &str)] = &[
     ("crypto", ""),
     ("protocol/types", "crypto"),
@@ -365,7 +364,8 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
     let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/"];
     let others = others.into_iter().chain(pages);
     let places: Vec<&str> = core.iter().copied().chain(others).collect();
-    let (mut cited, mut dead) = (BTreeSet::new(), Vec::new());
+    let mut cited = BTreeSet::new();
+    let mut dead = Vec::new();
     for (name, text) in files("rs").into_iter().chain(files("md")) {
         if !places.iter().any(|place| name.starts_with(place)) {
             continue;

@@ -70,7 +70,7 @@ impl Node {
         });
     }
 
-    /// The same in DEBAL's own records.
+    /// Adds a move to DEBAL's own records.
     fn recorded(&mut self, kind: MoveKind, done_ms: u64, in_msat: u64, cost_msat: u64) {
         let [channel_out, channel_in] = ["1x0x0", "2x0x0"].map(str::to_owned);
         let out_msat = in_msat + cost_msat;

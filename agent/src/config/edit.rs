@@ -414,7 +414,8 @@ mod tests {
     /// The file after the changes, or the refusal.
     fn edit(text: &str, flag: Option<&str>, changes: &[(&str, Option<&str>)]) -> String {
         let directory = tempfile::tempdir().unwrap();
-        let (path, link) = (directory.path().join("real"), directory.path().join("debal.toml"));
+        let path = directory.path().join("real");
+        let link = directory.path().join("debal.toml");
         std::fs::write(&path, text).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
         std::os::unix::fs::symlink(&path, &link).unwrap();

@@ -34,9 +34,9 @@ const CERTIFICATE: &str = "lightning.cert_path";
 /// The meaning of an empty variable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WhenEmpty {
-    /// It overrides the file like any other value, or is refused as invalid.
+    /// The empty value overrides the file like any other, or is refused as invalid.
     Applies,
-    /// It could let the agent do more, so the file's value or the default stands.
+    /// The empty value could let the agent do more, so the file's value or the default stands.
     Ignored,
 }
 

@@ -39,7 +39,7 @@ pub enum ErrorKind {
     InvalidInput,
     /// See [`Error::Refused`].
     Refused,
-    /// The same call may succeed later; see [`Error::Unavailable`].
+    /// A retry may succeed later; see [`Error::Unavailable`].
     Unavailable,
     /// Any other failure.
     Other,

@@ -21,7 +21,7 @@ const DURATION_MS: u64 = 75_000;
 /// The default duration covers at least this many epochs.
 const DURATION_EPOCHS: u64 = 10;
 
-/// What `sim-cluster` can do.
+/// The commands of `sim-cluster`.
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
     /// Send the same payments with no rebalancing, with members alone, and with them in a group
@@ -67,7 +67,7 @@ pub(super) enum Command {
     Remote(RemoteCommand),
 }
 
-/// Which network, whatever is done with it.
+/// The options that select the network of any command.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NetworkOptions {
     /// Topology file: a CSV of channels, or JSON of lnd, Core Lightning, NetworkX or SimLN, gzip or
@@ -216,7 +216,7 @@ pub(crate) struct LaboratoryOptions {
     words: Vec<String>,
 }
 
-/// What an experiment writes besides its table.
+/// The options for the files that an experiment writes besides its table.
 #[derive(Clone, Debug, Args)]
 pub struct OutputOptions {
     /// Print JSON instead of the table

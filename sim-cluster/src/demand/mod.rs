@@ -32,7 +32,7 @@ pub struct Payment {
 /// The parameters of generated payments.
 #[derive(Clone, Copy, Debug)]
 pub struct DemandOptions {
-    /// Who pays whom.
+    /// The pattern of payers and payees.
     pub pattern: Pattern,
     /// The share of one-directional payments, from 0 to 1.
     pub dag_share: f64,

@@ -173,7 +173,7 @@ pub struct ArmReport {
     pub volume_msat: u64,
     /// The mean Gini coefficient of the nodes' outbound ratios when payments started.
     pub imbalance_before: f64,
-    /// That coefficient after everything has settled.
+    /// The imbalance after everything has settled.
     pub imbalance_after: f64,
     /// The total amount of all payments.
     pub demand_msat: u64,
@@ -276,12 +276,12 @@ pub struct ChannelDetail {
     pub capacity_msat: u64,
     /// The initial balance of its first end.
     pub before_msat: u64,
-    /// That balance at the end of the arm `off`.
+    /// The balance at the end of the arm `off`.
     #[serde(deserialize_with = "null_as_default")]
     pub after_off_msat: u64,
-    /// That balance at the end of the arm `alone`.
+    /// The balance at the end of the arm `alone`.
     pub after_alone_msat: Option<u64>,
-    /// That balance at the end of the arm `on`.
+    /// The balance at the end of the arm `on`.
     #[serde(deserialize_with = "null_as_default")]
     pub after_on_msat: u64,
 }

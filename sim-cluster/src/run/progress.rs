@@ -20,7 +20,7 @@ pub struct Snapshot {
     pub total_ms: u64,
     /// The newest epoch with a leader.
     pub epoch: Option<u64>,
-    /// That leader's alias.
+    /// The leader's alias.
     pub leader: Option<String>,
     /// The number of committed cycles.
     pub cycles: u64,

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 /// Every channel end as its node, its balance and the capacity, in msat.
 pub(super) fn ends(graph: &Graph, first_msat: &[u64]) -> impl Iterator<Item = (usize, u64, u64)> {
     graph.channels.iter().zip(first_msat).flat_map(|(channel, first)| {
-        let ([a, b], capacity) = (channel.ends, channel.capacity_msat());
+        let [a, b] = channel.ends;
+        let capacity = channel.capacity_msat();
         [(a, *first, capacity), (b, capacity.saturating_sub(*first), capacity)]
     })
 }

@@ -31,7 +31,7 @@ const HUB_CAPACITY_SAT: u64 = 50_000_000;
 /// The capacity of each channel on the fourth leg. It is the most common one in the shipped graph
 /// of 200 nodes, and the median between those with ten channels or more.
 const RELAY_CAPACITY_SAT: u64 = 10_000_000;
-/// That capacity in a cluster that stays up. Bounds fade in real time, so its leader would soon
+/// A relay's capacity in a cluster that stays up. Bounds fade in real time, so a leader would soon
 /// take a usual channel for exhausted by its own cycles.
 const LASTING_RELAY_CAPACITY_SAT: u64 = 500_000_000;
 /// A member's rate towards the recipient.

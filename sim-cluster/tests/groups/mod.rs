@@ -44,7 +44,7 @@ impl Run {
         Self { directory, output, report }
     }
 
-    /// These commands end after a time, in which a busy machine may not get to the event. They then
+    /// The commands end after a time, in which a busy machine may not get to the event. They then
     /// run again more slowly. Every run must pass its audit.
     fn until(event: &str, has_happened: fn(&Self) -> bool, command: fn(u32) -> String) -> Self {
         for slowdown in [1, 2, 4, 8] {

@@ -303,7 +303,8 @@ impl<'a> ChannelContext<'a> {
                 levels.iter().any(|level| level.name() == actual)
             }
             (Bound::Is, Operand::Clock(from, to), Actual::Integer(minute)) => {
-                let (from, to) = (i64::from(*from), i64::from(*to));
+                let from = i64::from(*from);
+                let to = i64::from(*to);
                 let after = from <= minute;
                 let before = minute < to;
                 if from <= to { after && before } else { after || before }

@@ -329,7 +329,8 @@ fn time_range(text: &str) -> Option<Operand> {
     let (from, to) = text.split_once('-')?;
     let minutes = |text: &str| {
         let (hours, minutes) = number::strip(text).split_once(':')?;
-        let (hours, minutes): (u32, u32) = (hours.parse().ok()?, minutes.parse().ok()?);
+        let hours: u32 = hours.parse().ok()?;
+        let minutes: u32 = minutes.parse().ok()?;
         (hours <= 24 && minutes < 60).then_some(hours * 60 + minutes)
     };
     Some(Operand::Clock(minutes(from)?, minutes(to)?))

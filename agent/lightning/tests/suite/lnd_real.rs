@@ -1,4 +1,4 @@
-//! The same client against a real node, if `DEBAL_TEST_LND` names one.
+//! Tests of the lnd client against a real node, if `DEBAL_TEST_LND` names one.
 //!
 //! `DEBAL_TEST_LND` is the node's directory (`tls.cert` and `data/chain/bitcoin/NETWORK/`).
 //! `DEBAL_TEST_LND_NETWORK` (`regtest`), `DEBAL_TEST_LND_GRPC` (`localhost:10009`) and

@@ -1,4 +1,4 @@
-//! What the node does besides routing: the operator's declaration, and the recorded use.
+//! A node's role besides routing: the operator's declaration, and the recorded use.
 
 use super::{ByDirection, Direction, swap};
 use crate::amount::scale;

@@ -100,7 +100,9 @@ async fn a_lost_message_ends_both_sides_and_no_later_byte_is_read() {
 async fn a_peer_that_ignores_the_window_is_reset() {
     let (wire, dialled, mut reader) = connected().await;
     for part in 0..3 {
-        let (stream, offset, payload) = (dialled.0.id, part << 14, &[0; 1 << 14]);
+        let stream = dialled.0.id;
+        let offset = part << 14;
+        let payload = &[0; 1 << 14];
         let frame =
             Frame { kind: Kind::Data, from_dialer: true, stream, offset, consumed: 0, payload };
         wire.links[1].get().unwrap().receive(PEERS[0], &frame.encode());

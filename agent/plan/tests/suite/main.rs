@@ -14,7 +14,8 @@ mod vectors;
 /// Runs `debal plan`. Returns its exit code, standard output and standard error.
 fn command(words: &[&str]) -> (u8, String, String) {
     let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let code = debal_plan::run(&words, &mut out, &mut err);
     (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }

@@ -300,8 +300,8 @@ impl Bidding {
             };
             // Forwarding is non-strict, so excluding one channel from sending or receiving excludes
             // all channels with its peer.
-            let [mut receives, mut sends] =
-                [survey.policy.mode != Mode::Observe && !terms.lends_only; 2];
+            let mut receives = survey.policy.mode != Mode::Observe && !terms.lends_only;
+            let mut sends = receives;
             for Offered { state, .. } in &all {
                 let settings = survey.policy.settings.channel(state.id, &state.peer);
                 receives &= settings.check_target(state.id, state.height).is_ok();

@@ -42,7 +42,8 @@ impl Forward {
     /// A forward from its incoming and outgoing `(channel, msat)`.
     #[must_use]
     pub const fn new(incoming: (u64, u64), outgoing: (u64, u64), settled_ms: u64) -> Self {
-        let ((channel_in, amount_in_msat), (channel_out, amount_out_msat)) = (incoming, outgoing);
+        let (channel_in, amount_in_msat) = incoming;
+        let (channel_out, amount_out_msat) = outgoing;
         Self { channel_in, channel_out, amount_in_msat, amount_out_msat, settled_ms }
     }
 }

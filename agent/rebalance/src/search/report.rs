@@ -238,8 +238,8 @@ pub(crate) fn describe(
     ending: &RunOutcome,
 ) -> RunResult {
     let paid = || tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
-    let (moved_sat, fee_msat): (u64, u64) =
-        (paid().map(|one| one.sat).sum(), paid().map(|one| one.fee_msat).sum());
+    let moved_sat: u64 = paid().map(|one| one.sat).sum();
+    let fee_msat: u64 = paid().map(|one| one.fee_msat).sum();
     let arc_id = |way: Option<&u32>| way.and_then(|way| now.map.arc(*way)).map(|arc| arc.id);
     let complete = moved_sat >= ending.requested_sat;
     let reasons = Reasons::new(&read.names, (now, tries), ending);

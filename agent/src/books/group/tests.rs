@@ -57,9 +57,9 @@ impl Node {
     }
 }
 
-/// It pays 50 sat of routing fees, of which 20 sat are its own share.
+/// The opener pays 50 sat of routing fees, of which 20 sat are its own share.
 const OPENED: Terms = Terms { sent_msat: AMOUNT_MSAT + 50_000, paid_msat: 20_000, charged_msat: 0 };
-/// It earns a routing fee of 17 sat, and keeps 3 sat.
+/// The forwarder earns a routing fee of 17 sat, and keeps 3 sat.
 const FORWARDED: Terms =
     Terms { sent_msat: AMOUNT_MSAT - 17_000, paid_msat: 0, charged_msat: 3_000 };
 
@@ -136,7 +136,8 @@ fn a_purchase_stands_beside_the_last_recent_price_for_its_peer() {
 #[test]
 fn a_rings_week_has_only_its_own_channels_and_rebates() {
     let node = Node::new();
-    let [partner, stranger] = [NodeKey([2; 33]), NodeKey([3; 33])];
+    let partner = NodeKey([2; 33]);
+    let stranger = NodeKey([3; 33]);
     let peer = ChannelPeerRow::new(TARGET.to_owned(), partner.to_string(), "ada".to_owned(), 0);
     node.history.insert(&peer).unwrap();
     node.moved(MoveKind::Cycle, 3, TARGET, 70_000);

@@ -15,7 +15,7 @@ const FIRST_PASS_S: u64 = 90 * DAY_S;
 const OLD_FROM: &str = "books_old_forwards_from_s";
 const OLD_UNTIL: &str = "books_old_forwards_until_s";
 
-/// What an update does with the forwards since the newest stored one. In a group, only the node's
+/// The treatment of the forwards since the newest stored one. In a group, only the node's
 /// agent can tell them from cycles, so a command must not store them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewForwards {

@@ -48,7 +48,8 @@ impl<'a> Tokenizer<'a> {
     /// The next token and the line it began on.
     pub(super) fn token(&mut self) -> Option<(usize, Token)> {
         loop {
-            let (line, character) = (self.line, *self.rest.peek()?);
+            let line = self.line;
+            let character = *self.rest.peek()?;
             match character {
                 '\n' => {
                     self.next();

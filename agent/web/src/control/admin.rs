@@ -32,7 +32,7 @@ pub enum AdminAction {
     SaveNotifications {
         /// The name of its table in `[tell]`.
         service: String,
-        /// Its keys; without any, the service is removed.
+        /// The service's keys; without any, the service is removed.
         fields: BTreeMap<String, String>,
     },
     /// Reads a pasted member list, and changes nothing: `{"entries","notes"}`.
@@ -62,14 +62,14 @@ pub enum AdminAction {
     },
     /// Deletes a ring's list and leaves its group, without a vote.
     EndRing {
-        /// Its name.
+        /// The ring's name.
         ring: String,
     },
     /// The rule files to choose from: `{"sources":[{"id","name","error"}]}`.
     FeeSources {},
-    /// The changes that one of them would make now: `{"channels","changes","errors"}`.
+    /// The changes that a fee source would make now: `{"channels","changes","errors"}`.
     PreviewFees {
-        /// Its id.
+        /// The source's id.
         source: String,
     },
     /// Sets a channel's fee, and keeps the fee rules from changing it.
@@ -99,7 +99,7 @@ pub enum AdminAction {
     },
     /// Creates a group.
     CreateGroup {
-        /// Its name.
+        /// The group's name.
         name: String,
     },
     /// Joins a group.
@@ -112,7 +112,7 @@ pub enum AdminAction {
         /// The group, if the node has several.
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
-        /// Its node key.
+        /// The member's node key.
         member: String,
     },
     /// Settles rebates, and leaves the group.
@@ -183,7 +183,7 @@ pub enum AdminAction {
         /// The group, if the node has several.
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
-        /// Its node key.
+        /// The member's node key.
         member: String,
         /// Whether the trust ends.
         revoke: bool,

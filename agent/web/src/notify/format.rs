@@ -90,7 +90,8 @@ mod tests {
                 (slack(&long), 4_000, utf16_len),
                 (discord(&long), 2_000, utf16_len),
             ] {
-                let (shown, last) = (text.matches("event").count(), text.lines().last().unwrap());
+                let shown = text.matches("event").count();
+                let last = text.lines().last().unwrap();
                 assert!(shown > 0 && length(&text) <= limit, "{filler}: {}", length(&text));
                 assert_eq!(last, format!("and {} more", 27 - shown));
             }

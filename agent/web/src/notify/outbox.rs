@@ -242,7 +242,8 @@ mod tests {
     fn during_quiet_hours_only_alarms_are_sent_and_the_rest_afterwards() {
         let quiet = QuietHours::try_from("22:00-06:30".to_owned()).unwrap();
         let mut outbox = Outbox::new(Weight::Notice, Some(quiet), Vec::new());
-        let (night_s, morning_s) = (23 * 3_600, 86_400 + 6 * 3_600 + 1_800);
+        let night_s = 23 * 3_600;
+        let morning_s = 86_400 + 6 * 3_600 + 1_800;
         outbox.add_event(notification(Weight::Warning, "away"), night_s);
         assert_eq!(outbox.take(night_s + 60), None);
         assert_eq!(outbox.take(morning_s - 1), None);

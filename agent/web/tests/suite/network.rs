@@ -295,7 +295,9 @@ fn editing(browser: &mut Browser, runtime: &Runtime) {
     let agent = Listed::of_two();
     let door = serve_admin(runtime, &agent);
     let page = log_in(browser, &door, PHONE, false);
-    let [own, second, third] = [node(0), format!("{}@[::1]:9735", node(1)), node(2)];
+    let own = node(0);
+    let second = format!("{}@[::1]:9735", node(1));
+    let third = node(2);
     let field = "document.querySelector('#listed textarea')";
 
     browser.visit(&page, "settings");

@@ -134,7 +134,8 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
         assert!(is_trusted || output.matches("invalid peer certificate").count() == 2, "{output}");
     }
 
-    let (ports, trusted) = (format!("{ports},starttls"), files[0].0.clone());
+    let ports = format!("{ports},starttls");
+    let trusted = files[0].0.clone();
     let sent = tokio::task::spawn_blocking(move || send(&ports, &trusted));
     serve_webhook(https.accept().await.unwrap().0, acceptor.clone()).await;
     let mailed = serve_mail(smtp.accept().await.unwrap().0, acceptor, INJECTED).await;

@@ -48,7 +48,8 @@ impl Site {
     }
 
     async fn post(&self, path: &str, headers: &str, body: &str) -> String {
-        let (host, length) = (self.door.address(), body.len());
+        let host = self.door.address();
+        let length = body.len();
         self.send(format!(
             "POST {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Length: {length}\r\n\
              {headers}\r\n{body}"
@@ -157,7 +158,8 @@ async fn a_link_starts_one_session_and_a_logout_ends_it() {
 #[tokio::test]
 async fn a_logout_ends_the_logins_and_the_live_updates_of_other_browsers() {
     let site = site().await;
-    let (first, second) = (site.log_in().await, site.log_in().await);
+    let first = site.log_in().await;
+    let second = site.log_in().await;
     let mut live = TcpStream::connect(site.door.address()).await.unwrap();
     let request =
         format!("GET /api/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{second}\r\n");

@@ -62,7 +62,8 @@ impl NewChannel {
 
     /// The opener, and then its peer. The richer end opens, because it pays the commitment fee.
     const fn opener(&self) -> [usize; 2] {
-        let ([one, other], [first, second]) = (self.ends, self.owned_sat());
+        let [one, other] = self.ends;
+        let [first, second] = self.owned_sat();
         if first >= second { [one, other] } else { [other, one] }
     }
 }

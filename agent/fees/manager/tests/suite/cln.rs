@@ -449,7 +449,8 @@ async fn forwards_and_the_start_of_learning_follow_a_splice() {
 
 #[tokio::test]
 async fn a_node_that_stores_its_failures_needs_no_subscription() {
-    let (world, (sender, mut receiver)) = (World::new().await, tokio::sync::mpsc::channel(1));
+    let world = World::new().await;
+    let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
     let listening = debal_fees_manager::listen(&world.node, sender, Duration::ZERO);
     assert!(futures::FutureExt::now_or_never(listening).is_none());
     assert!(receiver.try_recv().is_err());

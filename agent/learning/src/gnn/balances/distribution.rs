@@ -25,7 +25,8 @@ impl Distribution {
         let (weights, total) =
             if total.is_normal() { (weights, total) } else { ([1.0; BINS], BINS as f32) };
 
-        let (mut cumulative, mut sum) = ([0; BINS + 1], 0.0);
+        let mut cumulative = [0; BINS + 1];
+        let mut sum = 0.0;
         for (slot, weight) in cumulative[1..].iter_mut().zip(weights) {
             sum += (1.0 - FLOOR) * weight / total + FLOOR / BINS as f32;
             *slot = (sum * SCALE as f32) as u16;

@@ -1,4 +1,4 @@
-//! The same checks on a real lnd.
+//! The checks of the marker and the permissions, on a real lnd.
 
 use crate::node::{marker, rights};
 use debal_lightning::node::permission::Task;

@@ -55,7 +55,8 @@ pub(super) fn find_cycle(problem: &ChargeProblem, flows: &[i64]) -> Option<Vec<u
     for _ in 0..nodes {
         node = problem.links[into[node as usize] as usize].tail;
     }
-    let (start, mut cycle) = (node, Vec::new());
+    let start = node;
+    let mut cycle = Vec::new();
     loop {
         let link = into[node as usize];
         cycle.push(link);

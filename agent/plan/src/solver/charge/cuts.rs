@@ -147,12 +147,15 @@ pub(super) struct Ascent<'a> {
 impl<'a> Ascent<'a> {
     pub fn new(tight: &'a ChargeProblem) -> Ascent<'a> {
         let nodes = tight.supplies.len();
-        let (mut leaving, mut entering) = (vec![Vec::new(); nodes], vec![Vec::new(); nodes]);
+        let mut leaving = vec![Vec::new(); nodes];
+        let mut entering = vec![Vec::new(); nodes];
         for (number, link) in (0u32..).zip(&tight.links).filter(|(_, link)| link.capacity > 0) {
             leaving[link.tail as usize].push(number);
             entering[link.head as usize].push(number);
         }
-        let (inside, border, small) = (Vec::new(), Vec::new(), Vec::new());
+        let inside = Vec::new();
+        let border = Vec::new();
+        let small = Vec::new();
         Ascent {
             tight,
             leaving,
@@ -223,7 +226,8 @@ impl<'a> Ascent<'a> {
         self.inside.push(seed);
         self.marks[seed as usize] = self.stamp;
         let enough = self.tight.supplies[seed as usize].abs();
-        let (mut next, mut excess) = (0, 0i128);
+        let mut next = 0;
+        let mut excess = 0i128;
         loop {
             while let Some(&node) = self.inside.get(next) {
                 next += 1;
@@ -231,7 +235,9 @@ impl<'a> Ascent<'a> {
                 self.step(node, side, states, left, enough);
                 self.absorb(node, side, states);
             }
-            let (links, marks, stamp) = (&self.tight.links, &self.marks, self.stamp);
+            let links = &self.tight.links;
+            let marks = &self.marks;
+            let stamp = self.stamp;
             let outside = |&number: &u32| {
                 let link = &links[number as usize];
                 let other = if side == Side::Surplus { link.head } else { link.tail };

@@ -76,7 +76,8 @@ struct Reachability {
 
 impl Reachability {
     fn new(nodes: usize, links: &[ChargedLink]) -> Reachability {
-        let (mut entering, mut leaving) = (vec![Vec::new(); nodes], vec![Vec::new(); nodes]);
+        let mut entering = vec![Vec::new(); nodes];
+        let mut leaving = vec![Vec::new(); nodes];
         for link in links.iter().filter(|link| link.capacity > 0) {
             entering[link.head as usize].push(link.tail);
             leaving[link.tail as usize].push(link.head);

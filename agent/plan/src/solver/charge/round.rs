@@ -22,7 +22,8 @@ pub(super) fn strongest(
         links.iter().map(|&link| tight.links[link as usize].capacity).collect();
     let used: Vec<i64> = links.iter().map(|&link| used[link as usize]).collect();
     let plain: Vec<i128> = capacities.iter().map(|&c| i128::from(c).min(excess)).collect();
-    let (mut least, mut best) = (paid(&plain, excess, &used), (plain, excess));
+    let mut least = paid(&plain, excess, &used);
+    let mut best = (plain, excess);
     let mut divisors = capacities.clone();
     divisors.sort_unstable();
     divisors.dedup();
@@ -81,9 +82,11 @@ impl Border {
             return None;
         }
         let wide = i128::from(divisor);
-        let (quotient, remainder) = ((rest - 1) / wide, (rest - 1) % wide + 1);
+        let quotient = (rest - 1) / wide;
+        let remainder = (rest - 1) % wide + 1;
         let round = |c: i64| {
-            let (whole, part) = (c.div_euclid(divisor), c.rem_euclid(divisor));
+            let whole = c.div_euclid(divisor);
+            let part = c.rem_euclid(divisor);
             remainder * i128::from(whole) + remainder.min(i128::from(part))
         };
         let count =

@@ -31,7 +31,8 @@ pub(super) fn joined(tight: &ChargeProblem, used: &[i64]) -> Vec<Demand> {
     order.sort_by_key(|&link| std::cmp::Reverse(used[link as usize]));
     for link in order {
         let link = &tight.links[link as usize];
-        let (mut one, mut other) = (set_of[link.tail as usize], set_of[link.head as usize]);
+        let mut one = set_of[link.tail as usize];
+        let mut other = set_of[link.head as usize];
         if one == other {
             continue;
         }
@@ -54,7 +55,8 @@ fn demand(
     incident: &[Vec<u32>],
 ) -> Option<Demand> {
     let net: i128 = set.iter().map(|&node| i128::from(tight.supplies[node as usize])).sum();
-    let (mut border, mut excess) = (Vec::new(), net.abs());
+    let mut border = Vec::new();
+    let mut excess = net.abs();
     for &node in set {
         for &number in &incident[node as usize] {
             let link = &tight.links[number as usize];

@@ -32,7 +32,8 @@ impl Directions {
             (direction_key(arc), net_cost(&arcs[arc as usize], scores[arc as usize]))
         });
 
-        let (mut start, mut of_arc) = (Vec::new(), vec![0; count as usize]);
+        let mut start = Vec::new();
+        let mut of_arc = vec![0; count as usize];
         let mut previous_key = None;
         for (position, &arc) in (0u32..).zip(&order) {
             if previous_key != Some(direction_key(arc)) {
@@ -90,7 +91,8 @@ impl Directions {
         let mut remaining = amount_msat;
         let mut worth = 0i128;
         for &arc in self.arcs(direction) {
-            let (arc, score) = (&arcs[arc as usize], scores[arc as usize]);
+            let score = scores[arc as usize];
+            let arc = &arcs[arc as usize];
             let part = remaining.min(arc.capacity_msat);
             // Each term is at most 2^61 times 2^42, so the sum stays far below 2^127.
             worth -= net_cost(arc, score) * i128::from(part);

@@ -39,7 +39,8 @@ fn the_better_part_of_a_channel_goes_first() {
 
 #[test]
 fn any_other_plan_or_price_is_refused() {
-    let (arcs, scores) = (triangle(), [Score::ZERO; 3]);
+    let arcs = triangle();
+    let scores = [Score::ZERO; 3];
     let best = solve(3, &arcs, &scores).unwrap();
     let flows = best.flows_msat;
     let prices = best.potentials;

@@ -195,7 +195,7 @@ impl Deviation {
         }
     }
 
-    /// The same deviation, for a falling balance.
+    /// This deviation, mirrored for a falling balance.
     fn falling(self) -> Deviation {
         Deviation { offset: -self.offset, ..self }
     }

@@ -25,7 +25,7 @@ struct Direction {
     moved: u64,
     /// The other direction of the same channel, if there is one.
     opposite: Option<u32>,
-    /// Its indices in `Planner::leaving` and `Planner::entering`.
+    /// The arc's indices in `Planner::leaving` and `Planner::entering`.
     leaving_index: u32,
     entering_index: u32,
 }
@@ -109,7 +109,8 @@ impl<'a> Planner<'a> {
         caps: &'a Caps,
     ) -> Planner<'a> {
         let gain = |&arc: &u32| {
-            let (arc, score) = (&arcs[arc as usize], scores[arc as usize]);
+            let score = scores[arc as usize];
+            let arc = &arcs[arc as usize];
             (arc.capacity_msat, i128::from(arc.value_ppm) - i128::from(score.ppm()))
         };
         let direction = |direction: u32| {

@@ -54,7 +54,8 @@ fn a_later_objective_only_breaks_ties() {
 fn earliest_looks_at_the_longest_chain_and_not_at_the_sum() {
     // Two short edges side by side end before one long one, though their sum is larger.
     let edges = ["A C 0 0 6", "B C 0 0 6", "A B 0 0 1", "C D 0 0 1"];
-    let (current, target) = (r#""A":"5","B":"5""#, r#""A":"0","B":"0","D":"10""#);
+    let current = r#""A":"5","B":"5""#;
+    let target = r#""A":"0","B":"0","D":"10""#;
     let fastest = solved(&problem(&edges, current, target, "fastest"));
     assert_eq!(fastest.objective.to_string(), "8");
     let earliest = solved(&problem(&edges, current, target, "earliest"));
@@ -66,7 +67,8 @@ fn earliest_looks_at_the_longest_chain_and_not_at_the_sum() {
 fn earliest_avoids_a_chain_formed_by_two_short_paths() {
     // Each path alone takes at most 11, but using both middle edges would chain 10 + 10.
     let edges = ["A B 0 0 10", "A C 0 0 1", "B D 0 0 10", "B C 0 0 1", "C D 0 0 10"];
-    let (current, target) = (r#""A":"4","B":"4""#, r#""A":"0","B":"2","D":"6""#);
+    let current = r#""A":"4","B":"4""#;
+    let target = r#""A":"0","B":"2","D":"6""#;
     let plan = solved(&problem(&edges, current, target, "earliest"));
     assert_eq!(plan.objective.to_string(), "11");
 }
@@ -152,7 +154,8 @@ fn an_edge_that_is_off_is_switched_on_and_raised_only_if_it_must_be() {
 #[test]
 fn a_stopped_search_still_gives_a_checked_plan_with_its_bound() {
     let edges = ["A B 0 5 1", "A C 0 3 1", "C B 0 3 1", "B D 0 1 1", "C D 0 7 1"];
-    let (current, target) = (r#""A":"10""#, r#""A":"0","B":"6","D":"4""#);
+    let current = r#""A":"10""#;
+    let target = r#""A":"0","B":"6","D":"4""#;
     let problem = problem(&edges, current, target, "cheapest");
     let plan = solve(&problem, &mut |progress| progress.nodes < 1).unwrap();
     verify::verify(&problem, &plan.steps, Some(&plan.after), Some(plan.objective)).unwrap();

@@ -60,8 +60,8 @@ mod tests {
 
     #[test]
     fn shifting_a_range_equals_shifting_each_node() {
-        let (mut potentials, mut expected) =
-            (Potentials::new(vec![0i64; 1_000]), vec![0i64; 1_000]);
+        let mut potentials = Potentials::new(vec![0i64; 1_000]);
+        let mut expected = vec![0i64; 1_000];
         for round in 0..2_000usize {
             let start = round * 37 % 1_000;
             let length = round * 61 % 700;

@@ -78,7 +78,8 @@ impl Tree {
             starts[node] += starts[node - 1];
         }
 
-        let (mut fill, mut children) = (starts.clone(), vec![0; parents.len()]);
+        let mut fill = starts.clone();
+        let mut children = vec![0; parents.len()];
         for (node, place) in (0u32..).zip(parents) {
             let slot = &mut fill[place.parent as usize];
             children[*slot as usize] = node;

@@ -249,7 +249,8 @@ fn every_mode_gives_a_plan_that_the_checker_accepts() {
 fn broken_documents_are_refused_and_nothing_else_happens() {
     let cuts = (files(), any::<prop::sample::Index>(), any::<prop::sample::Index>(), "\\PC{0,6}");
     let property = |(file, from, to, noise): (String, _, _, String)| {
-        let (from, to): (prop::sample::Index, prop::sample::Index) = (from, to);
+        let from: prop::sample::Index = from;
+        let to: prop::sample::Index = to;
         let chars: Vec<char> = file.chars().collect();
         let one = from.index(chars.len() + 1);
         let other = to.index(chars.len() + 1);

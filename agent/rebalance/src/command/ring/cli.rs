@@ -167,7 +167,7 @@ enum Command {
     End(EndOptions),
 }
 
-/// Which ring, how much, and from which node.
+/// The options that select the ring, the amount and the paying node.
 #[derive(Debug, Default, clap::Args)]
 pub(super) struct Ring {
     /// igniter.conf or a list of members; `-` for standard input.

@@ -144,7 +144,8 @@ async fn probes_find_a_smaller_amount_when_liquidity_is_short() {
 
 #[tokio::test(start_paused = true)]
 async fn the_setup_is_explained() {
-    let (network, ring) = (ring([0; 4]), (&options(None), &members("ada bob cyd me")));
+    let network = ring([0; 4]);
+    let ring = (&options(None), &members("ada bob cyd me"));
     let plan = kept(&network, ring, None).await.unwrap();
     for words in ["debal group create ring-me\n", "# for cyd\n", "debal ring balance /"] {
         assert!(plan.text.contains(words), "{words}: {}", plan.text);

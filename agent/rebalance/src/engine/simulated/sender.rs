@@ -165,7 +165,8 @@ impl<'a> Sender<'a> {
         let receives = request.sat as f64 * 1e3;
         let end = Path { arc: 0, distance: 0.0, weight: 0.0, chance: 1.0, receives, fee: 0.0 };
         // The index in `paths` of each node's best path; zero if there is none yet.
-        let (mut best, mut paths) = (vec![0usize; map.nodes()], vec![end]);
+        let mut best = vec![0usize; map.nodes()];
+        let mut paths = vec![end];
         let mut heap = BinaryHeap::from([Reverse((0u64, me, 0usize))]);
         while let Some(Reverse((_, node, at))) = heap.pop() {
             if best.get(node as usize) != Some(&at) {

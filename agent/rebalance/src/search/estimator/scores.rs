@@ -227,7 +227,8 @@ mod tests {
 
     #[test]
     fn a_member_whose_reports_fail_is_not_believed_until_its_record_fades() {
-        let (liar, honest) = (Witness::of(&NodeKey([2; 33])), Witness::of(&NodeKey([3; 33])));
+        let liar = Witness::of(&NodeKey([2; 33]));
+        let honest = Witness::of(&NodeKey([3; 33]));
         let mut beliefs = Beliefs::default();
         let way = |id| Way { id, ..WAY };
         for id in 0..10 {

@@ -147,7 +147,8 @@ mod tests {
 
     #[test]
     fn reports_narrow_the_bounds_and_an_older_one_does_not_undo_a_published_balance() {
-        let (one, other) = (Witness::of(&NodeKey([2; 33])), Witness::of(&NodeKey([3; 33])));
+        let one = Witness::of(&NodeKey([2; 33]));
+        let other = Witness::of(&NodeKey([3; 33]));
         let mut beliefs = Beliefs::default();
         beliefs.passed(WAY, 300_000, 100_000);
         beliefs.hear_bounds(BACK, (200_000, u64::MAX), one, 100_000);

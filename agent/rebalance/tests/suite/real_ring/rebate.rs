@@ -16,7 +16,8 @@ pub async fn is_paid_once<const N: usize>(
     seed: u8,
 ) {
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let (hash, amount_msat) = (Sha256::digest([seed; 32]).into(), AMOUNT_MSAT + u64::from(seed));
+    let hash = Sha256::digest([seed; 32]).into();
+    let amount_msat = AMOUNT_MSAT + u64::from(seed);
     assert_eq!(payee.invoice_state(hash).await, Ok(InvoiceState::Unknown));
     let invoice = payee.create_invoice([seed; 32], amount_msat, "rebate", 600).await.unwrap();
     assert_eq!(payee.create_invoice([seed; 32], 1, "again", 9).await.as_ref(), Ok(&invoice));
@@ -47,7 +48,8 @@ pub async fn is_paid_once<const N: usize>(
     }
     assert_eq!(earned_msat, [fee_msat]);
 
-    let (preimage, hash) = ([seed + 1; 32], Sha256::digest([seed + 1; 32]).into());
+    let preimage = [seed + 1; 32];
+    let hash = Sha256::digest([seed + 1; 32]).into();
     assert_eq!(payee.cancel_invoice(hash).await, Ok(InvoiceState::Unknown));
     let invoice = payee.create_invoice(preimage, amount_msat, "rebate", 600).await.unwrap();
     assert_eq!(payee.cancel_invoice(hash).await, Ok(InvoiceState::Cancelled));

@@ -134,7 +134,8 @@ impl Fake {
         };
         let change = |id: u32, index: usize, old: u32, new: u32| {
             let block = u64::try_from(800_000 + index * 37).unwrap();
-            let (tx, out) = (10 + index as u64, index as u64 % 3);
+            let tx = 10 + index as u64;
+            let out = index as u64 % 3;
             json!({ "id": id, "channel": block << 40 | tx << 16 | out, "origin": "rules",
                 "state": "confirmed", "decided_s": now_ms / 1_000 - u64::from(4 - id) * 900, "undoes": null,
                 "reason": "empties within a day", "old": policy(old), "new": policy(new) })
@@ -302,7 +303,8 @@ impl Source for Fake {
                 let change = state.changes.iter().find(|change| change["id"] == id).cloned();
                 let mut change =
                     change.ok_or_else(|| Refusal::new("not_found", "no such change"))?;
-                let (old, new) = (change["old"].take(), change["new"].take());
+                let old = change["old"].take();
+                let new = change["new"].take();
                 (change["old"], change["new"]) = (new, old);
                 (change["undoes"], change["id"]) = (json!(id), json!(state.changes.len() + 1));
                 change["origin"] = json!("rollback");

@@ -106,7 +106,8 @@ fn one(
 
 /// Our answer within the limit.
 fn ours(charged: &ChargeProblem, seconds: u64) -> Result<Answer, Failure> {
-    let (start, limit) = (Instant::now(), Duration::from_secs(seconds));
+    let start = Instant::now();
+    let limit = Duration::from_secs(seconds);
     let best = solve(charged, None, &mut |_| start.elapsed() < limit)?;
     Ok(Answer {
         seconds: start.elapsed().as_secs_f64(),

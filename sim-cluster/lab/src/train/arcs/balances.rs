@@ -362,7 +362,8 @@ pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result
 /// The cross-entropy on the unknown channels of networks that no training sees: of the model, and
 /// of the best histogram that is the same for all channels of all those networks.
 pub(crate) fn evaluate(model: &BalanceModel, seed: u64) -> Result<[f64; 2], Error> {
-    let (mut learned, mut counts) = (0.0, [0.0_f64; BINS]);
+    let mut learned = 0.0;
+    let mut counts = [0.0_f64; BINS];
     for index in 0..20 {
         let rng = &mut stream(seed, "balances evaluation", index);
         let Case { topology, known, shares } = case(Size::Large, rng)?;

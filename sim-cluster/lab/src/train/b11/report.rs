@@ -81,7 +81,7 @@ struct Figures {
     /// The geometric mean of the small members' own ratios.
     small_over_off: f64,
     small_over_off_ci95: f64,
-    /// That mean, relative to keeping their rates while the large members learn theirs.
+    /// The small members' mean, relative to keeping their rates while the large ones learn theirs.
     small_over_abstaining: f64,
     small_over_abstaining_ci95: f64,
     /// The shares of all members and of the small ones that earn less than in `off`.

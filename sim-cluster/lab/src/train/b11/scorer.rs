@@ -1,4 +1,4 @@
-//! What a customer learns from its own HTLCs: models of LDK's default scorer, and of lnd's a priori
+//! Models of how a customer learns from its own HTLCs: LDK's default scorer, and lnd's a priori
 //! estimator.
 
 use super::router::Link;

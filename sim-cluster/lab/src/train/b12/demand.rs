@@ -14,7 +14,7 @@ const MEDIAN_SAT: f64 = 200_000.0;
 const SIGMA: f64 = 1.2;
 const LARGEST_SAT: f64 = 5_000_000.0;
 
-/// Who pays whom.
+/// The pattern of payers and payees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Demand {

@@ -1,4 +1,4 @@
-//! What B12 reads from the balances and from a group's books.
+//! B12's measures of the balances and of a group's books.
 
 use crate::train::group::balancing::Lenders;
 use crate::train::group::routes::{Preference, Routes};

@@ -105,8 +105,23 @@ struct Learned {
 /// The write-ahead log of one node's circular payments. The default one is in memory only.
 #[derive(Debug, Default)]
 pub struct PaymentJournal {
-    place: Option<(PathBuf, File, File)>,
+    files: Option<LockedFiles>,
     entries: BTreeMap<String, Line>,
+}
+
+/// The files of a journal on disk, which stays locked until they are dropped.
+#[derive(Debug)]
+struct LockedFiles {
+    directory: PathBuf,
+    log: File,
+    lock: File,
+}
+
+impl Drop for LockedFiles {
+    fn drop(&mut self) {
+        // Closing is not enough while a child process that is starting shares the descriptor.
+        let _ = fs4::FileExt::unlock(&self.lock);
+    }
 }
 
 fn io_error(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
@@ -138,8 +153,9 @@ impl PaymentJournal {
         });
         let lines: String = entries.values().map(line).collect();
         replace(&path, &lines)?;
-        let file = OpenOptions::new().append(true).open(&path).map_err(io_error(&path))?;
-        Ok(Self { place: Some((directory.to_owned(), file, lock)), entries })
+        let log = OpenOptions::new().append(true).open(&path).map_err(io_error(&path))?;
+        let files = LockedFiles { directory: directory.to_owned(), log, lock };
+        Ok(Self { files: Some(files), entries })
     }
 
     /// Reads the journal into memory for a dry run, without locking it; empty if it is unreadable.
@@ -149,7 +165,7 @@ impl PaymentJournal {
 
     /// Reads the journal without locking it; `None` if the file cannot be read.
     pub(crate) fn try_snapshot(directory: &Path) -> Option<Self> {
-        Some(Self { place: None, entries: read(&directory.join("payments.jsonl")).ok()? })
+        Some(Self { files: None, entries: read(&directory.join("payments.jsonl")).ok()? })
     }
 
     /// The fees of settled and pending payments since `since_s`, in msat. `None` if that is a day
@@ -194,7 +210,9 @@ impl PaymentJournal {
     pub(crate) fn recover_paid(&mut self, entry: Entry) -> Result<(), JournalError> {
         let moves = self.entries.get(&entry.hash).and_then(|line| line.moves.clone());
         self.mark(Entry { mark: Mark::Paid, ..entry })?;
-        let (Some(moves), Some((directory, ..))) = (moves, &self.place) else { return Ok(()) };
+        let (Some(moves), Some(LockedFiles { directory, .. })) = (moves, &self.files) else {
+            return Ok(());
+        };
         crate::engine::moves::write(directory, &moves).map_err(io_error(directory))
     }
 
@@ -238,8 +256,8 @@ impl PaymentJournal {
     }
 
     fn append(&mut self, stored: Line) -> Result<(), JournalError> {
-        if let Some((directory, file, _)) = &mut self.place {
-            let written = file.write_all(line(&stored).as_bytes()).and_then(|()| file.sync_data());
+        if let Some(LockedFiles { directory, log, .. }) = &mut self.files {
+            let written = log.write_all(line(&stored).as_bytes()).and_then(|()| log.sync_data());
             written.map_err(io_error(directory))?;
         }
         self.entries.insert(stored.entry.hash.clone(), stored);
@@ -251,7 +269,7 @@ impl PaymentJournal {
     /// # Errors
     /// `learned.json` cannot be locked or written.
     pub fn learn(&self, beliefs: &Beliefs, seen: &[Seen], now_s: u64) -> Result<(), JournalError> {
-        let Some((directory, ..)) = &self.place else { return Ok(()) };
+        let Some(LockedFiles { directory, .. }) = &self.files else { return Ok(()) };
         merge(directory, &mut beliefs.clone(), Some(seen), now_s)
     }
 }
@@ -409,5 +427,15 @@ mod tests {
         std::fs::write(directory.path().join("payments.jsonl"), "my notes\n").unwrap();
         let refused = PaymentJournal::open(directory.path(), 0).unwrap_err();
         assert!(refused.to_string().contains("my notes"), "{refused}");
+    }
+
+    #[test]
+    fn a_descriptor_that_a_child_process_has_inherited_keeps_no_lock() {
+        let directory = tempfile::tempdir().unwrap();
+        let journal = PaymentJournal::open(directory.path(), 0).unwrap();
+        let _inherited = journal.files.as_ref().unwrap().lock.try_clone().unwrap();
+
+        drop(journal);
+        assert!(PaymentJournal::open(directory.path(), 0).is_ok());
     }
 }

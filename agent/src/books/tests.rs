@@ -245,3 +245,14 @@ fn missing_evidence_prevents_a_close() {
     assert_eq!(verdict(59, None), Verdict::Keep(Protection::NoHistory));
     assert_eq!(verdict(90, Some(Part::Invoices)), Verdict::Review(Doubt::UnknownPayments));
 }
+
+#[test]
+fn a_forward_in_both_stores_is_earned_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let books = Books::new(crate::store::reader::tests::upgraded(directory.path(), 66)).unwrap();
+
+    let earned = |time_ms: Range<u64>| books.statement(&time_ms).unwrap().node.earned;
+    let periods =
+        [2 * DAY_MS..u64::MAX, 3 * DAY_MS + 1..5 * DAY_MS + 1, 4 * DAY_MS..4 * DAY_MS + 1];
+    assert_eq!(periods.map(earned), [500, 200, 100]);
+}

@@ -377,10 +377,11 @@ pub(crate) fn signed(value: u64) -> i64 {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
-    use crate::books::{Books, DAY_MS};
     use debal_fees_manager::history::Owner;
+
+    const DAY_MS: u64 = 86_400_000;
 
     fn forward(day: u64) -> ForwardRow {
         ForwardRow {
@@ -394,7 +395,7 @@ mod tests {
     }
 
     /// Days 1 to 4 as an earlier version copied them, and days 3 to 6 in the fee history.
-    fn upgraded(directory: &Path, key_digits: usize) -> HistoryReader {
+    pub(crate) fn upgraded(directory: &Path, key_digits: usize) -> HistoryReader {
         let mut history = History::open(&DataDir::new(directory).history()).unwrap();
         history.insert_all(&[1, 2, 3, 4].map(|day| forward_row(&forward(day)))).unwrap();
         let mut fees = FeeHistory::open(&DataDir::new(directory).fee_history()).unwrap();
@@ -416,11 +417,6 @@ mod tests {
         assert_eq!(days(&records, &[], 99), [1, 2, 3, 4, 5, 6]);
         assert_eq!(days(&records, &[], 2), [5, 6]);
         assert_eq!(days(&records, &[3], 99), [1, 3, 5]);
-        let books = Books::new(records).unwrap();
-        let total = |time_ms: Range<u64>| books.statement(&time_ms).unwrap().node.earned;
-        let periods =
-            [2 * DAY_MS..u64::MAX, 3 * DAY_MS + 1..5 * DAY_MS + 1, 4 * DAY_MS..4 * DAY_MS + 1];
-        assert_eq!(periods.map(total), [500, 200, 100]);
     }
 
     #[test]

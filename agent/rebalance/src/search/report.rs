@@ -231,6 +231,10 @@ pub fn report(
     describe((read, ask.goal()), places, (now, tries), &ending).report
 }
 
+fn is_target(places: &[ChannelAssignment], id: u64) -> bool {
+    places.iter().any(|place| place.role == Role::To && place.channel.id == id)
+}
+
 pub(crate) fn describe(
     (read, goal): (&IndexedSnapshot, Goal),
     places: &[ChannelAssignment],
@@ -244,11 +248,10 @@ pub(crate) fn describe(
     let complete = moved_sat >= ending.requested_sat;
     let reasons = Reasons::new(&read.names, (now, tries), ending);
     let mut shortfalls = BTreeMap::new();
-    let is_target =
-        |id: u64| places.iter().any(|place| place.role == Role::To && place.channel.id == id);
+
     // A payment that arrived on a substitute counts for the target of its route.
     let target_of = |one: &PaymentAttempt| match one.outcome {
-        Outcome::Paid(id) if is_target(id) => Some(id),
+        Outcome::Paid(id) if is_target(places, id) => Some(id),
         _ => arc_id(one.ways.last()),
     };
     let mut row = |place: &ChannelAssignment| {
@@ -274,6 +277,7 @@ pub(crate) fn describe(
             reason,
         }
     };
+
     let active = places.iter().filter(|place| place.role != Role::Idle);
     let mut rows: Vec<(Role, Row)> = active.map(|place| (place.role, row(place))).collect();
     if !complete {

@@ -9,18 +9,18 @@
 //! failed is never retried, because the state of the file is unknown afterwards.
 //!
 //! ```
-//! use debal_store::{Journal, OpenOptions, SimDisk};
+//! use debal_store::{AppendLog, OpenOptions, SimDisk};
 //!
 //! let disk = SimDisk::new(1);
 //! let options = OpenOptions::new([7; 16]);
-//! let (mut journal, _) = Journal::open(disk.clone(), options.clone().create())?;
+//! let (mut journal, _) = AppendLog::open(disk.clone(), options.clone().create())?;
 //! journal.append(b"a promise")?;
 //! let promised = journal.flush()?; // only now may the promise leave this agent
 //! assert_eq!(journal.flushed(), promised);
 //!
 //! drop(journal);
 //! disk.crash();
-//! let (_, recovered) = Journal::open(disk, options)?;
+//! let (_, recovered) = AppendLog::open(disk, options)?;
 //! assert_eq!(recovered.records, [b"a promise"]);
 //! # Ok::<(), debal_store::JournalError>(())
 //! ```

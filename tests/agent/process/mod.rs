@@ -18,7 +18,7 @@ async fn a_directory_allows_one_agent_which_stops_cleanly_on_a_signal() {
     let (lnd, mut agent) = beside_lnd().await;
     agent.write("debal.toml", &lightning_table(&lnd));
     agent.start();
-    let identity = agent.json("status")["node"].clone();
+    let identity = agent.until("status", |status| status["node"].is_string())["node"].take();
 
     // The flag takes precedence over the variable that names the directory of `second`.
     let mut second = Agent::with_limit(LIMIT);
@@ -35,7 +35,7 @@ async fn a_directory_allows_one_agent_which_stops_cleanly_on_a_signal() {
         agent.signal(signal);
         assert_eq!(agent.wait_for_exit().success(), signal != Signal::KILL);
         agent.start();
-        assert_eq!(agent.json("status")["node"], identity);
+        agent.until("status", |status| status["node"] == identity);
     }
     assert_eq!(agent.json("stop"), json!({}));
     assert_eq!(agent.wait_for_exit().code(), Some(0));

@@ -41,7 +41,9 @@ impl Source {
     /// The code without its tests.
     fn product(&self) -> &str {
         let is_test = self.path.ends_with("tests.rs") || self.path.contains("/tests/");
-        if is_test { "" } else { self.code.split("#[cfg(test)]\nmod tests {").next().unwrap() }
+        let openings = ["#[cfg(test)]\nmod tests {", "#[cfg(test)]\npub(crate) mod tests {"];
+        let tests_start = openings.iter().find_map(|opening| self.code.find(opening));
+        if is_test { "" } else { &self.code[..tests_start.unwrap_or(self.code.len())] }
     }
 }
 

@@ -1,10 +1,11 @@
 //! The errors that the daemon's parts share.
 
 use crate::config::ConfigError;
+use crate::disk::LockError;
+use crate::journal::JournalError;
 use debal_crypto::SeedFileError;
 use debal_fees_manager::history::HistoryError;
 use debal_net::NetError;
-use debal_store::{JournalError, LockError};
 use debal_types::ChannelId;
 use std::path::PathBuf;
 

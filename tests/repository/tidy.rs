@@ -239,7 +239,6 @@ const LAYERS: &[(&str, &str)] = &[
     ("protocol", "types crypto"),
     ("agent/text", ""),
     ("agent/net", ""),
-    ("agent/store", ""),
     ("agent/learning", ""),
     ("agent/lightning/hold", ""),
     ("agent/liquidity", "types"),
@@ -251,7 +250,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/rebalance", "protocol fees learn liquidity types lightning plan text"),
     (
         "agent",
-        "crypto types protocol text net store learn liquidity plan fees fees-manager web \
+        "crypto types protocol text net learn liquidity plan fees fees-manager web \
          lightning rebalance",
     ),
     ("sim-cluster/nodes/ldk-parts", ""),

@@ -4,8 +4,8 @@
 //! of the node is therefore recognised by its channels, amount and time.
 
 use super::{Books, Result, STUCK_MAX_MS, at_ms, channel_id};
+use crate::store::history::{MoveKind, MoveRow};
 use debal_fees_manager::history::books::{Entry, EntryKind};
-use debal_store::history::{MoveKind, MoveRow};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -5,10 +5,10 @@
 
 use super::payback::{Buyer, Inventory, Paybacks, Purchase};
 use super::{Books, DAY_MS, Result, at_ms, channel_id};
+use crate::store::history::{MoveKind, MoveRow};
 use debal_fees::ids::IdMap;
 use debal_fees_manager::history::HistoryError;
 use debal_fees_manager::history::books::{ChannelRow, Entry, EntryKind, Flow, Forwards};
-use debal_store::history::{MoveKind, MoveRow};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

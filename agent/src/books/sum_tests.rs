@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::store::DataDir;
+use crate::store::history::{MoveKind, MoveRow};
 use debal_fees_manager::history::books::{EntryKind, Flow, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, Owner};
-use debal_store::history::{MoveKind, MoveRow};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use serde_json::json;

@@ -4,9 +4,9 @@ use super::advice::{Doubt, Protection, Verdict};
 use super::update::{OpenChannel, Updated};
 use super::*;
 use crate::store::DataDir;
+use crate::store::history::{MoveKind, MoveRow};
 use debal_fees_manager::history::books::{EntryKind, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, Owner};
-use debal_store::history::{MoveKind, MoveRow};
 use debal_types::NodeKey;
 
 const NOW_MS: u64 = 1_000 * DAY_MS;

@@ -1,9 +1,9 @@
 //! One channel's balance, fee rate and sales over time.
 
 use super::{Books, DAY_MS, Result, at_ms};
+use crate::store::history::{MoveKind, MoveRow};
 use crate::store::reader::net_msat;
 use debal_fees_manager::history::books::{Entry, EntryKind, Forwards};
-use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::ops::Range;

@@ -3,10 +3,10 @@
 
 use super::swaps::{self, Swap};
 use super::{Books, DAY_MS, Result, at_ms};
+use crate::store::history::{MoveKind, MoveRow};
 use crate::store::reader::{ON_CHAIN, net_msat, signed};
 use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, Sales, SalesKey};
 use debal_liquidity::capacity::Direction;
-use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -11,6 +11,7 @@ use crate::books::{Books, Part};
 use crate::clock;
 use crate::config::{AgentConfig, NodeAccess, Sources};
 use crate::node::{Identity, NodeClient, RecordError, Records};
+use crate::store::history::MoveKind;
 use crate::store::reader::{HistoryReader, Selection};
 use crate::store::{DataDir, manual};
 use debal_fees_manager::history::FeeHistory;
@@ -20,7 +21,6 @@ use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
 use debal_lightning::lnd::Prefer;
 use debal_lightning::lnd::choice::choose;
 use debal_rebalance::search::run::usual_state;
-use debal_store::history::MoveKind;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 

@@ -4,9 +4,9 @@
 use super::filter::Rows;
 use super::{Failure, client, paid, show};
 use crate::clock;
+use crate::store::history::{EventRow, MoveKind, MoveRow};
 use crate::store::reader::{HistoryReader, Selection};
 use debal_protocol::cycles::limits::{ARRIVE_WITHIN_MS, START_WITHIN_MS};
-use debal_store::history::{EventRow, MoveKind, MoveRow};
 use debal_web::ControlRequest;
 use debal_web::words::{line, plain, short, span};
 use serde_json::Value;

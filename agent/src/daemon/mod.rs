@@ -35,6 +35,7 @@ pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
+use crate::disk::DirLock;
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::rebalancing::{Rebalancing, starts_paused};
@@ -45,7 +46,6 @@ use crate::node::NodeClient;
 use crate::shutdown::{self, GRACE_PERIOD, Signals};
 use crate::store::{DataDir, Store};
 use crate::supervisor::Task;
-use debal_store::DirLock;
 use services::{Services, bind_metrics, serve_metrics};
 use std::sync::Arc;
 use std::time::Duration;

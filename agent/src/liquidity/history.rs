@@ -3,11 +3,11 @@
 use crate::clock;
 use crate::node::NodeClient;
 use crate::store::HistoryWriter;
+use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use crate::store::reader::HistoryReader;
 use debal_liquidity::Proposal;
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::runner::Done;
-use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::path::Path;

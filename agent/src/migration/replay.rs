@@ -4,7 +4,7 @@ use super::ReadError;
 use super::records::{
     Change, End, Fee, Hop, Id, Kind, Lock, LockKey, Record, Route, Snapshot, Stage, State,
 };
-use debal_store::history::{MoveKind, MoveRow};
+use crate::store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -41,7 +41,7 @@ struct Rebalance {
 impl Member {
     pub(super) fn read(directory: &Path, identity: Id) -> Result<Self, ReadError> {
         let mut member = Self { identity, ..Self::default() };
-        for record in debal_store::journal::inspect_dir(directory)? {
+        for record in crate::journal::inspect_dir(directory)? {
             if let Some(record) = Record::decode(&record?.payload)? {
                 member.apply(record);
             }

@@ -4,8 +4,8 @@
 
 use super::ReadError;
 use super::records::Id;
+use crate::store::history::{MoveKind, MoveRow};
 use crate::store::reader::ON_CHAIN;
-use debal_store::history::{MoveKind, MoveRow};
 use debal_types::codec::decode_prefix;
 use debal_types::{ChannelId, Reject};
 use serde::Deserialize;
@@ -88,7 +88,7 @@ pub(super) fn read(directory: &Path) -> Result<Vec<Swap>, ReadError> {
     }
 
     let mut swaps = BTreeMap::new();
-    for record in debal_store::journal::inspect_dir(directory)? {
+    for record in crate::journal::inspect_dir(directory)? {
         swaps.extend(decode(&record?.payload)?.into_iter().map(|swap| (swap.hash, swap)));
     }
     Ok(swaps.into_values().collect())

@@ -1,7 +1,7 @@
 //! The migration of directories that release 0.1.9 wrote, compared with what it reported of them.
 
 use super::*;
-use debal_store::history::EventRow;
+use crate::store::history::EventRow;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

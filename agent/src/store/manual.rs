@@ -2,8 +2,8 @@
 //!
 //! The budget, `debal profit` and the dashboard all read them here, so that they agree.
 
+use crate::store::history::{MoveKind, MoveRow};
 use debal_rebalance::engine::moves::{self, Move};
-use debal_store::history::{MoveKind, MoveRow};
 use debal_types::NodeKey;
 use std::path::Path;
 

@@ -3,6 +3,7 @@
 mod dismissed;
 mod group_state;
 mod held_fees;
+pub(crate) mod history;
 mod last_config;
 pub(crate) mod manual;
 mod old_network;
@@ -15,11 +16,12 @@ pub(crate) use held_fees::HeldFees;
 pub(crate) use trusted::{GroupTrust, Trusted};
 pub(crate) use writer::HistoryWriter;
 
+use crate::disk::{DirLock, LockError};
+use crate::store::history::History;
 use debal_crypto::SeedFile;
 use debal_fees::announced::LimitRecord;
 use debal_fees_manager::history::{FeeHistory, HistoryError};
 use debal_rebalance::keeper::{BookError, SpendingFile};
-use debal_store::{DirLock, History, LockError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -92,7 +94,7 @@ impl DataDir {
     }
 
     /// Opens the history for writing. The caller holds the directory's lock.
-    pub(crate) fn open_history(&self) -> Result<History, debal_store::history::HistoryError> {
+    pub(crate) fn open_history(&self) -> Result<History, crate::store::history::HistoryError> {
         History::open(&self.history())
     }
 

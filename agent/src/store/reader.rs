@@ -4,12 +4,12 @@
 //! else in the agent's history. Commands and the dashboard both read them here, so that they agree.
 
 use super::{DataDir, manual};
+use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
+use crate::store::history::{History, HistoryError};
 use debal_fees::ids::IdMap;
 use debal_fees_manager::history::books::Tables;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
 use debal_rebalance::search::run::usual_state;
-use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
-use debal_store::{History, HistoryError};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};

@@ -5,11 +5,11 @@
 use super::reader::{ReadError, signed};
 use super::{DataDir, Store};
 use crate::events::{self, Entry, Feed};
+use crate::store::history::History;
+use crate::store::history::{ChannelSampleRow, EventRow, HistoryError, HistoryRow};
 use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
 use debal_fees_manager::history::FeeHistory;
-use debal_store::History;
-use debal_store::history::{ChannelSampleRow, EventRow, HistoryError, HistoryRow};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

@@ -3,10 +3,12 @@
 use super::{assert_none, files, named_below};
 
 /// The top-level modules, lowest first. Each may import only those before it.
-const LAYERS: [&str; 22] = [
+const LAYERS: [&str; 24] = [
     "task",
     "clock",
     "shutdown",
+    "disk",
+    "journal",
     "config",
     "error",
     "events",

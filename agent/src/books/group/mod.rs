@@ -10,8 +10,8 @@ mod own_prices;
 mod tests;
 
 use super::{Books, Result, STUCK_MAX_MS};
+use crate::store::history::{EventRow, MoveKind, MoveRow};
 use crate::store::reader::{REBATES, Selection, net_msat, signed};
-use debal_store::history::{EventRow, MoveKind, MoveRow};
 pub(crate) use own_prices::OwnPrice;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -2,9 +2,9 @@
 
 use super::rate_ppm;
 use crate::books::{Books, DAY_MS, Result, at_ms};
+use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use crate::store::reader::{ON_CHAIN, Selection};
 use debal_fees_manager::history::books::EntryKind;
-use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -3,9 +3,9 @@
 use super::*;
 use crate::books::DAY_MS;
 use crate::store::DataDir;
+use crate::store::history::ChannelPeerRow;
+use crate::store::history::History;
 use crate::store::reader::HistoryReader;
-use debal_store::History;
-use debal_store::history::ChannelPeerRow;
 use debal_types::NodeKey;
 use serde_json::json;
 

@@ -1,7 +1,8 @@
 //! The journal of consents, payments and rebates. It outlives membership of any one group.
 
+use crate::disk::RealDisk;
+use crate::journal::{JournalError, OpenOptions};
 use debal_protocol::cycles::{CreditLimits, Member, Record};
-use debal_store::{JournalError, OpenOptions, RealDisk};
 use debal_types::{NodeKey, Reject};
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
@@ -26,7 +27,7 @@ pub(crate) enum Error {
 /// none.
 pub(crate) struct CycleJournal {
     path: PathBuf,
-    open: Option<debal_store::AppendLog>,
+    open: Option<crate::journal::AppendLog>,
 }
 
 impl CycleJournal {
@@ -42,7 +43,7 @@ impl CycleJournal {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.path).map_err(io)?;
         let options = OpenOptions { segment_bytes: SEGMENT_BYTES, ..OpenOptions::new(ID).create() };
         let (journal, recovered) =
-            debal_store::AppendLog::open(RealDisk::new(&self.path).map_err(io)?, options)?;
+            crate::journal::AppendLog::open(RealDisk::new(&self.path).map_err(io)?, options)?;
         self.open = Some(journal);
         Ok(recovered.records.iter().map(|bytes| Record::decode(bytes)).collect::<Result<_, _>>()?)
     }

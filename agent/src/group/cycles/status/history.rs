@@ -7,9 +7,9 @@ use crate::books::ring::rebate_id;
 use crate::clock;
 use crate::group::cycles::DAY_MS;
 use crate::store::HistoryWriter;
+use crate::store::history::{EventRow, MoveKind, MoveRow};
 use crate::store::reader::REBATES;
 use debal_protocol::cycles::{Attempt, Event, Member};
-use debal_store::history::{EventRow, MoveKind, MoveRow};
 use std::collections::BTreeSet;
 
 /// The totals begin this long before the agent started.

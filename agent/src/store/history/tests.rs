@@ -1,10 +1,10 @@
 //! Tests the history's rows, queries, migrations and pruning, and its errors for a damaged file.
 
-use debal_store::history::{
+use crate::store::history::{
     ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, MoveKind, MoveRow, PaymentRow,
     SCHEMA_VERSION,
 };
-use debal_store::{History, HistoryError};
+use crate::store::history::{History, HistoryError};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
@@ -273,7 +273,7 @@ fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
     };
     history.insert(&moved).unwrap();
     assert_eq!(history.range::<MoveRow>(0..10).unwrap(), [moved]);
-    assert_eq!(history.count::<debal_store::history::ChannelPeerRow>().unwrap(), 0);
+    assert_eq!(history.count::<crate::store::history::ChannelPeerRow>().unwrap(), 0);
     assert_eq!(history.count::<EpochRow>().unwrap(), 1);
 }
 

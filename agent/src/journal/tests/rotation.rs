@@ -2,9 +2,10 @@
 //! the snapshot.
 
 use super::{FIRST, SECOND, append_all, bytes, filled, open, options};
-use debal_store::journal::MAX_SNAPSHOT_BYTES;
-use debal_store::storage::{Op, SimFaults};
-use debal_store::{AppendLog, FailingDisk, JournalError, Position, ReadStorage, SimDisk, Storage};
+use crate::disk::{FailingDisk, ReadStorage, SimDisk, Storage};
+use crate::disk::{Op, SimFaults};
+use crate::journal::MAX_SNAPSHOT_BYTES;
+use crate::journal::{AppendLog, JournalError, Position};
 use std::io::ErrorKind;
 
 #[test]

@@ -4,7 +4,8 @@
 //! Each test expects the exact records, offset and reason.
 
 use super::{FIRST, HEAD, HEADER, append_all, bytes, filled, open, refusal, starts};
-use debal_store::{AppendLog, CutReason, CutTail, JournalError, OpenOptions, SimDisk, Storage};
+use crate::disk::{SimDisk, Storage};
+use crate::journal::{AppendLog, CutReason, CutTail, JournalError, OpenOptions};
 
 const GROUPS: [&[&str]; 3] = [&["one", "two2"], &["three"], &["four44", "five555"]];
 const ALL: [&str; 5] = ["one", "two2", "three", "four44", "five555"];
@@ -146,7 +147,7 @@ fn a_damaged_middle_is_left_untouched_and_tells_the_operator_what_to_do() {
 
 /// Stores `forgery` as the payload of a first record, and damages that record's header, so that
 /// recovery scans the payload.
-fn recover_with_forgery(forgery: &[u8], filler: usize) -> debal_store::Recovered {
+fn recover_with_forgery(forgery: &[u8], filler: usize) -> crate::journal::Recovered {
     let victim = SimDisk::new(1);
     let (mut journal, _) = open(&victim);
     journal.append(&[&vec![b'.'; filler], forgery].concat()).unwrap();

@@ -8,6 +8,8 @@
 
 mod rows;
 mod schema;
+#[cfg(test)]
+mod tests;
 
 pub use rows::{
     ChannelPeerRow, ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, HistoryRow,
@@ -15,7 +17,7 @@ pub use rows::{
 };
 pub use schema::SCHEMA_VERSION;
 
-use crate::storage::FILE_MODE;
+use crate::disk::FILE_MODE;
 use rusqlite::{Connection, ErrorCode, OpenFlags, params};
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::OpenOptionsExt;

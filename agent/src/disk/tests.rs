@@ -1,8 +1,8 @@
 //! Tests the contract of `Storage` on all its implementations, the permissions of real files, and
 //! simulated crashes.
 
-use debal_store::storage::{Op, SimFaults};
-use debal_store::{FailingDisk, ReadOnlyDisk, ReadStorage, RealDisk, SimDisk, Storage};
+use crate::disk::{FailingDisk, ReadOnlyDisk, ReadStorage, RealDisk, SimDisk, Storage};
+use crate::disk::{Op, SimFaults};
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

@@ -28,7 +28,7 @@ use super::error::JournalError;
 use super::frame::{
     self, Digest, FrameHeader, HEAD_BYTES, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader,
 };
-use crate::storage::ReadStorage;
+use crate::disk::ReadStorage;
 use std::fmt;
 use std::io;
 

@@ -4,7 +4,8 @@
 //! With `options()`, both the allocation step and the reserve are 4 KiB.
 
 use super::{append_all, filled, open, options};
-use debal_store::{AppendLog, JournalError, OpenOptions, SimDisk, Space};
+use crate::disk::SimDisk;
+use crate::journal::{AppendLog, JournalError, OpenOptions, Space};
 
 /// Appends and flushes records of 400 bytes until `space` is reached; returns how many it took.
 fn fill_until(journal: &mut AppendLog, space: Space) -> usize {
@@ -170,7 +171,7 @@ const SMALL_DISK: &str = "DEBAL_STORE_TEST_SMALL_DISK";
 fn child_on_a_small_disk() {
     let Some(dir) = std::env::var_os(SMALL_DISK) else { return };
     let dir = std::path::Path::new(&dir);
-    let disk = || debal_store::RealDisk::new(dir).unwrap();
+    let disk = || crate::disk::RealDisk::new(dir).unwrap();
     let (mut journal, _) = AppendLog::open(disk(), options()).unwrap();
     let taken = fill_until(&mut journal, Space::Low);
     assert!(taken > 50, "{taken} records before the disk was full");
@@ -198,7 +199,7 @@ fn a_real_full_disk_is_noticed_by_the_allocation_and_loses_nothing() {
         .args(["--user", "--map-root-user", "--mount", "sh", "-c", script, "sh"])
         .arg(dir.path())
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "journal::space::child_on_a_small_disk", "--nocapture"])
+        .args(["--exact", "journal::tests::space::child_on_a_small_disk", "--nocapture"])
         .env(SMALL_DISK, dir.path())
         .output();
     match output {

@@ -14,6 +14,8 @@ mod inspect;
 mod open;
 mod recover;
 mod rotate;
+#[cfg(test)]
+mod tests;
 
 pub use error::JournalError;
 pub use frame::{Digest, HEAD_BYTES, MAX_RECORD_BYTES, MAX_SNAPSHOT_BYTES};
@@ -21,7 +23,7 @@ pub use inspect::{InspectEnd, InspectedRecord, Inspection, inspect, inspect_dir}
 pub use open::{CutTail, Recovered};
 pub use recover::CutReason;
 
-use crate::storage::Storage;
+use crate::disk::Storage;
 use frame::{FrameLocation, SegmentHeader};
 use std::fmt;
 use std::io;
@@ -88,7 +90,7 @@ pub enum Space {
     Exhausted,
 }
 
-/// A journal that is open for writing. The caller must hold a [`crate::DirLock`] on its directory.
+/// A journal that is open for writing. The caller must hold a [`crate::disk::DirLock`] on its directory.
 pub struct AppendLog {
     storage: Box<dyn Storage>,
     options: OpenOptions,

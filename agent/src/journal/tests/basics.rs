@@ -3,10 +3,9 @@
 //! `the_format_is_frozen` pins the file format, which may change only with a new version number.
 
 use super::{FIRST, append_all, bytes, filled, open, options, refusal};
-use debal_store::journal::MAX_RECORD_BYTES;
-use debal_store::{
-    AppendLog, JournalError, OpenOptions, Position, RealDisk, SimDisk, Space, Storage,
-};
+use crate::disk::{RealDisk, SimDisk, Storage};
+use crate::journal::MAX_RECORD_BYTES;
+use crate::journal::{AppendLog, JournalError, OpenOptions, Position, Space};
 
 #[test]
 fn a_new_journal_is_empty() {

@@ -8,7 +8,7 @@ use super::error::JournalError;
 use super::frame::{self, Digest, FrameLocation, SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::recover::{self, CutReason, ReadResult, SegmentReader};
 use super::{AppendLog, OpenOptions, Position, reserved_end};
-use crate::storage::Storage;
+use crate::disk::Storage;
 use std::io;
 
 /// A tail that was truncated, because there is no evidence that it was flushed.

@@ -4,7 +4,10 @@
 //! else is opened, and is held until the process ends. There are no stale locks to remove, because
 //! the operating system releases the lock when its owner exits.
 
-use crate::storage::{ReadStorage, RealDisk, Storage};
+#[cfg(test)]
+mod tests;
+
+use crate::disk::{ReadStorage, RealDisk, Storage};
 use fs4::{FileExt, TryLockError};
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
@@ -83,7 +86,7 @@ impl DirLock {
             .write(true)
             .create(true)
             .truncate(false)
-            .mode(crate::storage::FILE_MODE)
+            .mode(crate::disk::FILE_MODE)
             .open(dir.join(LOCK_FILE))
             .map_err(io_error("open the lock file"))?;
 

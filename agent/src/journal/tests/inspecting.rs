@@ -2,8 +2,9 @@
 //! does not mistake a write in progress for damage.
 
 use super::{FIRST, append_all, bytes, filled, open, options, starts};
-use debal_store::journal::{InspectEnd, Inspection, inspect, inspect_dir};
-use debal_store::{AppendLog, CutReason, JournalError, Position, ReadStorage, RealDisk, SimDisk};
+use crate::disk::{ReadStorage, RealDisk, SimDisk};
+use crate::journal::{AppendLog, CutReason, JournalError, Position};
+use crate::journal::{InspectEnd, Inspection, inspect, inspect_dir};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 fn payloads(inspection: &mut Inspection) -> Vec<Vec<u8>> {

@@ -3,13 +3,21 @@
 //! Reading and writing are separate traits, so that an audit with a [`ReadStorage`] cannot write.
 //! An implementation must not buffer a write beyond `sync`, and must not retry a failed one.
 
+#[cfg(test)]
 mod failing;
+mod lock;
 mod real;
+#[cfg(test)]
 mod sim;
+#[cfg(test)]
+mod tests;
 
+#[cfg(test)]
 pub use failing::{FailingDisk, Op};
+pub use lock::{DirLock, LockError};
 pub(crate) use real::FILE_MODE;
 pub use real::{ReadOnlyDisk, RealDisk};
+#[cfg(test)]
 pub use sim::{SimDisk, SimFaults};
 
 use std::io;

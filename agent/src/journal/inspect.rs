@@ -7,7 +7,7 @@ use super::Position;
 use super::error::JournalError;
 use super::frame::Digest;
 use super::recover::{self, CutReason, ReadResult, SegmentReader};
-use crate::storage::{ReadOnlyDisk, ReadStorage};
+use crate::disk::{ReadOnlyDisk, ReadStorage};
 use std::path::Path;
 
 /// One record of an inspected journal.

@@ -1,9 +1,8 @@
 //! Tests that only one process can lock a data directory, and that a killed owner releases it.
 //!
 //! The second process is this test program, which takes the lock if an environment variable is set.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use debal_store::{DirLock, LockError};
+use crate::disk::{DirLock, LockError};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -35,7 +34,7 @@ fn serialize_tests() -> MutexGuard<'static, ()> {
 fn start_child(dir: &Path) -> (Child, String) {
     let mut child =
         debal_test_support::command(std::env::current_exe().unwrap(), &std::env::temp_dir())
-            .args(["--exact", "child", "--nocapture", "--test-threads=1"])
+            .args(["--exact", "disk::lock::tests::child", "--nocapture", "--test-threads=1"])
             .env(CHILD_DIR, dir)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

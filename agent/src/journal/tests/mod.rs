@@ -8,7 +8,8 @@ mod power;
 mod rotation;
 mod space;
 
-use debal_store::{AppendLog, JournalError, OpenOptions, Position, Recovered, SimDisk};
+use crate::disk::SimDisk;
+use crate::journal::{AppendLog, JournalError, OpenOptions, Position, Recovered};
 
 /// First segment's name; part of the format.
 pub const FIRST: &str = "journal-00000001.log";

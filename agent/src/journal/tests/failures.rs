@@ -4,8 +4,9 @@
 //! disk.
 
 use super::{append_all, bytes, filled, open, options};
-use debal_store::storage::{Op, SimFaults};
-use debal_store::{AppendLog, FailingDisk, JournalError, Position, SimDisk};
+use crate::disk::{FailingDisk, SimDisk};
+use crate::disk::{Op, SimFaults};
+use crate::journal::{AppendLog, JournalError, Position};
 use std::io::ErrorKind;
 
 fn open_failing(disk: FailingDisk<SimDisk>) -> AppendLog {

@@ -67,7 +67,7 @@ impl ReadStorage for ReadOnlyDisk {
     }
 }
 
-/// Read and write access to a directory that this process owns (see [`crate::DirLock`]).
+/// Read and write access to a directory that this process owns (see [`crate::disk::DirLock`]).
 #[derive(Debug)]
 pub struct RealDisk {
     reader: ReadOnlyDisk,

@@ -4,8 +4,9 @@
 //! A run that fails prints its seed, which reproduces it.
 
 use super::options;
-use debal_store::storage::SimFaults;
-use debal_store::{AppendLog, JournalError, SimDisk};
+use crate::disk::SimDisk;
+use crate::disk::SimFaults;
+use crate::journal::{AppendLog, JournalError};
 use proptest::prelude::*;
 
 /// One step of a workload.
@@ -151,7 +152,7 @@ proptest! {
     fn noise_in_place_of_records_is_never_a_record(
         noise in prop::collection::vec(any::<u8>(), 0..4000),
     ) {
-        use debal_store::Storage as _;
+        use crate::disk::Storage as _;
         let mut disk = super::filled(&[&["a"], &["b"]]);
         disk.write(super::FIRST, super::HEADER as u64, &noise).unwrap();
         if let Ok((_, recovered)) = AppendLog::open(disk, options()) {

@@ -2,7 +2,6 @@
 
 use crate::config::ConfigError;
 use crate::disk::LockError;
-use crate::journal::JournalError;
 use debal_crypto::SeedFileError;
 use debal_fees_manager::history::HistoryError;
 use debal_net::NetError;
@@ -26,20 +25,7 @@ pub enum StartError {
     /// The directory is in use or cannot be used.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// The journal cannot be opened.
-    #[error(transparent)]
-    Journal(#[from] JournalError),
-    /// A record of the journal cannot be replayed.
-    #[error(
-        "cannot replay the journal at record {position}: {reason}; copy the data directory aside \
-         and restore it from one consistent backup; do not edit it"
-    )]
-    Replay {
-        /// The record's position, counted from 1.
-        position: u64,
-        /// The problem with the record.
-        reason: String,
-    },
+
     /// The data directory cannot be migrated yet.
     #[error(transparent)]
     Migration(#[from] MigrationError),

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 
 /// A call of [`Storage`] that can be made to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Op {
+pub(crate) enum Op {
     /// [`Storage::create`].
     Create,
     /// [`Storage::write`].
@@ -25,7 +25,7 @@ pub enum Op {
 
 /// A disk with scripted failures. Calls are counted from 1 per kind.
 #[derive(Debug)]
-pub struct FailingDisk<S> {
+pub(crate) struct FailingDisk<S> {
     inner: S,
     calls: BTreeMap<Op, u64>,
     failures: BTreeMap<(Op, u64), ErrorKind>,
@@ -36,7 +36,7 @@ pub struct FailingDisk<S> {
 
 impl<S: Storage> FailingDisk<S> {
     /// Wraps `inner`; without a script every call passes through.
-    pub fn new(inner: S) -> Self {
+    pub(crate) fn new(inner: S) -> Self {
         Self {
             inner,
             calls: BTreeMap::new(),
@@ -49,14 +49,14 @@ impl<S: Storage> FailingDisk<S> {
 
     /// The `count`-th call of `op` fails with `kind` and does nothing.
     #[must_use]
-    pub fn fail(mut self, op: Op, count: u64, kind: ErrorKind) -> Self {
+    pub(crate) fn fail(mut self, op: Op, count: u64, kind: ErrorKind) -> Self {
         self.failures.insert((op, count), kind);
         self
     }
 
     /// The `count`-th write stores only its first `bytes` bytes and then fails with `WriteZero`.
     #[must_use]
-    pub fn short_write(mut self, count: u64, bytes: usize) -> Self {
+    pub(crate) fn short_write(mut self, count: u64, bytes: usize) -> Self {
         self.short_writes.insert(count, bytes);
         self
     }
@@ -64,13 +64,13 @@ impl<S: Storage> FailingDisk<S> {
     /// Writes and allocations fail with `StorageFull` once `bytes` bytes have been written. The
     /// write that reaches the limit stores as much as fits.
     #[must_use]
-    pub fn full_after(mut self, bytes: u64) -> Self {
+    pub(crate) fn full_after(mut self, bytes: u64) -> Self {
         self.full_after = Some(bytes);
         self
     }
 
     /// The wrapped disk.
-    pub fn into_inner(self) -> S {
+    pub(crate) fn into_inner(self) -> S {
         self.inner
     }
 

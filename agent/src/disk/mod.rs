@@ -1,7 +1,8 @@
-//! The file operations that the journal needs, within one directory.
+//! The lock of a directory, and the file operations that the journal needs within it.
 //!
-//! Reading and writing are separate traits, so that an audit with a [`ReadStorage`] cannot write.
-//! An implementation must not buffer a write beyond `sync`, and must not retry a failed one.
+//! Reading and writing are separate traits, so that the migration cannot change an old journal.
+//! An implementation must not buffer a write beyond `sync`, and must not retry a failed one. Tests
+//! replace the real files by a disk that simulates crashes.
 
 #[cfg(test)]
 mod failing;
@@ -13,20 +14,20 @@ mod sim;
 mod tests;
 
 #[cfg(test)]
-pub use failing::{FailingDisk, Op};
+pub(crate) use failing::{FailingDisk, Op};
 pub use lock::{DirLock, LockError};
 pub(crate) use real::FILE_MODE;
-pub use real::{ReadOnlyDisk, RealDisk};
+pub(crate) use real::{ReadOnlyDisk, RealDisk};
 #[cfg(test)]
-pub use sim::{SimDisk, SimFaults};
+pub(crate) use sim::{SimDisk, SimFaults};
 
 use std::io;
 
 /// Longest file name accepted, in bytes.
-pub const MAX_NAME_BYTES: usize = 64;
+pub(crate) const MAX_NAME_BYTES: usize = 64;
 
 /// Read access to the files of one directory.
-pub trait ReadStorage: Send {
+pub(crate) trait ReadStorage: Send {
     /// Names of all files, sorted.
     fn list(&self) -> io::Result<Vec<String>>;
 
@@ -44,7 +45,7 @@ pub trait ReadStorage: Send {
 /// every other call is durable when it returns. A disk writes a 512-byte sector whole or not at
 /// all, and never harms a byte that was not part of a write since the last `sync`. An error from
 /// any call leaves the file in an unknown state.
-pub trait Storage: ReadStorage {
+pub(crate) trait Storage: ReadStorage {
     /// Creates an empty file readable by its owner only; fails when the name exists.
     fn create(&mut self, name: &str) -> io::Result<()>;
 

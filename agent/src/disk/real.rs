@@ -14,15 +14,15 @@ use std::path::{Path, PathBuf};
 const DIR_MODE: u32 = 0o700;
 pub(crate) const FILE_MODE: u32 = 0o600;
 
-/// Read access to a directory that another process may be writing.
+/// Read access to a directory.
 #[derive(Debug, Clone)]
-pub struct ReadOnlyDisk {
+pub(crate) struct ReadOnlyDisk {
     dir: PathBuf,
 }
 
 impl ReadOnlyDisk {
     /// Opens `dir` without creating or changing anything.
-    pub fn new(dir: &Path) -> Self {
+    pub(crate) fn new(dir: &Path) -> Self {
         Self { dir: dir.to_owned() }
     }
 
@@ -69,7 +69,7 @@ impl ReadStorage for ReadOnlyDisk {
 
 /// Read and write access to a directory that this process owns (see [`crate::disk::DirLock`]).
 #[derive(Debug)]
-pub struct RealDisk {
+pub(crate) struct RealDisk {
     reader: ReadOnlyDisk,
     /// Files open for writing: the journal's segment and, while it rotates, the next one.
     open: BTreeMap<String, File>,
@@ -78,7 +78,7 @@ pub struct RealDisk {
 impl RealDisk {
     /// Opens `dir`, and creates it with its parents if it is missing. If other users have access to
     /// it, that is removed, with a warning.
-    pub fn new(dir: &Path) -> io::Result<Self> {
+    pub(crate) fn new(dir: &Path) -> io::Result<Self> {
         if !dir.is_dir() {
             DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir)?;
             if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
@@ -92,11 +92,6 @@ impl RealDisk {
             fs::set_permissions(dir, Permissions::from_mode(DIR_MODE))?;
         }
         Ok(Self { reader: ReadOnlyDisk::new(dir), open: BTreeMap::new() })
-    }
-
-    /// The directory.
-    pub fn dir(&self) -> &Path {
-        &self.reader.dir
     }
 
     fn sync_dir(&self) -> io::Result<()> {

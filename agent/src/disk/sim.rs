@@ -15,7 +15,7 @@ const SECTOR_BYTES: usize = 512;
 
 /// The probabilities with which a crash damages unflushed data.
 #[derive(Debug, Clone, Copy)]
-pub struct SimFaults {
+pub(crate) struct SimFaults {
     /// Chance that a crash damages the unflushed bytes of a file at all; otherwise they all
     /// survive.
     pub damage_percent: u8,
@@ -52,18 +52,18 @@ struct DiskState {
 /// A simulated disk. Clones are handles to the same disk; [`SimDisk::snapshot`] makes an
 /// independent copy.
 #[derive(Debug, Clone)]
-pub struct SimDisk {
+pub(crate) struct SimDisk {
     state: Arc<Mutex<DiskState>>,
 }
 
 impl SimDisk {
     /// An empty disk with unlimited space and the default faults.
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self::with_faults(seed, SimFaults::default())
     }
 
     /// An empty disk with unlimited space and chosen faults.
-    pub fn with_faults(seed: u64, faults: SimFaults) -> Self {
+    pub(crate) fn with_faults(seed: u64, faults: SimFaults) -> Self {
         let state = DiskState {
             files: BTreeMap::new(),
             random: seed,
@@ -83,7 +83,7 @@ impl SimDisk {
 
     /// Simulates a power failure and a restart. Unflushed bytes may survive, be lost or be garbled.
     /// Any scripted crash or failure is cancelled.
-    pub fn crash(&self) {
+    pub(crate) fn crash(&self) {
         let state = &mut *self.state();
         for file in state.files.values_mut() {
             file.crash(&mut state.random, state.faults);
@@ -96,28 +96,28 @@ impl SimDisk {
     /// Cuts the power during the `call`-th modifying call from now, where 1 is the next. That call
     /// may or may not take effect. It and all later ones fail, until [`SimDisk::crash`] restarts
     /// the disk.
-    pub fn crash_at(&self, call: u64) {
+    pub(crate) fn crash_at(&self, call: u64) {
         let mut state = self.state();
         state.crash_at = Some(state.calls + call);
     }
 
     /// The number of modifying calls so far.
-    pub fn calls(&self) -> u64 {
+    pub(crate) fn calls(&self) -> u64 {
         self.state().calls
     }
 
     /// The next `sync` reports an error; what it should have flushed stays unflushed.
-    pub fn fail_next_sync(&self) {
+    pub(crate) fn fail_next_sync(&self) {
         self.state().fail_next_sync = true;
     }
 
     /// Limits the sum of all file lengths.
-    pub fn set_capacity(&self, bytes: u64) {
+    pub(crate) fn set_capacity(&self, bytes: u64) {
         self.state().capacity = bytes;
     }
 
     /// Flips one bit on the medium, as bit rot would. False when the file has no such byte.
-    pub fn flip_bit(&self, name: &str, offset: usize, bit: u8) -> bool {
+    pub(crate) fn flip_bit(&self, name: &str, offset: usize, bit: u8) -> bool {
         let mut state = self.state();
         let Some(file) = state.files.get_mut(name) else { return false };
         let mask = 1 << (bit % 8);
@@ -128,25 +128,25 @@ impl SimDisk {
     }
 
     /// An independent copy of the disk as it is now: a backup, or a cloned host.
-    pub fn snapshot(&self) -> Self {
+    pub(crate) fn snapshot(&self) -> Self {
         Self { state: Arc::new(Mutex::new(self.state().clone())) }
     }
 
     /// Puts the files of an earlier [`SimDisk::snapshot`] back in place of the present ones.
-    pub fn restore(&self, backup: &Self) {
+    pub(crate) fn restore(&self, backup: &Self) {
         let files = backup.state().files.clone();
         self.state().files = files;
     }
 
     /// Copies the files of another disk, to start from a prepared state with different faults.
     #[must_use]
-    pub fn with_files_of(self, other: &Self) -> Self {
+    pub(crate) fn with_files_of(self, other: &Self) -> Self {
         self.restore(other);
         self
     }
 
     /// Bytes of a file as a reader sees them now.
-    pub fn contents(&self, name: &str) -> Option<Vec<u8>> {
+    pub(crate) fn contents(&self, name: &str) -> Option<Vec<u8>> {
         self.state().files.get(name).map(|file| file.current.clone())
     }
 }

@@ -7,7 +7,7 @@ use std::io;
 
 /// An error from opening, appending to, flushing or rotating a journal.
 #[derive(Debug, thiserror::Error)]
-pub enum JournalError {
+pub(crate) enum JournalError {
     /// The operating system refused a call.
     #[error("cannot {doing} {file}: {source}")]
     Io {
@@ -18,12 +18,8 @@ pub enum JournalError {
         /// The operating system's error.
         source: io::Error,
     },
-    /// The directory has no journal, and the caller did not allow a new one.
-    #[error(
-        "the data directory holds no journal although this identity has run before; restore the \
-         directory, or start a new identity. An empty journal would lose commitments that this \
-         identity has signed"
-    )]
+    /// A journal that is only read does not exist.
+    #[error("the directory holds no journal; restore it from a backup")]
     Missing,
     /// The file does not start with a valid segment header.
     #[error("{file} has no readable journal header ({reason}); {}", NEXT_STEP)]
@@ -46,8 +42,8 @@ pub enum JournalError {
         /// Version of this program.
         supported: u32,
     },
-    /// The journal belongs to another identity.
-    #[error("{file} belongs to another identity; point this agent at its own data directory")]
+    /// The journal has another id, and so other records.
+    #[error("{file} is another kind of journal; {}", NEXT_STEP)]
     ForeignJournal {
         /// The segment.
         file: String,
@@ -118,18 +114,11 @@ pub enum JournalError {
         /// The operating system's error.
         source: io::Error,
     },
-    /// The writing process replaced the segment while it was being inspected.
-    #[error("{file} was replaced while it was being read; run the audit again")]
-    Rotated {
-        /// The replaced segment.
-        file: String,
-    },
 }
 
 /// The advice for any damage that a crash cannot explain.
-const NEXT_STEP: &str = "do not edit or delete it, it may hold commitments signed for peers. Copy \
-    the data directory aside, check the disk, then restore this file from an up-to-date backup; \
-    with an older backup, let the peers send their newer co-signed states before signing anything";
+const NEXT_STEP: &str = "do not edit or delete it, because it records open payments and rebates. \
+    Copy the data directory aside, check the disk, then restore this file from the latest backup";
 
 impl JournalError {
     /// Wraps an IO error with its file and operation.

@@ -18,18 +18,18 @@ pub(crate) const MAGIC: [u8; 8] = *b"DEBALJNL";
 pub(crate) const VERSION: u32 = 1;
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 88;
 /// The size of a frame header.
-pub const HEAD_BYTES: usize = 64;
+pub(crate) const HEAD_BYTES: usize = 64;
 /// The size limit of a record.
-pub const MAX_RECORD_BYTES: usize = 1 << 20;
+pub(crate) const MAX_RECORD_BYTES: usize = 1 << 20;
 /// The size limit of the snapshot at the start of a segment.
-pub const MAX_SNAPSHOT_BYTES: usize = 64 << 20;
+pub(crate) const MAX_SNAPSHOT_BYTES: usize = 64 << 20;
 
 const MARKER: [u8; 4] = [0xD6, b'R', b'E', b'C'];
 const SEGMENT_LABEL: &str = "debal journal segment v1";
 const RECORD_LABEL: &str = "debal journal record v1";
 
 /// A digest in the hash chain of records.
-pub type Digest = [u8; 32];
+pub(crate) type Digest = [u8; 32];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
@@ -54,7 +54,7 @@ pub(crate) enum HeaderError {
 }
 
 impl SegmentHeader {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(SEGMENT_HEADER_BYTES);
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&VERSION.to_le_bytes());
@@ -67,7 +67,7 @@ impl SegmentHeader {
         bytes
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
         if bytes.len() < SEGMENT_HEADER_BYTES {
             return Err(HeaderError::TooShort);
         }
@@ -121,7 +121,7 @@ pub(crate) struct FrameHeader {
 impl FrameHeader {
     /// Returns `None` unless `bytes` begin with a frame header that was written at `offset` of this
     /// segment.
-    pub fn decode(bytes: &[u8], header: &SegmentHeader, offset: u64) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8], header: &SegmentHeader, offset: u64) -> Option<Self> {
         if bytes.len() < HEAD_BYTES || bytes[..4] != MARKER {
             return None;
         }

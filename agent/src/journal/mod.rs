@@ -1,6 +1,7 @@
 //! An append-only log of opaque records, which are hash-chained and flushed in groups.
 //!
-//! A record is durable only once [`AppendLog::flush`] has returned its position. After a failed
+//! The journal is the only file that guards funds: the agent acts on a record only after it is
+//! durable. A record is durable only once [`AppendLog::flush`] has returned its position. After a failed
 //! append or flush, the journal refuses all further writes: the file's content is unknown, and a
 //! second flush could report success for lost bytes. Recovery truncates only a tail for which there
 //! is no evidence that it was flushed.
@@ -10,88 +11,54 @@
 
 mod error;
 mod frame;
-mod inspect;
 mod open;
 mod recover;
 mod rotate;
 #[cfg(test)]
 mod tests;
 
-pub use error::JournalError;
-pub use frame::{Digest, HEAD_BYTES, MAX_RECORD_BYTES, MAX_SNAPSHOT_BYTES};
-pub use inspect::{InspectEnd, InspectedRecord, Inspection, inspect, inspect_dir};
-pub use open::{CutTail, Recovered};
-pub use recover::CutReason;
+pub(crate) use error::JournalError;
+pub(crate) use open::read_records;
 
 use crate::disk::Storage;
-use frame::{FrameLocation, SegmentHeader};
+use frame::{Digest, FrameLocation, HEAD_BYTES, MAX_RECORD_BYTES, SegmentHeader};
 use std::fmt;
 use std::io;
 
 /// A record's sequence number. It starts at 1, and continues across segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Position(pub u64);
-
-impl fmt::Display for Position {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(out)
-    }
-}
+pub(crate) struct Position(pub u64);
 
 /// The options for opening a journal.
 #[derive(Debug, Clone)]
-pub struct OpenOptions {
-    /// Identifies the journal's owner, and salts its checksums. Derive it from the identity's
-    /// secret: a peer that knew it could craft a payload that recovery mistakes for a frame.
+pub(crate) struct OpenOptions {
+    /// Identifies the kind of journal, and salts its checksums.
     pub id: [u8; 16],
-    /// Whether a journal is created if there is none. Only the command that creates an identity
-    /// should set this, because an identity that lost its journal would forget its commitments.
-    pub create: bool,
     /// The amount of buffered data at which it is written without a flush. Default 256 KiB.
     pub buffer_bytes: usize,
     /// Space is reserved in steps of this size. Default 1 MiB.
     pub allocate_step_bytes: u64,
-    /// Space kept reserved ahead, for finishing open work when the disk is full. Default 1 MiB.
+    /// The space that stays allocated ahead, for when the disk is full. Default 1 MiB.
     pub reserve_bytes: u64,
-    /// The size from which [`AppendLog::wants_rotation`] is true. Default 64 MiB.
+    /// The size from which [`AppendLog::wants_rotation`] is true. Default 16 MiB.
     pub segment_bytes: u64,
 }
 
 impl OpenOptions {
-    /// The defaults for a journal that must exist.
-    pub fn new(id: [u8; 16]) -> Self {
+    /// The default options for the journal with this id.
+    pub(crate) fn new(id: [u8; 16]) -> Self {
         Self {
             id,
-            create: false,
             buffer_bytes: 256 << 10,
             allocate_step_bytes: 1 << 20,
             reserve_bytes: 1 << 20,
-            segment_bytes: 64 << 20,
+            segment_bytes: 16 << 20,
         }
     }
-
-    /// Allows the creation of a new journal.
-    #[must_use]
-    pub fn create(mut self) -> Self {
-        self.create = true;
-        self
-    }
-}
-
-/// The state of the space that is reserved for records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Space {
-    /// The full reserve is available.
-    Ample,
-    /// The disk is full, and the reserve is being used. The caller should finish its open work, and
-    /// start nothing new.
-    Low,
-    /// Less than a sixteenth of the reserve is left: the next append may be refused.
-    Exhausted,
 }
 
 /// A journal that is open for writing. The caller must hold a [`crate::disk::DirLock`] on its directory.
-pub struct AppendLog {
+pub(crate) struct AppendLog {
     storage: Box<dyn Storage>,
     options: OpenOptions,
     header: SegmentHeader,
@@ -117,7 +84,7 @@ pub struct AppendLog {
 impl AppendLog {
     /// Appends a record, which is not durable before [`AppendLog::flush`]. Any error stops the
     /// journal permanently.
-    pub fn append(&mut self, payload: &[u8]) -> Result<Position, JournalError> {
+    pub(crate) fn append(&mut self, payload: &[u8]) -> Result<Position, JournalError> {
         self.check_not_poisoned()?;
         let result = self.append_inner(payload);
         self.poison_on_error(result)
@@ -125,7 +92,7 @@ impl AppendLog {
 
     /// Makes all appended records durable, with one write and one sync, and returns the last
     /// position. Any error stops the journal permanently.
-    pub fn flush(&mut self) -> Result<Position, JournalError> {
+    pub(crate) fn flush(&mut self) -> Result<Position, JournalError> {
         self.check_not_poisoned()?;
         let result = self.flush_inner();
         self.poison_on_error(result)?;
@@ -133,48 +100,18 @@ impl AppendLog {
     }
 
     /// The last position that is durable.
-    pub fn flushed(&self) -> Position {
+    pub(crate) fn flushed(&self) -> Position {
         Position(self.flushed)
     }
 
-    /// The last position appended, durable or not.
-    pub fn appended(&self) -> Position {
-        Position(self.appended)
-    }
-
-    /// The digest of the last appended record, which covers all records before it.
-    pub fn head_digest(&self) -> Digest {
-        self.digest
-    }
-
-    /// The number of records in the current segment, including those that are not flushed yet.
-    pub fn len(&self) -> u64 {
-        self.appended + 1 - self.header.first_position
-    }
-
-    /// Whether the current segment has no records.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// The used size of the current segment, including buffered records.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.written_bytes + self.buffer.len() as u64
     }
 
     /// Whether the segment is so large that a snapshot should replace it.
-    pub fn wants_rotation(&self) -> bool {
+    pub(crate) fn wants_rotation(&self) -> bool {
         self.bytes() >= self.options.segment_bytes
-    }
-
-    /// The state of the reserve, which each flush tries to replenish.
-    pub fn space(&self) -> Space {
-        let free = self.allocated_bytes.saturating_sub(self.bytes());
-        match self.is_space_low {
-            false => Space::Ample,
-            true if free < self.options.reserve_bytes / 16 => Space::Exhausted,
-            true => Space::Low,
-        }
     }
 
     fn check_not_poisoned(&self) -> Result<(), JournalError> {

@@ -7,13 +7,14 @@
 use super::error::JournalError;
 use super::frame::{self, Digest, FrameLocation, SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::recover::{self, CutReason, ReadResult, SegmentReader};
-use super::{AppendLog, OpenOptions, Position, reserved_end};
-use crate::disk::Storage;
+use super::{AppendLog, OpenOptions, reserved_end};
+use crate::disk::{ReadOnlyDisk, ReadStorage, Storage};
 use std::io;
+use std::path::Path;
 
 /// A tail that was truncated, because there is no evidence that it was flushed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CutTail {
+pub(crate) struct CutTail {
     /// The segment.
     pub file: String,
     /// The offset of the truncation.
@@ -26,39 +27,43 @@ pub struct CutTail {
 
 /// The content of a journal when it was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recovered {
+pub(crate) struct Recovered {
     /// All records of the newest segment, in order and durable.
     pub records: Vec<Vec<u8>>,
-    /// The position of the first record, or of the next append if there is none.
-    pub first: Position,
-    /// Whether the first record is a snapshot from a rotation.
-    pub starts_with_snapshot: bool,
-    /// The truncated tail, if any. The caller should then ask its peers for newer co-signed states
-    /// before it signs anything.
+    /// The tail that is truncated, if any.
     pub cut: Option<CutTail>,
 }
 
 impl AppendLog {
-    /// Opens the journal in `storage`, and returns it with its records. A damaged journal is left
-    /// unchanged, except that the drafts of unfinished rotations are removed.
-    pub fn open(
+    /// Opens or creates the journal in `storage`, and returns it with its records. A damaged
+    /// journal is left unchanged, except that the drafts of unfinished rotations are removed.
+    pub(crate) fn open(
         storage: impl Storage + 'static,
         options: OpenOptions,
     ) -> Result<(Self, Recovered), JournalError> {
         let mut storage: Box<dyn Storage> = Box::new(storage);
         discard_drafts(&mut *storage)
             .map_err(JournalError::io("an unfinished segment", "remove"))?;
+
         let mut segments = recover::segments(&*storage)?;
-        if segments.is_empty() {
-            if !options.create {
-                return Err(JournalError::Missing);
-            }
-            create_first(&mut *storage, &options)?;
-            segments.push(1);
+        let newest = match segments.pop() {
+            Some(newest) => newest,
+            None => create_first(&mut *storage, &options)?,
+        };
+
+        let name = recover::segment_name(newest);
+        let mut reader = SegmentReader::open(&*storage, &name)?;
+        if reader.header.id != options.id {
+            return Err(JournalError::ForeignJournal { file: name });
         }
 
-        let newest = segments.pop().ok_or(JournalError::Missing)?;
-        let (reader, recovered) = read_segment(&mut *storage, newest, &options)?;
+        let recovered = read_segment(&*storage, &mut reader)?;
+        if let Some(cut) = &recovered.cut {
+            tracing::warn!(file = cut.file, offset = cut.offset, bytes = cut.bytes,
+                reason = %cut.reason, "truncating the journal's unflushed tail");
+            storage.truncate(&name, cut.offset).map_err(JournalError::io(&name, "cut"))?;
+        }
+        storage.sync(&name).map_err(JournalError::io(&name, "flush"))?;
 
         let mut journal = Self {
             written_bytes: reader.offset,
@@ -85,6 +90,15 @@ impl AppendLog {
         }
         Ok((journal, recovered))
     }
+}
+
+/// Returns the records that opening the journal in `directory` would return, but changes no file.
+/// The caller must hold the directory's lock.
+pub(crate) fn read_records(directory: &Path) -> Result<Vec<Vec<u8>>, JournalError> {
+    let storage = ReadOnlyDisk::new(directory);
+    let newest = recover::segments(&storage)?.pop().ok_or(JournalError::Missing)?;
+    let mut reader = SegmentReader::open(&storage, &recover::segment_name(newest))?;
+    Ok(read_segment(&storage, &mut reader)?.records)
 }
 
 /// A segment that is durable under its draft name, and only needs to be renamed.
@@ -140,7 +154,8 @@ pub(super) fn remove_old(storage: &mut dyn Storage, segment: u64) {
     }
 }
 
-fn create_first(storage: &mut dyn Storage, options: &OpenOptions) -> Result<(), JournalError> {
+/// Creates the first segment, and returns its number.
+fn create_first(storage: &mut dyn Storage, options: &OpenOptions) -> Result<u64, JournalError> {
     let header = SegmentHeader {
         segment: 1,
         first_position: 1,
@@ -151,33 +166,28 @@ fn create_first(storage: &mut dyn Storage, options: &OpenOptions) -> Result<(), 
     let draft = recover::draft_name(1);
     let name = recover::segment_name(1);
     write_draft(storage, header, None, options).map_err(JournalError::io(&draft, "create"))?;
-    storage.rename(&draft, &name).map_err(JournalError::io(&name, "create"))
+    storage.rename(&draft, &name).map_err(JournalError::io(&name, "create"))?;
+    Ok(1)
 }
 
+/// Reads all valid records, and decides whether the data after them is a torn tail or damage.
 fn read_segment(
-    storage: &mut dyn Storage,
-    segment: u64,
-    options: &OpenOptions,
-) -> Result<(SegmentReader, Recovered), JournalError> {
-    let name = recover::segment_name(segment);
-    let mut reader = SegmentReader::open(&*storage, &name)?;
-    if reader.header.id != options.id {
-        return Err(JournalError::ForeignJournal { file: name });
-    }
-
+    storage: &dyn ReadStorage,
+    reader: &mut SegmentReader,
+) -> Result<Recovered, JournalError> {
     let mut records = Vec::new();
     let reason = loop {
-        match reader.read_next(&*storage)? {
+        match reader.read_next(storage)? {
             ReadResult::Record(payload) => records.push(payload),
             ReadResult::End => break None,
             ReadResult::Bad(reason) => break Some(reason),
         }
     };
 
-    let tail = reader.scan_tail(&*storage)?;
+    let tail = reader.scan_tail(storage)?;
     if tail.durable_bytes > reader.offset {
         return Err(JournalError::DamagedMiddle {
-            file: name,
+            file: reader.name.clone(),
             offset: reader.offset,
             durable_bytes: tail.durable_bytes,
             reason: reason.unwrap_or(CutReason::Incomplete),
@@ -185,19 +195,10 @@ fn read_segment(
     }
 
     let cut = reason.map(|reason| CutTail {
-        file: name.clone(),
+        file: reader.name.clone(),
         offset: reader.offset,
         bytes: tail.used_end - reader.offset,
         reason,
     });
-    if let Some(cut) = &cut {
-        tracing::warn!(file = name, offset = cut.offset, bytes = cut.bytes, reason = %cut.reason,
-            "truncating the journal's unflushed tail");
-        storage.truncate(&name, cut.offset).map_err(JournalError::io(&name, "cut"))?;
-    }
-
-    storage.sync(&name).map_err(JournalError::io(&name, "flush"))?;
-    let first = Position(reader.header.first_position);
-    let starts_with_snapshot = reader.header.segment > 1;
-    Ok((reader, Recovered { records, first, starts_with_snapshot, cut }))
+    Ok(Recovered { records, cut })
 }

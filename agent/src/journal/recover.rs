@@ -18,7 +18,7 @@
 //!
 //! A single file cannot distinguish damage within the last flush from a torn write, nor a restored
 //! backup from a journal that never grew. Both appear as a shorter valid journal, the first with a
-//! reported truncation. The caller must ask its peers for newer co-signed states before it signs.
+//! reported truncation.
 //!
 //! After a failed flush, some systems keep returning bytes that never reached the disk, until the
 //! machine restarts. Such a tail appears valid here. It was never reported as flushed, but the
@@ -30,13 +30,12 @@ use super::frame::{
 };
 use crate::disk::ReadStorage;
 use std::fmt;
-use std::io;
 
 const READ_AHEAD_BYTES: usize = 256 << 10;
 
 /// The fault in the first bad record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CutReason {
+pub(crate) enum CutReason {
     /// The file ends inside the record.
     Incomplete,
     /// The frame header is invalid, or was not written at this offset.
@@ -84,7 +83,7 @@ pub(crate) struct SegmentReader {
 
 impl SegmentReader {
     /// Reads and checks the header.
-    pub fn open(storage: &dyn ReadStorage, name: &str) -> Result<Self, JournalError> {
+    pub(crate) fn open(storage: &dyn ReadStorage, name: &str) -> Result<Self, JournalError> {
         let mut buffer = ReadBuffer::new(storage, name)?;
         let bytes = buffer.slice(storage, 0, SEGMENT_HEADER_BYTES)?;
         let header = SegmentHeader::decode(bytes).map_err(|fault| header_error(name, fault))?;
@@ -106,7 +105,10 @@ impl SegmentReader {
     }
 
     /// Reads the next record. The reader advances only if there is a valid one.
-    pub fn read_next(&mut self, storage: &dyn ReadStorage) -> Result<ReadResult, JournalError> {
+    pub(crate) fn read_next(
+        &mut self,
+        storage: &dyn ReadStorage,
+    ) -> Result<ReadResult, JournalError> {
         let offset = self.offset;
         let bytes = self.buffer.slice(storage, offset, HEAD_BYTES)?;
         if bytes.iter().all(|byte| *byte == 0) {
@@ -164,12 +166,6 @@ impl SegmentReader {
         Ok(scan)
     }
 
-    /// Discards the read-ahead buffer, to see what another process has written since.
-    pub fn refresh(&mut self, storage: &dyn ReadStorage) -> Result<(), JournalError> {
-        self.buffer = ReadBuffer::new(storage, &self.name)?;
-        Ok(())
-    }
-
     /// Length of the file when it was opened.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.buffer.file_bytes
@@ -221,7 +217,7 @@ fn header_error(name: &str, error: HeaderError) -> JournalError {
     }
 }
 
-/// A read-ahead buffer. The file's length is read only once, so that a scan of a growing file ends.
+/// A read-ahead buffer for a file that does not change while it is read.
 struct ReadBuffer {
     name: String,
     file_bytes: u64,
@@ -231,7 +227,7 @@ struct ReadBuffer {
 
 impl ReadBuffer {
     fn new(storage: &dyn ReadStorage, name: &str) -> Result<Self, JournalError> {
-        let file_bytes = storage.size(name).map_err(|error| read_error(name, error))?;
+        let file_bytes = storage.size(name).map_err(JournalError::io(name, "read"))?;
         Ok(Self { name: name.to_owned(), file_bytes, start: 0, bytes: Vec::new() })
     }
 
@@ -249,7 +245,7 @@ impl ReadBuffer {
         if !is_buffered {
             self.bytes.resize(wanted.max(READ_AHEAD_BYTES).min(rest), 0);
             let read = storage.read(&self.name, offset, &mut self.bytes);
-            let count = read.map_err(|error| read_error(&self.name, error))?;
+            let count = read.map_err(JournalError::io(&self.name, "read"))?;
             self.bytes.truncate(count);
             self.start = offset;
         }
@@ -288,11 +284,4 @@ fn first_nonzero(bytes: &[u8]) -> Option<usize> {
     let blocks = bytes.chunks(ZEROS.len());
     let (number, block) = blocks.enumerate().find(|(_, block)| !ZEROS.starts_with(block))?;
     Some(number * ZEROS.len() + block.iter().position(|byte| *byte != 0)?)
-}
-
-fn read_error(name: &str, error: io::Error) -> JournalError {
-    if error.kind() == io::ErrorKind::NotFound {
-        return JournalError::Rotated { file: name.to_owned() };
-    }
-    JournalError::io(name, "read")(error)
 }

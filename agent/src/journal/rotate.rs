@@ -14,7 +14,7 @@ impl AppendLog {
     /// Replaces all records by `snapshot`, which takes the next position and becomes the first
     /// record of a new segment. After `RotationRefused` or `TooLarge`, the journal continues as
     /// before. Any other error stops it permanently.
-    pub fn rotate(&mut self, snapshot: &[u8]) -> Result<Position, JournalError> {
+    pub(crate) fn rotate(&mut self, snapshot: &[u8]) -> Result<Position, JournalError> {
         if snapshot.len() > MAX_SNAPSHOT_BYTES {
             return Err(JournalError::TooLarge { bytes: snapshot.len(), cap: MAX_SNAPSHOT_BYTES });
         }

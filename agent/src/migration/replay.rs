@@ -41,8 +41,8 @@ struct Rebalance {
 impl Member {
     pub(super) fn read(directory: &Path, identity: Id) -> Result<Self, ReadError> {
         let mut member = Self { identity, ..Self::default() };
-        for record in crate::journal::inspect_dir(directory)? {
-            if let Some(record) = Record::decode(&record?.payload)? {
+        for record in crate::journal::read_records(directory)? {
+            if let Some(record) = Record::decode(&record)? {
                 member.apply(record);
             }
         }

@@ -88,8 +88,8 @@ pub(super) fn read(directory: &Path) -> Result<Vec<Swap>, ReadError> {
     }
 
     let mut swaps = BTreeMap::new();
-    for record in crate::journal::inspect_dir(directory)? {
-        swaps.extend(decode(&record?.payload)?.into_iter().map(|swap| (swap.hash, swap)));
+    for record in crate::journal::read_records(directory)? {
+        swaps.extend(decode(&record)?.into_iter().map(|swap| (swap.hash, swap)));
     }
     Ok(swaps.into_values().collect())
 }

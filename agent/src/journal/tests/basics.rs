@@ -5,17 +5,16 @@
 use super::{FIRST, append_all, bytes, filled, open, options, refusal};
 use crate::disk::{RealDisk, SimDisk, Storage};
 use crate::journal::MAX_RECORD_BYTES;
-use crate::journal::{AppendLog, JournalError, OpenOptions, Position, Space};
+use crate::journal::{AppendLog, JournalError, OpenOptions, Position};
 
 #[test]
 fn a_new_journal_is_empty() {
     let (journal, recovered) = open(&SimDisk::new(1));
     assert!(recovered.records.is_empty() && recovered.cut.is_none());
-    assert_eq!(recovered.first, Position(1));
-    assert!(!recovered.starts_with_snapshot);
-    assert!(journal.is_empty());
-    assert_eq!((journal.flushed(), journal.appended()), (Position(0), Position(0)));
-    assert_eq!(journal.space(), Space::Ample);
+    assert_eq!((journal.header.segment, journal.header.first_position), (1, 1));
+
+    assert_eq!((journal.flushed, journal.appended), (0, 0));
+    assert!(!journal.is_space_low);
 }
 
 #[test]
@@ -27,12 +26,12 @@ fn records_come_back_in_order_and_bit_for_bit() {
         journal.append(record).unwrap();
     }
     assert_eq!(journal.flush().unwrap(), Position(200));
-    let head = journal.head_digest();
+    let head = journal.digest;
     drop(journal);
     let (journal, recovered) = open(&disk);
     assert_eq!(recovered.records, records);
-    assert_eq!(journal.head_digest(), head);
-    assert_eq!((journal.len(), journal.flushed()), (200, Position(200)));
+    assert_eq!(journal.digest, head);
+    assert_eq!((journal.appended, journal.flushed()), (200, Position(200)));
 }
 
 #[test]
@@ -106,19 +105,19 @@ fn records_go_on_after_a_reopen() {
 
 #[test]
 fn grouping_does_not_change_the_head_digest() {
-    let one = open(&filled(&[&["a", "b", "c"]])).0.head_digest();
-    let three = open(&filled(&[&["a"], &["b"], &["c"]])).0.head_digest();
+    let one = open(&filled(&[&["a", "b", "c"]])).0.digest;
+    let three = open(&filled(&[&["a"], &["b"], &["c"]])).0.digest;
     assert_eq!(one, three);
-    assert_ne!(one, open(&filled(&[&["a", "c", "b"]])).0.head_digest());
+    assert_ne!(one, open(&filled(&[&["a", "c", "b"]])).0.digest);
 }
 
 #[test]
-fn the_head_digest_depends_on_the_identity() {
+fn the_head_digest_depends_on_the_id() {
     let disk = SimDisk::new(1);
     let other = OpenOptions { id: [8; 16], ..options() };
     let (mut journal, _) = AppendLog::open(disk, other).unwrap();
     append_all(&mut journal, &["a"]);
-    assert_ne!(journal.head_digest(), open(&filled(&[&["a"]])).0.head_digest());
+    assert_ne!(journal.digest, open(&filled(&[&["a"]])).0.digest);
 }
 
 #[test]
@@ -141,15 +140,7 @@ fn an_oversized_record_is_refused_and_stops_the_journal() {
 }
 
 #[test]
-fn a_journal_that_must_exist_is_not_created() {
-    let disk = SimDisk::new(1);
-    let result = AppendLog::open(disk.clone(), OpenOptions { create: false, ..options() });
-    assert!(matches!(result, Err(JournalError::Missing)));
-    assert_eq!(disk.calls(), 0);
-}
-
-#[test]
-fn a_journal_of_another_identity_is_refused() {
+fn a_journal_with_another_id_is_refused() {
     let disk = filled(&[&["a"]]);
     let result = AppendLog::open(disk, OpenOptions { id: [8; 16], ..options() });
     assert!(matches!(result, Err(JournalError::ForeignJournal { file }) if file == FIRST));

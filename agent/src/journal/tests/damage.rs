@@ -5,7 +5,9 @@
 
 use super::{FIRST, HEAD, HEADER, append_all, bytes, filled, open, refusal, starts};
 use crate::disk::{SimDisk, Storage};
-use crate::journal::{AppendLog, CutReason, CutTail, JournalError, OpenOptions};
+use crate::journal::open::{CutTail, Recovered};
+use crate::journal::recover::CutReason;
+use crate::journal::{AppendLog, JournalError, OpenOptions};
 
 const GROUPS: [&[&str]; 3] = [&["one", "two2"], &["three"], &["four44", "five555"]];
 const ALL: [&str; 5] = ["one", "two2", "three", "four44", "five555"];
@@ -147,7 +149,7 @@ fn a_damaged_middle_is_left_untouched_and_tells_the_operator_what_to_do() {
 
 /// Stores `forgery` as the payload of a first record, and damages that record's header, so that
 /// recovery scans the payload.
-fn recover_with_forgery(forgery: &[u8], filler: usize) -> crate::journal::Recovered {
+fn recover_with_forgery(forgery: &[u8], filler: usize) -> Recovered {
     let victim = SimDisk::new(1);
     let (mut journal, _) = open(&victim);
     journal.append(&[&vec![b'.'; filler], forgery].concat()).unwrap();
@@ -217,12 +219,12 @@ fn the_chain_goes_on_after_a_cut() {
     assert_eq!(recovered.records, bytes(&["a", "b"]));
     append_all(&mut journal, &["d", "e"]);
     journal.flush().unwrap();
-    let head = journal.head_digest();
+    let head = journal.digest;
     drop(journal);
     let (journal, recovered) = open(&disk);
     assert_eq!((recovered.records, recovered.cut), (bytes(&["a", "b", "d", "e"]), None));
-    assert_eq!(journal.head_digest(), head);
-    assert_eq!(head, open(&filled(&[&["a", "b", "d", "e"]])).0.head_digest());
+    assert_eq!(journal.digest, head);
+    assert_eq!(head, open(&filled(&[&["a", "b", "d", "e"]])).0.digest);
 }
 
 #[test]
@@ -246,7 +248,7 @@ fn a_damaged_snapshot_is_never_cut() {
 
 #[test]
 fn a_restored_backup_opens_as_a_shorter_journal() {
-    // One file cannot know that it once was longer; the peers' newer co-signed states show it.
+    // One file cannot know that it once was longer.
     let disk = filled(&[&["a"]]);
     let backup = disk.snapshot();
     let (mut journal, _) = open(&disk);

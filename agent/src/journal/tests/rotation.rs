@@ -4,7 +4,7 @@
 use super::{FIRST, SECOND, append_all, bytes, filled, open, options};
 use crate::disk::{FailingDisk, ReadStorage, SimDisk, Storage};
 use crate::disk::{Op, SimFaults};
-use crate::journal::MAX_SNAPSHOT_BYTES;
+use crate::journal::frame::MAX_SNAPSHOT_BYTES;
 use crate::journal::{AppendLog, JournalError, Position};
 use std::io::ErrorKind;
 
@@ -13,14 +13,13 @@ fn a_rotated_journal_begins_with_the_snapshot_and_counts_on() {
     let disk = filled(&[&["a", "b"]]);
     let (mut journal, _) = open(&disk);
     assert_eq!(journal.rotate(b"ab").unwrap(), Position(3));
-    assert_eq!((journal.len(), journal.flushed()), (1, Position(3)));
+    assert_eq!((journal.appended, journal.flushed), (3, 3));
     assert_eq!(append_all(&mut journal, &["c"]), Position(4));
     journal.flush().unwrap();
     drop(journal);
-    let (_, recovered) = open(&disk);
+    let (journal, recovered) = open(&disk);
     assert_eq!(recovered.records, bytes(&["ab", "c"]));
-    assert_eq!(recovered.first, Position(3));
-    assert!(recovered.starts_with_snapshot);
+    assert_eq!((journal.header.segment, journal.header.first_position), (2, 3));
     assert_eq!(disk.list().unwrap(), [SECOND]);
 }
 
@@ -30,7 +29,7 @@ fn the_chain_runs_through_a_rotation() {
         let disk = filled(&[&[before]]);
         let (mut journal, _) = open(&disk);
         journal.rotate(b"same").unwrap();
-        journal.head_digest()
+        journal.digest
     };
     assert_eq!(rotated("a"), rotated("a"));
     assert_ne!(rotated("a"), rotated("b"), "the snapshot is bound to what it replaced");
@@ -168,7 +167,7 @@ fn a_power_loss_at_every_step_of_a_rotation_leaves_the_old_or_the_new() {
             disk.crash();
             let (mut journal, recovered) = open(&disk);
             let place = format!("seed {seed} step {step}");
-            if recovered.starts_with_snapshot {
+            if journal.header.segment > 1 {
                 assert_eq!(recovered.records, bytes(&["snapshot"]), "{place}");
                 new += 1;
             } else {

@@ -5,20 +5,18 @@
 
 use super::{append_all, filled, open, options};
 use crate::disk::SimDisk;
-use crate::journal::{AppendLog, JournalError, OpenOptions, Space};
+use crate::journal::{AppendLog, JournalError, OpenOptions};
 
-/// Appends and flushes records of 400 bytes until `space` is reached; returns how many it took.
-fn fill_until(journal: &mut AppendLog, space: Space) -> usize {
-    (0..1000)
-        .find(|_| {
-            let reached = journal.space() == space;
-            if !reached {
-                journal.append(&[1; 400]).unwrap();
-                journal.flush().unwrap();
-            }
-            reached
-        })
-        .expect("the disk fills up")
+/// Appends and flushes records of 400 bytes until the disk is full, and returns their number.
+fn fill_disk(journal: &mut AppendLog) -> usize {
+    for count in 0..1000 {
+        if journal.is_space_low {
+            return count;
+        }
+        journal.append(&[1; 400]).unwrap();
+        journal.flush().unwrap();
+    }
+    panic!("the disk did not fill up");
 }
 
 #[test]
@@ -26,7 +24,7 @@ fn a_full_disk_is_noticed_before_the_reserve_is_touched() {
     let disk = SimDisk::new(1);
     disk.set_capacity(16 << 10);
     let (mut journal, _) = open(&disk);
-    fill_until(&mut journal, Space::Low);
+    fill_disk(&mut journal);
     let room = (16 << 10) - journal.bytes();
     assert!(room >= options().reserve_bytes - 464, "{room} bytes are left for open work");
 }
@@ -36,25 +34,24 @@ fn open_work_can_be_finished_on_the_reserve() {
     let disk = SimDisk::new(1);
     disk.set_capacity(16 << 10);
     let (mut journal, _) = open(&disk);
-    fill_until(&mut journal, Space::Low);
+    fill_disk(&mut journal);
     for _ in 0..7 {
         append_all(&mut journal, &["finish one ring", "and tell its peers"]);
         journal.flush().unwrap();
     }
-    assert_eq!(journal.space(), Space::Low);
+    assert!(journal.is_space_low);
 }
 
 #[test]
-fn an_exhausted_reserve_is_reported_before_an_append_is_refused() {
+fn an_append_is_refused_once_the_reserve_is_used_up() {
     let disk = SimDisk::new(1);
     disk.set_capacity(16 << 10);
     let (mut journal, _) = open(&disk);
-    fill_until(&mut journal, Space::Low);
-    let before = journal.len();
-    let mut seen = false;
+    fill_disk(&mut journal);
+    let before = journal.appended;
+
     let error = (0..1000)
         .find_map(|_| {
-            seen |= journal.space() == Space::Exhausted;
             let error = journal.append(&[2; 40]).err();
             if error.is_none() {
                 journal.flush().unwrap();
@@ -62,12 +59,10 @@ fn an_exhausted_reserve_is_reported_before_an_append_is_refused() {
             error
         })
         .unwrap();
-    assert!(seen && matches!(error, JournalError::Full { bytes: 104, .. }), "{error}");
+    assert!(matches!(error, JournalError::Full { bytes: 104, .. }), "{error}");
     assert!(error.to_string().contains("the disk is full"), "{error}");
-    assert!(journal.len() > before + 20, "the reserve was usable");
-    let appended = journal.appended();
-    let flushed = journal.flushed();
-    assert_eq!(appended, flushed, "the refused record left nothing behind");
+    assert!(journal.appended > before + 20, "the reserve was usable");
+    assert_eq!(journal.appended, journal.flushed, "the refused record left nothing behind");
     assert!(matches!(journal.flush(), Err(JournalError::Poisoned { .. })));
 }
 
@@ -82,11 +77,11 @@ fn a_restart_after_a_full_disk_finds_everything() {
     let (journal, recovered) = open(&disk);
     assert_eq!(recovered.records.len() as u64, flushed.0);
     assert_eq!(recovered.cut, None);
-    assert_ne!(journal.space(), Space::Ample, "the disk is still full");
+    assert!(journal.is_space_low, "the disk is still full");
     drop(journal);
     disk.set_capacity(u64::MAX);
     let (mut journal, _) = open(&disk);
-    assert_eq!(journal.space(), Space::Ample);
+    assert!(!journal.is_space_low);
     append_all(&mut journal, &["more"]);
     journal.flush().unwrap();
 }
@@ -96,12 +91,12 @@ fn space_that_comes_back_is_noticed_by_the_next_flush() {
     let disk = SimDisk::new(1);
     disk.set_capacity(16 << 10);
     let (mut journal, _) = open(&disk);
-    fill_until(&mut journal, Space::Low);
+    fill_disk(&mut journal);
     disk.set_capacity(u64::MAX);
-    assert_eq!(journal.space(), Space::Low);
+    assert!(journal.is_space_low);
     append_all(&mut journal, &["a"]);
     journal.flush().unwrap();
-    assert_eq!(journal.space(), Space::Ample);
+    assert!(!journal.is_space_low);
 }
 
 #[test]
@@ -109,13 +104,13 @@ fn a_rotation_on_a_full_disk_is_refused_and_the_journal_goes_on() {
     let disk = SimDisk::new(1);
     disk.set_capacity(16 << 10);
     let (mut journal, _) = open(&disk);
-    fill_until(&mut journal, Space::Low);
+    fill_disk(&mut journal);
     assert!(matches!(journal.rotate(b"s"), Err(JournalError::RotationRefused { .. })));
     append_all(&mut journal, &["a"]);
     journal.flush().unwrap();
     disk.set_capacity(64 << 10);
     journal.rotate(b"s").unwrap();
-    assert_eq!(journal.space(), Space::Ample);
+    assert!(!journal.is_space_low);
 }
 
 #[test]
@@ -133,10 +128,10 @@ fn a_group_larger_than_the_reserve_is_no_shortage() {
     let (mut journal, _) = open(&SimDisk::new(1));
     for _ in 0..30 {
         journal.append(&[4; 1000]).unwrap();
-        assert_eq!(journal.space(), Space::Ample);
+        assert!(!journal.is_space_low);
     }
     journal.flush().unwrap();
-    assert_eq!(journal.space(), Space::Ample);
+    assert!(!journal.is_space_low);
 }
 
 #[test]
@@ -159,7 +154,7 @@ fn a_cut_on_a_full_disk_does_not_pretend_to_own_the_space_it_gave_back() {
     disk.set_capacity(1 << 10);
     let (mut journal, recovered) = open(&disk);
     assert!(recovered.cut.is_some());
-    assert_eq!(journal.space(), Space::Exhausted);
+    assert!(journal.is_space_low);
     assert!(matches!(journal.append(&[0; 2000]), Err(JournalError::Full { .. })));
 }
 
@@ -173,7 +168,7 @@ fn child_on_a_small_disk() {
     let dir = std::path::Path::new(&dir);
     let disk = || crate::disk::RealDisk::new(dir).unwrap();
     let (mut journal, _) = AppendLog::open(disk(), options()).unwrap();
-    let taken = fill_until(&mut journal, Space::Low);
+    let taken = fill_disk(&mut journal);
     assert!(taken > 50, "{taken} records before the disk was full");
     let error = loop {
         if let Err(error) = journal.append(&[5; 100]).and_then(|_| journal.flush()) {

@@ -11,14 +11,14 @@ mod schema;
 #[cfg(test)]
 mod tests;
 
-pub use rows::{
-    ChannelPeerRow, ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, HistoryRow,
-    MoveKind, MoveRow, PaymentRow,
+pub(crate) use rows::{
+    ChannelPeerRow, ChannelSampleRow, Direction, EventRow, HistoryRow, MoveKind, MoveRow,
+    PaymentRow,
 };
-pub use schema::SCHEMA_VERSION;
 
 use crate::disk::FILE_MODE;
 use rusqlite::{Connection, ErrorCode, OpenFlags, params};
+use schema::SCHEMA_VERSION;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An error from opening, writing or reading the history.
 #[derive(Debug, thiserror::Error)]
-pub enum HistoryError {
+pub(crate) enum HistoryError {
     /// The file is not a database, or is damaged.
     #[error(
         "the history database {} is damaged ({reason}); move it aside (`mv {} {}.damaged`, also \
@@ -87,7 +87,7 @@ pub enum HistoryError {
 
 /// The history database.
 #[derive(Debug)]
-pub struct History {
+pub(crate) struct History {
     connection: Connection,
     path: PathBuf,
 }
@@ -95,7 +95,7 @@ pub struct History {
 impl History {
     /// Opens or creates the database for the one process that writes, and brings its schema up to
     /// date.
-    pub fn open(path: &Path) -> Result<Self, HistoryError> {
+    pub(crate) fn open(path: &Path) -> Result<Self, HistoryError> {
         // SQLite gives its WAL files the database's mode, so create that first, for its owner only.
         let created = std::fs::File::options()
             .write(true)
@@ -120,7 +120,7 @@ impl History {
     }
 
     /// Opens an existing database for reading, also while the agent writes it.
-    pub fn open_read_only(path: &Path) -> Result<Self, HistoryError> {
+    pub(crate) fn open_read_only(path: &Path) -> Result<Self, HistoryError> {
         let history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         match history.version()? {
             found if found > SCHEMA_VERSION => Err(history.newer_schema_error(found)),
@@ -128,14 +128,13 @@ impl History {
         }
     }
 
-    /// Stores a row. A row with the same key (epoch, cycle or payment id) is replaced, so a repeat
-    /// after a restart does no harm.
-    pub fn insert<R: HistoryRow>(&self, row: &R) -> Result<(), HistoryError> {
+    /// Stores a row. A row with the same key is replaced, so a repeat after a restart does no harm.
+    pub(crate) fn insert<R: HistoryRow>(&self, row: &R) -> Result<(), HistoryError> {
         row.insert(&self.connection).map_err(|error| self.error(error))
     }
 
     /// Stores many rows in one transaction: all or none.
-    pub fn insert_all<R: HistoryRow>(&mut self, rows: &[R]) -> Result<(), HistoryError> {
+    pub(crate) fn insert_all<R: HistoryRow>(&mut self, rows: &[R]) -> Result<(), HistoryError> {
         let result = (|| {
             let transaction = self.connection.transaction()?;
             for row in rows {
@@ -147,7 +146,7 @@ impl History {
     }
 
     /// The newest `count` rows (at most [`MAX_ROWS`]), newest first.
-    pub fn last<R: HistoryRow>(&self, count: usize) -> Result<Vec<R>, HistoryError> {
+    pub(crate) fn last<R: HistoryRow>(&self, count: usize) -> Result<Vec<R>, HistoryError> {
         let limit = count.min(MAX_ROWS) as i64;
         let sql = format!(
             "SELECT {} FROM {} ORDER BY {} DESC, rowid DESC LIMIT ?1",
@@ -160,7 +159,7 @@ impl History {
 
     /// Rows with `from <= time < to` in milliseconds since 1970, oldest first, at most
     /// [`MAX_ROWS`]. The time of a row is when it ended, or began while it has not ended.
-    pub fn range<R: HistoryRow>(&self, time_ms: Range<u64>) -> Result<Vec<R>, HistoryError> {
+    pub(crate) fn range<R: HistoryRow>(&self, time_ms: Range<u64>) -> Result<Vec<R>, HistoryError> {
         let sql = format!(
             "SELECT {} FROM {} WHERE {time} >= ?1 AND {time} < ?2 \
              ORDER BY {time}, rowid LIMIT {MAX_ROWS}",
@@ -172,7 +171,7 @@ impl History {
     }
 
     /// Passes all rows in a range of time to `visit`, newest first, until it breaks.
-    pub fn visit<R: HistoryRow>(
+    pub(crate) fn visit<R: HistoryRow>(
         &self,
         time_ms: Range<u64>,
         visit: &mut dyn FnMut(R) -> ControlFlow<()>,
@@ -181,7 +180,7 @@ impl History {
     }
 
     /// Like [`Self::visit`], for cycles and circular payments. An index lets it skip the forwards.
-    pub fn visit_rebalances(
+    pub(crate) fn visit_rebalances(
         &self,
         time_ms: Range<u64>,
         visit: &mut dyn FnMut(MoveRow) -> ControlFlow<()>,
@@ -216,22 +215,9 @@ impl History {
         self.wrap(read())
     }
 
-    /// Samples of one channel in a range of time, oldest first, at most [`MAX_ROWS`].
-    pub fn channel_samples(
-        &self,
-        channel: &str,
-        time_ms: Range<u64>,
-    ) -> Result<Vec<ChannelSampleRow>, HistoryError> {
-        let sql = format!(
-            "SELECT {} FROM channel_samples WHERE channel = ?1 AND at_ms >= ?2 AND at_ms < ?3 \
-             ORDER BY at_ms LIMIT {MAX_ROWS}",
-            ChannelSampleRow::COLUMNS
-        );
-        self.query(&sql, params![channel, clamp_to_i64(time_ms.start), clamp_to_i64(time_ms.end)])
-    }
-
-    /// Number of rows in a table.
-    pub fn count<R: HistoryRow>(&self) -> Result<u64, HistoryError> {
+    /// The number of rows in a table.
+    #[cfg(test)]
+    pub(crate) fn count<R: HistoryRow>(&self) -> Result<u64, HistoryError> {
         let sql = format!("SELECT count(*) FROM {}", R::TABLE);
         let count: i64 = self.wrap(self.connection.query_row(&sql, [], |row| row.get(0)))?;
         Ok(count.unsigned_abs())
@@ -239,7 +225,7 @@ impl History {
 
     /// Deletes every row older than `before_ms` (milliseconds since 1970), in one transaction, and
     /// returns how many.
-    pub fn prune(&mut self, before_ms: u64) -> Result<usize, HistoryError> {
+    pub(crate) fn prune(&mut self, before_ms: u64) -> Result<usize, HistoryError> {
         let before = clamp_to_i64(before_ms);
         let result = (|| {
             let transaction = self.connection.transaction()?;
@@ -255,19 +241,9 @@ impl History {
     }
 
     /// Deletes the rows of one table that are older than `before_ms`, and returns their number.
-    pub fn prune_table<R: HistoryRow>(&self, before_ms: u64) -> Result<usize, HistoryError> {
+    pub(crate) fn prune_table<R: HistoryRow>(&self, before_ms: u64) -> Result<usize, HistoryError> {
         let sql = format!("DELETE FROM {} WHERE {} < ?1", R::TABLE, R::TIME);
         self.wrap(self.connection.execute(&sql, [clamp_to_i64(before_ms)]))
-    }
-
-    /// Checks the integrity of the whole file, which takes seconds for a large one.
-    pub fn check(&self) -> Result<(), HistoryError> {
-        let sql = "PRAGMA quick_check(1)";
-        let answer: String = self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))?;
-        if answer == "ok" {
-            return Ok(());
-        }
-        Err(HistoryError::Corrupt { path: self.path.clone(), reason: answer })
     }
 
     fn connect(path: &Path, access: OpenFlags) -> Result<Self, HistoryError> {

@@ -7,12 +7,8 @@ use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ToSql, ToSqlOutput, 
 use rusqlite::{Connection, Row, params};
 use serde::{Deserialize, Serialize};
 
-mod sealed {
-    pub trait Sealed {}
-}
-
 /// A row of one of the tables.
-pub trait HistoryRow: Sized + sealed::Sealed {
+pub(crate) trait HistoryRow: Sized {
     /// The table's name.
     const TABLE: &'static str;
     /// The table's columns, in the order that `read` expects.
@@ -27,60 +23,21 @@ pub trait HistoryRow: Sized + sealed::Sealed {
     fn read(row: &Row<'_>) -> rusqlite::Result<Self>;
 }
 
-/// Table and time expression of every row type, for pruning.
+/// The tables that are pruned, with their time expressions. Only protocol version 1 wrote to the
+/// first two.
 pub(super) const TABLES: [(&str, &str); 6] = [
-    (EpochRow::TABLE, EpochRow::TIME),
-    (CycleRow::TABLE, CycleRow::TIME),
+    ("epochs", "certified_ms"),
+    ("cycles", "coalesce(done_ms, planned_ms)"),
     (PaymentRow::TABLE, PaymentRow::TIME),
     (ChannelSampleRow::TABLE, ChannelSampleRow::TIME),
     (EventRow::TABLE, EventRow::TIME),
     (MoveRow::TABLE, MoveRow::TIME),
 ];
 
-/// An election.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EpochRow {
-    /// Epoch number.
-    pub epoch: u64,
-    /// The certified leader; none when the epoch was skipped.
-    pub leader: Option<String>,
-    /// The round that certified it.
-    pub round: Option<u64>,
-    /// When the epoch was certified or given up, in milliseconds since 1970.
-    pub certified_ms: u64,
-    /// The outcome, as free text.
-    pub outcome: String,
-}
-
-/// A planned cycle and its outcome.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CycleRow {
-    /// Unique id.
-    pub cycle_id: String,
-    /// The epoch that planned it.
-    pub epoch: u64,
-    /// The member that drew the secret.
-    pub opener: String,
-    /// Number of hops.
-    pub hops: u64,
-    /// The cycle's amount, in msat.
-    pub amount_msat: u64,
-    /// Fees paid by this node, in msat.
-    pub fee_msat: u64,
-    /// The outcome, as free text.
-    pub outcome: String,
-    /// The cause of the outcome, if there is one.
-    pub reason: Option<String>,
-    /// When the plan was accepted, in milliseconds since 1970.
-    pub planned_ms: u64,
-    /// The time of completion; `None` while it is open.
-    pub done_ms: Option<u64>,
-}
-
 /// This node's role in a payment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Direction {
+pub(crate) enum Direction {
     /// This node was the sender.
     Sent,
     /// This node was the recipient.
@@ -91,7 +48,7 @@ pub enum Direction {
 
 /// A payment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PaymentRow {
+pub(crate) struct PaymentRow {
     /// Unique id.
     pub payment_id: String,
     /// This node's role.
@@ -114,7 +71,7 @@ pub struct PaymentRow {
 
 /// A channel's balance at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChannelSampleRow {
+pub(crate) struct ChannelSampleRow {
     /// The short channel id.
     pub channel: String,
     /// When, in milliseconds since 1970.
@@ -128,7 +85,7 @@ pub struct ChannelSampleRow {
 /// The cause of a transfer between two of this node's channels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum MoveKind {
+pub(crate) enum MoveKind {
     /// A cycle that members agreed on.
     Cycle,
     /// A circular payment of this node's own.
@@ -139,7 +96,7 @@ pub enum MoveKind {
 
 /// A transfer between two of this node's channels, with both amounts for accounting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MoveRow {
+pub(crate) struct MoveRow {
     /// Unique id.
     pub transfer_id: String,
     /// The cause of the transfer.
@@ -158,7 +115,7 @@ pub struct MoveRow {
 
 /// The peer of a channel, so that reports can name it without the node, and after it has closed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChannelPeerRow {
+pub(crate) struct ChannelPeerRow {
     /// The short channel id.
     pub channel: String,
     /// The peer's public key, in hex.
@@ -172,14 +129,14 @@ pub struct ChannelPeerRow {
 impl ChannelPeerRow {
     /// A row.
     #[must_use]
-    pub const fn new(channel: String, peer: String, alias: String, seen_ms: u64) -> Self {
+    pub(crate) const fn new(channel: String, peer: String, alias: String, seen_ms: u64) -> Self {
         Self { channel, peer, alias, seen_ms }
     }
 }
 
 /// An event that has no table of its own.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct EventRow {
+pub(crate) struct EventRow {
     /// When, in milliseconds since 1970.
     pub at_ms: u64,
     /// The event's type, which the caller chooses.
@@ -188,79 +145,6 @@ pub struct EventRow {
     pub detail: serde_json::Value,
 }
 
-impl sealed::Sealed for EpochRow {}
-impl HistoryRow for EpochRow {
-    const TABLE: &'static str = "epochs";
-    const COLUMNS: &'static str = "epoch, leader, round, certified_ms, outcome";
-    const TIME: &'static str = "certified_ms";
-
-    fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        let round = self.round.map(|round| U64Param("round", round));
-        insert_or_replace::<Self>(
-            connection,
-            params![
-                U64Param("epoch", self.epoch),
-                self.leader,
-                round,
-                U64Param("certified_ms", self.certified_ms),
-                self.outcome
-            ],
-        )
-    }
-
-    fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
-        Ok(Self {
-            epoch: row.get::<_, U64Column>(0)?.0,
-            leader: row.get(1)?,
-            round: row.get::<_, Option<U64Column>>(2)?.map(|column| column.0),
-            certified_ms: row.get::<_, U64Column>(3)?.0,
-            outcome: row.get(4)?,
-        })
-    }
-}
-
-impl sealed::Sealed for CycleRow {}
-impl HistoryRow for CycleRow {
-    const TABLE: &'static str = "cycles";
-    const COLUMNS: &'static str = "cycle_id, epoch, opener, hops, amount_msat, fee_msat, outcome, \
-        reason, planned_ms, done_ms";
-    const TIME: &'static str = "coalesce(done_ms, planned_ms)";
-
-    fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        insert_or_replace::<Self>(
-            connection,
-            params![
-                self.cycle_id,
-                U64Param("epoch", self.epoch),
-                self.opener,
-                U64Param("hops", self.hops),
-                U64Param("amount_msat", self.amount_msat),
-                U64Param("fee_msat", self.fee_msat),
-                self.outcome,
-                self.reason,
-                U64Param("planned_ms", self.planned_ms),
-                self.done_ms.map(|done_ms| U64Param("done_ms", done_ms)),
-            ],
-        )
-    }
-
-    fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
-        Ok(Self {
-            cycle_id: row.get(0)?,
-            epoch: row.get::<_, U64Column>(1)?.0,
-            opener: row.get(2)?,
-            hops: row.get::<_, U64Column>(3)?.0,
-            amount_msat: row.get::<_, U64Column>(4)?.0,
-            fee_msat: row.get::<_, U64Column>(5)?.0,
-            outcome: row.get(6)?,
-            reason: row.get(7)?,
-            planned_ms: row.get::<_, U64Column>(8)?.0,
-            done_ms: row.get::<_, Option<U64Column>>(9)?.map(|column| column.0),
-        })
-    }
-}
-
-impl sealed::Sealed for MoveRow {}
 impl HistoryRow for MoveRow {
     const TABLE: &'static str = "moves";
     const COLUMNS: &'static str =
@@ -316,7 +200,6 @@ impl FromSql for MoveKind {
     }
 }
 
-impl sealed::Sealed for PaymentRow {}
 impl HistoryRow for PaymentRow {
     const TABLE: &'static str = "payments";
     const COLUMNS: &'static str =
@@ -355,7 +238,6 @@ impl HistoryRow for PaymentRow {
     }
 }
 
-impl sealed::Sealed for ChannelSampleRow {}
 impl HistoryRow for ChannelSampleRow {
     const TABLE: &'static str = "channel_samples";
     const COLUMNS: &'static str = "channel, at_ms, local_msat, capacity_msat";
@@ -383,7 +265,6 @@ impl HistoryRow for ChannelSampleRow {
     }
 }
 
-impl sealed::Sealed for ChannelPeerRow {}
 impl HistoryRow for ChannelPeerRow {
     const TABLE: &'static str = "channel_peers";
     const COLUMNS: &'static str = "channel, peer, alias, seen_ms";
@@ -399,7 +280,6 @@ impl HistoryRow for ChannelPeerRow {
     }
 }
 
-impl sealed::Sealed for EventRow {}
 impl HistoryRow for EventRow {
     const TABLE: &'static str = "events";
     const COLUMNS: &'static str = "at_ms, kind, detail_json";

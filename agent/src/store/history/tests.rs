@@ -1,8 +1,7 @@
 //! Tests the history's rows, queries, migrations and pruning, and its errors for a damaged file.
 
 use crate::store::history::{
-    ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, MoveKind, MoveRow, PaymentRow,
-    SCHEMA_VERSION,
+    ChannelSampleRow, Direction, EventRow, MoveKind, MoveRow, PaymentRow, SCHEMA_VERSION,
 };
 use crate::store::history::{History, HistoryError};
 use std::os::unix::fs::PermissionsExt;
@@ -19,28 +18,13 @@ fn database() -> TempDatabase {
     TempDatabase { _dir: dir, path }
 }
 
-fn epoch(epoch: u64) -> EpochRow {
-    EpochRow {
-        epoch,
-        leader: Some(format!("node-{epoch}")),
-        round: Some(0),
-        certified_ms: epoch * 1000,
-        outcome: "certified".to_owned(),
-    }
-}
-
-fn cycle(id: &str, planned_ms: u64, done_ms: Option<u64>) -> CycleRow {
-    CycleRow {
-        cycle_id: id.to_owned(),
-        epoch: 3,
-        opener: "node-1".to_owned(),
-        hops: 4,
+fn committed(id: &str, started_ms: u64, done_ms: Option<u64>) -> PaymentRow {
+    PaymentRow {
         amount_msat: (1 << 60) + 1,
-        fee_msat: 17,
         outcome: "committed".to_owned(),
         reason: None,
-        planned_ms,
         done_ms,
+        ..payment(id, Direction::Sent, started_ms)
     }
 }
 
@@ -76,10 +60,7 @@ fn event(at_ms: u64) -> EventRow {
 fn every_kind_of_row_comes_back_as_it_went_in() {
     let database = database();
     let history = History::open(&database.path).unwrap();
-    let skipped = EpochRow { leader: None, round: None, ..epoch(2) };
-    history.insert(&epoch(1)).unwrap();
-    history.insert(&skipped).unwrap();
-    history.insert(&cycle("c1", 10, Some(20))).unwrap();
+
     history.insert(&sample("800000x4x0", 5)).unwrap();
     history.insert(&event(7)).unwrap();
     for (index, direction) in
@@ -87,8 +68,7 @@ fn every_kind_of_row_comes_back_as_it_went_in() {
     {
         history.insert(&payment(&format!("p{index}"), direction, index as u64)).unwrap();
     }
-    assert_eq!(history.last::<EpochRow>(10).unwrap(), [skipped, epoch(1)]);
-    assert_eq!(history.last::<CycleRow>(1).unwrap(), [cycle("c1", 10, Some(20))]);
+
     assert_eq!(history.last::<ChannelSampleRow>(1).unwrap(), [sample("800000x4x0", 5)]);
     assert_eq!(history.last::<EventRow>(1).unwrap(), [event(7)]);
     let payments = history.last::<PaymentRow>(2).unwrap();
@@ -100,57 +80,43 @@ fn every_kind_of_row_comes_back_as_it_went_in() {
 fn a_repeat_replaces_the_row_of_the_same_key() {
     let database = database();
     let history = History::open(&database.path).unwrap();
-    history.insert(&cycle("c1", 10, None)).unwrap();
-    history.insert(&cycle("c1", 10, Some(20))).unwrap();
-    assert_eq!(history.count::<CycleRow>().unwrap(), 1);
-    assert_eq!(history.last::<CycleRow>(9).unwrap()[0].done_ms, Some(20));
+    history.insert(&committed("c1", 10, None)).unwrap();
+    history.insert(&committed("c1", 10, Some(20))).unwrap();
+    assert_eq!(history.count::<PaymentRow>().unwrap(), 1);
+    assert_eq!(history.last::<PaymentRow>(9).unwrap()[0].done_ms, Some(20));
 }
 
 #[test]
 fn a_range_includes_its_start_and_excludes_its_end() {
     let database = database();
     let mut history = History::open(&database.path).unwrap();
-    let rows: Vec<EpochRow> = (1..=9).map(epoch).collect();
+    let rows: Vec<EventRow> = (1..=9).map(|second| event(second * 1000)).collect();
     history.insert_all(&rows).unwrap();
-    assert_eq!(history.range::<EpochRow>(3000..6000).unwrap(), rows[2..5]);
-    assert_eq!(history.range::<EpochRow>(0..u64::MAX).unwrap(), rows);
-    assert_eq!(history.range::<EpochRow>(6000..6000).unwrap(), []);
-    assert_eq!(history.last::<EpochRow>(0).unwrap(), []);
+    assert_eq!(history.range::<EventRow>(3000..6000).unwrap(), rows[2..5]);
+    assert_eq!(history.range::<EventRow>(0..u64::MAX).unwrap(), rows);
+    assert_eq!(history.range::<EventRow>(6000..6000).unwrap(), []);
+    assert_eq!(history.last::<EventRow>(0).unwrap(), []);
 }
 
 #[test]
-fn an_open_cycle_is_found_by_when_it_began() {
+fn an_open_payment_is_found_by_when_it_began() {
     let database = database();
     let history = History::open(&database.path).unwrap();
-    history.insert(&cycle("done", 10, Some(50))).unwrap();
-    history.insert(&cycle("open", 30, None)).unwrap();
-    assert_eq!(history.range::<CycleRow>(20..40).unwrap(), [cycle("open", 30, None)]);
-    assert_eq!(history.last::<CycleRow>(1).unwrap(), [cycle("done", 10, Some(50))]);
-}
-
-#[test]
-fn samples_are_found_by_channel_and_time() {
-    let database = database();
-    let history = History::open(&database.path).unwrap();
-    for at_ms in 0..10 {
-        history.insert(&sample("1x1x0", at_ms)).unwrap();
-        history.insert(&sample("2x2x0", at_ms)).unwrap();
-    }
-    let found = history.channel_samples("2x2x0", 4..6).unwrap();
-    assert_eq!(found, [sample("2x2x0", 4), sample("2x2x0", 5)]);
-    assert!(history.channel_samples("'; DROP TABLE epochs; --", 0..9).unwrap().is_empty());
-    assert_eq!(history.count::<EpochRow>().unwrap(), 0);
+    history.insert(&committed("done", 10, Some(50))).unwrap();
+    history.insert(&committed("open", 30, None)).unwrap();
+    assert_eq!(history.range::<PaymentRow>(20..40).unwrap(), [committed("open", 30, None)]);
+    assert_eq!(history.last::<PaymentRow>(1).unwrap(), [committed("done", 10, Some(50))]);
 }
 
 #[test]
 fn an_operator_can_ask_in_sql() {
     let database = database();
     let history = History::open(&database.path).unwrap();
-    history.insert(&cycle("c1", 10, Some(20))).unwrap();
+    history.insert(&committed("c1", 10, Some(20))).unwrap();
     history.insert(&event(7)).unwrap();
     let sql = rusqlite::Connection::open(&database.path).unwrap();
     let moved: i64 = sql
-        .query_row("SELECT sum(amount_msat) FROM cycles WHERE outcome = 'committed'", [], |row| {
+        .query_row("SELECT sum(amount_msat) FROM payments WHERE outcome = 'committed'", [], |row| {
             row.get(0)
         })
         .unwrap();
@@ -164,16 +130,20 @@ fn an_operator_can_ask_in_sql() {
 fn prune_deletes_what_is_older_in_every_table() {
     let database = database();
     let mut history = History::open(&database.path).unwrap();
-    history.insert(&epoch(1)).unwrap();
-    history.insert(&epoch(2)).unwrap();
-    history.insert(&cycle("old", 10, Some(1999))).unwrap();
-    history.insert(&cycle("long", 10, Some(2000))).unwrap();
+    let sql = rusqlite::Connection::open(&database.path).unwrap();
+    sql.execute_batch(
+        "INSERT INTO epochs VALUES (1, NULL, NULL, 1999, ''), (2, NULL, NULL, 2000, '');
+         INSERT INTO cycles VALUES ('old', 1, '', 3, 1, 0, '', NULL, 10, NULL);",
+    )
+    .unwrap();
+    history.insert(&committed("old", 10, Some(1999))).unwrap();
+    history.insert(&committed("long", 10, Some(2000))).unwrap();
     history.insert(&payment("p", Direction::Sent, 5)).unwrap();
     history.insert(&sample("1x1x0", 1)).unwrap();
     history.insert(&event(1)).unwrap();
-    assert_eq!(history.prune(2000).unwrap(), 5);
-    assert_eq!(history.last::<EpochRow>(9).unwrap(), [epoch(2)]);
-    assert_eq!(history.last::<CycleRow>(9).unwrap().len(), 1);
+    assert_eq!(history.prune(2000).unwrap(), 6);
+    assert_eq!(sql.query_row("SELECT epoch FROM epochs", [], |row| row.get(0)), Ok(2));
+    assert_eq!(history.last::<PaymentRow>(9).unwrap().len(), 1);
     assert_eq!(history.prune(2000).unwrap(), 0);
 }
 
@@ -182,9 +152,8 @@ fn rows_survive_a_reopen_and_the_schema_is_made_once() {
     let database = database();
     for n in 1..=3 {
         let history = History::open(&database.path).unwrap();
-        history.insert(&epoch(n)).unwrap();
-        assert_eq!(history.count::<EpochRow>().unwrap(), n);
-        history.check().unwrap();
+        history.insert(&event(n)).unwrap();
+        assert_eq!(history.count::<EventRow>().unwrap(), n);
     }
     let sql = rusqlite::Connection::open(&database.path).unwrap();
     let version: i64 = sql.pragma_query_value(None, "user_version", |row| row.get(0)).unwrap();
@@ -195,10 +164,10 @@ fn rows_survive_a_reopen_and_the_schema_is_made_once() {
 fn an_amount_that_does_not_fit_is_refused_and_not_changed() {
     let database = database();
     let mut history = History::open(&database.path).unwrap();
-    let huge = CycleRow { amount_msat: u64::MAX, ..cycle("huge", 1, None) };
-    let error = history.insert_all(&[cycle("fits", 1, None), huge]).unwrap_err();
+    let huge = PaymentRow { amount_msat: u64::MAX, ..committed("huge", 1, None) };
+    let error = history.insert_all(&[committed("fits", 1, None), huge]).unwrap_err();
     assert!(matches!(error, HistoryError::OutOfRange { column: "amount_msat", .. }), "{error}");
-    assert_eq!(history.count::<CycleRow>().unwrap(), 0, "all or none");
+    assert_eq!(history.count::<PaymentRow>().unwrap(), 0, "all or none");
 }
 
 #[test]
@@ -207,10 +176,10 @@ fn a_reader_sees_rows_while_the_writer_goes_on() {
     let history = History::open(&database.path).unwrap();
     let reader = History::open_read_only(&database.path).unwrap();
     for n in 1..=50 {
-        history.insert(&epoch(n)).unwrap();
-        assert_eq!(reader.count::<EpochRow>().unwrap(), n);
+        history.insert(&event(n)).unwrap();
+        assert_eq!(reader.count::<EventRow>().unwrap(), n);
     }
-    let refused = reader.insert(&epoch(99)).unwrap_err();
+    let refused = reader.insert(&event(99)).unwrap_err();
     assert!(matches!(refused, HistoryError::Database { .. }), "{refused}");
 }
 
@@ -235,18 +204,19 @@ fn a_file_that_is_not_a_database_is_refused_with_advice() {
 }
 
 #[test]
-fn damage_inside_the_file_is_found_by_the_check() {
+fn damage_inside_the_file_is_reported_by_a_query() {
     let database = database();
     {
         let mut history = History::open(&database.path).unwrap();
-        history.insert_all(&(1..=2000).map(epoch).collect::<Vec<_>>()).unwrap();
+        history.insert_all(&(1..=2000).map(event).collect::<Vec<_>>()).unwrap();
     }
     let mut bytes = std::fs::read(&database.path).unwrap();
     let start = bytes.len() / 2 / 4096 * 4096;
     let end = bytes.len();
     bytes[start..end.min(start + 8192)].fill(0xA5);
     std::fs::write(&database.path, bytes).unwrap();
-    let outcome = History::open(&database.path).and_then(|history| history.check());
+    let outcome =
+        History::open(&database.path).and_then(|history| history.range::<EventRow>(0..u64::MAX));
     assert!(matches!(outcome, Err(HistoryError::Corrupt { .. })), "{outcome:?}");
 }
 
@@ -254,7 +224,7 @@ fn damage_inside_the_file_is_found_by_the_check() {
 fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
     let database = database();
     let history = History::open(&database.path).unwrap();
-    history.insert(&epoch(1)).unwrap();
+    history.insert(&event(1)).unwrap();
     drop(history);
     // The tables of version 1: everything but moves and peers.
     let sql = rusqlite::Connection::open(&database.path).unwrap();
@@ -274,7 +244,7 @@ fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
     history.insert(&moved).unwrap();
     assert_eq!(history.range::<MoveRow>(0..10).unwrap(), [moved]);
     assert_eq!(history.count::<crate::store::history::ChannelPeerRow>().unwrap(), 0);
-    assert_eq!(history.count::<EpochRow>().unwrap(), 1);
+    assert_eq!(history.count::<EventRow>().unwrap(), 1);
 }
 
 #[test]
@@ -294,7 +264,7 @@ fn a_database_of_a_newer_version_is_refused() {
 fn only_the_owner_can_read_the_database_and_its_side_files() {
     let database = database();
     let history = History::open(&database.path).unwrap();
-    history.insert(&epoch(1)).unwrap();
+    history.insert(&event(1)).unwrap();
     let mut seen = 0;
     for entry in std::fs::read_dir(database.path.parent().unwrap()).unwrap() {
         let mode = entry.unwrap().metadata().unwrap().permissions().mode() & 0o777;

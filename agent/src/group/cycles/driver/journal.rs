@@ -1,7 +1,7 @@
 //! The journal of consents, payments and rebates. It outlives membership of any one group.
 
 use crate::disk::RealDisk;
-use crate::journal::{JournalError, OpenOptions};
+use crate::journal::{AppendLog, JournalError, OpenOptions};
 use debal_protocol::cycles::{CreditLimits, Member, Record};
 use debal_types::{NodeKey, Reject};
 use std::fs::DirBuilder;
@@ -10,8 +10,6 @@ use std::path::PathBuf;
 
 /// The salt of the checksums. It is a constant, because the agent need not have an identity.
 const ID: [u8; 16] = *b"debal cycles  v1";
-/// A snapshot replaces the journal at this size.
-const SEGMENT_BYTES: u64 = 16 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -27,7 +25,7 @@ pub(crate) enum Error {
 /// none.
 pub(crate) struct CycleJournal {
     path: PathBuf,
-    open: Option<crate::journal::AppendLog>,
+    open: Option<AppendLog>,
 }
 
 impl CycleJournal {
@@ -41,9 +39,8 @@ impl CycleJournal {
     fn create_or_read(&mut self) -> Result<Vec<Record>, Error> {
         let io = |source| Error::Io { path: self.path.clone(), source };
         DirBuilder::new().recursive(true).mode(0o700).create(&self.path).map_err(io)?;
-        let options = OpenOptions { segment_bytes: SEGMENT_BYTES, ..OpenOptions::new(ID).create() };
-        let (journal, recovered) =
-            crate::journal::AppendLog::open(RealDisk::new(&self.path).map_err(io)?, options)?;
+        let disk = RealDisk::new(&self.path).map_err(io)?;
+        let (journal, recovered) = AppendLog::open(disk, OpenOptions::new(ID))?;
         self.open = Some(journal);
         Ok(recovered.records.iter().map(|bytes| Record::decode(bytes)).collect::<Result<_, _>>()?)
     }

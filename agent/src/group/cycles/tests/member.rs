@@ -115,6 +115,7 @@ pub(super) struct Published {
 }
 
 /// The other members. They outlast a restart of the agent.
+#[derive(Clone)]
 pub(super) struct Group {
     epoch: u64,
     books: [PrivateChannelBook; 2],

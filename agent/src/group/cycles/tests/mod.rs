@@ -10,8 +10,9 @@ use crate::config::{SettingsFile, Sources, channels, table};
 use debal_tests::cln_fake::{Fake, Fault};
 use futures::future::join_all;
 use limits::{Limit, Row, WITHOUT_LIMIT, rows};
-use member::{Agent, Group, Peer, member_list, start_node};
+use member::{Agent, Group, Peer, Published, member_list, start_node};
 use std::collections::BTreeSet;
+use std::path::Path;
 
 /// The ways to change a setting. All but the first take a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,18 +42,25 @@ impl Operator {
 
         let sources = Sources { file: Some(file), ..Sources::default() };
         let operator = Self { sources, group: Group::new(), directory, node };
-        operator.set("rebalancing.mode", "act");
-        operator.set("rebalancing.goal", "balance");
-        operator.set("rebalancing.goal_scope", "all");
-        operator.set("group.members", &member_list(&Peer::MEMBERS));
-        operator.set("group.trusted_band", "0.5");
-        operator.set("group.private_channels", "true");
-        operator.set("group.share_demand", "true");
+        operator.set_all(&[
+            ("rebalancing.mode", "act"),
+            ("rebalancing.goal", "balance"),
+            ("rebalancing.goal_scope", "all"),
+            ("group.members", &member_list(&Peer::MEMBERS)),
+            ("group.trusted_band", "0.5"),
+            ("group.private_channels", "true"),
+            ("group.share_demand", "true"),
+        ]);
         operator
     }
 
     fn set(&self, key: &str, value: &str) {
-        let changes = [(key.to_owned(), Some(value.to_owned()))].into();
+        self.set_all(&[(key, value)]);
+    }
+
+    fn set_all(&self, settings: &[(&str, &str)]) {
+        let change = |&(key, value): &(&str, &str)| (key.to_owned(), Some(value.to_owned()));
+        let changes = settings.iter().map(change).collect();
         SettingsFile::new(self.sources.clone()).set(&changes).unwrap();
     }
 
@@ -63,37 +71,77 @@ impl Operator {
         agent
     }
 
-    async fn change(&mut self, mut agent: Agent, row: &Row, change: Change) -> Agent {
+    /// Starts the agent with a row's setting, or changes the setting while it runs.
+    async fn start_with(&mut self, row: &Row, change: Change) -> Agent {
         let Row { key, value, .. } = row;
-        if change == Change::Reload {
-            self.set(key, value);
-            agent.run_until(&mut self.group, key, |agent, _| agent.has_reloaded()).await;
-            let withdrawal = format!("{key}: the end of this epoch's offers");
-            agent.run_until(&mut self.group, &withdrawal, |agent, _| !agent.has_offers()).await;
-            return agent;
-        }
-
-        agent.stop().await;
         match change {
+            Change::Reload => return self.start_and_reload(key, value).await,
+            Change::File => self.set(key, value),
             Change::Variable => {
                 self.sources.environment.push((table::find(key).unwrap().variable(), value.clone()))
             }
             Change::Flag => self.sources.flags.push(format!("{key}={value}")),
-            Change::File | Change::Reload => self.set(key, value),
         }
         Agent::start(&self.sources, &self.group)
+    }
+
+    async fn start_and_reload(&mut self, key: &str, value: &str) -> Agent {
+        let mut agent = self.start().await;
+        self.set(key, value);
+        agent.run_until(&mut self.group, key, |agent, _| agent.has_reloaded()).await;
+
+        let withdrawal = format!("{key}: the end of this epoch's offers");
+        agent.run_until(&mut self.group, &withdrawal, |agent, _| !agent.has_offers()).await;
+        agent
+    }
+}
+
+/// A member that has run without any row's setting, and has stopped. Every case continues from it.
+struct Baseline {
+    operator: Operator,
+    published: Vec<Published>,
+}
+
+impl Baseline {
+    async fn run() -> Self {
+        let mut operator = Operator::new();
+        let mut agent = Agent::start(&operator.sources, &operator.group);
+        agent.pay_rebate_fees(10);
+        let published = agent.observe(&mut operator.group, 2, "the baseline").await;
+        agent.stop().await;
+        Self { operator, published }
+    }
+
+    /// Returns a member with the same stored state and group, but with a node of its own.
+    fn copy(&self) -> Operator {
+        let copy = Operator { group: self.operator.group.clone(), ..Operator::new() };
+        for entry in self.operator.directory.path().read_dir().unwrap() {
+            let from = entry.unwrap().path();
+            copy_state_file(&from, &copy.directory.path().join(from.file_name().unwrap()));
+        }
+        copy
+    }
+}
+
+fn copy_state_file(from: &Path, to: &Path) {
+    match from.extension().and_then(|extension| extension.to_str()) {
+        Some("json") => drop(std::fs::copy(from, to).unwrap()),
+        // A plain copy would miss the rows in the write-ahead log.
+        Some("sqlite") => {
+            let database = rusqlite::Connection::open(from).unwrap();
+            database.execute("VACUUM INTO ?1", [to.to_str()]).unwrap();
+        }
+        _ => {}
     }
 }
 
 /// Returns the limits of a row that do not bind.
-async fn failures(row: &Row, change: Change) -> Vec<String> {
+async fn failures(baseline: &Baseline, row: &Row, change: Change) -> Vec<String> {
     let case = format!("{} = {} by {change:?}", row.key, row.value);
-    let mut operator = Operator::new();
-    let mut agent = Agent::start(&operator.sources, &operator.group);
-    agent.pay_rebate_fees(10);
-    let before = agent.observe(&mut operator.group, 2, &case).await;
+    let before = &baseline.published;
 
-    let mut agent = operator.change(agent, row, change).await;
+    let mut operator = baseline.copy();
+    let mut agent = operator.start_with(row, change).await;
     let private = if row.limits.contains(&Limit::NoPrivateChannels) { 0 } else { 2 };
     let after = agent.observe(&mut operator.group, private, &case).await;
     agent.stop().await;
@@ -113,6 +161,7 @@ async fn failures(row: &Row, change: Change) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_limit_binds_summaries_offers_loans_refreshes_and_private_channels() {
     let rows = rows();
+    let baseline = &Baseline::run().await;
     // Each agent has about 30 open files, and the usual limit is 1,024.
     let agents = &tokio::sync::Semaphore::new(20);
     let mut cases = Vec::new();
@@ -129,7 +178,7 @@ async fn every_limit_binds_summaries_offers_loans_refreshes_and_private_channels
         {
             cases.push(async move {
                 let _running = agents.acquire().await;
-                failures(row, change).await
+                failures(baseline, row, change).await
             });
         }
     }

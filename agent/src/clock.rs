@@ -29,14 +29,8 @@ impl Clock {
 /// Unix time in milliseconds.
 #[must_use]
 pub fn unix_ms() -> u64 {
-    unix_us() / 1_000
-}
-
-/// Unix time in microseconds, to compare arrival times of agents on one machine.
-#[must_use]
-pub(crate) fn unix_us() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)
+    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Formats Unix milliseconds as `2026-12-18 16:05:09`, in UTC.

@@ -93,8 +93,8 @@ impl ApiError {
     }
 
     /// Creates the error for an invalid request.
-    pub fn invalid(message: impl Into<String>) -> Self {
-        Self::new("invalid", message)
+    pub fn invalid(error: impl std::fmt::Display) -> Self {
+        Self::new("invalid", error.to_string())
     }
 
     pub(crate) fn failed(error: impl std::fmt::Display) -> Self {
@@ -104,10 +104,4 @@ impl ApiError {
     pub(crate) fn unknown_channel(channel: ChannelId) -> Self {
         Self::new("not_found", format!("unknown channel {channel}; `debal status` lists all"))
     }
-}
-
-/// The error for a request that needs a Lightning node, if none is configured.
-pub(crate) fn no_node() -> ApiError {
-    let text = "this agent has no Lightning node; set lightning.lnddir or lightning.cln_rpc";
-    ApiError::new("unsupported", text)
 }

@@ -78,6 +78,7 @@ mod node;
 mod shutdown;
 mod store;
 mod supervisor;
+mod sync;
 mod task;
 mod web;
 

@@ -4,6 +4,7 @@
 //! recovers from the journals.
 
 use crate::events::{AGENT_FAILED, Feed, TASK_FAILED, report};
+use crate::sync::lock;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::any::Any;
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -182,17 +183,13 @@ impl Supervisor {
         }
     }
 
-    fn heartbeats(&self) -> MutexGuard<'_, BTreeSet<(Task, Instant)>> {
-        self.0.heartbeats.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn with_heartbeat<T>(&self, task: Task, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         std::future::poll_fn(|context| {
             let heartbeat = (task, Instant::now());
-            self.heartbeats().insert(heartbeat);
+            lock(&self.0.heartbeats).insert(heartbeat);
             let progress = work.as_mut().poll(context);
-            self.heartbeats().remove(&heartbeat);
+            lock(&self.0.heartbeats).remove(&heartbeat);
             progress
         })
         .await
@@ -204,7 +201,7 @@ impl Supervisor {
     }
 
     fn hanging_task_at(&self, now: Instant) -> Option<String> {
-        let heartbeats = self.heartbeats();
+        let heartbeats = lock(&self.0.heartbeats);
         let (task, _) = heartbeats.iter().find(|(task, resumed)| {
             task.is_core() && *task != Task::Manager && now.duration_since(*resumed) > HANGS_AFTER
         })?;

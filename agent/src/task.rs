@@ -1,4 +1,4 @@
-//! Spawns short-lived tasks. Long-lived ones belong to the supervisor.
+//! Runs short-lived tasks. Long-lived ones belong to the supervisor.
 //!
 //! Tokio compiles its task machinery again for every type that it is given, which made up a fifth
 //! of this crate's functions. Boxing leaves one copy per result type, for one allocation per task.
@@ -18,4 +18,9 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
     tokio::task::spawn_blocking::<Box<dyn FnOnce() -> T + Send>, T>(Box::new(work))
+}
+
+/// Runs a future to its end, on a new runtime in the current thread.
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> std::io::Result<T> {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(future))
 }

@@ -2,12 +2,12 @@
 
 use super::history::{self, Result};
 use super::line::bad_request;
-use super::{ApiError, DaemonApi, common, dashboard};
+use super::{ApiError, DaemonApi, dashboard};
 use crate::config::RingName;
+use crate::events;
 use crate::liquidity::manual::Order;
 use crate::liquidity::{overdue_message, wait_for_queue};
 use crate::store::DataDir;
-use crate::{events, group};
 use debal_web::ControlRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl DaemonApi {
             Drain { on } => Ok(self.drain(on)),
             Stop => Ok(self.request_stop()),
             TestMessage => self.test_message().await,
-            WebLink { at } => common::web_link(self.door.as_ref(), at.as_deref()),
+            WebLink { at } => self.web_link(at.as_deref()),
 
             Approvals => Ok(json!(manager.proposals())),
             Approve { id } => self.decide(&id, true),
@@ -92,29 +92,7 @@ impl DaemonApi {
     /// Answers the requests that can name one of the node's groups.
     async fn dispatch_in_group(&self, request: ControlRequest) -> Result {
         use ControlRequest::*;
-        let execute = async |name: Option<String>, request: group::Request| {
-            self.group.answer_in(name.as_deref(), request).await
-        };
-
         match request {
-            GroupCreate { group, name, epoch_ms } => {
-                execute(group, group::Request::Create { name, epoch_ms }).await
-            }
-            GroupInvite { group, expires_in_s, addresses } => {
-                execute(group, group::Request::Invite { expires_in_s, addresses }).await
-            }
-            GroupJoin { group, invitation } => {
-                execute(group, group::Request::Join { invitation: invitation.0 }).await
-            }
-            GroupPromote { group, member } => {
-                execute(group, group::Request::Promote { member }).await
-            }
-            GroupRemove { group, member } => {
-                execute(group, group::Request::Remove { member }).await
-            }
-            GroupLeave { group } => execute(group, group::Request::Leave {}).await,
-            GroupRejoin { group } => execute(group, group::Request::Rejoin {}).await,
-
             GroupCheck { group, invitation } => {
                 let invitation = invitation.as_ref().map(|text| text.0.as_str());
                 self.admin.check_group(group.as_deref(), invitation).await
@@ -128,7 +106,7 @@ impl DaemonApi {
             GroupTrust { group, member, revoke } => {
                 self.groups().set_trust(group.as_deref(), member, revoke)
             }
-            _ => Err(bad_request("this agent has no handler for the request")),
+            request => self.group.answer(request).await,
         }
     }
 
@@ -173,8 +151,29 @@ impl DaemonApi {
         json!({})
     }
 
+    /// Sends a test message to every configured service.
     async fn test_message(&self) -> Result {
         let notifier = self.notifier.borrow().clone();
-        common::test_message(notifier.as_ref()).await
+        let Some(notifier) = notifier else {
+            let text = "no notification service is configured; see docs/guide/notifications.md";
+            return Err(ApiError::new("unsupported", text));
+        };
+
+        let mut errors = Vec::new();
+        for (service, result) in notifier.test().await {
+            errors.extend(result.err().map(|error| format!("{service}: {error}")));
+        }
+        if !errors.is_empty() {
+            return Err(ApiError::failed(errors.join("; ")));
+        }
+        Ok(json!({ "sent": notifier.services() }))
+    }
+
+    fn web_link(&self, at: Option<&str>) -> Result {
+        let Some(links) = &self.login_links else {
+            let text = "the dashboard is disabled; start the agent with --web, or set web.listen";
+            return Err(ApiError::new("unsupported", text));
+        };
+        Ok(json!({ "link": links.link(at).map_err(ApiError::failed)? }))
     }
 }

@@ -1,17 +1,17 @@
 //! The daemon's state and operations, as the control socket and the library reach them.
 
-use super::common;
 use super::groups::Groups;
-use super::{Admin, ApiError, serve};
+use super::{Admin, ApiError, channel_id, serve};
 use crate::events::{self, Feed};
 use crate::group::{Memberships, cycles};
-use crate::liquidity::{LiquidityService, now_s};
+use crate::liquidity::LiquidityService;
 use crate::store::DataDir;
-use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
 use debal_liquidity::status::{Explanation, GroupStatus, Status};
+use debal_rebalance::search::names::Names;
+use debal_types::ChannelId;
 use debal_web::LoginLinks;
 use debal_web::notify::Notifier;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::UnixListener;
@@ -31,7 +31,7 @@ pub(crate) struct DaemonApi {
     pub(crate) earlier_events: Vec<Value>,
     pub(crate) directory: PathBuf,
     /// Makes login links, if the dashboard is served.
-    pub(crate) door: Option<LoginLinks>,
+    pub(crate) login_links: Option<LoginLinks>,
     /// Sends notifications, if any service is configured.
     pub(crate) notifier: watch::Receiver<Option<Notifier>>,
     /// Becomes true when the operator requests a stop.
@@ -77,7 +77,7 @@ impl DaemonApi {
     }
 
     pub(super) async fn why(&self, channel: &str) -> Result<Explanation, ApiError> {
-        let id = common::channel_named(&self.manager, channel).await?;
+        let id = channel_named(&self.manager, channel).await?;
         let mut explained =
             self.manager.explain(id).ok_or_else(|| ApiError::unknown_channel(id))?;
 
@@ -110,7 +110,7 @@ impl DaemonApi {
             status.new_telegram_chat = notifier.new_telegram_chat();
         }
         status.pid = std::process::id();
-        status.rss_bytes = common::rss_bytes();
+        status.rss_bytes = rss_bytes();
         status
     }
 
@@ -129,44 +129,39 @@ impl DaemonApi {
     pub(crate) async fn status(&self) -> Status {
         self.status_in(self.group.statuses().await)
     }
+}
 
-    /// Approves or declines a proposal. Declining advice dismisses it.
-    pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
-        // Reading a roster would need a wait, so the only dismissible item that depends on one is
-        // always assumed to exist.
-        let groups = self.groups().without_rosters();
-        let mut of_rosters = vec![third_voter_item()];
-        of_rosters.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));
-
-        let mut items = self.status_in(groups).todo.into_iter().chain(of_rosters);
-        let item = items.find(|item| item.id == id);
-        let mut answer = match &item {
-            Some(item) if item.dismissible && !approve => {
-                DataDir::new(&self.directory).dismiss(id, now_s()).map_err(ApiError::failed)?;
-                let text = format!("Dismissed for {DISMISSED_DAYS} days: {}", item.title);
-                events::report(&self.feed, "dismissed", text);
-                json!({ "id": id, "kind": "advice", "what": item.title, "approved": false })
-            }
-            Some(TodoItem { remedy: Remedy::ApproveSwapRetry { warning, .. }, title, .. }) => {
-                let approvals = self.manager.approvals();
-                approvals
-                    .update(|book| book.capacity.approve_retry(warning))
-                    .map_err(ApiError::failed)?;
-                approvals.wake();
-                json!({ "id": id, "kind": "swap_retry", "what": title, "approved": true })
-            }
-            Some(item) if self.cycles.policy.decide_rebate(id, approve) => {
-                json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })
-            }
-            _ => {
-                let answer = common::decide(&self.manager, id, approve)?;
-                let verb = if approve { "Approved" } else { "Declined" };
-                let what = answer["what"].as_str().unwrap_or(id);
-                events::report(&self.feed, "decided", format!("{verb}: {what}"));
-                answer
-            }
-        };
-        answer["title"] = json!(item.map(|item| item.title));
-        Ok(answer)
+/// Resolves a channel argument: its id, alias id or channel point, or a peer with one channel.
+async fn channel_named(manager: &LiquidityService, word: &str) -> Result<ChannelId, ApiError> {
+    let id = channel_id(word);
+    let channels = manager.approvals().current_channels(|_| true);
+    if channels.is_empty() {
+        return id;
     }
+    if id.as_ref().is_ok_and(|id| channels.iter().any(|channel| channel.id == id.0)) {
+        return id;
+    }
+    let names = Names::new(&[], &channels).with_aliases(&manager.manual().channel_aliases().await);
+    let found = match names.channels(word, &channels) {
+        Ok(found) => found,
+        // The caller reports an id that belongs to no channel.
+        Err(_) if id.is_ok() => return id,
+        Err(failure) => return Err(ApiError::invalid(failure.message)),
+    };
+    match found.as_slice() {
+        [] => id,
+        [one] => Ok(ChannelId(*one)),
+        several => {
+            let ids: Vec<String> = several.iter().map(|id| ChannelId(*id).to_string()).collect();
+            Err(ApiError::invalid(format!("{word:?} has several channels: {}", ids.join(", "))))
+        }
+    }
+}
+
+/// The resident memory of this process in bytes, or 0 if the system does not report it.
+fn rss_bytes() -> u64 {
+    const PAGE_BYTES: u64 = 4_096;
+    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let pages = statm.split_whitespace().nth(1).and_then(|pages| pages.parse::<u64>().ok());
+    pages.unwrap_or(0).saturating_mul(PAGE_BYTES)
 }

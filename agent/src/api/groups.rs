@@ -3,8 +3,9 @@
 //! With several groups, the top-level fields describe the oldest.
 
 use super::history::Result;
-use crate::group::{Membership, Memberships, Request, cycles};
+use crate::group::{Membership, Memberships, cycles};
 use debal_liquidity::status::GroupStatus;
+use debal_web::ControlRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ impl Groups<'_> {
     }
 
     pub(super) async fn status(&self, name: Option<&str>) -> Result {
-        let mut status = self.memberships.answer_in(name, Request::Status {}).await?;
+        let request = ControlRequest::GroupStatus { group: name.map(str::to_owned) };
+        let mut status = self.memberships.answer(request).await?;
         status["groups"] = json!(self.memberships.statuses().await);
         Ok(status)
     }

@@ -197,12 +197,11 @@ pub(super) async fn fee_changes(directory: &Path) -> Result {
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let done = task::spawn_blocking(work).await;
-    done.map_err(|error| ApiError::new("failed", error.to_string()))?
+    task::spawn_blocking(work).await.map_err(ApiError::failed)?
 }
 
 impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
-        Self::new("failed", error.to_string())
+        Self::failed(error)
     }
 }

@@ -15,12 +15,10 @@ pub(crate) fn find_invitation(pasted: &str) -> Result<Invitation, ApiError> {
         let ends = rest.match_indices(|letter: char| !letter.is_ascii_alphanumeric());
         ends.filter_map(|(end, _)| rest.get(..end)).chain([rest]).take(PASTED_WORDS_MAX)
     });
-    match candidates.find_map(|candidate| candidate.parse().ok()) {
-        Some(invitation) => Ok(invitation),
-        None => {
-            let from_prefix = lower.find("debal1").and_then(|at| lower.get(at..));
-            let parsed = from_prefix.unwrap_or(pasted).parse::<Invitation>();
-            parsed.map_err(|error| ApiError::invalid(error.to_string()))
-        }
+    if let Some(invitation) = candidates.find_map(|candidate| candidate.parse().ok()) {
+        return Ok(invitation);
     }
+
+    let from_prefix = lower.find("debal1").and_then(|at| lower.get(at..));
+    from_prefix.unwrap_or(pasted).parse().map_err(ApiError::invalid)
 }

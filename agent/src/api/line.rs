@@ -35,8 +35,8 @@ fn parse_request(mut object: Map<String, Value>) -> Result<ControlRequest, ApiEr
     let group = Option::<String>::deserialize(group).map_err(bad_request)?;
 
     let mut request = ControlRequest::deserialize(Value::Object(object)).map_err(bad_request)?;
-    if let Some(name) = group {
-        request.set_group(&name).map_err(bad_request)?;
+    if group.is_some() {
+        *request.group_mut().ok_or_else(|| bad_request("this request takes no group"))? = group;
     }
     Ok(request)
 }
@@ -52,7 +52,7 @@ pub(super) fn answer_line(id: u64, answer: Result<Value, ApiError>) -> String {
 }
 
 pub(crate) fn channel_id(text: &str) -> Result<ChannelId, ApiError> {
-    text.parse().map_err(|error| ApiError::invalid(format!("{error}")))
+    text.parse().map_err(ApiError::invalid)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 mod admin;
 mod answer;
-pub(crate) mod common;
+mod approvals;
 mod daemon;
 mod dashboard;
 mod groups;

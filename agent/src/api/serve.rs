@@ -16,7 +16,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 
@@ -134,25 +134,14 @@ enum Line {
     TooLong,
 }
 
-/// Reads a line, and never buffers more than `MAX_LINE_BYTES`.
+/// Reads a line, and stops one byte after `MAX_LINE_BYTES`.
 async fn read_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Line> {
     let mut line = Vec::new();
-    loop {
-        let chunk = reader.fill_buf().await?;
-        if chunk.is_empty() {
-            return Ok(if line.is_empty() { Line::End } else { Line::Text(line) });
-        }
-        let end = chunk.iter().position(|byte| *byte == b'\n');
-        let taken = end.unwrap_or(chunk.len());
-        if line.len().saturating_add(taken) > MAX_LINE_BYTES {
-            return Ok(Line::TooLong);
-        }
-        line.extend_from_slice(chunk.get(..taken).unwrap_or_default());
-        reader.consume(end.map_or(taken, |end| end + 1));
-        if end.is_some() {
-            return Ok(Line::Text(line));
-        }
+    if reader.take(MAX_LINE_BYTES as u64 + 1).read_until(b'\n', &mut line).await? == 0 {
+        return Ok(Line::End);
     }
+    line.pop_if(|byte| *byte == b'\n');
+    Ok(if line.len() > MAX_LINE_BYTES { Line::TooLong } else { Line::Text(line) })
 }
 
 #[cfg(test)]

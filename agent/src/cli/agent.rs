@@ -115,8 +115,7 @@ fn initialize(args: &Args) -> Result<PathBuf, Failure> {
     }
 
     let config = config.unwrap_or_else(|| directory.join(CONFIG_NAME));
-    crate::init::create_if_new(&directory, &config)
-        .map_err(|error| Failure::failed(error.to_string()))?;
+    crate::init::create_if_new(&directory, &config).map_err(Failure::failed)?;
     Ok(config)
 }
 
@@ -129,14 +128,13 @@ pub(crate) struct Launch {
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::invalid(error.to_string())
+        Self::invalid(error)
     }
 }
 
 impl From<StartError> for Failure {
     fn from(error: StartError) -> Self {
-        let message = error.to_string();
-        if error.is_input() { Self::invalid(message) } else { Self::failed(message) }
+        if error.is_input() { Self::invalid(error) } else { Self::failed(error) }
     }
 }
 
@@ -227,9 +225,9 @@ impl Launch {
 
     /// The parts of the rule file that this configuration leaves without effect.
     fn fee_warnings(&self, node: &NodeAccess) -> Vec<String> {
-        let Some(fees) = &self.config.fees else { return Vec::new() };
+        let Some(rules) = &self.config.fee_rules else { return Vec::new() };
         let mode = self.liquidity.mode().unwrap_or_default();
-        match debal_fees_manager::cli::read_rule_file(&fees.rules) {
+        match debal_fees_manager::cli::read_rule_file(rules) {
             Ok(file) => keys_not_in_force(&file.rules, &self.liquidity.fee_options, mode, node),
             Err(why) => vec![format!("Fee rules: none is in force: {why}")],
         }
@@ -269,7 +267,7 @@ impl Launch {
     pub(super) async fn run_daemon(&self) -> Result<(), Failure> {
         // With neither a node nor an identity, the exit code is 1.
         if !DataDir::new(&self.config.data_dir).has_identity() {
-            configured_node(&self.config).map_err(|error| Failure::failed(error.to_string()))?;
+            configured_node(&self.config).map_err(Failure::failed)?;
         }
 
         let directory = DataDir::new(&self.config.data_dir);
@@ -280,7 +278,7 @@ impl Launch {
         } else if let Some(fault) = full_disk(directory.path()) {
             self.report_full_disk(&directory, &fault.text).await;
         }
-        started?.run().await.map_err(|error| Failure::failed(error.to_string()))
+        started?.run().await.map_err(Failure::failed)
     }
 
     /// Sends one alarm, although a service manager repeats the start every few seconds.
@@ -326,8 +324,7 @@ fn needs_data_dir(sources: &Sources) -> bool {
 
 /// The dashboard's configured address, or else the default.
 fn dashboard_address(file: Option<&Path>) -> String {
-    let environment = std::env::vars().collect();
-    let sources = Sources { file: file.map(Path::to_owned), environment, flags: Vec::new() };
+    let sources = Sources::with_environment(file.map(Path::to_owned));
     let named = AgentConfig::load(sources).ok().and_then(|config| config.web);
     named.map_or_else(|| "127.0.0.1:8088".to_owned(), |web| web.listen.to_string())
 }

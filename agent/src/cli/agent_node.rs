@@ -52,9 +52,7 @@ impl FoundAgent {
     }
 
     pub(super) fn configuration(&self) -> Option<AgentConfig> {
-        let file = Some(self.directory.join(CONFIG_NAME));
-        let sources = Sources { file, environment: std::env::vars().collect(), flags: Vec::new() };
-        AgentConfig::load(sources).ok()
+        AgentConfig::load(Sources::with_environment(Some(self.directory.join(CONFIG_NAME)))).ok()
     }
 
     /// The node of the running agent, or else of its configuration file.

@@ -50,10 +50,6 @@ struct Row {
     ceiling_msat: u64,
 }
 
-fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::failed(error.to_string())
-}
-
 pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let path = agent::existing_config(args.config, args.data_dir)?;
     let sources = agent::sources(Some(path), Vec::new());
@@ -64,7 +60,7 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     }
 
     if !directory.is_owned_by_us() {
-        return Err(failed("run this command as the user that owns the data directory"));
+        return Err(Failure::failed("run this command as the user that owns the data directory"));
     }
     let lock = match directory.lock() {
         Err(LockError::Held { .. })
@@ -73,12 +69,12 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
             None
         }
         Err(LockError::Held { .. }) => {
-            return Err(failed(
+            return Err(Failure::failed(
                 "the agent is running; `debal stop` or `debal set policy.announce_limits false` \
                  restores the limits",
             ));
         }
-        lock => Some(lock.map_err(failed)?),
+        lock => Some(lock.map_err(Failure::failed)?),
     };
 
     let restoration = Restoration {
@@ -107,7 +103,7 @@ pub(super) fn remaining_note(directory: &DataDir) -> Option<String> {
 }
 
 fn lowered(directory: &DataDir) -> Result<Vec<Row>, Failure> {
-    let records = directory.limit_records().map_err(failed)?;
+    let records = directory.limit_records().map_err(Failure::failed)?;
     let lowered = records.filter(|record| record.is_lowered() && record.missing_since_s.is_none());
     let rows = lowered.map(|record| Row {
         channel: ChannelId(record.channel),
@@ -136,7 +132,7 @@ fn list(config: &AgentConfig, directory: &DataDir) -> Result<CommandOutput, Fail
 
 /// The channels whose limit has the mark and no record. There are none if the node cannot be read.
 fn unrecorded(config: &AgentConfig, directory: &DataDir) -> Result<Vec<String>, Failure> {
-    let records = directory.limit_records().map_err(failed)?;
+    let records = directory.limit_records().map_err(Failure::failed)?;
     let recorded: BTreeSet<u64> = records.map(|record| record.channel).collect();
 
     let read_state = async {
@@ -194,12 +190,13 @@ struct Restoration {
 
 impl Restoration {
     async fn run(mut self) -> Result<CommandOutput, Failure> {
-        let history = FeeHistory::open(&self.directory.fee_history()).map_err(failed)?;
-        let ids = history.channel_ids().map_err(failed)?;
+        let history = FeeHistory::open(&self.directory.fee_history()).map_err(Failure::failed)?;
+        let ids = history.channel_ids().map_err(Failure::failed)?;
         self.settings.follow_channels(|id| ids.current(id));
-        let mut announcer = Announcer::new(self.node.fees().await.map_err(failed)?, history);
+        let mut announcer =
+            Announcer::new(self.node.fees().await.map_err(Failure::failed)?, history);
 
-        let records = self.directory.limit_records().map_err(failed)?;
+        let records = self.directory.limit_records().map_err(Failure::failed)?;
         let of_agent = records.filter(|record| {
             let is_reset = self.includes_unrecorded && is_unmarked_step(record.ceiling_msat);
             self.is_agent_running && record.is_in_use() && !is_reset
@@ -216,8 +213,10 @@ impl Restoration {
         };
         let no_failures = BTreeSet::new();
         let now_s = now_s().cast_signed();
-        let sent = announcer.update(treatment, &no_failures, now_s).await.map_err(failed)?;
-        let read_back = announcer.update(treatment, &no_failures, now_s).await.map_err(failed)?;
+        let sent =
+            announcer.update(treatment, &no_failures, now_s).await.map_err(Failure::failed)?;
+        let read_back =
+            announcer.update(treatment, &no_failures, now_s).await.map_err(Failure::failed)?;
 
         let restored = sent.iter().filter(|limit| limit.has_changed()).map(|limit| Row {
             channel: ChannelId(limit.graph_id()),

@@ -49,11 +49,7 @@ pub(super) fn ask_within(
     let call = with_progress(client.call(request, timeout(request).min(limit)));
 
     // The call gets its own thread, because some commands are already running in a runtime.
-    let run = || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::failed(error.to_string()))?;
-        runtime.block_on(call).map_err(failure)
-    };
+    let run = || crate::task::block_on(call).map_err(Failure::failed)?.map_err(failure);
     std::thread::scope(|scope| scope.spawn(run).join())
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
@@ -131,9 +127,7 @@ pub(crate) fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
         return Ok(socket.clone());
     }
     if let (Some(file), None) = (&target.config, &target.data_dir) {
-        let environment = std::env::vars().collect();
-        let sources = Sources { file: Some(file.clone()), environment, flags: Vec::new() };
-        let config = AgentConfig::load(sources)?;
+        let config = AgentConfig::load(Sources::with_environment(Some(file.clone())))?;
         return Ok(config.data_dir.join(SOCKET_NAME));
     }
     let named = target.data_dir.clone().map(|directory| data_dir_in(directory).join(SOCKET_NAME));

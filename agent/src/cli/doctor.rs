@@ -40,10 +40,8 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     })?;
     doctor.lnd_conf = args.lnd_conf;
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime
+    let mut findings = crate::task::block_on(doctor.examine(Probes::All))
         .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
-    let mut findings = runtime.block_on(doctor.examine(Probes::All));
     findings.extend(sources.ignored_settings().iter().map(|variable| Finding {
         check: Check::Settings,
         severity: Severity::Warning,

@@ -83,7 +83,7 @@ fn names_history(matches: &ArgMatches) -> bool {
 /// Uses the agent's history. A rollback and a test also follow its rules.
 fn use_files_of(agent: &FoundAgent, parsed: &mut Parsed<Args>) {
     let Parsed { args, matches } = parsed;
-    let agents_rules = || Some(agent.configuration()?.fees?.rules);
+    let agents_rules = || agent.configuration()?.fee_rules;
     if matches!(args.command, Command::TestChannel { .. }) {
         args.common.config = args.common.config.take().or_else(agents_rules);
     }

@@ -284,10 +284,7 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<CommandOut
         }
     }
 
-    let has_others =
-        selection::groups_of(&client::ask(target, &ControlRequest::GroupStatus { group: None })?)?
-            .len()
-            > 1;
+    let has_others = selection::all_groups(target)?.len() > 1;
     let answer = group.ask(target, &ControlRequest::GroupLeave { group: None })?;
     let rest = if has_others { "" } else { " The agent continues in standalone mode." };
     let mut text = format!("Left the group.{rest}\n{}", departure_notes(&answer));

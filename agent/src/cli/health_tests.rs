@@ -34,7 +34,8 @@ async fn a_pass_that_hangs_shows_everywhere_and_a_pause_is_still_stored() {
     let operator = Operator::new().await;
     let builder = operator.builder().core_lightning(fake.socket());
     let daemon = builder.set("rebalancing.interval_s", 1).start().await.unwrap();
-    let hang = daemon.api().manager.block_passes().await;
+    // Every pass waits for this lock.
+    let hang = daemon.api().manager.lock_policies().await;
     wait_for_async("/health to fail", LIMIT, async || !operator.is_healthy().await).await;
     operator.is_notified("A pass is overdue").await;
     let metrics = get(&operator.metrics, "/metrics").await;

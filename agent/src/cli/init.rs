@@ -31,9 +31,8 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
         }
         text = with_node(&text, &lnd_settings(directory)?);
     }
-    let identity = init::create(&args.data_dir, None, &text);
-    let identity = identity.map_err(|error| Failure::failed(error.to_string()))?;
-    init::write_learned_fees(&args.data_dir).map_err(|error| Failure::failed(error.to_string()))?;
+    let identity = init::create(&args.data_dir, None, &text).map_err(Failure::failed)?;
+    init::write_learned_fees(&args.data_dir).map_err(Failure::failed)?;
     let node = identity.node().to_string();
     let json = json!({
         "node": node,

@@ -56,6 +56,7 @@ use clap::{FromArgMatches, Parser};
 use debal_web::ControlRequest;
 use serde_json::{Value, json};
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::process::ExitCode;
@@ -90,17 +91,17 @@ pub struct Failure {
 
 impl Failure {
     /// A failure of the operation itself, with exit code 1.
-    pub fn failed(message: impl Into<String>) -> Self {
-        Self { code: 1, kind: "failed".to_owned(), message: message.into() }
+    pub fn failed(message: impl Display) -> Self {
+        Self { code: 1, kind: "failed".to_owned(), message: message.to_string() }
     }
 
     /// A failure due to invalid input, with exit code 3.
-    pub fn invalid(message: impl Into<String>) -> Self {
-        Self { code: 3, kind: "invalid".to_owned(), message: message.into() }
+    pub fn invalid(message: impl Display) -> Self {
+        Self { code: 3, kind: "invalid".to_owned(), message: message.to_string() }
     }
 
-    fn usage(message: impl Into<String>) -> Self {
-        Self { code: 2, kind: "usage".to_owned(), message: message.into() }
+    fn usage(message: impl Display) -> Self {
+        Self { code: 2, kind: "usage".to_owned(), message: message.to_string() }
     }
 
     fn report(self, json: bool) -> ExitCode {
@@ -264,7 +265,7 @@ fn dispatch(command: Command) -> Result<CommandOutput, Failure> {
         Command::TestMessage { target } => approvals::test_message(&target),
         Command::Top { target } => {
             let source = Arc::new(debal_web::ControlClient::new(client::socket_of(&target)?));
-            debal_web::top(source).map_err(|error| Failure::failed(error.to_string()))?;
+            debal_web::top(source).map_err(Failure::failed)?;
             Ok(CommandOutput::new(json!({}), String::new()))
         }
         Command::History(command) => books::run(command),
@@ -315,7 +316,7 @@ fn verify(file: &Path) -> Result<CommandOutput, Failure> {
         let opened = std::fs::File::open(file)?;
         opened.take(CERTIFICATE_MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
     };
-    let with_path = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let with_path = |error: &dyn Display| format!("{}: {error}", file.display());
     let bytes = read(file).map_err(|error| Failure::invalid(with_path(&error)))?;
 
     if bytes.starts_with(debal_protocol::group::certificate::HEADER.as_bytes()) {

@@ -48,8 +48,7 @@ pub(super) struct NodeBooks {
 }
 
 pub(super) fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Failure::failed(error.to_string()))?.block_on(work)
+    crate::task::block_on(work).map_err(Failure::failed)?
 }
 
 pub(super) fn no_node() -> Failure {
@@ -128,8 +127,7 @@ impl<'a> Location<'a> {
     /// The agent's configuration file, which need not exist.
     fn config_sources(self) -> Sources {
         let beside_books = || locate::config_in(client::directory_of(self.target).ok()?);
-        let file = self.target.config.clone().or_else(beside_books);
-        Sources { file, environment: std::env::vars().collect(), flags: Vec::new() }
+        Sources::with_environment(self.target.config.clone().or_else(beside_books))
     }
 
     /// The named node, or else the agent's, or else that of the environment.
@@ -187,7 +185,7 @@ impl<'a> Location<'a> {
             }
             (_, RecordError::Unsupported) if self.is_node_named => return Err(no_node()),
             (Err(failure), RecordError::Unsupported) => return Err(failure),
-            _ => return Err(Failure::failed(error.to_string())),
+            _ => return Err(Failure::failed(error)),
         };
         Ok(NodeBooks { books: Books::new(reader)?, updated: nothing_read(error) })
     }
@@ -228,7 +226,7 @@ impl<'a> Location<'a> {
         };
         progress("");
         let (reader, updated) = match (result, agents) {
-            (Err(error), None) => return Err(Failure::failed(error.to_string())),
+            (Err(error), None) => return Err(Failure::failed(error)),
             (Ok(updated), None) => {
                 let manual = manual::of_node(&self.state_dir(), &identity.key);
                 (HistoryReader::without_agent(own.path())?.with_manual(manual), updated)

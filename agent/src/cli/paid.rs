@@ -25,10 +25,8 @@ pub(crate) const COMMITTED: &str = "committed";
 
 /// Whether the configuration in `directory` names a Lightning node.
 fn has_configured_node(directory: &Path) -> bool {
-    let environment = std::env::vars().collect();
-    let file = Some(directory.join(CONFIG_NAME));
-    let loaded = AgentConfig::load(Sources { file, environment, flags: Vec::new() });
-    loaded.is_ok_and(|config| config.node.is_some())
+    let sources = Sources::with_environment(Some(directory.join(CONFIG_NAME)));
+    AgentConfig::load(sources).is_ok_and(|config| config.node.is_some())
 }
 
 /// The manual payments that belong in the books of `target`.
@@ -66,7 +64,7 @@ pub(super) fn open(target: &Target, state_dir: Option<&Path>) -> Result<HistoryR
 
 impl From<ReadError> for Failure {
     fn from(error: ReadError) -> Self {
-        Self::failed(error.to_string())
+        Self::failed(error)
     }
 }
 

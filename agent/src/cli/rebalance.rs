@@ -129,7 +129,7 @@ fn is_other_node(inputs: &Inputs, target: &Target) -> Result<bool, Failure> {
 
 fn settings(file: Option<PathBuf>) -> Result<Settings, Failure> {
     let config = LiquidityConfig::load(&Sources { file, ..Sources::default() });
-    config.map(|config| config.settings).map_err(|error| Failure::invalid(error.to_string()))
+    config.map(|config| config.settings).map_err(Failure::invalid)
 }
 
 /// The budget of an agent that is not running, so that only this command's payments count.
@@ -146,7 +146,7 @@ fn pay(line: &CommandLine, selection: &Selection, settings: &Settings) -> u8 {
 
 fn request_grant(target: &Target, max_fee_msat: u64, dry_run: bool) -> Result<Grant, Failure> {
     let grant = client::ask(target, &ControlRequest::BeginRebalance { max_fee_msat, dry_run })?;
-    serde_json::from_value(grant).map_err(|error| Failure::failed(error.to_string()))
+    serde_json::from_value(grant).map_err(Failure::failed)
 }
 
 fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u8, Failure> {

@@ -97,9 +97,7 @@ pub(super) fn bullets(items: &[String]) -> String {
 }
 
 fn parse_name(name: Option<&str>) -> Result<Option<RingName>, Failure> {
-    name.map(str::parse::<RingName>)
-        .transpose()
-        .map_err(|error| Failure::invalid(error.to_string()))
+    name.map(str::parse::<RingName>).transpose().map_err(Failure::invalid)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -39,8 +39,8 @@ pub struct Args {
 impl From<EditError> for Failure {
     fn from(error: EditError) -> Self {
         match error {
-            EditError::Write { .. } => Self::failed(error.to_string()),
-            _ => Self::invalid(error.to_string()),
+            EditError::Write { .. } => Self::failed(error),
+            _ => Self::invalid(error),
         }
     }
 }

@@ -5,13 +5,13 @@
 use crate::config::keeping::{KeepingConfig, keeping};
 use crate::config::lightning::{NodeAccess, node_access};
 use crate::config::raw::{ConfigError, Value};
-use crate::config::services::{fees, metrics_listen, web};
+use crate::config::services::{socket_address, web};
 use crate::config::{Reader, channels, notifications};
 use debal_types::Msat;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::config::{FeesConfig, Sources, WebConfig};
+use crate::config::{Sources, WebConfig};
 
 /// The thresholds at which this node requests a rebalance, and the limits of what it lends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,8 +70,8 @@ pub struct AgentConfig {
     pub caps: Caps,
     /// Whether rebalancing is enabled at the start.
     pub rebalancing: bool,
-    /// The fee rules, if any are configured.
-    pub fees: Option<FeesConfig>,
+    /// The file of the fee rules, if one is configured.
+    pub fee_rules: Option<PathBuf>,
     /// The connection to the Lightning node, if one is configured.
     pub node: Option<NodeAccess>,
     /// The liquidity manager's terms, or `None` if it manages no node.
@@ -114,10 +114,7 @@ fn resolve(read: &Reader) -> Result<AgentConfig, ConfigError> {
         return Err(read.wrong("caps.fees_hour_sat", "at most caps.fees_day_sat"));
     }
     let node = node_access(read)?;
-    let listen = match read.value("listen") {
-        Some(Value::List(addresses)) => addresses.clone(),
-        _ => Vec::new(),
-    };
+    let listen = read.list("listen").to_vec();
     let is_local =
         |address: &String| ["/ip4/127.", "/ip6/::1/"].iter().any(|ip| address.starts_with(ip));
     Ok(AgentConfig {
@@ -128,11 +125,11 @@ fn resolve(read: &Reader) -> Result<AgentConfig, ConfigError> {
         },
         listen,
         log: read.text("log"),
-        metrics_listen: metrics_listen(read)?,
+        metrics_listen: socket_address(read, "metrics_listen")?,
         liquidity,
         caps,
         rebalancing: read.switch("rebalancing.enabled"),
-        fees: fees(read),
+        fee_rules: read.optional_path("fees.rules"),
         keeping: None,
         node,
         web: web(read)?,

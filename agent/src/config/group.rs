@@ -174,7 +174,7 @@ impl GroupConfig {
             trusted_band_ppm: read.share("group.trusted_band"),
             goal,
             budget_day_msat: caps.fees_day_msat.0.min(total_msat),
-            has_rules: config.fees.is_some(),
+            has_rules: config.fee_rules.is_some(),
             credit,
             lend_band_ppm: liquidity.lend_band_ppm,
             price_ppm: liquidity.price_ppm,

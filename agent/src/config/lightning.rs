@@ -50,7 +50,7 @@ pub(super) fn baking(read: &Reader) -> Option<Baking> {
 
 fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     let text = |key| Some(read.text(key)).filter(|text| !text.is_empty());
-    let path = |key| text(key).map(|_| read.path(key));
+    let path = |key| read.optional_path(key);
     let credential = |key| {
         let written = text(key).map(PathBuf::from);
         let inline =

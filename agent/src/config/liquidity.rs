@@ -4,7 +4,7 @@
 //! `debal set` can repair the file, while one of them is invalid.
 
 use super::keeping::{self, KeepingConfig};
-use super::raw::{ConfigError, Value};
+use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, BUDGET, FeeOptions, GOAL, OWN_NODES, Ring, Sources, rings};
 use debal_liquidity::capacity::Role;
@@ -46,7 +46,6 @@ fn role(read: &Reader) -> Result<Option<Role>, ConfigError> {
 }
 
 fn node_keys(read: &Reader, key: &str) -> Result<Vec<NodeKey>, ConfigError> {
-    let Some(Value::List(texts)) = read.value(key) else { return Ok(Vec::new()) };
     let parse = |text: &String| match text.trim().parse() {
         Ok(key) => Ok(key),
         Err(_) => Err(ConfigError::Invalid(format!(
@@ -54,7 +53,7 @@ fn node_keys(read: &Reader, key: &str) -> Result<Vec<NodeKey>, ConfigError> {
             debal_lightning::lnd::redacted(text)
         ))),
     };
-    texts.iter().map(parse).collect()
+    read.list(key).iter().map(parse).collect()
 }
 
 impl LiquidityConfig {

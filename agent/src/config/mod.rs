@@ -49,7 +49,7 @@ pub(crate) use rings::overlap::Overlap;
 pub(crate) use rings::placement::{NewList, Placement, PlacementError, SavedRing};
 pub(crate) use rings::{Ring, RingName};
 pub(crate) use services::FeeOptions;
-pub use services::{FeesConfig, Valuation, WebConfig};
+pub use services::WebConfig;
 pub use sources::Sources;
 pub(crate) use truncation::ConfigText;
 pub(crate) use variables::IgnoredSetting;

@@ -66,11 +66,10 @@ fn load<T>(
 
 impl ModelFiles {
     pub(super) fn read(read: &Reader) -> Self {
-        let path = |key| (!read.text(key).is_empty()).then(|| read.path(key));
         Self {
-            policy: path(POLICY_MODEL),
-            balances: path(BALANCE_MODEL),
-            demand: path(DEMAND_MODEL),
+            policy: read.optional_path(POLICY_MODEL),
+            balances: read.optional_path(BALANCE_MODEL),
+            demand: read.optional_path(DEMAND_MODEL),
         }
     }
 

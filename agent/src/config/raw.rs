@@ -105,6 +105,12 @@ pub enum ConfigError {
     Invalid(String),
 }
 
+impl ConfigError {
+    pub(crate) fn invalid(error: impl fmt::Display) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
 fn suggestion(nearest: Option<&str>) -> String {
     nearest.map_or_else(
         || "; see docs/configuration.md for all keys".to_owned(),
@@ -223,10 +229,9 @@ impl<'a> FileParser<'a> {
                 });
                 Ok(Value::List(texts.collect::<Result<Vec<_>, _>>()?.concat()))
             }
-            (Kind::Whole { .. }, DeValue::Integer(number)) if number.radix() == 10 => {
-                checked(knob, number.as_str()).ok_or_else(|| wrong(number.to_string()))
-            }
-            (Kind::Share { .. }, DeValue::Integer(number)) if number.radix() == 10 => {
+            (Kind::Whole { .. } | Kind::Share { .. }, DeValue::Integer(number))
+                if number.radix() == 10 =>
+            {
                 checked(knob, number.as_str()).ok_or_else(|| wrong(number.to_string()))
             }
             (Kind::Share { .. }, DeValue::Float(number)) => {

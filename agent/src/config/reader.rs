@@ -49,6 +49,13 @@ impl Reader {
         }
     }
 
+    pub(crate) fn list(&self, key: &str) -> &[String] {
+        match self.value(key) {
+            Some(Value::List(texts)) => texts,
+            _ => &[],
+        }
+    }
+
     /// A relative path in the file is resolved against the file's directory, and any other against
     /// the working directory.
     pub(crate) fn path(&self, key: &str) -> PathBuf {
@@ -62,6 +69,11 @@ impl Reader {
             return debal_lightning::access::expand_home(&written);
         }
         literal
+    }
+
+    /// Like [`Self::path`], but `None` if the value is empty.
+    pub(crate) fn optional_path(&self, key: &str) -> Option<PathBuf> {
+        (!self.text(key).is_empty()).then(|| self.path(key))
     }
 
     /// The keys whose values differ from those of `other`, or that only one of them sets.

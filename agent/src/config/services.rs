@@ -1,11 +1,10 @@
 //! The configuration of fee rules, the dashboard and metrics.
 
-use super::raw::{ConfigError, Value};
+use super::raw::ConfigError;
 use super::reader::Reader;
 use debal_lightning::breaker::Breaker;
 use debal_web::Secret;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
 
 /// The dashboard's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,26 +15,6 @@ pub struct WebConfig {
     pub hosts: Vec<String>,
     /// A password that logs in, as an alternative to a link.
     pub password: Option<Secret>,
-}
-
-/// The fee rules, and the parameters with which rebalances are valued.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FeesConfig {
-    /// The rule file.
-    pub rules: PathBuf,
-    /// The parameters of the valuation.
-    pub model: Valuation,
-}
-
-/// The parameters with which a rebalance is valued.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Valuation {
-    /// The hours over which its expected fee income is counted.
-    pub horizon_h: u32,
-    /// The days over which demand is observed.
-    pub demand_days: u32,
-    /// The minimum profit, as a share of its value.
-    pub margin_ppm: u32,
 }
 
 /// The optional parts of a pass of the fee rules.
@@ -64,16 +43,9 @@ impl FeeOptions {
 }
 
 pub(crate) fn web(read: &Reader) -> Result<Option<WebConfig>, ConfigError> {
-    let text = read.text("web.listen");
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let listen = text.to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
-    let listen = listen.ok_or_else(|| read.wrong("web.listen", "host:port"))?;
-    let hosts: Vec<String> = match read.value("web.hosts") {
-        Some(Value::List(hosts)) => hosts.iter().map(|host| host_of(host).to_owned()).collect(),
-        _ => Vec::new(),
-    };
+    let Some(listen) = socket_address(read, "web.listen")? else { return Ok(None) };
+    let hosts: Vec<String> =
+        read.list("web.hosts").iter().map(|host| host_of(host).to_owned()).collect();
     let password = Some(read.text("web.password")).filter(|text| !text.is_empty());
     for (is_used, setting) in [
         (read.switch("web.admin"), "web.admin"),
@@ -92,27 +64,14 @@ fn host_of(text: &str) -> &str {
     rest.split(['/', '?', '#']).next().unwrap_or(rest).trim()
 }
 
-pub(crate) fn metrics_listen(read: &Reader) -> Result<Option<SocketAddr>, ConfigError> {
-    let text = read.text("metrics_listen");
+/// Resolves a key's `host:port`; `None` if it is not set.
+pub(super) fn socket_address(read: &Reader, key: &str) -> Result<Option<SocketAddr>, ConfigError> {
+    let text = read.text(key);
     if text.is_empty() {
         return Ok(None);
     }
     let resolved = text.to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
-    resolved.map(Some).ok_or_else(|| read.wrong("metrics_listen", "host:port"))
-}
-
-pub(crate) fn fees(read: &Reader) -> Option<FeesConfig> {
-    if read.text("fees.rules").is_empty() {
-        return None;
-    }
-    Some(FeesConfig {
-        rules: read.path("fees.rules"),
-        model: Valuation {
-            horizon_h: read.whole32("fees.horizon_h"),
-            demand_days: read.whole32("fees.demand_days"),
-            margin_ppm: read.share("fees.margin"),
-        },
-    })
+    resolved.map(Some).ok_or_else(|| read.wrong(key, "host:port"))
 }
 
 #[cfg(test)]

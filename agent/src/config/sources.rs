@@ -27,6 +27,11 @@ impl std::fmt::Debug for Sources {
 }
 
 impl Sources {
+    /// A file, with this process's environment on top.
+    pub(crate) fn with_environment(file: Option<PathBuf>) -> Self {
+        Self { file, environment: std::env::vars().collect(), flags: Vec::new() }
+    }
+
     /// The values that the operator has set, each from the source with the highest precedence.
     pub(crate) fn written(&self) -> Result<Values, ConfigError> {
         let mut file = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();

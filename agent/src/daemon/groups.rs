@@ -2,7 +2,8 @@
 
 use super::{Daemon, Error, Invitation, Vote};
 use crate::error::ApiError;
-use crate::group::{Memberships, Request};
+use crate::group::Memberships;
+use debal_web::ControlRequest;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -41,6 +42,10 @@ impl<'a> Group<'a> {
         Self { memberships: &daemon.group, label: None }
     }
 
+    fn name(self) -> Option<String> {
+        self.label.map(str::to_owned)
+    }
+
     /// Issues an invitation that admits one node to this group.
     ///
     /// # Errors
@@ -55,7 +60,9 @@ impl<'a> Group<'a> {
     /// # Errors
     /// Those of [`Daemon::promote`].
     pub async fn promote(self, member: &str) -> Result<Vote, Error> {
-        let tally = self.vote(Request::Promote { member: member.to_owned() }).await?;
+        let tally = self
+            .vote(ControlRequest::GroupPromote { group: self.name(), member: member.to_owned() })
+            .await?;
         Ok(match tally.role.as_deref() {
             Some("voter") => Vote::Passed,
             _ => Vote::Pending {
@@ -70,16 +77,17 @@ impl<'a> Group<'a> {
     /// # Errors
     /// Those of [`Daemon::remove`].
     pub async fn remove(self, member: &str) -> Result<Vote, Error> {
-        let tally = self.vote(Request::Remove { member: member.to_owned() }).await?;
+        let tally = self
+            .vote(ControlRequest::GroupRemove { group: self.name(), member: member.to_owned() })
+            .await?;
         Ok(match tally.removal_votes {
             Some(votes) => Vote::Pending { votes, majority: tally.majority },
             None => Vote::Passed,
         })
     }
 
-    async fn vote(self, request: Request) -> Result<Tally, ApiError> {
-        serde_json::from_value(self.memberships.answer_in(self.label, request).await?)
-            .map_err(ApiError::failed)
+    async fn vote(self, request: ControlRequest) -> Result<Tally, ApiError> {
+        serde_json::from_value(self.memberships.answer(request).await?).map_err(ApiError::failed)
     }
 
     /// Settles rebates with the members that are online, and leaves this group.
@@ -87,7 +95,7 @@ impl<'a> Group<'a> {
     /// # Errors
     /// [`Error::Refused`] if it is a ring whose group has not formed.
     pub async fn leave(self) -> Result<(), Error> {
-        self.memberships.answer_in(self.label, Request::Leave {}).await?;
+        self.memberships.answer(ControlRequest::GroupLeave { group: self.name() }).await?;
         Ok(())
     }
 }

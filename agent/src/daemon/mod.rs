@@ -112,7 +112,7 @@ impl Daemon {
         let store = Store::open(directory);
         let earlier_events = store.history.recent_events();
         services.start_history(&store, liquidity.history_days());
-        let (door, notifier) = services.start_web(&config, &liquidity).await?;
+        let (login_links, notifier) = services.start_web(&config, &liquidity).await?;
         services.start_baking(&config, &liquidity, &node);
         let metrics_listener = bind_metrics(&config).await?;
         let supervisor = services.supervisor.clone();
@@ -140,7 +140,7 @@ impl Daemon {
             feed: context.feed.clone(),
             earlier_events,
             directory: config.data_dir.clone(),
-            door,
+            login_links,
             notifier,
             stop: watch::Sender::new(false),
         });

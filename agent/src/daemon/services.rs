@@ -98,7 +98,7 @@ impl Services {
             }
             None => None,
         };
-        let door = web.as_ref().map(Web::door);
+        let login_links = web.as_ref().map(Web::door);
         if let Some(web) = web {
             self.spawn(Task::Dashboard, web.run());
         }
@@ -111,7 +111,7 @@ impl Services {
             &self.supervisor,
         )?;
         self.tasks.push(task);
-        Ok((door, notifier))
+        Ok((login_links, notifier))
     }
 
     pub(super) fn start_baking(
@@ -202,6 +202,6 @@ fn cookie_key(config: &AgentConfig) -> Result<[u8; 32], StartError> {
         return Ok(web::cookie_key(&identity));
     }
     let mut key = [0; 32];
-    getrandom::fill(&mut key).map_err(|error| ConfigError::Invalid(error.to_string()))?;
+    getrandom::fill(&mut key).map_err(ConfigError::invalid)?;
     Ok(key)
 }

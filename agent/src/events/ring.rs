@@ -2,8 +2,9 @@
 //!
 //! A writer never waits. A reader that is too slow loses the oldest entries, and learns how many.
 
+use crate::sync::lock;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 
 /// The result of one read.
@@ -27,16 +28,11 @@ struct Buffer<T> {
 }
 
 /// A bounded log. Clones share the same entries.
+#[derive(Clone)]
 pub struct Ring<T> {
     buffer: Arc<Mutex<Buffer<T>>>,
     /// Whether the log is closed. It also notifies the readers of each new entry.
     closed: Arc<watch::Sender<bool>>,
-}
-
-impl<T> Clone for Ring<T> {
-    fn clone(&self) -> Self {
-        Self { buffer: Arc::clone(&self.buffer), closed: Arc::clone(&self.closed) }
-    }
 }
 
 impl<T: Clone> Ring<T> {
@@ -47,13 +43,9 @@ impl<T: Clone> Ring<T> {
         Self { buffer: Arc::new(Mutex::new(buffer)), closed: Arc::new(watch::Sender::new(false)) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Buffer<T>> {
-        self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Appends one entry.
     pub fn push(&self, entry: T) {
-        let mut buffer = self.lock();
+        let mut buffer = lock(&self.buffer);
         if buffer.entries.len() >= buffer.capacity {
             buffer.entries.pop_front();
         }
@@ -73,7 +65,7 @@ impl<T: Clone> Ring<T> {
     #[must_use]
     pub fn read(&self, cursor: u64, max: usize) -> Page<T> {
         let closed = *self.closed.borrow();
-        let buffer = self.lock();
+        let buffer = lock(&self.buffer);
         let kept = u64::try_from(buffer.entries.len()).unwrap_or(u64::MAX);
         let before_oldest = buffer.newest.saturating_sub(kept);
         let start = cursor.max(before_oldest).min(buffer.newest);

@@ -12,12 +12,13 @@ use super::list_link::ListRouter;
 use super::node::Node;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use super::settings::Settings;
+use crate::sync::lock;
 use debal_lightning::node::peers::PeerLink;
 use debal_types::NodeKey;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
@@ -94,10 +95,6 @@ pub(super) struct Outbound {
 
 pub(super) type Contacts = Mutex<BTreeMap<NodeKey, Contact>>;
 
-pub(super) fn lock(contacts: &Contacts) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
-    contacts.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 pub(crate) struct DirectLink {
     contacts: Contacts,
     pub(super) lists: ListRouter,
@@ -152,19 +149,15 @@ impl DirectLink {
         })
     }
 
-    fn contacts(&self) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
-        lock(&self.contacts)
-    }
-
     /// The contacts' payloads, with an empty one for each ping or reply. `None` after the first
     /// call.
     pub(super) fn take_inbound(&self) -> Option<mpsc::Receiver<Inbound>> {
-        self.inbound_receiver.lock().unwrap_or_else(PoisonError::into_inner).take()
+        lock(&self.inbound_receiver).take()
     }
 
     /// Replaces the nodes that have an account, each with whether to look for it.
     pub(super) fn set_contacts(&self, accounts: &BTreeMap<NodeKey, bool>) {
-        let mut contacts = self.contacts();
+        let mut contacts = lock(&self.contacts);
         contacts.retain(|node, _| accounts.contains_key(node));
         for (node, is_sought) in accounts {
             let contact = contacts.entry(*node).or_default();
@@ -181,25 +174,27 @@ impl DirectLink {
     pub(super) fn online(&self) -> Vec<NodeKey> {
         let is_online =
             |contact: &Contact| contact.heard_at.is_some_and(|at| at.elapsed() < ONLINE_FOR);
-        let contacts = self.contacts();
+        let contacts = lock(&self.contacts);
         contacts.iter().filter(|(_, contact)| is_online(contact)).map(|(node, _)| *node).collect()
     }
 
     /// Why our node cannot reach a contact's node, if it cannot.
     pub(super) fn error(&self, node: NodeKey) -> Option<String> {
-        self.contacts().get(&node)?.error.clone()
+        lock(&self.contacts).get(&node)?.error.clone()
     }
 
     /// Forgets the state of the nodes that are sought, so that they are dialled again.
     pub(super) fn reset(&self) {
-        for contact in self.contacts().values_mut().filter(|contact| contact.next_ping.is_some()) {
+        for contact in
+            lock(&self.contacts).values_mut().filter(|contact| contact.next_ping.is_some())
+        {
             *contact = Contact { next_ping: contact.next_ping, ..Contact::default() };
         }
     }
 
     /// Pings the nodes that are sought and have neither replied nor failed. Returns their number.
     pub(super) fn ping_silent(&self) -> usize {
-        let contacts = self.contacts();
+        let contacts = lock(&self.contacts);
         let silent = contacts.iter().filter(|(_, contact)| {
             contact.next_ping.is_some() && contact.heard_at.is_none() && contact.error.is_none()
         });
@@ -208,7 +203,7 @@ impl DirectLink {
 
     /// Whether the node is connecting to one of the nodes that are sought.
     pub(super) fn is_dialling(&self) -> bool {
-        let contacts = self.contacts();
+        let contacts = lock(&self.contacts);
         let mut sought = contacts.iter().filter(|(_, contact)| contact.next_ping.is_some());
         sought.any(|(node, _)| self.node_dialer.is_dialling(*node))
     }
@@ -229,7 +224,7 @@ impl DirectLink {
         let Some((kind @ (&PING | &PONG | &PAYLOAD), payload)) = frame.split_first() else {
             return false;
         };
-        if self.contacts().get_mut(&from).is_some_and(Contact::admit) {
+        if lock(&self.contacts).get_mut(&from).is_some_and(Contact::admit) {
             if *kind == PING {
                 self.enqueue(from, vec![PONG]);
             }
@@ -280,7 +275,7 @@ impl DirectLink {
         loop {
             tokio::time::sleep(FIRST_PING_AFTER).await;
             let now = Instant::now();
-            for (node, contact) in self.contacts().iter_mut() {
+            for (node, contact) in lock(&self.contacts).iter_mut() {
                 if contact.next_ping.is_some_and(|at| at <= now) {
                     contact.next_ping = Some(now + PING_EVERY);
                     self.enqueue(*node, vec![PING]);

@@ -2,10 +2,11 @@
 
 use super::node::verify_certificate;
 use super::status::name_of;
+use crate::sync::lock;
 use debal_crypto::Digest;
 use debal_liquidity::status::{CertificateCheck, Claim, ElectionStatus};
 use debal_protocol::group::{Ballot, Group, MemberStatus};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// Builds the status. It verifies each epoch's election once, and each roster once: a roster's
 /// signatures grow with the square of its voters.
@@ -35,7 +36,7 @@ impl ElectionReporter {
     }
 
     fn check_certificate(&self, group: &Group) -> Option<CertificateCheck> {
-        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut verified = lock(&self.verified);
         if let Some(last) = verified.as_ref().filter(|last| last.epoch == group.epoch()) {
             return Some(last.check.clone());
         }

@@ -3,6 +3,7 @@
 //!
 //! Other nodes get no response, so they neither learn that this one runs DEBAL nor cost it memory.
 
+use crate::sync::lock;
 use debal_crypto::Digest;
 use debal_lightning::node::peers::PeerLink;
 use debal_net::{LightningLink, LightningPeer, LightningTransport, Opening};
@@ -10,7 +11,7 @@ use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 /// The maximum number of unknown nodes accepted at once while an invitation is valid.
@@ -84,7 +85,7 @@ pub(super) struct FrameRouter(Arc<Mutex<BTreeMap<Digest, Route>>>);
 
 impl FrameRouter {
     fn routes(&self) -> MutexGuard<'_, BTreeMap<Digest, Route>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// The transport of a group. `None` if another session has that group.

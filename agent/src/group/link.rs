@@ -3,6 +3,7 @@
 use super::direct::DirectLink;
 use crate::config::{ListedNode, RingName};
 use crate::events::{Feed, report};
+use crate::sync::lock;
 use debal_crypto::Digest;
 use debal_liquidity::status::{CycleStatus, RingVerdict};
 pub(crate) use debal_net::Topic;
@@ -10,7 +11,7 @@ use debal_types::NodeKey;
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 use tokio::sync::{mpsc, watch};
 
@@ -418,7 +419,7 @@ impl GroupLink {
 
     /// The other members' payloads; `None` after the first call.
     pub(crate) fn take_inbound(&self) -> Option<mpsc::Receiver<Inbound>> {
-        self.shared.inbound.lock().unwrap_or_else(PoisonError::into_inner).take()
+        lock(&self.shared.inbound).take()
     }
 
     pub(super) async fn settle(&self) {

@@ -1,14 +1,15 @@
 //! The custom messages by which listed nodes form their groups. Each list has its own queues and
 //! allowances, and hears only its own nodes (G36).
 
-use super::direct::{Contact, Contacts, DirectLink, Outbound, QUEUE, Subscription, lock};
+use super::direct::{Contact, Contacts, DirectLink, Outbound, QUEUE, Subscription};
 use super::link::Inbound;
 use crate::config::ListedNode;
+use crate::sync::lock;
 use debal_crypto::Digest;
 use debal_protocol::group::list::{MemberList, list_of};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -50,7 +51,7 @@ pub(super) struct ListRouter(Mutex<Vec<Route>>);
 
 impl ListRouter {
     fn routes(&self) -> MutexGuard<'_, Vec<Route>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Takes a custom message. Returns `false` if it is not about a list.

@@ -15,13 +15,14 @@ use crate::events::{Feed, report};
 use crate::node::Marker;
 use crate::store::GroupFiles;
 use crate::supervisor::Task;
+use crate::sync::lock;
 use debal_lightning::node::MemberNode;
 use debal_liquidity::status::{GroupState, GroupStatus};
 use debal_net::{NetCounters, NetHandle};
 use debal_protocol::group::{Charter, Group, GroupError, Invitation};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
@@ -169,16 +170,12 @@ impl Membership {
     /// Opens or creates the agent's identity, under a lock, because two rings may enter their first
     /// groups at once.
     fn keys(&self) -> Result<Keys, NodeError> {
-        let _creating = self.shared.identity.lock().unwrap_or_else(PoisonError::into_inner);
+        let _creating = lock(&self.shared.identity);
         Keys::open_or_create(&self.settings.directory)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn session(&self) -> Option<SessionHandle> {
-        self.state().session.clone().filter(|session| !session.has_ended())
+        lock(&self.state).session.clone().filter(|session| !session.has_ended())
     }
 
     /// Whether the node is a member, or is joining.
@@ -209,7 +206,7 @@ impl Membership {
     }
 
     fn problem(&self) -> String {
-        self.state()
+        lock(&self.state)
             .problem
             .clone()
             .unwrap_or_else(|| "Connecting to the Lightning node".to_owned())
@@ -264,7 +261,8 @@ impl Membership {
                 Ok(()) => RETRY_OFFLINE,
                 Err(ApiError { kind, message }) => {
                     let text = format!("This node cannot participate in its group: {message}");
-                    let is_new = self.state().problem.replace(text.clone()) != Some(text.clone());
+                    let is_new =
+                        lock(&self.state).problem.replace(text.clone()) != Some(text.clone());
                     // The liquidity manager reports a node that is offline.
                     let is_offline = kind == "unavailable";
                     if is_new && !is_offline {
@@ -366,7 +364,7 @@ impl Membership {
             shared.changed.notify_one();
             release(marker).await;
         });
-        *self.state() =
+        *lock(&self.state) =
             State { session: Some(session.clone()), marker_task: Some(marker_task), problem: None };
         Ok(session)
     }
@@ -374,7 +372,7 @@ impl Membership {
     /// Ends the session, if there is one; the membership stays.
     pub(crate) async fn stop(&self) {
         let session = self.session();
-        let marker_task = self.state().marker_task.take();
+        let marker_task = lock(&self.state).marker_task.take();
         if let Some(session) = session {
             session.stop().await;
         }

@@ -35,6 +35,6 @@ pub(crate) use link::GroupLinks;
 pub(crate) use membership::Membership;
 pub(crate) use memberships::{Memberships, WHICH_GROUP};
 pub(crate) use node::verify_certificate;
-pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, Request};
+pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S};
 pub(crate) use settings::Settings;
 pub(crate) use status::stored_members;

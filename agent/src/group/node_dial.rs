@@ -1,10 +1,11 @@
 //! Has the Lightning node connect to another member's node.
 
 use super::addresses::AddressPolicy;
+use crate::sync::lock;
 use debal_lightning::node::peers::PeerLink;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 /// The addresses to try before those in the channel graph.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub(super) struct NodeDialer {
 
 impl NodeDialer {
     fn lock_of(&self, key: NodeKey) -> Arc<tokio::sync::Mutex<()>> {
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = lock(&self.running);
         running.retain(|_, lock| lock.strong_count() > 0);
         let lock = running.get(&key).and_then(Weak::upgrade).unwrap_or_default();
         running.insert(key, Arc::downgrade(&lock));
@@ -32,7 +33,7 @@ impl NodeDialer {
     }
 
     pub(super) fn is_dialling(&self, key: NodeKey) -> bool {
-        let running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = lock(&self.running);
         running.get(&key).is_some_and(|lock| lock.strong_count() > 0)
     }
 

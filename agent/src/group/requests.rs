@@ -7,6 +7,7 @@ use super::status::{find, list, name_of};
 use crate::error::ApiError;
 use debal_protocol::group::{Group, GroupError, Invitation};
 use debal_types::{NodeKey, Now};
+use debal_web::{ControlRequest, InvitationText};
 use serde_json::{Value, json};
 
 pub(crate) const DEFAULT_EPOCH_MS: u64 = 600_000;
@@ -15,59 +16,30 @@ const MAX_INVITATION_S: u64 = 30 * 86_400;
 
 type Issued = Result<Invitation, GroupError>;
 
-/// A request about groups. The type has no `Debug` form, because an invitation is a secret.
-pub(crate) enum Request {
-    Create {
-        name: String,
-        epoch_ms: Option<u64>,
-    },
-    /// Issues an invitation. `addresses` replace those that the agent knows of.
-    Invite {
-        expires_in_s: Option<u64>,
-        addresses: Vec<String>,
-    },
-    /// Checks whether a group could be joined, and on which terms. It changes nothing.
-    Check {
-        invitation: Option<String>,
-    },
-    Join {
-        invitation: String,
-    },
-    Status {},
-    Promote {
-        member: String,
-    },
-    Remove {
-        member: String,
-    },
-    Leave {},
-    Rejoin {},
-}
-
-fn parse(invitation: &str) -> Result<Invitation, ApiError> {
-    invitation.parse().map_err(|error| ApiError::invalid(format!("{error}")))
+fn parse(invitation: &InvitationText) -> Result<Invitation, ApiError> {
+    invitation.0.parse().map_err(ApiError::invalid)
 }
 
 impl Memberships {
-    /// Executes a request. `group` is the operator's choice among several, as for [`Self::select`].
-    pub(crate) async fn answer_in(
-        &self,
-        group: Option<&str>,
-        request: Request,
-    ) -> Result<Value, ApiError> {
+    /// Executes a request. Its `group` is the operator's choice, as for [`Self::select`].
+    pub(crate) async fn answer(&self, mut request: ControlRequest) -> Result<Value, ApiError> {
+        use ControlRequest::*;
+
+        let group = request.group_mut().and_then(Option::take);
+        let group = group.as_deref();
         let membership = match request {
-            Request::Create { name, epoch_ms } => self.create(group, &name, epoch_ms).await?,
-            Request::Join { invitation } => self.join(group, parse(&invitation)?).await?,
-            Request::Status {} if group.is_none() => self.oldest(),
-            Request::Status {} => self.select(group)?,
-            Request::Rejoin {} => self.rejoin(group)?,
-            Request::Check { invitation } => {
-                self.check(group, invitation.as_deref().map(parse).transpose()?.as_ref()).await?;
+            GroupCreate { name, epoch_ms, .. } => self.create(group, &name, epoch_ms).await?,
+            GroupJoin { invitation, .. } => self.join(group, parse(&invitation)?).await?,
+            GroupStatus { .. } if group.is_none() => self.oldest(),
+            GroupStatus { .. } => self.select(group)?,
+            GroupRejoin { .. } => self.rejoin(group)?,
+            GroupCheck { invitation, .. } => {
+                self.check(group, invitation.as_ref().map(parse).transpose()?.as_ref()).await?;
                 let limits = self.settings.limits.borrow().clone();
                 let mode = limits.mode.map(|mode| mode.name());
                 return Ok(json!({ "mode": mode, "budget_day_msat": limits.budget_day_msat }));
             }
-            Request::Invite { expires_in_s, addresses } => {
+            GroupInvite { expires_in_s, addresses, .. } => {
                 let valid_s = expires_in_s.unwrap_or(DEFAULT_INVITATION_S);
                 let invitation = self.select(group)?.invite(valid_s, addresses).await?;
                 return Ok(json!({
@@ -77,13 +49,19 @@ impl Memberships {
                     "addresses": invitation.addresses(),
                 }));
             }
-            Request::Promote { member } => {
+            GroupPromote { member, .. } => {
                 return self.select(group)?.vote(member, Group::promote).await;
             }
-            Request::Remove { member } => {
+            GroupRemove { member, .. } => {
                 return self.select(group)?.vote(member, Group::remove).await;
             }
-            Request::Leave {} => return self.leave(group).await,
+            GroupLeave { .. } => return self.leave(group).await,
+            _ => {
+                return Err(ApiError::new(
+                    "bad_request",
+                    "this agent has no handler for the request",
+                ));
+            }
         };
         let status = membership.status().await;
         Ok(status.map_or_else(|| json!({ "state": "none" }), |status| json!(status)))
@@ -101,7 +79,7 @@ impl Membership {
                 "the invitation's validity must be between 1 second and 30 days",
             ));
         }
-        check_addresses(&addresses).map_err(|error| ApiError::invalid(error.to_string()))?;
+        check_addresses(&addresses).map_err(ApiError::invalid)?;
         if self.link().shares_private_channels() {
             return Err(ApiError::new(
                 "refused",
@@ -130,7 +108,7 @@ impl Membership {
         invite: impl FnOnce(&mut Group, [u8; 16], &[String], Now) -> Issued + Send + 'static,
     ) -> Result<Invitation, ApiError> {
         let mut secret = [0; 16];
-        getrandom::fill(&mut secret).map_err(|error| ApiError::new("failed", error.to_string()))?;
+        getrandom::fill(&mut secret).map_err(ApiError::failed)?;
         self.call(move |session| {
             if let Some(why) =
                 session.receive_error().filter(|_| session.net.addresses().is_empty())

@@ -1,5 +1,6 @@
 //! Caches both ends' fees of each channel from the last pass, for `status` and the dashboard.
 
+use crate::sync::lock;
 use debal_fees::NodeState;
 use debal_fees::announced::Reason;
 use debal_fees::state::Policy;
@@ -7,7 +8,7 @@ use debal_fees_manager::ChannelRun;
 use debal_liquidity::status::{ChannelStatus, LimitStatus};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// A channel's fees. Either policy is missing until the graph has it.
 struct ChannelFees {
@@ -41,11 +42,11 @@ impl FeeRates {
             };
             (channel.switches.confirmed_id.unwrap_or(channel.chan_id), fees)
         });
-        *self.channels.lock().unwrap_or_else(PoisonError::into_inner) = fees.collect();
+        *lock(&self.channels) = fees.collect();
     }
 
     pub(super) fn add_to(&self, channel: &mut ChannelStatus) {
-        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let channels = lock(&self.channels);
         let Some(fees) = channels.get(&channel.channel.0) else { return };
         channel.fee_rule.clone_from(&fees.rule);
         channel.fee_learned = fees.learner_note.is_some();
@@ -62,20 +63,20 @@ impl FeeRates {
 
     /// Whether the last pass found no policy of ours for a channel that the node lists.
     pub(super) fn is_outside_graph(&self, channel: u64) -> bool {
-        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let channels = lock(&self.channels);
         channels.get(&channel).is_some_and(|fees| fees.ours.is_none())
     }
 
     pub(super) fn learner_note(&self, channel: ChannelId) -> Option<String> {
-        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let channels = lock(&self.channels);
         channels.get(&channel.0)?.learner_note.clone()
     }
 
     pub(super) fn set_start_question(&self, question: Option<String>) {
-        *self.start_question.lock().unwrap_or_else(PoisonError::into_inner) = question;
+        *lock(&self.start_question) = question;
     }
 
     pub(super) fn start_question(&self) -> Option<String> {
-        self.start_question.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.start_question).clone()
     }
 }

@@ -3,8 +3,8 @@
 use super::drains::RecentForwards;
 use debal_fees::learn::traffic::{DepletionTimes, NodeDemand, Outlook};
 use debal_fees_manager::history::ForwardRow;
+use debal_liquidity::status::Forecast;
 use debal_rebalance::engine::node::LocalChannel;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,26 +17,9 @@ const MAX_AGE_S: u64 = 3_600;
 /// The furthest time to which the last hour's drain is extrapolated.
 const DRAIN_HORIZON_S: u64 = 86_400;
 
-/// A channel's forecast, as the status shows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct DepletionForecast {
-    /// The 10, 50 and 90 % quantiles of the time until the channel is empty; `None` beyond a week.
-    pub depletion_s: [Option<u64>; 3],
-    /// The quantiles of the time until the channel is full.
-    pub saturation_s: [Option<u64>; 3],
-    /// The probabilities that the channel is empty within ten minutes, one hour and three hours.
-    pub depleted_ppm: [u32; 3],
-    /// The probabilities that the channel is full within the same times.
-    pub saturated_ppm: [u32; 3],
-    /// The source of the forecast, which is always `rule`.
-    pub by: &'static str,
-}
-
-impl DepletionForecast {
-    pub(super) fn time_to_depletion(&self) -> Option<Duration> {
-        let [_, median_s, _] = self.depletion_s;
-        median_s.map(Duration::from_secs)
-    }
+pub(super) fn median_time_to_depletion(forecast: &Forecast) -> Option<Duration> {
+    let [_, median_s, _] = forecast.depletion_s;
+    median_s.map(Duration::from_secs)
 }
 
 /// The amounts that a channel can send and receive.
@@ -153,13 +136,13 @@ impl Forecasts {
         let median = |id: &u64| {
             let forecast =
                 if self.only_shown.contains(id) { self.modelled(*id) } else { self.current(*id) };
-            Some((*id, forecast?.time_to_depletion()?))
+            Some((*id, median_time_to_depletion(&forecast?)?))
         };
         self.channels.keys().filter_map(median).collect()
     }
 
     /// A channel's forecast, including its recent drain; `None` if it has had no traffic.
-    pub fn current(&self, channel: u64) -> Option<DepletionForecast> {
+    pub fn current(&self, channel: u64) -> Option<Forecast> {
         let mut forecast = self.modelled(channel)?;
         if let Some(drained_s) = self.drained_in_s.get(&channel).copied() {
             let [early_s, median_s, _] = &mut forecast.depletion_s;
@@ -170,18 +153,18 @@ impl Forecasts {
         Some(forecast)
     }
 
-    fn modelled(&self, channel: u64) -> Option<DepletionForecast> {
+    fn modelled(&self, channel: u64) -> Option<Forecast> {
         let Outlook { depletion, saturation, .. } = &self.channels.get(&channel)?.outlook;
         let times_s = |times: &DepletionTimes| QUANTILES.map(|quantile| times.quantile_s(quantile));
         let probabilities_ppm = |times: &DepletionTimes| {
             HORIZONS_S.map(|ahead_s| (1e6 * times.probability(ahead_s)) as u32)
         };
-        Some(DepletionForecast {
+        Some(Forecast {
             depletion_s: times_s(depletion),
             saturation_s: times_s(saturation),
             depleted_ppm: probabilities_ppm(depletion),
             saturated_ppm: probabilities_ppm(saturation),
-            by: "rule",
+            by: "rule".to_owned(),
         })
     }
 
@@ -253,7 +236,7 @@ mod tests {
             assert!(early < median && median < late && (8..=16).contains(&median), "{times_s:?}");
         }
         assert_eq!(drained.saturation_s, [None; 3]);
-        assert_eq!(forecasts.current(3), None);
+        assert!(forecasts.current(3).is_none());
     }
 
     #[test]

@@ -5,9 +5,10 @@
 
 use super::LiquidityService;
 use crate::error::ApiError;
+use crate::sync::lock;
 use debal_rebalance::keeper::ApprovalQueue;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// The least time that a pass may take before it is overdue. Otherwise it gets two intervals.
@@ -32,39 +33,31 @@ impl Heartbeat {
         Self { pass_time, due: Mutex::new(Instant::now()), failing: Mutex::default() }
     }
 
-    fn due(&self) -> MutexGuard<'_, Instant> {
-        self.due.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn next_pass_in(&self, wait: Duration) {
         const LONGEST_WAIT: Duration = Duration::from_secs(365 * 86_400);
-        *self.due() = Instant::now() + wait.min(LONGEST_WAIT);
+        *lock(&self.due) = Instant::now() + wait.min(LONGEST_WAIT);
     }
 
     /// Postpones the deadline, because the time that a pass waits for an offline node does not
     /// count.
     pub(super) fn node_is_offline(&self) {
-        let mut due = self.due();
+        let mut due = lock(&self.due);
         *due = Instant::now().max(*due);
     }
 
-    fn failing(&self) -> MutexGuard<'_, Option<Range<Instant>>> {
-        self.failing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn pass_succeeded(&self) {
-        *self.failing() = None;
+        *lock(&self.failing) = None;
     }
 
     pub(super) fn pass_failed(&self, is_node_faulty: bool) {
         let now = Instant::now();
-        let mut failing = self.failing();
+        let mut failing = lock(&self.failing);
         let since = failing.as_ref().map_or(now, |period| period.start);
         *failing = (!is_node_faulty).then_some(since..now);
     }
 
     fn lasting_failure(&self) -> Option<String> {
-        let duration = self.failing().as_ref().map(|period| period.end - period.start)?;
+        let duration = lock(&self.failing).as_ref().map(|period| period.end - period.start)?;
         (duration > self.pass_time).then(|| {
             format!(
                 "Every pass has failed for {} min although the node responds, so fees and \
@@ -75,7 +68,7 @@ impl Heartbeat {
     }
 
     fn overdue(&self) -> Option<Duration> {
-        Some(self.due().elapsed()).filter(|late| *late > self.pass_time)
+        Some(lock(&self.due).elapsed()).filter(|late| *late > self.pass_time)
     }
 }
 
@@ -83,12 +76,6 @@ impl LiquidityService {
     /// The time since a pass was due, if it should have ended by now.
     pub(crate) fn overdue(&self) -> Option<Duration> {
         self.shared.heartbeat.overdue()
-    }
-
-    /// Takes a lock for which every pass waits before it sends fees.
-    #[cfg(test)]
-    pub(crate) async fn block_passes(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.shared.context.store.held_fees.lock().await
     }
 
     /// Whether passes work and no core task has ended or hangs, in any state of the node.

@@ -1,10 +1,11 @@
 //! The node's pending HTLCs, for `status` and the dashboard.
 
+use crate::sync::lock;
 use debal_liquidity::status::{Htlc, Side};
 use debal_rebalance::engine::node::{LocalChannel, OpenHtlc};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// The maximum number of HTLCs in the status. Those that expire first are listed.
 const MAX_LISTED: usize = 200;
@@ -30,16 +31,16 @@ impl PendingHtlcs {
         }
         htlcs.sort_by_key(|htlc| htlc.expiry);
         htlcs.truncate(MAX_LISTED);
-        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = htlcs;
+        *lock(&self.listed) = htlcs;
     }
 
     pub(super) fn list(&self) -> Vec<Htlc> {
-        self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.listed).clone()
     }
 
     pub(super) fn set_swap_htlcs(&self, by_channel: &BTreeMap<u64, BTreeMap<OpenHtlc, u64>>) {
         let htlcs = by_channel.values().flat_map(BTreeMap::keys).copied().collect();
-        *self.of_swaps.lock().unwrap_or_else(PoisonError::into_inner) = htlcs;
+        *lock(&self.of_swaps) = htlcs;
     }
 
     /// The number of the swaps' HTLCs that are pending in these channels.
@@ -47,7 +48,7 @@ impl PendingHtlcs {
         &self,
         channels: impl Iterator<Item = &'a LocalChannel>,
     ) -> usize {
-        let of_swaps = self.of_swaps.lock().unwrap_or_else(PoisonError::into_inner);
+        let of_swaps = lock(&self.of_swaps);
         channels.flat_map(|channel| &channel.htlcs).filter(|htlc| of_swaps.contains(htlc)).count()
     }
 }

@@ -8,9 +8,9 @@ use crate::books::update::{OpenChannel, Updated};
 use crate::clock;
 use crate::node::Identity;
 use crate::store::reader::ReadError;
+use crate::sync::lock;
 use debal_liquidity::Settings;
 use debal_liquidity::status::todo::IdleChannel;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The lifetime of the advice, which is slow to make: it reads three months of forwards.
@@ -25,14 +25,10 @@ pub(super) struct IdleCapital {
 }
 
 impl LiquidityService {
-    fn idle_capital(&self) -> MutexGuard<'_, Option<IdleCapital>> {
-        self.shared.idle_capital.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The channels of the last advice, except those that were closed or excluded since.
     pub(super) fn idle_channels(&self) -> Vec<IdleChannel> {
         let policy = self.approvals().policy();
-        let advice = self.idle_capital().as_ref().map(|advice| advice.channels.clone());
+        let advice = lock(&self.shared.idle_capital).as_ref().map(|advice| advice.channels.clone());
         let mut channels = advice.unwrap_or_default();
         channels.retain(|idle| {
             let peer = self.manual().peer_of(idle.channel);
@@ -45,7 +41,7 @@ impl LiquidityService {
     pub(crate) fn update_advice(&self, updated: &Updated, identity: &Identity) {
         let settings = self.approvals().policy().settings.clone();
         // Advice to close a channel is never cached, because one new forward must withdraw it.
-        let is_fresh = self.idle_capital().as_ref().is_some_and(|advice| {
+        let is_fresh = lock(&self.shared.idle_capital).as_ref().is_some_and(|advice| {
             advice.made.elapsed() < RENEW_AFTER
                 && advice.settings == settings
                 && advice.channels.iter().all(|idle| idle.close_command.is_none())
@@ -56,7 +52,7 @@ impl LiquidityService {
         let advice = self.advise(updated, identity, &settings).inspect_err(|error| {
             tracing::warn!(%error, "the to-do list has no advice on idle channels");
         });
-        *self.idle_capital() =
+        *lock(&self.shared.idle_capital) =
             advice.ok().map(|channels| IdleCapital { channels, settings, made: Instant::now() });
     }
 

@@ -5,6 +5,7 @@ use super::fee_rules::{FeeReading, FeeRules};
 use super::own_payments::OwnPayments;
 use super::preview::prospective_group;
 use super::warnings::Topic;
+use crate::sync::lock;
 use async_trait::async_trait;
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::RefillCosts;
@@ -110,7 +111,7 @@ impl StateSource for Inputs<'_> {
         let forwards = self.fees.take_forwards();
         self.shared.note_channels(channels, self.started_ms);
         // The update works on a copy, so that the views need not wait for its simulation.
-        let mut forecasts = self.shared.forecasts().clone();
+        let mut forecasts = lock(&self.shared.forecasts).clone();
         forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());
 
         // Under the goal `earnings`, the policy `thresholds` would buy liquidity for one hour's
@@ -127,7 +128,7 @@ impl StateSource for Inputs<'_> {
         forecasts.note_drains(&forwards, channels, only_shown, super::now_s());
 
         let times = forecasts.times_to_depletion();
-        *self.shared.forecasts() = forecasts;
+        *lock(&self.shared.forecasts) = forecasts;
         times
     }
 

@@ -6,10 +6,11 @@
 
 use super::{Context, now_s};
 use crate::config::{LiquidityConfig, SettingsFile};
-use crate::error::{ApiError, no_node};
+use crate::error::ApiError;
 use crate::node::NodeClient;
 use crate::store;
 use crate::store::history::MoveRow;
+use crate::sync::lock;
 use crate::task;
 use debal_liquidity::{Method, Outcome, Reservation, Settings, Spending};
 use debal_rebalance::Options;
@@ -29,7 +30,7 @@ use debal_rebalance::search::targets::{Aim, NamedRequest};
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// A command has this long to lock the payment journal. After that, an unlocked journal means that
@@ -184,7 +185,7 @@ impl Manual {
         };
         let abandoned = abandoned.filter(is_unlocked);
 
-        let mut read_bytes = self.read_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut read_bytes = lock(&self.read_bytes);
         let bytes =
             [&self.directory, &usual_state()].map(|state| store::manual::log_bytes(state, key));
         let payments = (bytes != *read_bytes)
@@ -203,7 +204,8 @@ impl Manual {
 
     /// Reserves up to `max_fee_msat`. Nothing else is started until [`Self::finish`].
     pub(crate) async fn begin(&self, max_fee_msat: u64, dry_run: bool) -> Result<Grant, ApiError> {
-        let options = self.node.options().ok_or_else(no_node)?;
+        let no_node = "this agent has no Lightning node; set lightning.lnddir or lightning.cln_rpc";
+        let options = self.node.options().ok_or_else(|| ApiError::new("unsupported", no_node))?;
         self.identify(&*self.node.payer().map_err(ApiError::failed)?)
             .await
             .map_err(ApiError::failed)?;
@@ -312,10 +314,7 @@ impl Manual {
     ) -> Result<T, ApiError> {
         let this = Arc::clone(self);
         let work = move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let done = runtime
-                .map_err(ApiError::failed)
-                .and_then(|runtime| runtime.block_on(work(&this, &grant)));
+            let done = task::block_on(work(&this, &grant)).map_err(ApiError::failed).flatten();
             grant.reservation.map_or(Ok(()), |id| this.finish(id)).and(done)
         };
         task::spawn_blocking(work).await.map_err(ApiError::failed)?

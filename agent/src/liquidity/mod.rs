@@ -35,7 +35,7 @@ mod worker;
 
 pub(crate) use announced_limits::is_excluded;
 pub(crate) use cycles::Cycles;
-pub use forecasts::{DepletionForecast, Forecasts};
+pub use forecasts::Forecasts;
 pub(crate) use heartbeat::{overdue_message, wait_for_queue};
 pub(crate) use outage::full_disk;
 pub(crate) use preview::group_terms;
@@ -53,8 +53,10 @@ use crate::metrics::Metrics;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::Store;
 use crate::supervisor::{Supervisor, Task};
+use crate::sync::lock;
 use changes::ChannelChanges;
 use debal_fees_manager::FeeMetrics;
+use debal_liquidity::status::Forecast;
 use debal_liquidity::status::todo::PaymentFindings;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::LocalChannel;
@@ -64,7 +66,7 @@ use debal_types::ChannelId;
 use manual::Manual;
 use outage::Outage;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use warnings::{Topic, Warnings};
@@ -97,7 +99,7 @@ impl ManagerConfig {
             requirements: Requirements::of(config, &liquidity),
             doctor: Doctor::new(config, &liquidity),
             liquidity,
-            rules: config.fees.as_ref().map(|fees| fees.rules.clone()),
+            rules: config.fee_rules.clone(),
         }
     }
 }
@@ -111,10 +113,6 @@ pub(crate) struct ManagerBuilder {
     fee_approvals: Arc<Approvals>,
 }
 
-fn invalid(error: impl std::fmt::Display) -> ConfigError {
-    ConfigError::Invalid(error.to_string())
-}
-
 impl ManagerBuilder {
     pub(crate) fn new(
         context: Context,
@@ -122,7 +120,7 @@ impl ManagerBuilder {
         payer: Box<dyn Payer>,
     ) -> Result<Self, ConfigError> {
         let directory = &context.store.directory;
-        let budget = directory.open_budget().map_err(invalid)?;
+        let budget = directory.open_budget().map_err(ConfigError::invalid)?;
         let approvals = Arc::new(ApprovalQueue::new(config.keeping.terms, budget));
         approvals.set_policy(config.liquidity.policy(&config.keeping));
         // A manual rebalance can come before the first pass, and needs the channel ids. A damaged
@@ -130,12 +128,12 @@ impl ManagerBuilder {
         if approvals.book(|book| *book.channel_ids() == ChannelIds::default())
             && let Ok(Some(ids)) = directory.stored_channel_ids()
         {
-            approvals.use_channel_ids(&ids).map_err(invalid)?;
+            approvals.use_channel_ids(&ids).map_err(ConfigError::invalid)?;
         }
         approvals.set_advisor(policy::advisor(&config.liquidity, &context.feed));
         let fee_approvals =
             Approvals::open(directory, Arc::clone(&approvals), config.rules.is_some());
-        let fee_approvals = Arc::new(fee_approvals.map_err(invalid)?);
+        let fee_approvals = Arc::new(fee_approvals.map_err(ConfigError::invalid)?);
         Ok(Self { context, config, payer, approvals, fee_approvals })
     }
 
@@ -194,13 +192,13 @@ impl ManagerBuilder {
             announced_limits::run(&for_limits, limits_stopping).await;
             drop(restoring);
         };
-        supervisor.spawn_thread(Task::Limits, follow_limits).map_err(invalid)?;
+        supervisor.spawn_thread(Task::Limits, follow_limits).map_err(ConfigError::invalid)?;
 
         let work = async move || {
             worker::run(&shared, &*payer, stopping).await;
             ending.send_replace(true);
         };
-        supervisor.spawn_thread(Task::Manager, work).map_err(invalid)?;
+        supervisor.spawn_thread(Task::Manager, work).map_err(ConfigError::invalid)?;
         Ok(Arc::new(manager))
     }
 }
@@ -299,10 +297,6 @@ impl Shared {
             basis
         }
     }
-
-    fn forecasts(&self) -> MutexGuard<'_, Forecasts> {
-        self.forecasts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// The end of a round of passes, or of an attempt to connect to the node.
@@ -381,8 +375,8 @@ impl LiquidityService {
         error.map_or(Ok(()), |error| Err(ApiError::new("unavailable", error)))
     }
 
-    pub(crate) fn forecast(&self, channel: ChannelId) -> Option<DepletionForecast> {
-        self.shared.forecasts().current(channel.0)
+    pub(crate) fn forecast(&self, channel: ChannelId) -> Option<Forecast> {
+        lock(&self.shared.forecasts).current(channel.0)
     }
 
     /// The budget, the policy, the last pass and the proposals that wait for approval.

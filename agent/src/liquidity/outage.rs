@@ -4,11 +4,12 @@ use super::connectivity::Connectivity;
 use super::{Shared, now_s};
 use crate::events::{Feed, report};
 use crate::node::{Cause, Fault, Probe};
+use crate::sync::lock;
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::keeper::runner::Event;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 const PROBE_EVERY: Duration = Duration::from_secs(5);
@@ -36,26 +37,24 @@ impl Outage {
         Self { feed, state: Mutex::default() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn fault(&self) -> Option<Fault> {
-        self.state().fault.clone()
+        lock(&self.state).fault.clone()
     }
 
     pub(super) fn offline_peers(&self) -> Option<String> {
-        self.state().connectivity.outage()
+        lock(&self.state).connectivity.outage()
     }
 
     pub(super) fn observe_channels(&self, channels: &[LocalChannel]) {
-        if let Some(Event { kind, text }) = self.state().connectivity.observe(channels, now_s()) {
+        if let Some(Event { kind, text }) =
+            lock(&self.state).connectivity.observe(channels, now_s())
+        {
             report(&self.feed, kind, text);
         }
     }
 
     fn raise(&self, fault: Fault) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.connectivity.restart_timers();
         // Most remedies restart the node, so a generic fault during an outage is not reported
         // again.
@@ -70,7 +69,7 @@ impl Outage {
 
     /// Ends the outage after a successful pass.
     pub(super) fn pass_succeeded(&self) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         if !state.is_node_faulty && state.fault.take().is_some() {
             state.reported.clear();
             report(&self.feed, "node_back", "The Lightning node is managed again".to_owned());
@@ -84,7 +83,7 @@ pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
     let node_fault = probe.fault().await;
     shared.heartbeat.pass_failed(node_fault.is_some());
     let was_faulty =
-        std::mem::replace(&mut shared.outage.state().is_node_faulty, node_fault.is_some());
+        std::mem::replace(&mut lock(&shared.outage.state).is_node_faulty, node_fault.is_some());
     if was_faulty && node_fault.is_some() {
         // `watch` reports a new cause, once it has lasted for two probes.
         return;
@@ -109,12 +108,12 @@ pub(super) async fn watch(shared: &Shared, probe: &Probe) {
         let is_lasting = std::mem::replace(&mut last_cause, cause) == cause;
         match fault {
             Some(fault) if is_lasting => {
-                shared.outage.state().is_node_faulty = true;
+                lock(&shared.outage.state).is_node_faulty = true;
                 shared.outage.raise(fault);
             }
             Some(_) => {}
             None => {
-                if std::mem::take(&mut shared.outage.state().is_node_faulty) {
+                if std::mem::take(&mut lock(&shared.outage.state).is_node_faulty) {
                     shared.approvals.wake();
                 }
             }

@@ -148,7 +148,7 @@ impl Reloader<'_> {
     fn apply(&self, config: &AgentConfig, fresh: &LiquidityConfig, changed: &[&str]) {
         let Shared { approvals, context, cycles, .. } = self.shared;
         let keeping = fresh.keeping(config);
-        let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
+        let rules = config.fee_rules.clone();
         let reloaded = Reloaded {
             mode: fresh.mode(),
             rules,

@@ -4,9 +4,11 @@
 
 use super::changes::ChannelChanges;
 use super::failed_forwards::{FailureJudge, HTLC_EXCEEDS_MAX};
+use super::forecasts::median_time_to_depletion;
 use super::forwards::ForwardCopier;
 use super::{LiquidityService, Shared};
 use crate::clock;
+use crate::sync::lock;
 use debal_fees_manager::history::{FailedForward, INSUFFICIENT_BALANCE};
 use debal_fees_manager::{FailureEvent, FeeNode};
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
@@ -267,7 +269,7 @@ impl<'a> RequestWatcher<'a> {
             picture.channels.iter().map(|(channel, _)| (channel.id, channel.local_sat)).collect()
         });
         let earlier_sat = earlier_sat.unwrap_or_default();
-        let forecast = self.shared.forecasts().times_to_depletion();
+        let forecast = lock(&self.shared.forecasts).times_to_depletion();
         // Only a pass reads forwards, so the last forecast is scaled by the change of the balance.
         let time_to_depletion = |channel: &ChannelState| {
             let local_sat = channel.local_sat.saturating_add(channel.pending_sat);
@@ -289,7 +291,7 @@ fn read_pause(channels: usize, latency: Duration) -> Duration {
 impl LiquidityService {
     /// The median of the forecast; `None` if that is over a week, or if there is no forecast.
     pub(crate) fn time_to_depletion(&self, channel: ChannelId) -> Option<Duration> {
-        self.forecast(channel)?.time_to_depletion()
+        median_time_to_depletion(&self.forecast(channel)?)
     }
 }
 

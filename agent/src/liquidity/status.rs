@@ -6,7 +6,7 @@ use crate::config::NodeAccess;
 use crate::node::Cause;
 use debal_liquidity::Reason;
 use debal_liquidity::status::todo::Findings;
-use debal_liquidity::status::{ChannelStatus, Explanation, Forecast, Proposals, Status};
+use debal_liquidity::status::{ChannelStatus, Explanation, Proposals, Status};
 use debal_rebalance::keeper::Mode;
 use debal_types::ChannelId;
 
@@ -92,13 +92,7 @@ impl LiquidityService {
             explained.explanation += ". Its traffic will probably deplete it, but is not steady \
                                       enough to pay for a rebalance";
         }
-        explained.forecast = Some(Forecast {
-            depletion_s: forecast.depletion_s,
-            saturation_s: forecast.saturation_s,
-            depleted_ppm: forecast.depleted_ppm,
-            saturated_ppm: forecast.saturated_ppm,
-            by: forecast.by.to_owned(),
-        });
+        explained.forecast = Some(forecast);
         Some(explained)
     }
 

@@ -2,8 +2,9 @@
 //! and stays in the status until the condition ends.
 
 use crate::events::{Feed, report};
+use crate::sync::lock;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
@@ -70,25 +71,21 @@ impl Warnings {
         Self { feed, current: Mutex::default() }
     }
 
-    fn current(&self) -> MutexGuard<'_, BTreeMap<Topic, Vec<String>>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Replaces the warnings of a topic, and reports those that are new.
     pub(super) fn set(&self, topic: Topic, texts: impl IntoIterator<Item = String>) {
         let texts: Vec<String> = texts.into_iter().collect();
-        let before = self.current().insert(topic, texts.clone()).unwrap_or_default();
+        let before = lock(&self.current).insert(topic, texts.clone()).unwrap_or_default();
         for text in texts.into_iter().filter(|text| !before.contains(text)) {
             report(&self.feed, topic.event_kind(), text);
         }
     }
 
     pub(super) fn of(&self, topic: Topic) -> Vec<String> {
-        self.current().get(&topic).cloned().unwrap_or_default()
+        lock(&self.current).get(&topic).cloned().unwrap_or_default()
     }
 
     pub(super) fn list(&self) -> Vec<String> {
-        let current = self.current();
+        let current = lock(&self.current);
         let listed = current
             .iter()
             .filter(|(topic, _)| !matches!(topic, Topic::Permissions | Topic::NodeSetup));

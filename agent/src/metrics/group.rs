@@ -1,6 +1,6 @@
 //! The metrics of a group's member.
 
-use super::{Labels, Metrics, seconds, signed};
+use super::{Labels, Metrics, signed};
 use crate::clock;
 use crate::events::{Feed, FeedEvent};
 use debal_liquidity::status::NetworkStatus;
@@ -9,6 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The number of a key's digits in a label. An alias is not used: it can change, or be ambiguous.
 const KEY_DIGITS: usize = 16;
@@ -88,7 +89,7 @@ impl Metrics {
                 self.fees_msat.inc_by(u64::try_from(attempt.cost_msat()).unwrap_or(0));
                 self.hops.observe(u32::try_from(attempt.cycle.hops.len()).unwrap_or(0).into());
                 let duration_ms = clock::unix_ms().saturating_sub(attempt.started_ms);
-                self.duration_seconds.observe(seconds(duration_ms));
+                self.duration_seconds.observe(Duration::from_millis(duration_ms).as_secs_f64());
             }
             Event::Released(_) => self.attempt("rolled_back", "none"),
             Event::RebatePaid(_, _, fee_msat) => _ = self.fees_msat.inc_by(*fee_msat),

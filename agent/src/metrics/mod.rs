@@ -8,6 +8,8 @@ mod rings;
 
 pub(crate) use rings::RingSample;
 
+use crate::store::reader::signed;
+use crate::sync::lock;
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::Status;
 use prometheus_client::metrics::counter::Counter;
@@ -15,7 +17,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 pub use debal_web::metrics::serve;
 
@@ -132,7 +134,7 @@ impl Default for Metrics {
 impl Metrics {
     /// Gives access to the registry, so that other layers add their own metrics.
     pub fn with_registry<T>(&self, action: impl FnOnce(&mut Registry) -> T) -> T {
-        action(&mut self.registry.lock().unwrap_or_else(PoisonError::into_inner))
+        action(&mut lock(&self.registry))
     }
 
     fn register(&self, registry: &mut Registry) {
@@ -179,10 +181,6 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn backend_up(&self, kind: &str, up: bool) {
-        self.gauges.backend_up.get_or_create(&vec![("kind", kind.to_owned())]).set(up.into());
-    }
-
     /// Sets the gauges from the status of a node of any kind.
     pub(crate) fn observe_status(&self, kind: &str, status: &Status) {
         let gauges = &self.gauges;
@@ -202,7 +200,8 @@ impl Metrics {
         let age_ms =
             oldest_ms.map_or(0, |since_ms| crate::clock::unix_ms().saturating_sub(since_ms));
         gauges.htlc_oldest_age_seconds.set(signed(age_ms / 1_000));
-        self.backend_up(kind, status.trouble.is_none());
+        let labels = vec![("kind", kind.to_owned())];
+        gauges.backend_up.get_or_create(&labels).set(status.trouble.is_none().into());
     }
 
     /// Encodes all metrics as text.
@@ -212,12 +211,4 @@ impl Metrics {
     pub fn text(&self) -> Result<String, std::fmt::Error> {
         self.with_registry(|registry| debal_web::metrics::text(registry))
     }
-}
-
-pub(crate) fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
-}
-
-pub(crate) fn seconds(ms: u64) -> f64 {
-    std::time::Duration::from_millis(ms).as_secs_f64()
 }

@@ -60,10 +60,6 @@ pub(crate) struct NodeClient {
     has_ldk_messages: bool,
 }
 
-fn invalid(error: impl std::fmt::Display) -> ConfigError {
-    ConfigError::Invalid(error.to_string())
-}
-
 fn refused(error: impl std::fmt::Display) -> debal_lightning::node::Error {
     debal_lightning::node::Error::Refused(error.to_string())
 }
@@ -118,12 +114,12 @@ impl NodeClient {
     /// Builds the client that sends circular payments.
     pub(crate) fn payer(&self) -> Result<Box<dyn Payer>, ConfigError> {
         Ok(match &self.access {
-            NodeAccess::Lnd(settings) => {
-                Box::new(LndPayer::new(Payments::new(client_config(settings)?).map_err(invalid)?))
-            }
+            NodeAccess::Lnd(settings) => Box::new(LndPayer::new(
+                Payments::new(client_config(settings)?).map_err(ConfigError::invalid)?,
+            )),
             NodeAccess::Cln { socket } => Box::new(ClnPayer::new(socket.clone())),
             NodeAccess::Ldk { address, token } => {
-                Box::new(LdkPayer::new(LdkNode::at(address, token).map_err(invalid)?))
+                Box::new(LdkPayer::new(LdkNode::at(address, token).map_err(ConfigError::invalid)?))
             }
         })
     }
@@ -131,12 +127,12 @@ impl NodeClient {
     /// Builds the client that creates and pays the invoices of rebates.
     pub(crate) fn rebates(&self) -> Result<Box<dyn RebateNode>, ConfigError> {
         Ok(match &self.access {
-            NodeAccess::Lnd(settings) => {
-                Box::new(LndRebates::new(Rebates::new(client_config(settings)?).map_err(invalid)?))
-            }
+            NodeAccess::Lnd(settings) => Box::new(LndRebates::new(
+                Rebates::new(client_config(settings)?).map_err(ConfigError::invalid)?,
+            )),
             NodeAccess::Cln { socket } => Box::new(ClnRebates::new(socket.clone())),
             NodeAccess::Ldk { address, token } => {
-                Box::new(LdkRebates(LdkNode::at(address, token).map_err(invalid)?))
+                Box::new(LdkRebates(LdkNode::at(address, token).map_err(ConfigError::invalid)?))
             }
         })
     }
@@ -184,7 +180,7 @@ impl NodeClient {
     /// The peers and ids of closed channels. Only lnd is queried.
     pub(crate) async fn closed_channels(&self) -> Option<Vec<ClosedChannel>> {
         let NodeAccess::Lnd(settings) = &self.access else { return Some(Vec::new()) };
-        match lnd_reader(lnd_config(settings).ok()?).ok()?.closed_channels().await {
+        match Lnd::new(lnd_config(settings).ok()?).ok()?.closed_channels().await {
             Err(debal_lightning::lnd::Error::Denied { .. }) => Some(Vec::new()),
             answer => answer.ok(),
         }
@@ -235,7 +231,8 @@ impl NodeClient {
 }
 
 fn invalid_settings(error: &LndConfigError) -> ConfigError {
-    invalid(format!("lightning: {}", error.see("lightning.cert_path", "lightning.macaroon_path")))
+    let cause = error.see("lightning.cert_path", "lightning.macaroon_path");
+    ConfigError::Invalid(format!("lightning: {cause}"))
 }
 
 /// The configuration of a client that waits for lnd's files as it waits for lnd's port.
@@ -271,12 +268,8 @@ pub(crate) fn lnd_config(settings: &LndConfig) -> Result<Config, ConfigError> {
 /// A human-readable message.
 pub(crate) async fn lnd_fees(settings: &LndConfig) -> Result<LndNode, String> {
     let config = lnd_config(settings).map_err(|error| error.to_string())?;
-    let lnd = lnd_reader(config).map_err(|error| error.to_string())?;
+    let lnd = Lnd::new(config).map_err(|error| error.to_string())?;
     LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
-}
-
-pub(crate) fn lnd_reader(config: Config) -> Result<Lnd, debal_lightning::lnd::Error> {
-    Lnd::new(config)
 }
 
 pub(crate) fn cln_reader(socket: &Path) -> debal_lightning::cln::payments::Payments {

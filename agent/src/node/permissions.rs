@@ -28,7 +28,7 @@ impl Requirements {
         let mut limits = directory.limit_records().into_iter().flatten();
         Self {
             mode: liquidity.mode(),
-            has_rules: config.fees.is_some(),
+            has_rules: config.fee_rules.is_some(),
             announces_limits: liquidity.announces_limits(),
             has_lowered_limits: limits.any(|record| record.needs_restoring()),
             in_group: directory.has_group() || !liquidity.rings.is_empty(),

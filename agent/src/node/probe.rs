@@ -1,8 +1,9 @@
 //! Finds out whether the node can be used, and if not, why.
 
 use super::bakery::BakeState;
-use super::{NodeClient, client_config, cln_reader, lnd_reader};
+use super::{NodeClient, client_config, cln_reader};
 use crate::config::NodeAccess;
+use debal_lightning::lnd::Lnd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -28,7 +29,7 @@ pub(crate) struct Fault {
 }
 
 enum Client {
-    Lnd(Box<debal_lightning::lnd::Lnd>),
+    Lnd(Box<Lnd>),
     Cln(Box<debal_lightning::cln::payments::Payments>),
 }
 
@@ -44,7 +45,7 @@ impl NodeClient {
     pub(crate) fn probe(&self) -> Probe {
         let client = match &self.access {
             NodeAccess::Lnd(settings) => {
-                let lnd = client_config(settings).ok().and_then(|config| lnd_reader(config).ok());
+                let lnd = client_config(settings).ok().and_then(|config| Lnd::new(config).ok());
                 lnd.map(|lnd| Client::Lnd(Box::new(lnd)))
             }
             NodeAccess::Cln { socket } => Some(Client::Cln(Box::new(cln_reader(socket)))),

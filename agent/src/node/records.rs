@@ -1,9 +1,10 @@
 //! The clients that read the node's own records, for the books.
 
-use super::{NodeClient, lnd_config, lnd_reader};
+use super::{NodeClient, lnd_config};
 use crate::config::{ConfigError, NodeAccess};
 use debal_lightning::cln::payments::around::CircularPayments;
 use debal_lightning::cln::{Cln, Timeouts};
+use debal_lightning::lnd::Lnd;
 use debal_types::NodeKey;
 
 /// The confirmation target of the nodes' own commands for opening and closing, in blocks.
@@ -152,7 +153,7 @@ impl NodeClient {
     pub(crate) async fn onchain_fee_rate(&self) -> Option<u64> {
         let sat_per_kw = match &self.access {
             NodeAccess::Lnd(settings) => {
-                let lnd = lnd_reader(lnd_config(settings).ok()?).ok()?;
+                let lnd = Lnd::new(lnd_config(settings).ok()?).ok()?;
                 lnd.estimate_fee(TARGET_BLOCKS).await.ok()?.sat_per_kw
             }
             NodeAccess::Cln { socket } => {

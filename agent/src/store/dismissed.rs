@@ -1,11 +1,12 @@
 //! The items of the to-do list that the operator has dismissed.
 
 use super::DataDir;
+use crate::sync::lock;
 use debal_liquidity::status::todo::DISMISSED_DAYS;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 const DISMISSED_S: u64 = DISMISSED_DAYS * 86_400;
 
@@ -26,7 +27,7 @@ impl DataDir {
     }
 
     pub(crate) fn dismiss(&self, id: &str, now_s: u64) -> io::Result<()> {
-        let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = lock(&WRITING);
         let mut items = self.dismissed(now_s);
         items.insert(id.to_owned(), now_s);
         debal_text::replace(&self.dismissed_file(), &serde_json::to_vec(&items)?)

@@ -8,10 +8,11 @@ use crate::events::{self, Entry, Feed};
 use crate::store::history::History;
 use crate::store::history::{ChannelSampleRow, EventRow, HistoryError, HistoryRow};
 use crate::supervisor::{Supervisor, Task};
+use crate::sync::lock;
 use crate::{clock, task};
 use debal_fees_manager::history::FeeHistory;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -38,7 +39,7 @@ impl HistoryWriter {
         &self,
         work: impl FnOnce(&mut History) -> Result<T, HistoryError>,
     ) -> Option<T> {
-        let mut history = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut history = lock(self.0.as_ref()?);
         work(&mut history)
             .map_err(|error| tracing::warn!(%error, "failed to write the history"))
             .ok()

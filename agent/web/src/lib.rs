@@ -26,6 +26,7 @@
 
 mod access;
 mod cache;
+mod clock;
 mod control;
 mod http;
 pub mod metrics;
@@ -39,14 +40,13 @@ mod top;
 pub mod words;
 
 pub use access::Access;
+pub use clock::date;
 pub use control::{
     Activity, AdminAction, ControlClient, ControlError, ControlRequest, InvitationText,
     NEEDS_PASSWORD,
 };
 pub use http::serve_unavailable;
-pub use money::date;
 pub use secret::Secret;
-pub use serve::PASSWORD_MIN;
-pub use serve::{LoginLinks, Setup, Web, WebError};
+pub use serve::{LoginLinks, PASSWORD_MIN, Setup, Web, WebError};
 pub use source::{Answer, Refusal, Source};
 pub use top::top;

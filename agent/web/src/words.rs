@@ -6,8 +6,8 @@ pub mod failures;
 mod group;
 pub mod ring;
 
-pub use group::group_lines;
-pub use group::group_summary;
+pub(crate) use debal_liquidity::thousands;
+pub use group::{group_lines, group_summary};
 
 use debal_liquidity::capacity::OwnFlows;
 use debal_liquidity::status::{ChannelStatus, Forecast};
@@ -19,7 +19,8 @@ const MAX_NAME_CHARS: usize = 40;
 const MAX_LINE_CHARS: usize = 400;
 
 /// A number with its noun, as in `1 cycle` and `2 cycles`.
-fn counted(number: u64, what: &str) -> String {
+#[must_use]
+pub fn counted(number: u64, what: &str) -> String {
     format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }
 
@@ -123,12 +124,6 @@ pub fn short(hex: &str) -> String {
         (Some(head), Some(tail)) if hex.len() > 16 => format!("{head}…{tail}"),
         _ => plain(hex),
     }
-}
-
-/// Formats a number with thousands separators.
-#[must_use]
-pub fn thousands(number: u64) -> String {
-    debal_liquidity::thousands(number)
 }
 
 /// Formats an amount in sat, or in msat if it is below one sat.

@@ -1,10 +1,10 @@
 //! Fees in the dashboard: the choice of a rule file, its preview, and fees that are set by hand.
 
-use super::Admin;
 use super::settings::RULES;
-use crate::api::common;
+use super::{Admin, on_thread};
 use crate::api::history::Result;
 use crate::error::ApiError;
+use crate::fees::undo::{UndoError, revert_change};
 use crate::init::{self, LEARNED_FEES_NAME};
 use crate::liquidity::now_s;
 use debal_fees::learned::LearningStart;
@@ -227,9 +227,15 @@ impl Admin {
 
     async fn revert(&self, change: i64) -> Result {
         let node = self.manager.node().clone();
+        let history = self.store.directory.fee_history();
         let _sending = self.manager.lock_policies().await;
-        common::roll_back(async move || node.fees().await, self.store.directory.path(), change)
-            .await
+        on_thread(async move || {
+            let node = node.fees().await.map_err(ApiError::failed)?;
+            let change = revert_change(node.as_ref(), &history, change).await?;
+            let channel = ChannelId(change.channel).to_string();
+            Ok(json!({ "channel": channel, "fee_ppm": change.old.fee_ppm }))
+        })
+        .await
     }
 
     /// A revert without the password must not change a fee that was set with it.
@@ -243,5 +249,16 @@ impl Admin {
             }
         }
         Ok(())
+    }
+}
+
+impl From<UndoError> for ApiError {
+    fn from(error: UndoError) -> Self {
+        let kind = match error {
+            UndoError::NotOpen(_) => "not_found",
+            UndoError::Manager(_) => "failed",
+            UndoError::Refused(_) => "refused",
+        };
+        Self::new(kind, error.to_string())
     }
 }

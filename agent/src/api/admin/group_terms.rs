@@ -4,10 +4,10 @@ use super::Admin;
 use crate::api::find_invitation;
 use crate::api::history::Result;
 use crate::config::GroupConfig;
-use crate::group;
 use debal_liquidity::{Mode, fee_text, thousands};
 use debal_rebalance::keeper::preview::OfferPreview;
 use debal_web::words::plain;
+use debal_web::{ControlRequest, InvitationText};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -30,8 +30,9 @@ impl Admin {
     /// Checks that a group could be joined or created, and adds the terms. It changes nothing.
     pub(crate) async fn check_group(&self, name: Option<&str>, pasted: Option<&str>) -> Result {
         let parsed = pasted.map(find_invitation).transpose()?;
-        let invitation = parsed.as_ref().map(debal_protocol::group::Invitation::encode);
-        let mut answer = self.group.answer_in(name, group::Request::Check { invitation }).await?;
+        let invitation = parsed.as_ref().map(|parsed| InvitationText(parsed.encode()));
+        let request = ControlRequest::GroupCheck { group: name.map(str::to_owned), invitation };
+        let mut answer = self.group.answer(request).await?;
         let config = self.manager.group_config();
         let preview = self.manager.offer_preview().await;
         let mut notice = Vec::new();

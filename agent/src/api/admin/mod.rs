@@ -18,11 +18,11 @@ use super::{channel_id, find_invitation};
 use crate::config::{Changes, channel_changes};
 use crate::error::ApiError;
 use crate::events::{Feed, report};
-use crate::group::{self, Memberships, cycles};
+use crate::group::{Memberships, cycles};
 use crate::liquidity::manual::Order;
 use crate::liquidity::{Context, LiquidityService};
 use crate::store::Store;
-use debal_web::{Access, AdminAction, NEEDS_PASSWORD};
+use debal_web::{Access, AdminAction, ControlRequest, InvitationText, NEEDS_PASSWORD};
 use std::sync::Arc;
 
 /// The parts of the daemon that an administrator can change.
@@ -168,43 +168,52 @@ impl Admin {
                 self.balance_ring(&ring, amount_sat, max_fee_sat).await
             }
             AdminAction::GroupInvite { group } => {
-                let request = group::Request::Invite { expires_in_s: None, addresses: Vec::new() };
-                self.in_group(group, request, "an invitation was issued").await
+                let request = ControlRequest::GroupInvite {
+                    group,
+                    expires_in_s: None,
+                    addresses: Vec::new(),
+                };
+                self.in_group(request, "an invitation was issued").await
             }
             AdminAction::GroupPromote { group, member } => {
                 let text = format!("a vote was cast to promote {}", debal_text::visible(&member));
-                self.in_group(group, group::Request::Promote { member }, &text).await
+                self.in_group(ControlRequest::GroupPromote { group, member }, &text).await
             }
             AdminAction::GroupRemove { group, member } => {
                 let text = format!("a vote was cast to remove {}", debal_text::visible(&member));
-                self.in_group(group, group::Request::Remove { member }, &text).await
+                self.in_group(ControlRequest::GroupRemove { group, member }, &text).await
             }
             AdminAction::GroupTrust { group, member, revoke } => {
                 self.trust(group.as_deref(), member, revoke)
             }
             AdminAction::LeaveGroup { group } => {
-                self.in_group(group, group::Request::Leave {}, "the group was left").await
+                self.in_group(ControlRequest::GroupLeave { group }, "the group was left").await
             }
             AdminAction::RejoinGroup { group } => {
-                self.in_group(group, group::Request::Rejoin {}, "a return to the ring was ordered")
-                    .await
+                self.in_group(
+                    ControlRequest::GroupRejoin { group },
+                    "a return to the ring was ordered",
+                )
+                .await
             }
         }
     }
 
     async fn create_group(&self, name: String) -> Result {
-        let request = group::Request::Create { name, epoch_ms: None };
-        self.in_group(None, request, "a group was created").await
+        let request = ControlRequest::GroupCreate { group: None, name, epoch_ms: None };
+        self.in_group(request, "a group was created").await
     }
 
     async fn join_group(&self, pasted: &str) -> Result {
-        let invitation = find_invitation(pasted)?.encode();
-        self.in_group(None, group::Request::Join { invitation }, "a group was joined").await
+        let invitation = InvitationText(find_invitation(pasted)?.encode());
+        self.in_group(ControlRequest::GroupJoin { group: None, invitation }, "a group was joined")
+            .await
     }
 
     /// Sends a request to one of the groups, and logs its success.
-    async fn in_group(&self, name: Option<String>, request: group::Request, done: &str) -> Result {
-        let answer = self.group.answer_in(name.as_deref(), request).await?;
+    async fn in_group(&self, mut request: ControlRequest, done: &str) -> Result {
+        let name = request.group_mut().and_then(|group| group.clone());
+        let answer = self.group.answer(request).await?;
         let place = name.map(|name| format!(" ({})", debal_text::visible(&name)));
         self.log(&format!("{done}{}", place.unwrap_or_default()));
         Ok(answer)
@@ -213,9 +222,5 @@ impl Admin {
 
 /// Runs async work on a thread of its own, because the fee history's connection is not `Sync`.
 async fn on_thread(work: impl AsyncFnOnce() -> Result + Send + 'static) -> Result {
-    blocking(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(ApiError::failed)?.block_on(work())
-    })
-    .await
+    blocking(move || crate::task::block_on(work()).map_err(ApiError::failed)?).await
 }

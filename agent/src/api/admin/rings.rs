@@ -17,7 +17,7 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
 const RELOAD_POLL: Duration = Duration::from_millis(100);
 
 fn parse_name(name: &str) -> Result<RingName> {
-    name.parse::<RingName>().map_err(|error| ApiError::invalid(error.to_string()))
+    name.parse::<RingName>().map_err(ApiError::invalid)
 }
 
 impl Admin {
@@ -47,8 +47,7 @@ impl Admin {
         let state =
             RingState::read(&self.store.directory, self.file().rings()?, goal, self.own_key());
 
-        let outcome = state.plan(RingChange { settings, leaves });
-        let outcome = outcome.map_err(|error| ApiError::invalid(error.to_string()))?;
+        let outcome = state.plan(RingChange { settings, leaves }).map_err(ApiError::invalid)?;
         Ok(json!({ "effects": outcome.lines(), "widens_sharing": outcome.widens_sharing() }))
     }
 
@@ -69,8 +68,7 @@ impl Admin {
 
     /// The key and the entries that a pasted list would be saved as.
     pub(super) fn place_ring(&self, text: &str, name: Option<&str>) -> Result {
-        let pasted =
-            read_members("a ring", text).map_err(|error| ApiError::invalid(error.to_string()))?;
+        let pasted = read_members("a ring", text).map_err(ApiError::invalid)?;
         let entries = pasted.entries();
         let own_key = self.own_key().map(|key| key.to_string());
         let list = NewList {
@@ -84,7 +82,7 @@ impl Admin {
             PlacementError::Ambiguous(_) => ApiError::invalid(format!(
                 "{error}. Enter a new name to add it, or a present one to replace that ring's list"
             )),
-            _ => ApiError::invalid(error.to_string()),
+            _ => ApiError::invalid(error),
         })?;
         Ok(json!({ "key": placement.ring.key(), "entries": entries, "notes": pasted.notes }))
     }

@@ -57,7 +57,7 @@ fn restricts(key: &str, old: Option<&str>, new: Option<&str>) -> bool {
 
 /// The entries that a pasted list would be saved as, for the confirmation.
 pub(super) fn preview_members(text: &str) -> Result {
-    let list = read_members(MEMBERS, text).map_err(|error| ApiError::invalid(error.to_string()))?;
+    let list = read_members(MEMBERS, text).map_err(ApiError::invalid)?;
     Ok(json!({ "entries": list.entries(), "notes": list.notes }))
 }
 

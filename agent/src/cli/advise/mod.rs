@@ -110,7 +110,7 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     let mut settings = LiquidityConfig::load(&location.config_for(identity))?.settings;
     let connection = connection.map_err(|error| match error {
         RecordError::Unsupported => no_node(),
-        error => Failure::failed(error.to_string()),
+        error => Failure::failed(error),
     })?;
     let found = location.update(&connection).await?;
     let NodeBooks { books, updated } = &found;
@@ -211,8 +211,7 @@ async fn rank_peers(
     report: &Report,
     count: usize,
 ) -> Result<Vec<Peer>, Failure> {
-    let graph = connection.node.payer()?.graph().await;
-    let graph = graph.map_err(|error| Failure::failed(error.to_string()))?;
+    let graph = connection.node.payer()?.graph().await.map_err(Failure::failed)?;
     let own = connection.identity.key.parse().ok();
     let current = report.advice.channels.iter().map(|advice| advice.channel.peer);
     let opening = connection.records.opening_peers().await;

@@ -8,6 +8,7 @@ use crate::books::commands::folded;
 use crate::cli::report::{Entry, percent, table};
 use crate::cli::show::{sat, short, thousands};
 use debal_types::{ChannelId, NodeKey};
+use debal_web::words::counted;
 use std::collections::BTreeMap;
 
 pub(super) const UNCERTAINTY: &str = "This advice is uncertain. On one real node, 12 % of such \
@@ -19,10 +20,6 @@ const REVIEWS_SHOWN: usize = 10;
 
 fn paragraph(text: &str) -> String {
     debal_text::wrapped(text, 0)
-}
-
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 const fn doubt_text(doubt: Doubt) -> &'static str {
@@ -72,7 +69,7 @@ impl Report {
 
     fn summary(&self) -> String {
         let advice = &self.advice;
-        let all = count(advice.channels.len(), "channel");
+        let all = counted(advice.channels.len() as u64, "channel");
         let mut text = match advice.closes().count() {
             0 => format!("Close none of {all}"),
             closes => {
@@ -155,7 +152,7 @@ impl Report {
              repay {} sat on chain ({} and one opening, at {} sat/vB). A peer may refuse a channel \
              far below its median.\nFor the first one, with {} sat; --json has the others:",
             thousands(self.cost_sat()),
-            count(self.advice.closes().count().max(1), "close"),
+            counted(self.advice.closes().count().max(1) as u64, "close"),
             self.sat_per_vbyte,
             thousands(self.amount_sat),
         ));

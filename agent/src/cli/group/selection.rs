@@ -36,10 +36,7 @@ impl Selection {
     ) -> Result<Value, Failure> {
         match self.send(target, request) {
             Err(failure) if failure.kind == WHICH_GROUP && !self.is_named() => {
-                self.choose(groups_of(&client::ask(
-                    target,
-                    &ControlRequest::GroupStatus { group: None },
-                )?)?)?;
+                self.choose(all_groups(target)?)?;
                 self.send(target, request)
             }
             answer => answer,
@@ -52,8 +49,7 @@ impl Selection {
             return Ok(());
         }
 
-        let groups =
-            groups_of(&client::ask(target, &ControlRequest::GroupStatus { group: None })?)?;
+        let groups = all_groups(target)?;
         // The agent selects the only group that the node has joined.
         let joined = groups.iter().filter(|group| group.state != GroupState::Waiting);
         if joined.count() == 1 { Ok(()) } else { self.choose(groups) }
@@ -72,8 +68,16 @@ impl Selection {
         target: &Target,
         request: &ControlRequest,
     ) -> Result<Value, Failure> {
-        client::ask(target, &request.clone().in_group(self.group.clone()))
+        let mut request = request.clone();
+        if let Some(group) = request.group_mut() {
+            group.clone_from(&self.group);
+        }
+        client::ask(target, &request)
     }
+}
+
+pub(super) fn all_groups(target: &Target) -> Result<Vec<GroupStatus>, Failure> {
+    groups_of(&client::ask(target, &ControlRequest::GroupStatus { group: None })?)
 }
 
 /// All groups in an answer to [`ControlRequest::GroupStatus`].

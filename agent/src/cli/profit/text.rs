@@ -8,6 +8,7 @@ use crate::cli::report::{Entry, paragraph, percent, table, whole_sat};
 use crate::cli::show::sat;
 use crate::clock;
 use crate::store::reader::{ON_CHAIN, REBATES};
+use debal_web::words::counted;
 use std::cmp::Reverse;
 
 fn amount(msat: i64) -> Entry {
@@ -29,10 +30,7 @@ impl Report {
     fn headline(&self) -> String {
         let node = &self.statement.node;
         let [earned, spent, net] = [node.income(), node.costs(), node.net()].map(whole_sat);
-        let days = match self.days() {
-            1 => "1 day".to_owned(),
-            days => format!("{days} days"),
-        };
+        let days = counted(self.days(), "day");
         let mut text = format!("In sat, over {days}: earned {earned}, spent {spent}, net {net}\n");
 
         let [first, last] = [self.period.start, self.last_ms()].map(clock::date);

@@ -90,9 +90,11 @@ pub(super) fn run(
 
     host.file.set(&changes)?;
     let mut shown = report(host, &placement, &changes, &effects)?;
-    let has_obstacle = add_obstacle(&mut shown, host);
+    let is_running = host.state == AgentState::Running;
+    let warning = is_running.then(|| reload::warning(&host.target)).flatten();
+    shown.text.extend(warning.map(|warning| wrapped(warning, 0)));
     shown.text += &outlook.next_steps(host, &placement.ring, members);
-    if !has_obstacle {
+    if warning.is_none() {
         host.wait_for_ring(&placement.ring);
     }
     Ok(shown)
@@ -103,18 +105,9 @@ pub(super) fn run(
 fn ring_mode(liquidity: &LiquidityConfig, config: &AgentConfig) -> Mode {
     match liquidity.mode() {
         Some(mode @ (Mode::Suggest | Mode::Act)) => mode,
-        _ if config.fees.is_some() => Mode::Suggest,
+        _ if config.fee_rules.is_some() => Mode::Suggest,
         _ => Mode::Act,
     }
-}
-
-/// Reports a running agent that may not have taken the changes, and returns whether there is one.
-fn add_obstacle(shown: &mut CommandOutput, host: &Host) -> bool {
-    let is_running = host.state == AgentState::Running;
-    let warning = is_running.then(|| reload::warning(&host.target)).flatten();
-    shown.json["needs_restart"] = json!([]);
-    shown.text.extend(warning.map(|warning| wrapped(warning, 0)));
-    warning.is_some()
 }
 
 fn setting(key: &str, value: impl ToString) -> (String, Option<String>) {
@@ -133,7 +126,7 @@ fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {
             "nothing was written: {error}. Pass --ring NAME: a present name replaces that ring's \
              list, and a new name adds a ring"
         )),
-        _ => Failure::invalid(error.to_string()),
+        _ => Failure::invalid(error),
     })
 }
 
@@ -213,6 +206,7 @@ fn report(
         "added": placement.added,
         "dropped": placement.dropped,
         "effects": effects,
+        "needs_restart": [],
     });
     Ok(CommandOutput::new(json, text))
 }

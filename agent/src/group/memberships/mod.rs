@@ -12,10 +12,11 @@ use super::membership::{Membership, Shared};
 use super::settings::Settings;
 use crate::events::Feed;
 use crate::supervisor::Task;
+use crate::sync::lock;
 use debal_liquidity::status::GroupStatus;
 use futures::future::join_all;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use table::Table;
 use tokio::sync::Notify;
@@ -47,7 +48,7 @@ impl Memberships {
     /// Locks the table and applies any reload, so that a request which follows one finds the new
     /// rings.
     fn table(&self) -> MutexGuard<'_, Table> {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = lock(&self.table);
         table.follow_config();
         table
     }

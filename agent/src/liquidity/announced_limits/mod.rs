@@ -10,6 +10,7 @@ pub(super) use task::run;
 use super::now_s;
 use crate::books::commands::Commands;
 use crate::store::DataDir;
+use crate::sync::lock;
 use debal_fees::announced::{LimitRecord, Reason, is_lowered, is_marked};
 use debal_fees::state::{Channel, NodeState};
 use debal_fees_manager::ChannelLimit;
@@ -19,7 +20,7 @@ use debal_rebalance::engine::node;
 use debal_rebalance::keeper::announced_limits::RoundingCause;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
@@ -97,10 +98,6 @@ impl State {
 }
 
 impl AnnouncedLimits {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn wake(&self) {
         self.wake.notify_one();
     }
@@ -112,20 +109,20 @@ impl AnnouncedLimits {
     /// Reloads the records. An error is ignored, because it also fails the passes, which report it.
     pub(super) fn read_records(&self, directory: &DataDir) {
         if let Ok(records) = directory.limit_records() {
-            self.state().records = records.filter(LimitRecord::is_in_use).collect();
+            lock(&self.state).records = records.filter(LimitRecord::is_in_use).collect();
         }
     }
 
     pub(super) fn is_in_use(&self) -> bool {
-        !self.state().records.is_empty()
+        !lock(&self.state).records.is_empty()
     }
 
     pub(super) fn needs_restoring(&self) -> bool {
-        self.state().records.iter().any(LimitRecord::needs_restoring)
+        lock(&self.state).records.iter().any(LimitRecord::needs_restoring)
     }
 
     fn note_settlement(&self, channel: u64) {
-        if self.state().lifting.contains(&channel) {
+        if lock(&self.state).lifting.contains(&channel) {
             self.lift.notify_one();
         }
     }
@@ -139,7 +136,7 @@ impl AnnouncedLimits {
         let balances: BTreeMap<u64, SettledBalance> = channels.iter().map(settled).collect();
 
         let is_following = self.is_following();
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let earlier = std::mem::replace(&mut state.balances, balances);
         let has_changed = |id: &u64| earlier.get(id) != state.balances.get(id);
 
@@ -154,7 +151,7 @@ impl AnnouncedLimits {
     /// Notes a forward that has failed for lack of balance.
     pub(super) fn note_failure(&self, channel: ChannelId) {
         if self.is_following() {
-            self.state().failed.insert(channel.0);
+            lock(&self.state).failed.insert(channel.0);
             self.wake();
         }
     }
@@ -166,7 +163,7 @@ impl AnnouncedLimits {
             |channel: &Channel| is_marked(channel.local_policy.max_htlc_msat.unsigned_abs());
         let has_mark = node.channels.iter().any(has_mark);
 
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         if has_mark || state.has_seen_mark {
             self.wake();
         }
@@ -176,14 +173,14 @@ impl AnnouncedLimits {
 
     /// The lowered limits, by channel.
     pub(super) fn lowered_sat(&self) -> BTreeMap<u64, u64> {
-        let state = self.state();
+        let state = lock(&self.state);
         let lowered = state.channels.iter().filter(|(_, limit)| limit.is_lowered());
         lowered.map(|(id, limit)| (*id, limit.announced_msat / 1_000)).collect()
     }
 
     /// A channel's id in the graph and its ceiling, if the last run has read it.
     pub(super) fn ceiling(&self, channel: ChannelId) -> Option<(ChannelId, u64)> {
-        let state = self.state();
+        let state = lock(&self.state);
         let by_alias = || state.channels.values().find(|limit| limit.channel.is_named(channel.0));
         let limit = state.channels.get(&channel.0).or_else(by_alias)?;
         Some((ChannelId(limit.graph_id()), limit.ceiling_msat))
@@ -192,7 +189,7 @@ impl AnnouncedLimits {
     /// Notes a forward that the balance could carry, and that the operator's limit has refused.
     pub(super) fn note_own_refusal(&self, channel: ChannelId, ceiling_msat: u64) {
         let first = OwnRefusals { ceiling_msat, count: 0, last_s: 0 };
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let refusals = state.own_refusals.entry(channel.0).or_insert(first);
         refusals.count = refusals.count.saturating_add(1);
         refusals.last_s = now_s();
@@ -203,7 +200,7 @@ impl AnnouncedLimits {
 
     pub(super) fn add_to(&self, channel: &mut ChannelStatus, rounding: RoundingCause) {
         let is_following = self.is_following();
-        let state = self.state();
+        let state = lock(&self.state);
         let Some(limit) = state.channels.get(&channel.channel.0) else {
             // A pass sees only the ceiling, and the task has yet to read this channel.
             channel.limit.take_if(|_| is_following);
@@ -224,7 +221,7 @@ impl AnnouncedLimits {
     }
 
     pub(super) fn findings(&self, is_enabled: bool) -> LimitFindings {
-        let state = self.state();
+        let state = lock(&self.state);
         let with_reason = |reason: Reason| {
             let limits = state.channels.values().filter(|limit| limit.reason == reason);
             limits.map(|limit| ChannelId(limit.graph_id())).collect()

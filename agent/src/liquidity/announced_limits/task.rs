@@ -5,6 +5,7 @@ use super::RESTORE_WITHIN;
 use crate::books::commands::Commands;
 use crate::liquidity::warnings::Topic;
 use crate::liquidity::{Shared, now_s};
+use crate::sync::lock;
 use debal_fees::announced::Reason;
 use debal_fees::state::Channel;
 use debal_fees_manager::history::FeeHistory;
@@ -181,7 +182,7 @@ impl LimitTask<'_> {
         limits.is_following.send_if_modified(|old| std::mem::replace(old, may_lower) != may_lower);
 
         // A marked limit may be another agent's, so it costs only one reading for each pass.
-        let mut state = limits.state();
+        let mut state = lock(&limits.state);
         let has_unread_mark = std::mem::take(&mut state.has_unread_mark);
         let is_needed = may_lower || !state.records.is_empty() || has_unread_mark;
         if !is_needed && !state.has_seen_mark {
@@ -193,7 +194,7 @@ impl LimitTask<'_> {
 
     async fn update(&mut self) -> Run {
         let Shared { context, limits, warnings, .. } = self.shared;
-        let failed = std::mem::take(&mut limits.state().failed);
+        let failed = std::mem::take(&mut lock(&limits.state).failed);
         let result = self.announce(&failed).await;
         limits.read_records(&context.store.directory);
 
@@ -226,7 +227,7 @@ impl LimitTask<'_> {
         });
         warnings.set(Topic::Limits, errors.take(ERRORS_SHOWN));
 
-        limits.state().set_channels(channels);
+        lock(&limits.state).set_channels(channels);
         if !self.is_stopping() {
             self.find_commands().await;
         }
@@ -256,7 +257,8 @@ impl LimitTask<'_> {
     /// Queries the node's network once a to-do item may need one of its commands.
     async fn find_commands(&self) {
         let Shared { context, limits, .. } = self.shared;
-        let is_needed = limits.commands.get().is_none() && !limits.state().own_refusals.is_empty();
+        let is_needed =
+            limits.commands.get().is_none() && !lock(&limits.state).own_refusals.is_empty();
         if is_needed
             && let Ok(records) = context.node.records()
             && let Ok(identity) = records.identity().await
@@ -266,7 +268,7 @@ impl LimitTask<'_> {
     }
 
     fn warn_of_remaining(&self) {
-        let state = self.shared.limits.state();
+        let state = lock(&self.shared.limits.state);
         let open = state.records.iter().filter(|record| record.missing_since_s.is_none());
         let lowered = open.filter(|record| record.is_lowered());
         let channels: Vec<String> =

@@ -3,6 +3,7 @@
 //! The cluster sets all fees, and fee rules cannot change them. Only the largest HTLC can be set.
 
 use crate::clock;
+use crate::store::reader::signed;
 use async_trait::async_trait;
 use debal_fees::state::{
     Channel, Constraints, Funds, Node, NodeState, PendingHtlc, Policy, Switches, UnsupportedFeature,
@@ -29,10 +30,6 @@ fn unavailable(error: CallError) -> NodeError {
 
 fn read_only() -> NodeError {
     NodeError::Refused("the cluster sets the fees of its LDK nodes".to_owned())
-}
-
-fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 fn policy(policy: ChannelPolicy) -> Policy {

@@ -2,6 +2,7 @@
 //! expected amount.
 
 use super::{Backoff, call_error};
+use crate::sync::lock;
 use async_trait::async_trait;
 use debal_crypto::{LockHash, Secret};
 use debal_lightning::ldk::wire::routing::{
@@ -19,7 +20,7 @@ use debal_rebalance::engine::payer::{
 use debal_rebalance::search::graph::{Edge, Hop, Policy};
 use debal_types::{ChannelId, Height, Msat, NodeKey};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 /// Blocks added to every expiry. LDK fails an HTLC back 39 blocks before it expires, so the usual
 /// final delta of 40 would not survive a single block.
@@ -36,10 +37,6 @@ pub(crate) struct LdkPayer {
 impl LdkPayer {
     pub(crate) fn new(node: LdkNode) -> Self {
         Self { node, secrets: Mutex::default() }
-    }
-
-    fn secrets(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], [u8; 32]>> {
-        self.secrets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn state(&self, hash: [u8; 32]) -> Result<LegState> {
@@ -181,7 +178,7 @@ impl Payer for LdkPayer {
             expiry: Height(request.expiry).plus(EXTRA_BLOCKS),
         };
         let secret = self.node.hold_from_peer(hold).await.map_err(call_error)?;
-        self.secrets().insert(request.hash.0, *secret.expose());
+        lock(&self.secrets).insert(request.hash.0, *secret.expose());
         Ok(secret)
     }
 
@@ -208,7 +205,7 @@ impl Payer for LdkPayer {
             match self.state(hash).await?.incoming {
                 Incoming::Waiting => {}
                 Incoming::Held { channel, amount_msat, expiry } => {
-                    let secret = self.secrets().get(&hash).copied().unwrap_or_default();
+                    let secret = lock(&self.secrets).get(&hash).copied().unwrap_or_default();
                     return Ok(Arrival {
                         hash,
                         secret,
@@ -224,12 +221,12 @@ impl Payer for LdkPayer {
 
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
         let preimage = Secret::new(*preimage.expose());
-        self.secrets().remove(&preimage.lock_hash().0);
+        lock(&self.secrets).remove(&preimage.lock_hash().0);
         self.node.claim(&preimage).await.map_err(port_error)
     }
 
     async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
-        self.secrets().remove(&hash);
+        lock(&self.secrets).remove(&hash);
         self.node.give_back(LockHash(hash)).await.map_err(port_error)
     }
 

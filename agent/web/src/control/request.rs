@@ -1,7 +1,6 @@
 //! The requests that the commands, the dashboard, the notifier and test clusters send to an agent.
 
 use super::AdminAction;
-use crate::source::Refusal;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -335,51 +334,23 @@ pub enum ControlRequest {
 }
 
 impl ControlRequest {
-    /// Directs a request that concerns one group at the group `name`. Other requests are unchanged.
-    #[must_use]
-    pub fn in_group(mut self, name: Option<String>) -> Self {
-        if let Self::GroupCreate { group, .. }
-        | Self::GroupInvite { group, .. }
-        | Self::GroupCheck { group, .. }
-        | Self::GroupJoin { group, .. }
-        | Self::GroupStatus { group }
-        | Self::GroupPromote { group, .. }
-        | Self::GroupRemove { group, .. }
-        | Self::GroupLeave { group }
-        | Self::GroupRejoin { group }
-        | Self::GroupTrust { group, .. }
-        | Self::PreviewDeparture { group }
-        | Self::Certificate { group, .. }
-        | Self::GroupPlan { group } = &mut self
-        {
-            *group = name;
+    /// The field that selects a group; `None` if the request does not concern a single group.
+    pub const fn group_mut(&mut self) -> Option<&mut Option<String>> {
+        match self {
+            Self::GroupCreate { group, .. }
+            | Self::GroupInvite { group, .. }
+            | Self::GroupCheck { group, .. }
+            | Self::GroupJoin { group, .. }
+            | Self::GroupStatus { group }
+            | Self::GroupPromote { group, .. }
+            | Self::GroupRemove { group, .. }
+            | Self::GroupLeave { group }
+            | Self::GroupRejoin { group }
+            | Self::GroupTrust { group, .. }
+            | Self::PreviewDeparture { group }
+            | Self::Certificate { group, .. }
+            | Self::GroupPlan { group } => Some(group),
+            _ => None,
         }
-        self
-    }
-
-    /// Directs the request at one of the node's groups.
-    ///
-    /// # Errors
-    /// The request does not concern a single group.
-    pub fn set_group(&mut self, name: &str) -> Result<(), Refusal> {
-        let (Self::GroupCreate { group, .. }
-        | Self::GroupInvite { group, .. }
-        | Self::GroupCheck { group, .. }
-        | Self::GroupJoin { group, .. }
-        | Self::GroupStatus { group }
-        | Self::GroupPromote { group, .. }
-        | Self::GroupRemove { group, .. }
-        | Self::GroupLeave { group }
-        | Self::GroupRejoin { group }
-        | Self::GroupTrust { group, .. }
-        | Self::PreviewDeparture { group }
-        | Self::Certificate { group, .. }
-        | Self::GroupPlan { group }) = self
-        else {
-            return Err(Refusal::new("bad_request", "this request takes no group"));
-        };
-
-        *group = Some(name.to_owned());
-        Ok(())
     }
 }

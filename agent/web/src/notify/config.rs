@@ -41,17 +41,6 @@ impl Default for NotifyConfig {
     }
 }
 
-impl NotifyConfig {
-    /// Whether any service is configured.
-    #[must_use]
-    pub(crate) const fn has_service(&self) -> bool {
-        self.telegram.is_some()
-            || self.ntfy.is_some()
-            || self.webhook.is_some()
-            || self.mail.is_some()
-    }
-}
-
 /// A Telegram bot and the chat that it writes to.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]

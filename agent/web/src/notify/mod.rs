@@ -21,6 +21,7 @@ mod watch;
 
 pub use config::{Mail, NotifyConfig, Ntfy, QuietHours, Security, Telegram, Webhook};
 
+use crate::clock::now_s;
 use crate::source::Source;
 use crate::words::{self, Weight};
 use recipient::Recipient;
@@ -30,7 +31,7 @@ use state::StateFile;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::task::JoinSet;
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(20);
@@ -103,13 +104,14 @@ impl Notifier {
     /// Returns `None` if no service is configured.
     #[must_use]
     pub fn new(config: NotifyConfig) -> Option<Self> {
-        config.has_service().then(|| Self {
+        let notifier = Self {
             config: Arc::new(config),
             pauses: Arc::default(),
             refusals: Arc::default(),
             state_file: None,
             node: Arc::default(),
-        })
+        };
+        (!notifier.services().is_empty()).then_some(notifier)
     }
 
     /// Keeps its state in `file`, so that a restart neither repeats nor loses a notification.
@@ -157,23 +159,6 @@ impl Notifier {
             results.push((service, self.send_to(service, &message, &Map::new()).await));
         }
         results
-    }
-
-    /// Sends a test message, and answers [`crate::ControlRequest::TestMessage`] with the results.
-    ///
-    /// # Errors
-    /// The error of each service that failed.
-    pub async fn answer_test_request(&self) -> crate::Answer {
-        let results = self.test().await;
-        let failed = results.iter().filter_map(|(service, result)| {
-            result.as_ref().err().map(|error| format!("{service}: {error}"))
-        });
-        let failed: Vec<String> = failed.collect();
-        if failed.is_empty() {
-            let sent: Vec<&str> = results.iter().map(|(service, _)| *service).collect();
-            return Ok(json!({ "sent": sent }));
-        }
-        Err(crate::Refusal::new("failed", failed.join("; ")))
     }
 
     /// The names of the configured services.
@@ -284,10 +269,6 @@ fn fields(message: &Message) -> Value {
         "title": message.title,
         "message": message.text,
     })
-}
-
-fn now_s() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ mod model;
 
 use crate::ControlRequest;
 use crate::source::Source;
-use model::{Action, Key, Model, Update};
+use model::{Action, Model, Update};
 use ratatui::Terminal;
 use ratatui::backend::TermionBackend;
-use ratatui::termion::event::Key as TerminalKey;
+use ratatui::termion::event::Key;
 use ratatui::termion::input::TermRead;
 use ratatui::termion::raw::IntoRawMode;
 use ratatui::termion::screen::IntoAlternateScreen;
@@ -96,18 +96,11 @@ async fn execute(source: Arc<dyn Source>, request: ControlRequest, inputs: SyncS
 fn read_keys(inputs: &SyncSender<Input>) {
     for key in io::stdin().keys() {
         let key = match key {
-            Ok(TerminalKey::Up) => Key::Up,
-            Ok(TerminalKey::Down) => Key::Down,
-            Ok(TerminalKey::Left) => Key::Left,
-            Ok(TerminalKey::Right) => Key::Right,
-            Ok(TerminalKey::Home) => Key::Home,
-            Ok(TerminalKey::End) => Key::End,
-            Ok(TerminalKey::PageUp) => Key::PageUp,
-            Ok(TerminalKey::PageDown) => Key::PageDown,
-            Ok(TerminalKey::F(number)) => Key::F(number),
-            Ok(TerminalKey::Ctrl('c')) | Err(_) => Key::F(10),
-            Ok(TerminalKey::Char(character)) => Key::Char(character),
-            Ok(TerminalKey::Esc) => Key::Char('\n'),
+            Ok(Key::Ctrl('c')) | Err(_) => Key::F(10),
+            Ok(Key::Esc) => Key::Char('\n'),
+            Ok(key @ (Key::Char(_) | Key::F(_))) => key,
+            Ok(key @ (Key::Up | Key::Down | Key::Left | Key::Right)) => key,
+            Ok(key @ (Key::Home | Key::End | Key::PageUp | Key::PageDown)) => key,
             Ok(_) => continue,
         };
         if inputs.send(Input::Key(key)).is_err() {

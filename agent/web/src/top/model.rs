@@ -6,26 +6,12 @@ use crate::source::Refusal;
 use crate::words::{self, Names, Notification, plain, sat};
 use debal_liquidity::status::todo::Remedy;
 use debal_liquidity::status::{ChannelStatus, Explanation, Status, TodoItem};
+use ratatui::termion::event::Key;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 const MAX_EVENTS: usize = 500;
-
-/// A key press, independent of the terminal library.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Key {
-    Up,
-    Down,
-    Left,
-    Right,
-    Home,
-    End,
-    PageUp,
-    PageDown,
-    F(u8),
-    Char(char),
-}
 
 /// The main loop's next step after an input.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -280,7 +266,7 @@ impl Model {
             }
             Key::Char('\n' | '\r') => self.enter(),
             Key::Char(letter) => self.request_confirmation(letter),
-            Key::F(_) => {}
+            _ => {}
         }
         Action::Continue
     }

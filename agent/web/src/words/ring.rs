@@ -2,14 +2,12 @@
 
 use super::{counted, sat, span, thousands};
 use debal_liquidity::status::{RingPayment, RingVerdict, RingWeek};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A younger figure counts as current.
 const CURRENT_S: u64 = 15;
 
 fn age_s(unix_ms: u64) -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    now.as_secs().saturating_sub(unix_ms / 1_000)
+    crate::clock::now_s().saturating_sub(unix_ms / 1_000)
 }
 
 /// The age of a figure, as in `4 min ago`; `None` if it is current.

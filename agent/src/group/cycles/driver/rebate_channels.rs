@@ -2,12 +2,13 @@
 //!
 //! They are stored, because a debt outlives the agreement, the membership and the process.
 
+use crate::sync::lock;
 use debal_protocol::cycles::private::{AgreedChannel, Forwarding};
 use debal_rebalance::group::PrivateGraph;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 /// A channel is kept for this long after it last counted.
 const KEPT_MS: u64 = 90 * 86_400_000;
@@ -66,10 +67,6 @@ impl RebateChannels {
         Self { file, known: Mutex::new(known.unwrap_or_default()) }
     }
 
-    fn known(&self) -> MutexGuard<'_, Vec<Known>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes the channels that count now, and deletes those that have expired.
     pub(super) fn remember(&self, graph: &PrivateGraph, now_ms: u64) {
         let current = graph.channels.iter().map(|(name, channel)| Known {
@@ -78,7 +75,7 @@ impl RebateChannels {
             ended_ms: None,
         });
 
-        let mut known = self.known();
+        let mut known = lock(&self.known);
         let before = known.clone();
         known.retain_mut(|earlier| {
             let ended_ms = *earlier.ended_ms.get_or_insert(now_ms);
@@ -99,7 +96,7 @@ impl RebateChannels {
 
     pub(super) fn graph(&self, now_ms: u64) -> PrivateGraph {
         let mut graph = PrivateGraph::default();
-        for Known { channel, own_id, ended_ms } in self.known().iter().copied() {
+        for Known { channel, own_id, ended_ms } in lock(&self.known).iter().copied() {
             if ended_ms.is_none_or(|ended_ms| now_ms.saturating_sub(ended_ms) < KEPT_MS) {
                 graph.channels.insert(channel.name, channel);
                 graph.own_ids.extend(own_id.map(|id| (channel.name, id)));

@@ -1,11 +1,12 @@
 //! One group's participant, and what this node has published to that group.
 
 use crate::group::link::GroupView;
+use crate::sync::lock;
 use debal_protocol::cycles::Summary;
 use debal_protocol::cycles::lending::Lending;
 use debal_protocol::cycles::participant::{Latest, Participant, SharedChannels};
 use debal_types::NodeKey;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 pub(crate) struct GroupState {
@@ -56,6 +57,6 @@ pub(crate) struct SharedGroupState(Arc<Mutex<GroupState>>);
 impl SharedGroupState {
     pub(crate) fn lock(&self) -> MutexGuard<'_, GroupState> {
         // Each change under this lock leaves a valid state, so a poisoned lock can be used.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

@@ -27,12 +27,13 @@ pub(super) use unserved::BidResult;
 use super::groups::NodeGroups;
 use crate::config::ConfigError;
 use crate::liquidity::Context;
+use crate::sync::lock;
 use debal_protocol::cycles::{GroupId, Member};
 use debal_rebalance::keeper::ApprovalQueue;
 use debal_rebalance::rebates::RebateNode;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 use tokio::sync::watch;
 
@@ -120,7 +121,7 @@ impl CyclePolicy {
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
         // Each change under this lock leaves a valid state, so a poisoned lock can be used.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Runs `act` on the member, with the offers and the epoch of one group selected.

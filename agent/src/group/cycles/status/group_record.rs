@@ -4,13 +4,14 @@ use super::balance_map::NetworkMap;
 use super::plan_report::LeaderEstimates;
 use crate::clock;
 use crate::group::cycles::policy::BidResult;
+use crate::sync::lock;
 use debal_protocol::cycles::lending::Lending;
 use debal_protocol::cycles::{Cycle, Party, Plan};
 use debal_rebalance::group::{EmptyPlan, Limit};
 use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 #[derive(Default)]
 pub(crate) struct GroupRecord {
@@ -106,6 +107,6 @@ pub(crate) struct SharedGroupRecord(Arc<Mutex<GroupRecord>>);
 impl SharedGroupRecord {
     pub(crate) fn lock(&self) -> MutexGuard<'_, GroupRecord> {
         // Each change under this lock leaves a valid state, so a poisoned lock can be used.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

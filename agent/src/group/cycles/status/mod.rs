@@ -30,6 +30,7 @@ use super::groups::NodeGroups;
 use super::policy::CyclePolicy;
 use crate::events::Feed;
 use crate::liquidity::Context;
+use crate::sync::lock;
 use debal_protocol::cycles::GroupId;
 use debal_rebalance::group::Calibration;
 use debal_rebalance::keeper::graph::GraphCache;
@@ -37,7 +38,7 @@ use debal_types::{ChannelId, NodeKey};
 use log::Log;
 use monitor::Monitor;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The source of every view of the cycles.
 pub(crate) struct Status {
@@ -73,7 +74,7 @@ impl Status {
 
     fn records(&self) -> MutexGuard<'_, Records> {
         // Each change under this lock leaves a valid state, so a poisoned lock can be used.
-        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.records)
     }
 
     /// A group's record, which is empty if the driver has not begun to run that group.

@@ -12,6 +12,7 @@ use crate::error::ApiError;
 use crate::events::{RING_BLOCKED, RING_WORKING, report};
 use crate::group::link::{GroupLink, GroupSlot};
 use crate::store::DataDir;
+use crate::sync::lock;
 use crate::{clock, task};
 use debal_liquidity::status::{
     RingCause, RingPayment, RingState, RingVerdict, RingWeek, partner_message,
@@ -20,7 +21,7 @@ use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::ring::{RingQuote, RingSnapshot};
 use debal_text::shell_word;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 const TICK: Duration = Duration::from_secs(2);
@@ -63,7 +64,7 @@ pub(super) struct Monitor(Mutex<BTreeMap<GroupSlot, Record>>);
 
 impl Monitor {
     fn records(&self) -> MutexGuard<'_, BTreeMap<GroupSlot, Record>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     fn with<T>(&self, link: &GroupLink, change: impl FnOnce(&mut Record) -> T) -> T {

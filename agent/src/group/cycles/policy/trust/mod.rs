@@ -13,11 +13,12 @@ use crate::events::{Feed, report};
 use crate::group::cycles::groups::{JoinedGroup, listed_keys};
 use crate::group::status::stored_group;
 use crate::store::{DataDir, Trusted};
+use crate::sync::lock;
 use debal_liquidity::Goal;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// The operator's decision on a node, in one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +64,7 @@ impl TrustStore {
     }
 
     fn trusted(&self) -> MutexGuard<'_, Trusted> {
-        self.trusted.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.trusted)
     }
 
     pub(crate) fn is_trusted_anywhere(&self, node: NodeKey) -> bool {

@@ -1,0 +1,86 @@
+//! Approves and declines the items of the to-do list. A decision is answered only after it has been
+//! stored.
+
+use super::{ApiError, DaemonApi};
+use crate::events;
+use crate::liquidity::{LiquidityService, now_s};
+use crate::store::DataDir;
+use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
+use debal_rebalance::keeper::NotOpen;
+use serde_json::{Value, json};
+
+impl DaemonApi {
+    /// Approves or declines a proposal. Declining advice dismisses it.
+    pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
+        // Reading a roster would need a wait, so the only dismissible item that depends on one is
+        // always assumed to exist.
+        let groups = self.groups().without_rosters();
+        let mut of_rosters = vec![third_voter_item()];
+        of_rosters.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));
+
+        let mut items = self.status_in(groups).todo.into_iter().chain(of_rosters);
+        let item = items.find(|item| item.id == id);
+        let mut answer = match &item {
+            Some(item) if item.dismissible && !approve => {
+                DataDir::new(&self.directory).dismiss(id, now_s()).map_err(ApiError::failed)?;
+                let text = format!("Dismissed for {DISMISSED_DAYS} days: {}", item.title);
+                events::report(&self.feed, "dismissed", text);
+                json!({ "id": id, "kind": "advice", "what": item.title, "approved": false })
+            }
+            Some(TodoItem { remedy: Remedy::ApproveSwapRetry { warning, .. }, title, .. }) => {
+                let approvals = self.manager.approvals();
+                approvals
+                    .update(|book| book.capacity.approve_retry(warning))
+                    .map_err(ApiError::failed)?;
+                approvals.wake();
+                json!({ "id": id, "kind": "swap_retry", "what": title, "approved": true })
+            }
+            Some(item) if self.cycles.policy.decide_rebate(id, approve) => {
+                json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })
+            }
+            _ => {
+                let answer = decide_proposal(&self.manager, id, approve)?;
+                let verb = if approve { "Approved" } else { "Declined" };
+                let what = answer["what"].as_str().unwrap_or(id);
+                events::report(&self.feed, "decided", format!("{verb}: {what}"));
+                answer
+            }
+        };
+        answer["title"] = json!(item.map(|item| item.title));
+        Ok(answer)
+    }
+}
+
+/// Approves or declines a rebalance or a fee change.
+fn decide_proposal(manager: &LiquidityService, id: &str, approve: bool) -> Result<Value, ApiError> {
+    let now_s = now_s();
+    if approve && let Some(missing) = missing_permission(manager, id, now_s) {
+        return Err(ApiError::new("refused", missing));
+    }
+
+    if let Some(what) = manager.fees().decide(id, approve, now_s).map_err(ApiError::failed)? {
+        return Ok(json!({ "id": id, "kind": "fee", "what": what, "approved": approve }));
+    }
+
+    let proposal =
+        manager.approvals().resolve(id, approve, now_s).map_err(|error| match error {
+            NotOpen::Gone(_) => ApiError::new("not_found", error.to_string()),
+            NotOpen::Book(_) => ApiError::failed(error),
+        })?;
+    Ok(json!({
+        "id": proposal.id,
+        "what": proposal.what(),
+        "price": proposal.price_with_loss(),
+        "approved": approve,
+    }))
+}
+
+/// The permission that approving `id` would need and the macaroon lacks.
+fn missing_permission(manager: &LiquidityService, id: &str, now_s: u64) -> Option<String> {
+    if manager.fees().listed(now_s).iter().any(|change| change.id == id) {
+        return manager.missing_permissions().fees;
+    }
+    let is_waiting =
+        manager.approvals().book(|book| book.read().waiting().any(|proposal| proposal.id == id));
+    manager.missing_permissions().payments.filter(|_| is_waiting)
+}

@@ -11,7 +11,6 @@ use tokio::sync::watch;
 /// takes, and shorter than service managers wait before they kill the process.
 pub const GRACE_PERIOD: Duration = Duration::from_secs(8);
 
-/// The process's signal handlers.
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -19,9 +18,6 @@ pub struct Signals {
 
 impl Signals {
     /// Installs the handlers for SIGTERM and SIGINT.
-    ///
-    /// # Errors
-    /// The operating system refuses.
     pub fn install() -> std::io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -38,7 +34,6 @@ impl Signals {
     }
 }
 
-/// Waits for an operator's request to stop.
 pub async fn requested(mut stop: watch::Receiver<bool>) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         // The sender is gone, so no request can come. A signal or a failure still stops the agent.

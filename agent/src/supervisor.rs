@@ -235,7 +235,6 @@ impl Supervisor {
         self.0.failures.borrow().clone()
     }
 
-    /// Waits for the first failure of a core task.
     pub(crate) async fn core_failure(&self) -> TaskFailure {
         let mut changes = self.0.failures.subscribe();
         loop {

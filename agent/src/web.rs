@@ -18,7 +18,6 @@ const RELOAD_EVERY: Duration = Duration::from_secs(2);
 
 /// Returns the key that signs the dashboard's cookies. It is derived from the identity, so that a
 /// browser stays logged in after a restart.
-#[must_use]
 pub fn cookie_key(identity: &Identity) -> [u8; 32] {
     *identity.transfer_secret(&Digest::of(Domain::DeriveSecret, &[b"web"])).expose()
 }

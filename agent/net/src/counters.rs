@@ -74,7 +74,6 @@ pub(crate) fn increment(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Exports the counters to Prometheus.
 #[derive(Debug)]
 pub(crate) struct CounterCollector(pub(crate) Arc<Counters>);
 

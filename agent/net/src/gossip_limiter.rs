@@ -53,7 +53,6 @@ pub(crate) struct GossipLimiter {
     topics: [TopicLimiter; 4],
     /// Limits the messages from each neighbour that the consumer ignores.
     ignored: RateTable<PeerId>,
-    /// The signers of accepted messages.
     known_signers: HashSet<PeerId>,
     /// The known signers, oldest first, for eviction.
     known_order: VecDeque<PeerId>,

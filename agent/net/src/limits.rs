@@ -171,7 +171,6 @@ impl NetLimits {
         }
     }
 
-    /// The largest payload of any topic in bytes.
     pub(crate) fn largest_gossip_bytes(&self) -> usize {
         Topic::ALL.iter().map(|topic| self.topic(*topic).max_bytes).max().unwrap_or(0)
     }

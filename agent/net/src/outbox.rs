@@ -30,7 +30,6 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Queues a message. Returns false if the peer's queue is full.
     pub(crate) fn push(&mut self, to: PeerId, message: QueuedMessage) -> bool {
         let queue = self.queues.entry(to).or_default();
         if queue.waiting.len() >= PEER_QUEUE {

@@ -34,7 +34,6 @@ pub(crate) struct TokenBucket {
 }
 
 impl TokenBucket {
-    /// Creates a full bucket.
     pub(crate) fn new(rate: Rate, now: Instant) -> Self {
         Self { level: u64::from(rate.burst) * TOKEN, filled_at: now }
     }

@@ -58,7 +58,6 @@ impl EventSink {
         }
     }
 
-    /// Whether the consumer is gone.
     pub(crate) fn is_closed(&self) -> bool {
         self.queue.is_closed()
     }

@@ -59,7 +59,6 @@ pub(crate) struct ProtocolNames {
 }
 
 impl ProtocolNames {
-    /// The names of the network with this id.
     pub(crate) fn new(network: &[u8; 32]) -> Self {
         let network_hex = hex::encode(network);
         // Topic names are short, because every copy of a message has one. 128 bits of the id are
@@ -78,7 +77,6 @@ impl ProtocolNames {
         format!("/debal/direct/1/{}", self.network_hex)
     }
 
-    /// The gossipsub topic.
     pub(crate) fn gossip(&self, topic: Topic) -> IdentTopic {
         IdentTopic::new(&self.topics[topic.index()])
     }

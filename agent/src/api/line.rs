@@ -6,7 +6,6 @@ use debal_web::ControlRequest;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// A parsed line.
 pub(super) struct Line {
     /// The client's number for the request, which the response repeats. It is 0 if there is none.
     pub(super) id: u64,

@@ -28,9 +28,6 @@ const MAX_CONNECTIONS: usize = 64;
 
 /// Opens the socket in `directory`, closed to other users. A socket that was left behind is
 /// replaced: the caller holds the directory's lock.
-///
-/// # Errors
-/// The socket cannot be created, for example because its path has more than 107 bytes.
 pub fn bind(directory: &Path) -> io::Result<(UnixListener, PathBuf)> {
     if !directory.exists() {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
@@ -126,7 +123,6 @@ where
     Ok(())
 }
 
-/// The result of reading a line.
 #[derive(Debug, PartialEq, Eq)]
 enum Line {
     Text(Vec<u8>),

@@ -68,7 +68,6 @@ pub(crate) enum Protection {
     Earning,
 }
 
-/// A verdict with its evidence.
 #[derive(Clone, Debug)]
 pub(crate) struct ChannelAdvice {
     pub(crate) channel: OpenChannel,
@@ -80,7 +79,6 @@ pub(crate) struct ChannelAdvice {
     pub(crate) verdict: Verdict,
 }
 
-/// The advice on all open channels.
 #[derive(Debug)]
 pub(crate) struct Advice {
     /// Closes first, then reviews; the lowest yield first.
@@ -96,7 +94,6 @@ impl Advice {
         self.channels.iter().filter(|advice| advice.verdict == Verdict::Close)
     }
 
-    /// The balance that the closes free.
     pub(crate) fn freed_msat(&self) -> u64 {
         self.closes().map(|advice| advice.row.local_msat).fold(0, u64::saturating_add)
     }

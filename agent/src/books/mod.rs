@@ -106,7 +106,6 @@ pub(crate) struct Books {
 }
 
 impl Books {
-    /// The books of the agent in `directory`.
     pub(crate) fn open(directory: &Path) -> Result<Self> {
         Self::new(HistoryReader::open_with_manual(directory)?)
     }

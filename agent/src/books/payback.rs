@@ -44,7 +44,6 @@ impl Payback {
     }
 }
 
-/// The paybacks of both buyers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Paybacks {
     pub(crate) debal: Payback,

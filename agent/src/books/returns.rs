@@ -35,11 +35,9 @@ impl Capital {
     }
 }
 
-/// The use of one channel in a period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ChannelReturn {
     pub(crate) capital: Capital,
-    /// The fees of the channel's outgoing forwards.
     pub(crate) outgoing_fees_msat: i64,
     /// The fees of its incoming forwards, which other channels have charged.
     pub(crate) incoming_fees_msat: i64,
@@ -74,7 +72,6 @@ impl ChannelReturn {
     }
 }
 
-/// The returns of a period.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Returns {
     /// The start of the period. It is later than requested if `history.keep_days` has deleted the

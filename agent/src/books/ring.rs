@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 
 const WEEK_DAYS: u64 = 7;
 
-/// The id of the row with the cost of a rebate.
 pub(crate) fn rebate_id(at_ms: u64, member: NodeKey) -> String {
     format!("rebate-{at_ms}-{member:?}")
 }

@@ -138,7 +138,6 @@ impl Totals {
     }
 }
 
-/// The totals of a period.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Statement {
     pub(crate) node: Totals,

@@ -87,7 +87,6 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     super::node_books::block_on(restoration.run())
 }
 
-/// The paragraph of `debal privacy`.
 pub(super) fn privacy() -> String {
     let text = "With policy.announce_limits, everyone can see which of your public channels are \
                 depleted, their balance to within a factor of two or less, and when it changes. \

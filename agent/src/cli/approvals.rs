@@ -63,7 +63,6 @@ pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutpu
     Ok(CommandOutput::new(answer, text))
 }
 
-/// `debal test-message`.
 pub(crate) fn test_message(target: &Target) -> Result<CommandOutput, Failure> {
     let answer = client::ask(target, &ControlRequest::TestMessage)?;
     let services = answer["sent"].as_array().into_iter().flatten().filter_map(Value::as_str);

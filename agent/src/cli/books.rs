@@ -55,7 +55,6 @@ impl Aliases {
     }
 }
 
-/// Runs one of the history commands.
 pub fn run(command: HistoryCommand) -> Result<CommandOutput, Failure> {
     match command {
         HistoryCommand::Payments { direction, failed, min_sat, rows } => {

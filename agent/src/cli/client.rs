@@ -32,9 +32,6 @@ const fn timeout(request: &ControlRequest) -> Duration {
 }
 
 /// Sends a request to the agent that `target` names, and returns its answer.
-///
-/// # Errors
-/// [`Failure`] with the next step.
 pub fn ask(target: &Target, request: &ControlRequest) -> Result<Value, Failure> {
     ask_within(target, request, Duration::MAX)
 }
@@ -55,9 +52,6 @@ pub(super) fn ask_within(
 }
 
 /// Whether an agent is listening on the socket that `target` names.
-///
-/// # Errors
-/// The socket cannot be located.
 pub fn is_running(target: &Target) -> Result<bool, Failure> {
     Ok(ControlClient::new(socket_of(target)?).is_listening())
 }
@@ -104,9 +98,6 @@ fn failure(error: ControlError) -> Failure {
 }
 
 /// The agent's data directory.
-///
-/// # Errors
-/// [`Failure`] with the next step.
 pub(crate) fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
     if let Some(directory) = &target.data_dir {
         return Ok(data_dir_in(directory.clone()));
@@ -119,9 +110,6 @@ pub(crate) fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
 }
 
 /// The control socket: the one that `--socket` names, or else the one in the data directory.
-///
-/// # Errors
-/// [`Failure`] with the next step.
 pub(crate) fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
     if let Some(socket) = &target.socket {
         return Ok(socket.clone());

@@ -3,7 +3,6 @@
 use debal_text::csv::Field;
 use serde_json::Value;
 
-/// A header and its rows.
 pub(crate) fn write(header: &[&str], rows: impl Iterator<Item = Vec<Value>>) -> String {
     debal_text::csv::write(header, rows.map(|row| row.into_iter().map(field).collect()))
 }

@@ -40,7 +40,6 @@ pub(super) fn completions(shell: Shell) -> CommandOutput {
     CommandOutput::new(json!({ "shell": shell.to_string(), "script": script }), script)
 }
 
-/// Writes one manual page for each command.
 pub(super) fn pages(directory: &Path) -> Result<CommandOutput, Failure> {
     let written = std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(commands(), directory));

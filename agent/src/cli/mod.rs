@@ -81,7 +81,6 @@ struct Cli {
 /// The error of a command.
 #[derive(Debug)]
 pub struct Failure {
-    /// The process's exit code.
     code: u8,
     /// A stable name, on which programs can match.
     kind: String,

@@ -18,7 +18,6 @@ use std::path::{Path, PathBuf};
 pub(super) enum VariableNode {
     /// The variables change nothing: they name the agent's node.
     Same,
-    /// The variables name another node.
     Other,
     /// Neither the addresses nor the node have decided it, so nothing may be paid.
     Unidentified(UnidentifiedNode),

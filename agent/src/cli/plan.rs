@@ -86,7 +86,6 @@ pub(super) fn loan_score(cycle: &Value) -> Option<String> {
     Some(format!("{value:.1} {forecast}; helps {} most", text(score, "best_channel")))
 }
 
-/// A hop's probability with its source.
 fn hop_probability(hop: &Value) -> Option<String> {
     let source = match text(hop, "source") {
         "model" => " GNN",

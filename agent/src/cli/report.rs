@@ -46,7 +46,6 @@ pub(super) fn paragraph(text: &str) -> String {
     debal_text::wrapped(text, 2)
 }
 
-/// A cell of a [`table`].
 pub(super) enum Entry {
     Text(String),
     /// Another node's text, which is cut to the room that the other columns leave.

@@ -180,7 +180,6 @@ fn todo_list(status: &Status, verbose: bool) -> String {
     out
 }
 
-/// The table of channels, the emptiest first.
 fn channel_table(channels: &[ChannelStatus]) -> String {
     if channels.is_empty() {
         return "No channels yet.\n".to_owned();

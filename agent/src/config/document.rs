@@ -8,7 +8,6 @@
 
 use toml_edit::{Document, DocumentMut, Item, Key, Table, Value};
 
-/// The full name of a key.
 pub(super) struct KeyPath {
     /// The names of the enclosing tables, outermost first.
     pub(super) table: Vec<String>,
@@ -80,7 +79,6 @@ pub(super) fn remove(text: &str, path: &KeyPath) -> Option<String> {
     Some(format!("{}{}", text.get(..line_start)?, rest.strip_prefix('\n').unwrap_or(rest)))
 }
 
-/// Removes a table if it has no keys.
 pub(super) fn remove_table_if_empty(text: &str, names: &[String]) -> Option<String> {
     let document = Document::parse(text).ok()?;
     let table = find(&document, names).and_then(Item::as_table_like);

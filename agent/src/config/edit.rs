@@ -85,7 +85,6 @@ pub(crate) fn channel_changes(id: ChannelId, changes: &Changes) -> Result<Change
     Ok(full)
 }
 
-/// The configuration file of an agent.
 pub(crate) struct SettingsFile {
     sources: Sources,
 }
@@ -99,7 +98,6 @@ impl SettingsFile {
         &self.sources
     }
 
-    /// The values of node-wide keys.
     pub(crate) fn node_wide(
         &self,
         keys: impl IntoIterator<Item = &'static str>,
@@ -228,7 +226,6 @@ impl SettingsFile {
         self.replace(path, &self.edited(path, changes)?)
     }
 
-    /// The file's text with the changes.
     fn edited(&self, path: &Path, changes: &Changes) -> Result<String, EditError> {
         let mut text = raw::read(path)?;
         raw::FileParser::new(path, &text).parse()?;

@@ -19,7 +19,6 @@ const RULES: &str = "fees.rules";
 #[derive(Debug)]
 pub(crate) struct Ineffective {
     pub(crate) key: String,
-    /// Whether the operator has set it.
     pub(crate) is_set: bool,
     /// The rest of a sentence that begins with the key.
     pub(crate) reason: String,

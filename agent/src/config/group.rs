@@ -30,7 +30,6 @@ pub(crate) fn is_node_address(text: &str) -> bool {
         && text.rsplit_once(':').is_some_and(is_host)
 }
 
-/// Reads a pasted text as the list of members in `key`.
 pub(crate) fn read_members(key: &str, text: &str) -> Result<MemberList, ConfigError> {
     MemberList::read(text).map_err(|failure| {
         let cause = debal_lightning::lnd::redacted(&failure.message);
@@ -38,7 +37,6 @@ pub(crate) fn read_members(key: &str, text: &str) -> Result<MemberList, ConfigEr
     })
 }
 
-/// An entry of a ring's list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListedNode {
     pub(crate) key: NodeKey,
@@ -84,11 +82,9 @@ impl ListedNode {
 pub(crate) struct GroupConfig {
     /// Every list of the node.
     pub(crate) rings: Arc<[Ring]>,
-    /// The nodes that the operator owns.
     pub(crate) own_nodes: Arc<BTreeSet<NodeKey>>,
     /// The epoch of a group that this node founds.
     pub(crate) epoch_ms: u64,
-    /// Whether the operator has set that epoch.
     pub(crate) has_epoch: bool,
     pub(crate) shares_private_channels: bool,
     /// Whether counts of forwards are published (L13).
@@ -125,7 +121,6 @@ impl super::Sources {
 }
 
 impl GroupConfig {
-    /// The mode in force.
     pub(crate) fn cycle_mode(&self) -> Mode {
         self.mode.unwrap_or(Mode::Observe)
     }

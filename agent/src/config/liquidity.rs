@@ -18,7 +18,6 @@ use std::time::Duration;
 /// The value of `rebalancing.policy` under which every crossed threshold causes a rebalance.
 const THRESHOLDS: &str = "thresholds";
 
-/// The liquidity manager's settings.
 #[derive(Clone)]
 pub(crate) struct LiquidityConfig {
     pub(crate) settings: Settings,
@@ -32,7 +31,6 @@ pub(crate) struct LiquidityConfig {
     role: Option<Role>,
     pub(crate) swap_providers: Vec<NodeKey>,
     payback: Scope,
-    /// The configuration sources, for reloading.
     pub(crate) sources: Sources,
     read: Reader,
 }
@@ -151,7 +149,6 @@ impl LiquidityConfig {
         )
     }
 
-    /// The policy in force.
     pub(crate) fn policy(&self, keeping: &KeepingConfig) -> Policy {
         let mut policy = Policy::from(&keeping.terms);
         policy.enforce_target = self.read.switch("rebalancing.enforce_target");

@@ -35,7 +35,6 @@ impl ModelError {
     }
 }
 
-/// The files that the operator has set.
 #[derive(Clone, Debug)]
 pub(crate) struct ModelFiles {
     policy: Option<PathBuf>,
@@ -77,7 +76,6 @@ impl ModelFiles {
         load(POLICY_MODEL, self.policy.as_deref(), |bytes| Ok(NeedModel::read(bytes)?))
     }
 
-    /// An error for each file that cannot be used.
     pub(crate) fn errors(&self) -> Vec<ModelError> {
         let mut errors = Vec::from_iter(self.policy().err());
         self.scoring(|error| errors.push(error));

@@ -122,9 +122,6 @@ fn suggestion(nearest: Option<&str>) -> String {
 pub(crate) type Values = BTreeMap<&'static str, (Value, Place)>;
 
 /// Reads the node-wide values of a file.
-///
-/// # Errors
-/// [`ConfigError`] with file, line and column.
 pub(crate) fn from_file(path: &Path) -> Result<Values, ConfigError> {
     from_text(path, &read(path)?)
 }
@@ -137,9 +134,6 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
 }
 
 /// Parses the node-wide values of a file's text. `path` is only used in errors.
-///
-/// # Errors
-/// As [`from_file`].
 pub(crate) fn from_text(path: &Path, text: &str) -> Result<Values, ConfigError> {
     let reader = FileParser::new(path, text);
     let mut values = Values::new();
@@ -291,7 +285,6 @@ fn rounded_share_ppm(text: &str) -> Option<u32> {
 }
 
 /// Parses a decimal with at most six places as millionths, exactly.
-#[must_use]
 pub(crate) fn share_ppm(text: &str) -> Option<u32> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
@@ -304,9 +297,6 @@ pub(crate) fn share_ppm(text: &str) -> Option<u32> {
 }
 
 /// Reads a value from a flag or an environment variable.
-///
-/// # Errors
-/// [`ConfigError`] with the place.
 pub(crate) fn from_flag(
     key: &str,
     text: &str,
@@ -320,9 +310,6 @@ pub(crate) fn from_flag(
 }
 
 /// Reads all `DEBAL_...` variables that name a key, except empty ones that could lift a limit.
-///
-/// # Errors
-/// [`ConfigError`] of the first bad value.
 pub(crate) fn from_environment(
     variables: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Values, ConfigError> {

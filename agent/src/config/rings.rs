@@ -59,7 +59,6 @@ impl RingName {
         self.0 == DEFAULT_NAME
     }
 
-    /// The configuration key of its list.
     pub(crate) fn key(&self) -> String {
         if self.is_default() { MEMBERS.to_owned() } else { format!("{TABLE}.{self}") }
     }
@@ -173,7 +172,6 @@ fn invalid_name(place: &Place, error: &RingNameError) -> ConfigError {
     ConfigError::Invalid(format!("{place}: {error}"))
 }
 
-/// The lists of a file.
 pub(super) fn from_text(path: &Path, text: &str) -> Result<Lists, ConfigError> {
     let members = raw::from_text(path, text)?.remove(MEMBERS);
     let mut lists: Lists = members.map(|list| (RingName::default(), list)).into_iter().collect();

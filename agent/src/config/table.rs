@@ -110,14 +110,12 @@ fn similarity(key: &str, name: &str) -> f64 {
 }
 
 /// Formats millionths as a decimal.
-#[must_use]
 pub(crate) fn share_text(ppm: u32) -> String {
     let text = format!("{}.{:06}", ppm / 1_000_000, ppm % 1_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 /// The configuration file with every knob at its default, each explained.
-#[must_use]
 pub(crate) fn example_file() -> String {
     let mut text = String::from(
         "# DEBAL agent. Each key is shown with its default, or with an example if it has none.\n\

@@ -80,7 +80,6 @@ pub struct Daemon {
     _lock: DirLock,
 }
 
-/// The client of the configured node.
 pub(crate) fn configured_node(config: &AgentConfig) -> Result<NodeClient, ConfigError> {
     let text = "no Lightning node is configured; set lightning.lnddir or lightning.cln_rpc";
     let node = config.node.clone().ok_or_else(|| ConfigError::Invalid(text.to_owned()))?;

@@ -170,7 +170,7 @@ pub(super) async fn serve_metrics(
             {
                 metrics.observe_status(api.manager.node().access.kind(), &api.node_status());
             }
-            metrics.text().unwrap_or_default()
+            metrics.text()
         }
     };
     tokio::join!(elections, metrics::serve(listener, text));

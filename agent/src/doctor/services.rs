@@ -7,7 +7,6 @@ use debal_lightning::lnd::services::{Availability, Service, ServiceProbe};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-/// The services to probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probes {
     None,

@@ -5,7 +5,6 @@ use debal_crypto::NodeId;
 use debal_types::{ChannelId, NodeKey};
 use serde_json::{Value, json};
 
-/// An event with its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) at_unix_ms: u64,

@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 
-/// The result of one read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
     /// The cursor for the next read.
@@ -37,13 +36,11 @@ pub struct Ring<T> {
 
 impl<T: Clone> Ring<T> {
     /// Creates an empty log that keeps at most `capacity` entries.
-    #[must_use]
     pub fn new(capacity: usize) -> Self {
         let buffer = Buffer { entries: VecDeque::new(), newest: 0, capacity: capacity.max(1) };
         Self { buffer: Arc::new(Mutex::new(buffer)), closed: Arc::new(watch::Sender::new(false)) }
     }
 
-    /// Appends one entry.
     pub fn push(&self, entry: T) {
         let mut buffer = lock(&self.buffer);
         if buffer.entries.len() >= buffer.capacity {
@@ -62,7 +59,6 @@ impl<T: Clone> Ring<T> {
     }
 
     /// Returns at most `max` entries after `cursor`, without waiting.
-    #[must_use]
     pub fn read(&self, cursor: u64, max: usize) -> Page<T> {
         let closed = *self.closed.borrow();
         let buffer = lock(&self.buffer);

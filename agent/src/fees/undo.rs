@@ -12,7 +12,6 @@ use std::path::Path;
 /// The maximum number of changes that are searched for the id.
 const MAX_SEARCHED_CHANGES: u32 = 100_000;
 
-/// An error from reverting a change.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UndoError {
     /// The change does not exist, or is no longer in force.

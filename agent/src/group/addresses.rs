@@ -31,7 +31,6 @@ pub(super) struct AddressPolicy {
     resolves_names: bool,
     /// Whether the node announces only onion addresses, and may still dial directly.
     is_hidden: bool,
-    /// Whether the operator supplied the addresses.
     is_from_operator: bool,
 }
 

@@ -89,7 +89,6 @@ impl<Slot: Copy + Eq> Assignment<Slot> {
         }
     }
 
-    /// The nodes of all lists and rosters.
     pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
         let rosters = self.groups.iter().flat_map(|group| &group.roster);
         rosters.chain(&self.listed).copied().collect()

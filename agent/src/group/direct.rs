@@ -45,7 +45,6 @@ const CONCURRENT_SENDS: usize = 16;
 /// A node with an open account, or on the list.
 #[derive(Default)]
 pub(super) struct Contact {
-    /// The node's address, from the operator.
     address: Option<String>,
     /// The time of the next ping; `None` while there is no reason to look for the node.
     next_ping: Option<Instant>,
@@ -238,7 +237,6 @@ impl DirectLink {
         Subscription(self.listeners.clone())
     }
 
-    /// The error that prevents receiving messages, if any.
     pub(super) fn receive_error(&self) -> Option<String> {
         self.receive_error.borrow().clone()
     }

@@ -18,7 +18,6 @@ use tokio::sync::{mpsc, watch};
 /// The capacity of the queue in each direction. Further messages are dropped, as on a network.
 const QUEUE: usize = 2_048;
 
-/// The group as this member knows it now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GroupView {
     pub(crate) id: Digest,
@@ -306,7 +305,6 @@ impl GroupLink {
         self.shared.role.borrow().last_keys.clone()
     }
 
-    /// Whether the group's messages describe a private channel.
     pub(super) fn shares_private_channels(&self) -> bool {
         self.shared.shares_private_channels.load(Ordering::Relaxed)
     }

@@ -87,7 +87,6 @@ pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
     Err(NodeError::Permissions { missing: missing.join(", "), advice: requirements.advice() })
 }
 
-/// The agent's identity.
 #[derive(Clone)]
 pub(super) struct Keys {
     pub(super) suite: Arc<RealSuite>,
@@ -127,7 +126,6 @@ fn verify_binding(group: &Digest, profile: &Profile) -> bool {
     binding.verify(&profile.identity, group).is_ok()
 }
 
-/// Verifies a group's certificate file.
 pub(crate) fn verify_certificate(file: &[u8]) -> Result<VerifiedCertificate, CertificateError> {
     // Verifying uses no key of our own, so any identity does.
     let placeholder = Identity::from_seed(&[0; 32]).ok().map(Keys::of);

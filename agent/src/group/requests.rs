@@ -94,7 +94,6 @@ impl Membership {
         .await
     }
 
-    /// An invitation for one node of the ring's list.
     pub(super) async fn invite_listed(&self, node: NodeKey) -> Result<Invitation, ApiError> {
         self.issue(Vec::new(), move |group, secret, addresses, now| {
             group.invite_listed(node, secret, addresses, now)

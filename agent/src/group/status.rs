@@ -35,7 +35,6 @@ pub(crate) fn stored_members(directory: &Path) -> Vec<Value> {
     stored_groups(directory).flat_map(|group| group.members()).map(|member| row(&member)).collect()
 }
 
-/// The oldest group.
 pub(super) fn stored_group(directory: &Path) -> Option<Group> {
     stored_groups(directory).next()
 }

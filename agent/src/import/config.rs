@@ -118,7 +118,6 @@ pub(crate) fn connection<'a>(files: &'a [File], commands: &'a [Command]) -> Opti
         .find(|connection| connection.is_set())
 }
 
-/// Generates the tables `[rebalancing]` and `[policy]`.
 fn rebalancing_tables(
     commands: &[Command],
     has_node: bool,

@@ -42,7 +42,6 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Whether any setting is present.
     pub(crate) fn is_set(&self) -> bool {
         *self != Self::default()
     }
@@ -263,7 +262,6 @@ impl RawSetting {
         debal_text::amount::sat(self.text()).ok()
     }
 
-    /// Whether a switch is on.
     pub(crate) fn is_on(&self) -> bool {
         matches!(self.text().to_lowercase().as_str(), "" | "true" | "1" | "yes" | "on")
     }

@@ -15,7 +15,6 @@ pub(crate) const NAME: &str = "LNDg";
 /// LNDg's default for `AR-MaxFeeRate`.
 const DEFAULT_MAX_PPM: u64 = 500;
 
-/// The content of LNDg's exports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Export {
     settings: Vec<RawSetting>,

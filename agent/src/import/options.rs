@@ -4,7 +4,6 @@
 
 use crate::import::found::RawSetting;
 
-/// An option of another program.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OptionSpec {
     /// The long name, without its dashes.
@@ -13,12 +12,10 @@ pub(crate) struct OptionSpec {
     pub(crate) takes_value: bool,
 }
 
-/// An option with a value.
 pub(crate) const fn with_value(long: &'static str, short: Option<char>) -> OptionSpec {
     OptionSpec { long, short, takes_value: true }
 }
 
-/// An option without a value.
 pub(crate) const fn switch(long: &'static str, short: Option<char>) -> OptionSpec {
     OptionSpec { long, short, takes_value: false }
 }

@@ -11,7 +11,6 @@ pub(crate) const UNKNOWN_CHANNEL: &str = "CHANNEL";
 /// The goal at which a rebalance stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Goal {
-    /// An amount to move, in sat.
     Amount(u64),
     /// The local balance to reach, in percent of the capacity.
     Share(u64),
@@ -45,7 +44,6 @@ pub(crate) struct Rebalance {
     pub(crate) min_target_rate: Option<u64>,
     /// The settings that could not be carried over. Any entry disables the command.
     pub(crate) lost_settings: Vec<String>,
-    /// The call's cron schedule.
     pub(crate) schedule: Option<String>,
     /// The node that the call itself named.
     pub(crate) connection: Connection,

@@ -148,7 +148,6 @@ fn add_config_file(
     }));
 }
 
-/// Imports the settings of a file.
 pub(crate) fn import_file(settings: &[RawSetting], base: &BaseDirs) -> Found {
     translate(Found::of(NAME), Rebalance::default(), settings, base)
 }

@@ -18,9 +18,6 @@ const MAX_BYTES: u64 = 32 << 20;
 const TOML_MAX_BYTES: usize = 1 << 20;
 
 /// Reads a file, or standard input for `-`, and imports the settings of each tool in it.
-///
-/// # Errors
-/// The file cannot be read, or has no settings of a supported tool.
 pub(crate) fn file(path: &Path) -> Result<Vec<Found>, TextError> {
     let text =
         if path == Path::new("-") { read_stdin()? } else { debal_text::read(path, MAX_BYTES)? };

@@ -173,7 +173,6 @@ fn notes(files: &[File], is_known_key: &dyn Fn(&str) -> bool) -> Vec<String> {
     notes.into_iter().flatten().collect()
 }
 
-/// The output of `--json`.
 pub(crate) fn data(files: &[File], config: &str) -> Value {
     let setting = |entry: &Setting| {
         let (outcome, what) = match &entry.outcome {

@@ -24,7 +24,6 @@ pub(crate) trait Cycles: Send + Sync {
     /// The terms on which the node's groups take bids and asks; `None` outside any group.
     async fn terms(&self) -> Option<GroupTerms>;
 
-    /// The operator's limits for cycles.
     fn group_config(&self) -> GroupConfig;
 
     /// Takes the offers of a pass that began at `started_ms`, and the graph if it has changed.

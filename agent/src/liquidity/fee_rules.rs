@@ -155,7 +155,6 @@ impl NodeReading {
     }
 }
 
-/// The fee rules of one node.
 pub(crate) struct FeeRules<'a> {
     node: &'a dyn FeeNode,
     history: PathBuf,

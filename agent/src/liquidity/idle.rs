@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 /// The lifetime of the advice, which is slow to make: it reads three months of forwards.
 const RENEW_AFTER: Duration = Duration::from_secs(3_600);
 
-/// The last advice.
 pub(super) struct IdleCapital {
     channels: Vec<IdleChannel>,
     /// The settings whose exclusions the advice respects.

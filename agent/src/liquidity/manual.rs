@@ -55,7 +55,6 @@ pub(crate) struct Grant {
     /// The configuration key of the tightest budget.
     pub(crate) limited_by: String,
     pub(crate) max_ppm: u32,
-    /// Connection options.
     pub(crate) options: Vec<String>,
     pub(crate) state_dir: PathBuf,
     pub(crate) settings: Settings,
@@ -73,7 +72,6 @@ pub(crate) struct Order {
     pub(crate) dry_run: bool,
 }
 
-/// The result of an [`Order`].
 #[derive(Debug, Serialize)]
 pub(crate) struct OrderReport {
     #[serde(flatten)]
@@ -143,7 +141,6 @@ impl Manual {
         &self.settings_file
     }
 
-    /// The peer of an open channel.
     pub(crate) fn peer_of(&self, id: ChannelId) -> Option<NodeKey> {
         self.approvals.current_channels(|own| own.id == id.0).first().map(|own| own.peer)
     }

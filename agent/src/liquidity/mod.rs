@@ -84,7 +84,6 @@ pub(crate) struct Context {
 pub(crate) struct ManagerConfig {
     pub(crate) liquidity: LiquidityConfig,
     pub(crate) keeping: KeepingConfig,
-    /// The file of fee rules.
     pub(crate) rules: Option<PathBuf>,
     /// The required permissions, as of the start.
     pub(crate) requirements: Requirements,
@@ -233,7 +232,6 @@ struct Shared {
 struct Reloaded {
     /// `rebalancing.mode`, if the operator has set it.
     mode: Option<Mode>,
-    /// The file of fee rules.
     rules: Option<PathBuf>,
     fee_options: FeeOptions,
     announces_limits: bool,
@@ -384,7 +382,6 @@ impl LiquidityService {
         &self.shared.approvals
     }
 
-    /// The fee changes in the approval queue.
     pub(crate) fn fees(&self) -> &Approvals {
         &self.shared.fee_approvals
     }

@@ -23,7 +23,6 @@ pub use debal_web::metrics::serve;
 
 type Labels = Vec<(&'static str, String)>;
 
-/// All metrics of one agent.
 pub struct Metrics {
     registry: Mutex<Registry>,
     attempts: Family<Labels, Counter>,
@@ -204,11 +203,8 @@ impl Metrics {
         gauges.backend_up.get_or_create(&labels).set(status.trouble.is_none().into());
     }
 
-    /// Encodes all metrics as text.
-    ///
-    /// # Errors
-    /// The encoder fails, which it does not for the types that are registered here.
-    pub fn text(&self) -> Result<String, std::fmt::Error> {
-        self.with_registry(|registry| debal_web::metrics::text(registry))
+    pub fn text(&self) -> String {
+        // The encoder does not fail for the types that are registered here.
+        self.with_registry(|registry| debal_web::metrics::text(registry)).unwrap_or_default()
     }
 }

@@ -82,10 +82,10 @@ mod tests {
         };
         let metrics = Metrics::default();
         metrics.observe_rings(&[sample("north", 7), sample("south", 9)]);
-        assert!(metrics.text().unwrap().contains("debal_ring_imbalance_ppm{group=\"south\"} 9\n"));
-        assert!(metrics.text().unwrap().contains("{group=\"south\",state=\"blocked\"} 1\n"));
+        assert!(metrics.text().contains("debal_ring_imbalance_ppm{group=\"south\"} 9\n"));
+        assert!(metrics.text().contains("{group=\"south\",state=\"blocked\"} 1\n"));
 
         metrics.observe_rings(&[sample("north", 7)]);
-        assert!(!metrics.text().unwrap().contains("south"));
+        assert!(!metrics.text().contains("south"));
     }
 }

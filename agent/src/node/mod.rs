@@ -254,18 +254,12 @@ pub(crate) fn with_candidate_addresses(mut config: Config, settings: &LndConfig)
 }
 
 /// Reads lnd's certificate and macaroon, and selects its addresses. It does not connect.
-///
-/// # Errors
-/// [`ConfigError`] names the key to change.
 pub(crate) fn lnd_config(settings: &LndConfig) -> Result<Config, ConfigError> {
     let config = settings.config(Prefer::Grpc).map_err(|error| invalid_settings(&error))?;
     Ok(with_candidate_addresses(config, settings))
 }
 
 /// Connects to lnd, ready to read and set fees.
-///
-/// # Errors
-/// A human-readable message.
 pub(crate) async fn lnd_fees(settings: &LndConfig) -> Result<LndNode, String> {
     let config = lnd_config(settings).map_err(|error| error.to_string())?;
     let lnd = Lnd::new(config).map_err(|error| error.to_string())?;

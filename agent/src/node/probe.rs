@@ -16,7 +16,6 @@ pub(crate) enum Cause {
     Credentials,
     Certificate,
     Unsynced,
-    /// The disk with the data directory is full.
     DiskFull,
     Other,
 }

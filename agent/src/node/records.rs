@@ -166,7 +166,6 @@ impl NodeClient {
     }
 }
 
-/// The memo of a rebate's invoice.
 pub(crate) const REBATE_MEMO: &str = "DEBAL rebates";
 /// [`REBATE_MEMO`] as the description field of a BOLT 11 invoice.
 const REBATE_DESCRIPTION: &str = "dq4g3z5ys2vypex2cnpw3jhx";

@@ -32,7 +32,6 @@ pub(crate) struct StoredRing {
     pub(crate) keys: BTreeSet<NodeKey>,
 }
 
-/// The files of one membership.
 #[derive(Clone)]
 pub(crate) struct GroupFiles {
     /// The group's state, which exists exactly while the node is in the group.
@@ -60,7 +59,6 @@ impl DataDir {
         GroupFiles { state: file("state"), list_marker: file("listed") }
     }
 
-    /// Whether this node is in any group.
     pub(crate) fn has_group(&self) -> bool {
         (0..MAX_GROUPS).any(|number| self.group_files(number).state.exists())
     }

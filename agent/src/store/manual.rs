@@ -25,7 +25,6 @@ pub(crate) fn payments(directory: Option<&Path>, state: &Path) -> Vec<MoveRow> {
     all.into_iter().enumerate().map(row).collect()
 }
 
-/// The name of the state directories of the node with this key.
 pub(super) fn node_name(key: &str) -> String {
     key.chars().take(16).collect()
 }

@@ -24,7 +24,6 @@ pub(crate) const ON_CHAIN: &str = "chain";
 /// The placeholder for the channel of a rebate's routing fee, which belongs to no single cycle.
 pub(crate) const REBATES: &str = "rebates";
 
-/// A failure to read the records.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     #[error("{}: no history yet; `debal agent` writes it", .0.display())]
@@ -89,7 +88,6 @@ impl Selection {
     }
 }
 
-/// A Lightning node's forwards.
 struct NodeForwards {
     history: FeeHistory,
     /// The period from the oldest stored forward to the newest.
@@ -171,7 +169,6 @@ impl HistoryReader {
         Ok(cycles)
     }
 
-    /// The fee history of a Lightning node.
     pub(crate) fn fee_history(&self) -> Option<&FeeHistory> {
         self.forwards.as_ref().map(|forwards| &forwards.history)
     }

@@ -48,7 +48,6 @@ impl NetworkTask {
         }
     }
 
-    /// Reports all messages that are queued for a peer as failed.
     pub(super) fn fail_queued(&mut self, peer: PeerId, reason: SendFailure) {
         let count = self.outbox.drop_queued(&peer);
         if let Some(to) = PeerKey::from_peer_id(&peer) {

@@ -69,7 +69,6 @@ pub(crate) struct NetworkTask {
     pub(crate) direct_rates: RateTable<PeerId>,
     pub(crate) relay_rates: RateTable<PeerId>,
     pub(crate) peers: Peers,
-    /// The addresses on which the node listens.
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
     pub(crate) ticks: u64,
 }

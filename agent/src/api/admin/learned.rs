@@ -21,7 +21,6 @@ pub(super) struct Bounds {
     pub(super) max_ppm: u32,
 }
 
-/// The byte ranges of a key's values.
 fn value_spans(text: &str, key: &str) -> Vec<Range<usize>> {
     let mut spans = Vec::new();
     let mut start = 0;

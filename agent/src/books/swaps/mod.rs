@@ -58,7 +58,6 @@ fn is_proceeds(received_msat: u64, spent_msat: u64) -> bool {
     (spent_msat / 4 * 3..=spent_msat).contains(&received_msat)
 }
 
-/// All swaps on record.
 pub(crate) fn read(tables: Tables<'_>) -> Result<Vec<Swap>, HistoryError> {
     if !tables.has_swap_tables()? {
         return Ok(Vec::new());

@@ -39,7 +39,6 @@ const MAX_INTERVAL: Duration = Duration::from_secs(4 * 3_600);
 /// The initial pause before a retry, while no update has succeeded.
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A failure to update the books.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpdateError {
     #[error(transparent)]
@@ -96,7 +95,6 @@ pub(crate) struct OpenChannel {
     pub(crate) has_htlcs: bool,
 }
 
-/// The result of an update.
 #[derive(Debug, Default)]
 pub(crate) struct Updated {
     pub(crate) open: Vec<OpenChannel>,
@@ -108,7 +106,6 @@ pub(crate) struct Updated {
     pub(crate) needs_backoff: bool,
 }
 
-/// One update of one node's books.
 pub(crate) struct Update<'a> {
     pub(crate) node: &'a NodeClient,
     pub(crate) records: &'a Records,

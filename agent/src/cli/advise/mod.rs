@@ -168,7 +168,6 @@ fn default_amount_sat(report: &Report) -> u64 {
     sat - sat % 10_000
 }
 
-/// The channels that the words of `--exclude` name.
 fn excluded(words: &[String], found: &NodeBooks) -> Result<BTreeSet<u64>, Failure> {
     let open = &found.updated.open;
     let alias = |channel: &OpenChannel| {
@@ -194,7 +193,6 @@ fn excluded(words: &[String], found: &NodeBooks) -> Result<BTreeSet<u64>, Failur
     Ok(excluded)
 }
 
-/// A sentence on the last close with a peer, if that is recent.
 fn recent_close(books: &Books, peer: &NodeKey, now_s: u64) -> Option<String> {
     let peer = peer.to_string();
     let with_peer = books.channels().values().filter(|channel| channel.peer == peer);

@@ -80,7 +80,6 @@ pub(super) fn all_groups(target: &Target) -> Result<Vec<GroupStatus>, Failure> {
     groups_of(&client::ask(target, &ControlRequest::GroupStatus { group: None })?)
 }
 
-/// All groups in an answer to [`ControlRequest::GroupStatus`].
 pub(in crate::cli) fn groups_of(answer: &Value) -> Result<Vec<GroupStatus>, Failure> {
     typed(&answer["groups"])
 }

@@ -48,7 +48,6 @@ struct ChannelLine {
     returns: ChannelReturn,
 }
 
-/// The figures of a period.
 struct Report {
     period: Range<u64>,
     now_ms: u64,

@@ -60,7 +60,6 @@ pub(super) struct GroupOutcome {
     pub(super) course: Course,
     /// Whether the ring's list or the node's membership changes.
     pub(super) is_changed: bool,
-    /// The members that this node votes to remove.
     pub(super) votes: BTreeSet<NodeKey>,
     /// Whether this node is a guest, whose votes do not count yet.
     is_guest: bool,

@@ -156,7 +156,6 @@ impl NodeGroups {
         replaced_at_ms.is_some_and(|at_ms| clock::unix_ms().saturating_sub(at_ms) < LOST_RECORDS_MS)
     }
 
-    /// The groups that the node is in, running or not.
     pub(super) fn membership_count(&self) -> usize {
         self.links.all().iter().filter(|link| link.is_member()).count()
     }

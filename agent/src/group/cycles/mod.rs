@@ -55,10 +55,6 @@ pub(crate) struct Handle {
     driver: Driver,
 }
 
-fn invalid(error: impl std::fmt::Display) -> ConfigError {
-    ConfigError::Invalid(format!("cycles: {error}"))
-}
-
 impl Handle {
     /// Reads the journal and starts the driver's thread, which idles outside a group.
     pub(crate) fn start(
@@ -70,7 +66,7 @@ impl Handle {
         let groups = NodeGroups::new(links, config);
         let path = context.store.directory.cycle_journal();
         let (journal, member) =
-            CycleJournal::open(path, groups.config().credit).map_err(invalid)?;
+            CycleJournal::open(path, groups.config().credit).map_err(ConfigError::invalid)?;
         let books = Books::open(context.store.history.clone(), &member);
         let mut log = books.read(&member);
         log.resume(&member);

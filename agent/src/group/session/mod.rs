@@ -40,7 +40,6 @@ const DEPARTURE_POLL: Duration = Duration::from_millis(50);
 
 type Call = Box<dyn FnOnce(&mut Session) + Send>;
 
-/// A handle for calls to a running session.
 #[derive(Clone)]
 pub(super) struct SessionHandle {
     calls: mpsc::Sender<Call>,
@@ -137,7 +136,6 @@ pub(super) struct Session {
     observed: Observed,
     unsaved: bool,
     saved_at: Instant,
-    /// The error of the last save, if it failed.
     pub(super) save_error: Option<String>,
     stopping: bool,
 }

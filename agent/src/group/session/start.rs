@@ -26,12 +26,10 @@ use tokio::task::JoinSet;
 pub(in crate::group) struct Parts {
     pub(in crate::group) group: Group,
     pub(in crate::group) keys: Keys,
-    /// The invitation that is being used.
     pub(in crate::group) invitation: Option<Invitation>,
     pub(in crate::group) roster_check: RosterCheck,
     pub(in crate::group) peers: Option<Arc<dyn PeerLink>>,
     pub(in crate::group) alias: String,
-    /// The addresses that the node announces.
     pub(in crate::group) node_addresses: Vec<String>,
     pub(in crate::group) transport: TransportSettings,
     pub(in crate::group) file: StateFile,
@@ -50,7 +48,6 @@ pub(in crate::group) enum StartError {
 }
 
 impl Session {
-    /// Starts the network and the session's task.
     pub(in crate::group) async fn start(parts: Parts) -> Result<SessionHandle, StartError> {
         let Parts { group, keys, invitation, peers: node, transport, link, .. } = parts;
         let attach =

@@ -4,7 +4,6 @@ use super::tokens::Word;
 use super::{Call, Context, MAX_WORD_BYTES, Script, Value, expand_word, first_loop_variable};
 use debal_text::TextError;
 
-/// A call of `eval`.
 pub(super) struct Eval<'a> {
     /// The words before it, such as `time` or `NAME=VALUE`.
     prefix: &'a [Word],

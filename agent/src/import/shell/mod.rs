@@ -21,7 +21,6 @@ const MAX_WORD_BYTES: usize = 16 << 10;
 /// The limit for a word with an array, which is lower because each element gets a copy of the word.
 const MAX_ARRAY_WORD_BYTES: usize = 512;
 
-/// One call of a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Call {
     /// The line on which it begins, from 1.
@@ -83,7 +82,6 @@ impl Call {
     }
 }
 
-/// The value of a shell variable.
 #[derive(Clone, Debug)]
 enum Value {
     /// A string or an array, whose elements are all expanded into one call.

@@ -171,7 +171,6 @@ impl AnnouncedLimits {
         state.has_unread_mark = has_mark;
     }
 
-    /// The lowered limits, by channel.
     pub(super) fn lowered_sat(&self) -> BTreeMap<u64, u64> {
         let state = lock(&self.state);
         let lowered = state.channels.iter().filter(|(_, limit)| limit.is_lowered());

@@ -39,7 +39,6 @@ pub(crate) fn is_excluded(settings: &Settings, channel: &Channel) -> bool {
     channel.private || settings.channel(id, &peer).managed == Some(false)
 }
 
-/// The result of one run of the announcer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Run {
     Changed,

@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 /// The prefix of these warnings in a service's set of announced keys.
 pub(super) const KEY_PREFIX: &str = "capacity ";
 
-/// Why an id is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum CloseReason {

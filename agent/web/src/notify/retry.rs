@@ -74,7 +74,6 @@ impl Pauses {
         pauses.entry(service).and_modify(|known| *known = end.max(*known)).or_insert(end);
     }
 
-    /// The remaining time of a service's pause.
     pub(super) fn left(&self, service: &str) -> Option<Duration> {
         let end = *self.0.lock().unwrap_or_else(PoisonError::into_inner).get(service)?;
         Some(end.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero())

@@ -30,7 +30,6 @@ const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 type Result<T = Response> = std::result::Result<T, HttpError>;
 
-/// An error of the server itself.
 pub(super) struct HttpError {
     status: StatusCode,
     refusal: Refusal,

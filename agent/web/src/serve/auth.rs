@@ -52,7 +52,6 @@ struct State {
 pub struct Auth {
     signing_key: Zeroizing<[u8; 32]>,
     password_hash: Option<blake3::Hash>,
-    /// The entries of `web.hosts`.
     hosts: Vec<String>,
     cookie_name: String,
     state: Mutex<State>,

@@ -89,7 +89,6 @@ pub enum WebError {
     Random(#[from] getrandom::Error),
 }
 
-/// The state that all handlers share.
 struct AppState {
     auth: Auth,
     /// Whether `api/admin` is enabled.

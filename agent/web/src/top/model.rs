@@ -57,7 +57,6 @@ pub enum View {
     Menu,
 }
 
-/// The entries of the menu.
 pub(crate) const MENU: [(View, &str); 5] = [
     (View::Channels, "Channels"),
     (View::Todo, "To do"),

@@ -139,7 +139,6 @@ fn cycle_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
     lines
 }
 
-/// A cycle's id and amount.
 fn cycle(cycle: &CycleSummary) -> String {
     let id: String = cycle.id.chars().take(8).collect();
     format!("{} of {}", plain(&id), sat(cycle.amount_msat))

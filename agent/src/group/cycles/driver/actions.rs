@@ -311,7 +311,6 @@ struct Payment {
     hops: Vec<Hop>,
 }
 
-/// Plans one round, on the planner's thread.
 fn plan_round(planner: &mut CyclePlanner, request: &PlanRequest, now_s: u64) -> Planned {
     // Without randomness amounts may repeat, which members refuse.
     let entropy = getrandom::u64().unwrap_or(now_s);

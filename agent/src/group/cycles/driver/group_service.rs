@@ -85,7 +85,6 @@ impl<'a> GroupService<'a> {
         self.spawned.push(Box::pin(task.map(|()| None).in_current_span()));
     }
 
-    /// The remaining time of the group's epoch.
     pub(super) fn epoch_left(&self) -> Duration {
         self.group.view.epoch_ends.saturating_duration_since(Instant::now())
     }

@@ -26,7 +26,6 @@ pub use interceptor::intercept_messages;
 pub(super) use journal::CycleJournal;
 pub(super) use reports::Reports;
 
-use super::invalid;
 use super::policy::CyclePolicy;
 use crate::config::ConfigError;
 use crate::liquidity::Context;
@@ -74,7 +73,7 @@ impl Driver {
             service::run(parts, received).await;
             ending.send_replace(true);
         };
-        supervisor.spawn_thread(Task::Cycles, work).map_err(invalid)?;
+        supervisor.spawn_thread(Task::Cycles, work).map_err(ConfigError::invalid)?;
         Ok(Self { commands, ended })
     }
 

@@ -122,7 +122,6 @@ impl Planning {
     }
 }
 
-/// The queue of one group's planner.
 pub(super) struct GroupPlanner {
     jobs: mpsc::Sender<Job>,
     private: watch::Sender<Arc<PrivateGraph>>,

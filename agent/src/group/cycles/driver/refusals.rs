@@ -15,7 +15,6 @@ const LASTING_TIME: Duration = Duration::from_secs(20);
 /// The pause before the same call is reported again.
 const REPEAT_AFTER: Duration = Duration::from_secs(6 * 3_600);
 
-/// A purpose for which the node is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Call {
     Read,

@@ -19,14 +19,12 @@ use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The recipients of the driver's reports.
 pub(crate) struct Reports {
     status: Arc<Status>,
     books: Books,
     metrics: Arc<Metrics>,
 }
 
-/// The recipients of the reports on one group.
 #[derive(Clone)]
 pub(super) struct GroupReports<'a> {
     status: &'a Status,
@@ -117,7 +115,6 @@ impl GroupService<'_> {
         self.reports.record.lock().note_estimates(plan, estimates);
     }
 
-    /// Reports the cycles of a plan that has been checked.
     pub(super) fn report_routes(&self, plan: &Plan, routes: BTreeMap<CycleId, Route>, height: u32) {
         let me = self.group.view.me;
         for (id, cycle) in plan.identified().filter(|(_, cycle)| cycle.party(me).is_some()) {

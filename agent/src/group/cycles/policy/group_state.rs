@@ -12,7 +12,6 @@ use std::time::Instant;
 pub(crate) struct GroupState {
     /// The group's state machine. Only the driver's thread gives it inputs.
     pub(crate) participant: Participant,
-    /// The summary that was last published.
     pub(crate) published: Option<Summary>,
     /// The last change of the trusted members or of their terms; `None` before the group runs.
     pub(crate) regrouped_at: Option<Instant>,
@@ -56,7 +55,6 @@ pub(crate) struct SharedGroupState(Arc<Mutex<GroupState>>);
 
 impl SharedGroupState {
     pub(crate) fn lock(&self) -> MutexGuard<'_, GroupState> {
-        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         lock(&self.0)
     }
 }

@@ -120,7 +120,6 @@ impl CyclePolicy {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         lock(&self.state)
     }
 

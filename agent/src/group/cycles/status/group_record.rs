@@ -23,7 +23,6 @@ pub(crate) struct GroupRecord {
     pub(crate) empty_reason: Option<EmptyPlan>,
     /// The limits that kept the last plan from doing a correction within the epoch.
     pub(super) slowing_limits: Vec<Limit>,
-    /// The epoch of the last plan.
     pub(super) plan_epoch: Option<u64>,
     pub(super) estimates: Option<LeaderEstimates>,
     /// The amounts that this epoch's cycles have borrowed, by lender and channel.
@@ -106,7 +105,6 @@ pub(crate) struct SharedGroupRecord(Arc<Mutex<GroupRecord>>);
 
 impl SharedGroupRecord {
     pub(crate) fn lock(&self) -> MutexGuard<'_, GroupRecord> {
-        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         lock(&self.0)
     }
 }

@@ -80,7 +80,6 @@ pub(super) enum Role {
     Forwarder,
 }
 
-/// The leader's score of a cycle of loans.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct LoanScore {
     /// The score, in percent of the price of the cycle's HTLCs.
@@ -230,7 +229,6 @@ impl Entry {
         Some([own + 1, own + hops - 1].map(|hop| self.route[hop % hops].node.as_str()))
     }
 
-    /// The entry as a status has it, with its age.
     pub(super) fn with_age(&self) -> serde_json::Value {
         let mut shown = serde_json::json!(self);
         shown["age_s"] = (clock::unix_ms().saturating_sub(self.unix_ms) / 1_000).into();

@@ -73,7 +73,6 @@ impl Status {
     }
 
     fn records(&self) -> MutexGuard<'_, Records> {
-        // Each change under this lock leaves a valid state, so a poisoned lock can be used.
         lock(&self.records)
     }
 

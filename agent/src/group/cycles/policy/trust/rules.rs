@@ -90,7 +90,6 @@ impl Trusted {
         &mut others[index]
     }
 
-    /// Forgets all other groups.
     pub(super) fn keep_groups(&mut self, ids: impl Iterator<Item = GroupId>) {
         let kept: Vec<GroupTrust> = ids.filter_map(|id| self.group(id).cloned()).collect();
         let mut kept = kept.into_iter();
@@ -108,7 +107,6 @@ impl Trusted {
             || self.groups().any(|group| group.members.contains(&key))
     }
 
-    /// The nodes that are trusted in any group.
     pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
         let listed = self.all_listed.iter().filter(|key| self.follows_list(**key));
         listed.chain(self.groups().flat_map(|group| &group.members)).copied().collect()

@@ -25,7 +25,7 @@ static FILE: LazyLock<NamedTempFile> = LazyLock::new(|| NamedTempFile::new().unw
 fn run(input: &[u8]) {
     std::fs::write(FILE.path(), input).unwrap();
     let words = [FILE.path().display().to_string()];
-    let code = debal::import::run(&words, &mut std::io::sink(), &mut std::io::sink(), &|_| true);
+    let code = debal::import::run(&words, &mut std::io::sink(), &mut std::io::sink());
     assert!(matches!(code, 0 | 3));
 }
 

@@ -1,4 +1,5 @@
-//! Wraps the IP transports to resolve host names, and to refuse all dials if `dial_ip` is off.
+//! Wraps the IP transports to resolve host names, to choose the local port of a dial, and to refuse
+//! all dials if `dial_ip` is off.
 
 use std::{
     io,
@@ -10,7 +11,7 @@ use std::{
 use futures::future::BoxFuture;
 use libp2p::{
     Multiaddr, Transport,
-    core::transport::{DialOpts, ListenerId, TransportError, TransportEvent},
+    core::transport::{DialOpts, ListenerId, PortUse, TransportError, TransportEvent},
     multiaddr::Protocol,
 };
 
@@ -84,11 +85,18 @@ impl Transport for IpDialer {
     fn dial(
         &mut self,
         address: Multiaddr,
-        options: DialOpts,
+        mut options: DialOpts,
     ) -> Result<Self::Dial, TransportError<io::Error>> {
         if !self.enabled {
             return Err(TransportError::MultiaddrNotSupported(address));
         }
+
+        // Dialling from the listening port only helps hole punching. It also fails while an old
+        // connection between the same ports lingers, as it usually does after a restart.
+        if !cfg!(feature = "nat") && address.iter().any(|part| matches!(part, Protocol::Tcp(_))) {
+            options.port_use = PortUse::New;
+        }
+
         match address.iter().next() {
             Some(Protocol::Dns(host) | Protocol::Dns4(host) | Protocol::Dns6(host)) => {
                 Ok(Box::pin(self.clone().dial_host(host.into_owned(), address.clone(), options)))

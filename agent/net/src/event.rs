@@ -34,8 +34,6 @@ pub enum NetEvent {
         bytes: Vec<u8>,
         /// Identifies the message in [`crate::NetHandle::verdict`].
         token: GossipToken,
-        /// The neighbour that forwarded the message.
-        propagation: PeerKey,
     },
     /// A direct message did not reach its peer, or its acknowledgement did not reach us.
     SendFailed {

@@ -35,12 +35,7 @@ impl Topic {
 
     /// The position in [`Topic::ALL`].
     pub(crate) fn index(self) -> usize {
-        match self {
-            Self::Summaries => 0,
-            Self::Election => 1,
-            Self::Plans => 2,
-            Self::Receipts => 3,
-        }
+        self as usize
     }
 }
 

@@ -9,8 +9,6 @@ use std::{
 };
 
 use futures::{AsyncRead, AsyncWrite};
-#[cfg(not(feature = "nat"))]
-use libp2p::core::transport::{DialOpts, ListenerId, PortUse, TransportError, TransportEvent};
 use libp2p::{
     Multiaddr, PeerId, Transport,
     core::{muxing::StreamMuxerBox, transport::Boxed, upgrade::Version},
@@ -77,47 +75,6 @@ impl AsyncWrite for CountingSocket {
     }
 }
 
-/// Dials from a new local port instead of the listening one, whose reuse only helps hole punching.
-/// With a reused port, a dial fails while an old connection between the same ports lingers, as it
-/// usually does after a restart.
-#[cfg(not(feature = "nat"))]
-struct FreshPort<T>(T);
-
-#[cfg(not(feature = "nat"))]
-impl<T: Transport + Unpin> Transport for FreshPort<T> {
-    type Output = T::Output;
-    type Error = T::Error;
-    type ListenerUpgrade = T::ListenerUpgrade;
-    type Dial = T::Dial;
-
-    fn listen_on(
-        &mut self,
-        id: ListenerId,
-        address: Multiaddr,
-    ) -> Result<(), TransportError<Self::Error>> {
-        self.0.listen_on(id, address)
-    }
-
-    fn remove_listener(&mut self, id: ListenerId) -> bool {
-        self.0.remove_listener(id)
-    }
-
-    fn dial(
-        &mut self,
-        address: Multiaddr,
-        options: DialOpts,
-    ) -> Result<Self::Dial, TransportError<Self::Error>> {
-        self.0.dial(address, DialOpts { port_use: PortUse::New, ..options })
-    }
-
-    fn poll(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<TransportEvent<Self::ListenerUpgrade, Self::Error>> {
-        Pin::new(&mut self.0).poll(cx)
-    }
-}
-
 /// Tests whether a TCP address can be bound. libp2p sets `SO_REUSEPORT`, so two nodes on one port
 /// would otherwise both start, and each get some of the connections.
 pub(crate) fn bind_error(address: &Multiaddr) -> Option<io::Error> {
@@ -167,8 +124,7 @@ pub(crate) fn with_lightning(
 pub(crate) fn build(key: &Keypair, counters: &Arc<Counters>) -> Result<NetTransport, NetError> {
     let counters = Arc::clone(counters);
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
-    #[cfg(not(feature = "nat"))]
-    let tcp = FreshPort(tcp);
+
     let count = move |socket, _| CountingSocket { inner: Box::new(socket), counters };
     let tcp = upgrade(tcp.map(count).boxed(), key)?;
     #[cfg(feature = "quic")]

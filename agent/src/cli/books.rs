@@ -3,8 +3,9 @@
 //! These commands only read the agent's databases, so they also work while it is stopped.
 
 use super::filter::{HistoryCommand, Moves, Rows, Since};
-use super::routes::{self, Attempt, GroupCycles};
+use super::routes::{Attempt, GroupCycles};
 use super::{CommandOutput, Failure, paid, show};
+use crate::books::group::CYCLE_EVENT;
 use crate::clock;
 use crate::store::history::{ChannelPeerRow, EventRow, MoveKind, MoveRow, PaymentRow};
 use crate::store::reader::{HistoryReader, ON_CHAIN, REBATES, Selection, net_msat, signed};
@@ -162,7 +163,7 @@ fn events(
     let rows = paid::history_rows(&records, options, |row: &EventRow| {
         row.kind.starts_with(kind.unwrap_or_default())
             && (shows_routine || !is_routine(row))
-            && row.kind != routes::EVENT_KIND
+            && row.kind != CYCLE_EVENT
             && (names.is_empty() || names.iter().any(|word| mentions(&row.detail, word)))
     })?;
 

@@ -50,7 +50,6 @@ mod status;
 mod verdict;
 pub(crate) mod why;
 
-use crate::config::table;
 use args::{Command, Target};
 use clap::{FromArgMatches, Parser};
 use debal_web::ControlRequest;
@@ -182,11 +181,6 @@ fn keep_new_files_private() {
 /// returns the exit code.
 type DelegatedCommand = fn(&[String], &mut dyn Write, &mut dyn Write) -> u8;
 
-/// Runs `debal import` with this agent's configuration keys.
-fn import(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    crate::import::run(words, out, err, &|key: &str| table::find(key).is_some())
-}
-
 fn run_with_stdio(run: DelegatedCommand, words: &[String]) -> ExitCode {
     run(words, &mut std::io::stdout(), &mut debal_text::stderr()).into()
 }
@@ -198,7 +192,7 @@ fn run_delegated(command: &Command, json: bool) -> Option<ExitCode> {
         Command::Plan { words } => (debal_plan::run, json, words),
         Command::Fees { words } => (fees::run, json, words),
         Command::ChargeLnd { words } => (debal_fees_manager::cli::run, Some("charge-lnd"), words),
-        Command::Import { words } => (import, json, words),
+        Command::Import { words } => (crate::import::run, json, words),
         Command::Ring { words } => {
             let words = json.map(str::to_owned).into_iter().chain(words.clone());
             return Some(ring::run(&Vec::from_iter(words)));

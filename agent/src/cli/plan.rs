@@ -4,9 +4,10 @@ use super::args::Target;
 use super::books::exact_sat;
 use super::filter::Rows;
 use super::group::selection::Selection;
-use super::routes::{EVENT_KIND, describe, outcome, percent, sender};
+use super::routes::{describe, outcome, percent, sender};
 use super::show::{list, number, right, sat, table, text, thousands};
 use super::{CommandOutput, Failure, client, paid};
+use crate::books::group::CYCLE_EVENT;
 use crate::clock;
 use crate::store::history::EventRow;
 use crate::store::reader::signed;
@@ -36,7 +37,7 @@ fn labelled(label: &str, text: &str) -> String {
 pub(super) fn cycle(id: &str, options: &Rows) -> Result<CommandOutput, Failure> {
     let prefix = id.to_ascii_lowercase();
     let is_named = |cycle: &Value| !prefix.is_empty() && text(cycle, "id").starts_with(&prefix);
-    let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_named(&row.detail);
+    let is_wanted = |row: &EventRow| row.kind == CYCLE_EVENT && is_named(&row.detail);
     let stored = paid::history_rows(&paid::records(&options.since)?, options, is_wanted)?;
     let mut found: Vec<Value> = stored.into_iter().map(|row| row.detail).collect();
     if let Ok(recent) =

@@ -3,6 +3,7 @@
 
 use super::filter::Rows;
 use super::{Failure, client, paid, show};
+use crate::books::group::CYCLE_EVENT;
 use crate::clock;
 use crate::store::history::{EventRow, MoveKind, MoveRow};
 use crate::store::reader::{HistoryReader, Selection};
@@ -12,8 +13,6 @@ use debal_web::words::{line, plain, short, span};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The kind of the events that hold one cycle each.
-pub(super) const EVENT_KIND: &str = "group_cycle";
 /// Extra JSON fields of a cycle's row.
 const DETAILS: [&str; 5] = ["route", "probability_ppm", "outcome", "role", "lone_cost_msat"];
 
@@ -43,7 +42,7 @@ impl GroupCycles {
                 && show::number(cycle, "amount_msat") >= selection.min_msat
         };
 
-        let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_selected(&row.detail);
+        let is_wanted = |row: &EventRow| row.kind == CYCLE_EVENT && is_selected(&row.detail);
         let rows = paid::history_rows(records, options, is_wanted)?;
         let mut open = if with_open { open_cycles(options) } else { Vec::new() };
         open.retain(|cycle| {

@@ -109,8 +109,9 @@ fn similarity(key: &str, name: &str) -> f64 {
     whole.max(0.98 * part)
 }
 
-/// Formats millionths as a decimal.
-pub(crate) fn share_text(ppm: u32) -> String {
+/// Formats millionths as a decimal, such as `0.65` or `1`.
+pub(crate) fn share_text(ppm: impl Into<u64>) -> String {
+    let ppm: u64 = ppm.into();
     let text = format!("{}.{:06}", ppm / 1_000_000, ppm % 1_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }

@@ -60,12 +60,7 @@ fn write(path: &Path, text: &str, force: bool) -> Result<(), Failure> {
     })
 }
 
-fn import(
-    args: &Args,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-    is_known_key: &dyn Fn(&str) -> bool,
-) -> Result<(), Failure> {
+fn import(args: &Args, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), Failure> {
     let read = |path: &PathBuf| {
         let name = match path.to_str() {
             Some("-") => "standard input".to_owned(),
@@ -82,7 +77,7 @@ fn import(
     let all_found = files.iter_mut().flat_map(|file| &mut file.found);
     lndg::resolve(&mut all_found.filter(|found| found.tool == lndg::NAME).collect::<Vec<_>>());
 
-    let text = config(&files, is_known_key);
+    let text = config(&files);
     if let Some(path) = &args.out {
         write(path, &text, args.force)?;
     }
@@ -92,27 +87,21 @@ fn import(
         let _ = writeln!(out, "{}", data(&files, &text));
     } else if let Some(path) = &args.out {
         let next = format!("\n{} was written; review the commands at its end.\n", path.display());
-        let _ = out.write_all((report(&files, is_known_key) + &next).as_bytes());
+        let _ = out.write_all((report(&files) + &next).as_bytes());
     } else {
-        let _ = err.write_all(report(&files, is_known_key).as_bytes());
+        let _ = err.write_all(report(&files).as_bytes());
         let _ = out.write_all(text.as_bytes());
     }
     Ok(())
 }
 
-/// Runs `debal import` with the arguments `words`, and returns the exit code. `is_known_key` says
-/// whether the agent has a configuration key; only those keys are written.
-pub fn run(
-    words: &[String],
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-    is_known_key: &dyn Fn(&str) -> bool,
-) -> u8 {
+/// Runs `debal import` with the arguments `words`, and returns the exit code.
+pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let args = match debal_text::command::<Args>("debal import", words, out, err) {
         Ok(args) => args,
         Err(code) => return code,
     };
-    match import(&args, out, err, is_known_key) {
+    match import(&args, out, err) {
         Ok(()) => 0,
         Err(Failure { exit_code, message }) => {
             if args.json {

@@ -3,15 +3,13 @@
 //! The strictest of several limits is written. If the agent cannot enforce a limit of the commands,
 //! it stays in `observe` mode, where it pays nothing.
 
+use crate::config::table::share_text;
 use crate::import::commands::{Command, all_found, node};
 use crate::import::found::Connection;
 use crate::import::lndg;
-use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, decimal, share};
+use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, share};
 use crate::import::write::{File, comment};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// An agent that knows this key also knows the tables of channels and peers.
-const CHANNEL_TABLES: &str = "rebalancing.fee_ratio";
 
 /// The settings of each channel or peer. A switch's value is implied by its key. If a number is set
 /// twice, the stricter one stays.
@@ -37,7 +35,7 @@ impl ChannelTables {
                     "managed" => "false".to_owned(),
                     "never_source" | "never_target" => "true".to_owned(),
                     "floor" | "target" => share(*value),
-                    "fee_ratio" => decimal(*value),
+                    "fee_ratio" => share_text(*value),
                     _ => value.to_string(),
                 };
                 text += &format!("{key} = {value}\n");
@@ -71,14 +69,13 @@ fn channel_tables(files: &[File], commands: &[Command]) -> ChannelTables {
 }
 
 /// The limits of the commands for which the agent has no setting.
-fn unsupported_limits(commands: &[Command], has_tables: bool) -> BTreeSet<&'static str> {
+fn unsupported_limits(commands: &[Command]) -> BTreeSet<&'static str> {
     let of_command = |Command { tool, rebalance }: &Command| {
         let names_channels = !rebalance.from.is_empty() || !rebalance.to.is_empty();
         let selects_by_rate = rebalance.max_source_rate.or(rebalance.min_target_rate).is_some();
         let has_balances_in_sat =
             rebalance.floor_sat.or(rebalance.ceiling_sat).or(rebalance.min_inbound_sat).is_some();
         let limits = [
-            (!has_tables, "per-channel settings"),
             (!rebalance.lost_settings.is_empty(), "the settings that were not carried over"),
             (rebalance.max_ppm.is_none(), "a fee limit"),
             (!rebalance.avoid.is_empty(), "avoided hops"),
@@ -95,11 +92,8 @@ fn unsupported_limits(commands: &[Command], has_tables: bool) -> BTreeSet<&'stat
 }
 
 /// The reason why the agent must stay in `observe` mode, if there is one.
-pub(crate) fn observe_mode_reason(
-    commands: &[Command],
-    is_known_key: &dyn Fn(&str) -> bool,
-) -> Option<String> {
-    let limits = Vec::from_iter(unsupported_limits(commands, is_known_key(CHANNEL_TABLES)));
+pub(crate) fn observe_mode_reason(commands: &[Command]) -> Option<String> {
+    let limits = Vec::from_iter(unsupported_limits(commands));
     if limits.is_empty() {
         return None;
     }
@@ -118,22 +112,17 @@ pub(crate) fn connection<'a>(files: &'a [File], commands: &'a [Command]) -> Opti
         .find(|connection| connection.is_set())
 }
 
-fn rebalancing_tables(
-    commands: &[Command],
-    has_node: bool,
-    is_known_key: &dyn Fn(&str) -> bool,
-) -> String {
+fn rebalancing_tables(commands: &[Command], has_node: bool) -> String {
     let is_unattended = commands
         .iter()
         .any(|command| command.rebalance.schedule.is_some() || command.tool == lndg::NAME);
-    let mut text = match observe_mode_reason(commands, is_known_key) {
+    let mut text = match observe_mode_reason(commands) {
         Some(reason) => comment(&reason),
-        None if has_node && is_unattended && is_known_key("rebalancing.mode") => {
+        None if has_node && is_unattended => String::from(
             "# The imported tool ran unattended.\n\
              # suggest: each rebalance needs approval; act: none does.\n\
-             mode = \"suggest\"\n"
-                .to_owned()
-        }
+             mode = \"suggest\"\n",
+        ),
         None => String::new(),
     };
 
@@ -148,13 +137,11 @@ fn rebalancing_tables(
 
     let keys = [
         ("floor", unnamed_floor.or(target).map(|percent| share(percent.max(50)))),
-        ("fee_ratio", all(|rebalance| rebalance.fee_ratio).min().map(decimal)),
+        ("fee_ratio", all(|rebalance| rebalance.fee_ratio).min().map(share_text)),
         ("min_payment_sat", min_payment_sat.map(|sat| sat.to_string())),
         ("min_age_blocks", min_age_blocks.map(|blocks| blocks.to_string())),
     ];
-    for (key, value) in
-        keys.into_iter().filter(|(key, _)| is_known_key(&format!("rebalancing.{key}")))
-    {
+    for (key, value) in keys {
         text.extend(value.map(|value| format!("{key} = {value}\n")));
     }
 
@@ -165,12 +152,8 @@ fn rebalancing_tables(
     text
 }
 
-/// Generates all tables, with only the keys that the agent knows.
-pub(crate) fn settings(
-    files: &[File],
-    commands: &[Command],
-    is_known_key: &dyn Fn(&str) -> bool,
-) -> String {
+/// Generates all tables of `debal.toml`.
+pub(crate) fn settings(files: &[File], commands: &[Command]) -> String {
     let named = connection(files, commands).map(node).unwrap_or_default();
     let mut text = String::from(match named.is_empty() {
         true => "\n# No node was found. Set lightning.lnddir or lightning.cln_rpc.\n",
@@ -187,9 +170,6 @@ pub(crate) fn settings(
         text += "\n[caps]\n# The lowest limit that was found. It also applies to group cycles.\n";
         text += &format!("fee_max_ppm = {}\n", ppm.min(1_000_000));
     }
-    text += &rebalancing_tables(commands, !named.is_empty(), is_known_key);
-    if is_known_key(CHANNEL_TABLES) {
-        text += &channel_tables(files, commands).text();
-    }
-    text
+    text += &rebalancing_tables(commands, !named.is_empty());
+    text + &channel_tables(files, commands).text()
 }

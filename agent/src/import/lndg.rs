@@ -4,8 +4,9 @@
 //! limits the fee to a share of the target's own rate. Settings and channels can come in separate
 //! files, so [`resolve`] builds the commands after all files have been read.
 
+use crate::config::table::share_text;
 use crate::import::found::{BaseDirs, Found, RawSetting, channel_or_node};
-use crate::import::order::{Goal, Rebalance, decimal, share};
+use crate::import::order::{Goal, Rebalance, share};
 use crate::import::sling::raw;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -207,7 +208,7 @@ fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaul
 
         let (value, equivalent) = if is_target {
             targets.entry(TargetLimits { until, ppm, ratio }).or_default().push(channel.id.clone());
-            let limits = format!("--max-ppm {ppm} --fee-ratio {}", decimal(ratio));
+            let limits = format!("--max-ppm {ppm} --fee-ratio {}", share_text(ratio));
             ("target".to_owned(), Some(format!("--to {limits} --ceiling {}", share(until))))
         } else if is_source {
             sources.entry(floor).or_default().push(channel.id.clone());

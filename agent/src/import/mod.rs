@@ -17,8 +17,6 @@
 //! | `found`, `order`, `commands` | hold the imported settings, and build the commands |
 //! | `config`, `write` | generate `debal.toml` and the report |
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod cli;
 mod commands;
 mod config;

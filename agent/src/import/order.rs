@@ -1,5 +1,6 @@
 //! The options of one `debal rebalance` command, as they are built from another tool's settings.
 
+use crate::config::table::share_text;
 use crate::import::found::Connection;
 use debal_text::shell_word;
 
@@ -70,12 +71,6 @@ pub(crate) fn share(percent: u64) -> String {
     format!("0.{percent:02}")
 }
 
-/// Formats millionths as a decimal, such as `0.65` or `1`.
-pub(crate) fn decimal(ppm: u64) -> String {
-    let text = format!("{}.{:06}", ppm / 1_000_000, ppm % 1_000_000);
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
-}
-
 impl Rebalance {
     /// The command's options, each with its value, except those of the node's connection.
     pub(crate) fn options(&self) -> Vec<String> {
@@ -90,7 +85,7 @@ impl Rebalance {
         let number = |value: Option<u64>| value.map(|value| value.to_string());
         let with_values = [
             ("--max-fee", number(self.max_fee_sat)),
-            ("--fee-ratio", self.fee_ratio.map(decimal)),
+            ("--fee-ratio", self.fee_ratio.map(share_text)),
             ("--floor", self.floor.map(share)),
             ("--floor", number(self.floor_sat)),
             ("--ceiling", self.ceiling.map(share)),

@@ -3,9 +3,10 @@
 //! Without `--reckless`, it pays at most what the target channel would earn, minus what the source
 //! would have earned. Without an amount, it moves what `--min-local` and `--min-remote` require.
 
+use crate::config::table::share_text;
 use crate::import::found::{BaseDirs, Found, RawSetting, channel_or_node, millionths};
 use crate::import::options::{OptionSpec, read, switch, with_value};
-use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, decimal, lower_limit};
+use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, lower_limit};
 use crate::import::shell::Call;
 
 pub(crate) const NAME: &str = "rebalance-lnd";
@@ -173,7 +174,7 @@ fn import_option(
         "fee-factor" => {
             combined.fee_factor = millionths(raw.text()).filter(|ppm| *ppm <= 10_000_000);
             return match combined.fee_factor {
-                Some(ratio) => found.mark_kept(raw, format!("--fee-ratio {}", decimal(ratio))),
+                Some(ratio) => found.mark_kept(raw, format!("--fee-ratio {}", share_text(ratio))),
                 None => found.mark_invalid(raw, "a number such as 1.5"),
             };
         }
@@ -281,7 +282,7 @@ fn set_fee_limits(
     let missed = if rebalance.lost_profit { " --lost-profit" } else { "" };
     let text = format!(
         "--fee-ratio {}{missed} limits the fee to what the target earns; base fees are not counted",
-        decimal(ratio)
+        share_text(ratio)
     );
     found.mark_replaced(&RawSetting::new(Some(line), "(its profit rule)", ""), text);
 }

@@ -3,11 +3,12 @@
 //! regolancer starts a payment when a channel is beyond `pfrom` or `pto`, and may then overshoot.
 //! These thresholds become a floor and a ceiling, which is stricter.
 
+use crate::config::table::share_text;
 use crate::import::found::{
     BaseDirs, Found, Outcome, RawSetting, channel_or_node, millionths, percent,
 };
 use crate::import::options::{OptionSpec, read, switch, with_value};
-use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, decimal, lower_limit, share};
+use crate::import::order::{Goal, Rebalance, UNKNOWN_CHANNEL, lower_limit, share};
 use crate::import::shell::Call;
 
 pub(crate) const NAME: &str = "regolancer";
@@ -328,7 +329,7 @@ fn import_limit(found: &mut Found, rebalance: &mut Rebalance, raw: &RawSetting, 
         "econ-ratio" => match millionths(raw.text()).filter(|ppm| *ppm <= 10_000_000) {
             Some(ratio) => {
                 rebalance.fee_ratio = Some(ratio);
-                found.mark_kept(raw, format!("--fee-ratio {}", decimal(ratio)));
+                found.mark_kept(raw, format!("--fee-ratio {}", share_text(ratio)));
             }
             None => found.mark_invalid(raw, "a number such as 0.5"),
         },

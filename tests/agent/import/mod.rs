@@ -23,7 +23,7 @@ fn import(words: &[&str]) -> ImportOutput {
     let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let code = run(&words, &mut out, &mut err, &|_| true);
+    let code = run(&words, &mut out, &mut err);
     ImportOutput {
         code,
         out: String::from_utf8(out).unwrap(),

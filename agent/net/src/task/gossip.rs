@@ -91,8 +91,7 @@ impl NetworkTask {
 
         let token = GossipToken { id: short_id, propagation, source, topic };
         let bytes = message.data;
-        if self.sink.try_send_traffic(NetEvent::Gossip { topic, source, bytes, token, propagation })
-        {
+        if self.sink.try_send_traffic(NetEvent::Gossip { topic, source, bytes, token }) {
             counters::increment(&self.counters.gossip_in);
             counters::add(&self.counters.gossip_bytes_in, length);
         } else {

@@ -1,21 +1,8 @@
-//! The network's counters, and their export to Prometheus.
-//!
-//! Each field's name is also the name of its metric, so renaming one affects users. Counting takes
-//! no lock, and no metric has a label per peer.
+//! The network's counters. Counting takes no lock.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
-};
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use prometheus_client::{
-    collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{counter::ConstCounter, gauge::ConstGauge},
-};
-
-/// Generates the live counters, their snapshot and their metrics from one list of names and help
-/// texts.
+/// Generates the live counters and their snapshot from one list of names and descriptions.
 macro_rules! counters {
     ($($field:ident: $help:literal,)*) => {
         /// Live counters, shared between the handle, the transport and the network task.
@@ -33,11 +20,6 @@ macro_rules! counters {
             }
         }
 
-        impl NetCounters {
-            fn metrics(&self) -> Vec<(&'static str, &'static str, u64)> {
-                vec![$((stringify!($field), $help, self.$field),)*]
-            }
-        }
     };
 }
 
@@ -72,48 +54,4 @@ pub(crate) fn add(counter: &AtomicU64, amount: usize) {
 
 pub(crate) fn increment(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
-}
-
-#[derive(Debug)]
-pub(crate) struct CounterCollector(pub(crate) Arc<Counters>);
-
-impl Collector for CounterCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        for (name, help, value) in self.0.snapshot().metrics() {
-            let name = format!("debal_net_{name}");
-            if name.ends_with("connected_peers") {
-                let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
-                let metric = encoder.encode_descriptor(&name, help, None, gauge.metric_type())?;
-                gauge.encode(metric)?;
-            } else {
-                let counter = ConstCounter::new(value);
-                let metric = encoder.encode_descriptor(&name, help, None, counter.metric_type())?;
-                counter.encode(metric)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use prometheus_client::registry::Registry;
-
-    use super::*;
-
-    #[test]
-    fn every_counter_is_exported_under_its_own_name() {
-        let counters = Arc::<Counters>::default();
-        add(&counters.bytes_in, 7);
-        increment(&counters.connected_peers);
-        let mut registry = Registry::default();
-        registry.register_collector(Box::new(CounterCollector(Arc::clone(&counters))));
-        let mut text = String::new();
-        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-        assert!(text.contains("debal_net_bytes_in_total 7\n"), "{text}");
-        assert!(text.contains("debal_net_connected_peers 1\n"), "{text}");
-        let exported = text.lines().filter(|line| line.starts_with("debal_net_")).count();
-        assert_eq!(exported, counters.snapshot().metrics().len());
-    }
 }

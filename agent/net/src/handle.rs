@@ -9,11 +9,10 @@ use std::{
 };
 
 use libp2p::Multiaddr;
-use prometheus_client::registry::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::{
-    counters::{self, CounterCollector, Counters, NetCounters},
+    counters::{self, Counters, NetCounters},
     event::{GossipToken, SendRefused, Verdict},
     key::PeerKey,
     limits::{DIRECT_MAX_BYTES, NetLimits},
@@ -170,11 +169,6 @@ impl NetHandle {
     /// A snapshot of the counters.
     pub fn counters(&self) -> NetCounters {
         self.shared.counters.snapshot()
-    }
-
-    /// Registers the counters as `debal_net_*` metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register_collector(Box::new(CounterCollector(Arc::clone(&self.shared.counters))));
     }
 
     /// Stops the network: waits briefly for direct messages on the wire, closes all connections

@@ -19,7 +19,6 @@ macro_rules! counters {
                 NetCounters { $($field: self.$field.load(Ordering::Relaxed),)* }
             }
         }
-
     };
 }
 

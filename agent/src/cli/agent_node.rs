@@ -1,5 +1,5 @@
-//! Supplies the agent and its node to `debal_lightning::access::selection`, which cannot find them
-//! itself.
+//! Finds the agent and its node for commands that connect to the node themselves. The choice among
+//! them is made by `debal_lightning::access::selection`.
 
 use super::args::{Target, data_dir_from_environment, home_path};
 use super::{client, locate};

@@ -1,6 +1,6 @@
 //! The mode, the limits and the polling interval of the liquidity manager.
 //!
-//! Without a configured mode, it only observes, so naming a node never causes a payment.
+//! Without a configured mode, the manager only observes, so naming a node never causes a payment.
 
 use super::raw::ConfigError;
 use super::reader::Reader;

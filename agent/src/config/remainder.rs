@@ -11,7 +11,8 @@ pub(crate) struct Remainder {
 }
 
 impl SettingsFile {
-    /// Returns `None` if the node has another ring than `ended`, or if no such setting remains.
+    /// Describes the settings that remain after the ring `ended`; `None` if there are none, or if
+    /// the node has another ring.
     pub(crate) fn remainder_after(&self, ended: &RingName) -> Result<Option<Remainder>, EditError> {
         if self.rings()?.iter().any(|ring| ring.name != *ended) {
             return Ok(None);

@@ -1,4 +1,8 @@
-//! Divides the node's peers among its groups (M3).
+//! Decides which of the node's groups may see our channels with each peer (M3).
+//!
+//! A peer has at most one *home* group, which is normally the oldest whose list names the peer.
+//! Only the home gets our bids and priced offers for those channels. Other groups in which the peer
+//! is a partner get only our loans, and the remaining groups get nothing.
 
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
@@ -18,6 +22,7 @@ pub(super) struct GroupNodes<Slot> {
     /// The keys of the ring's list; empty for an invited group.
     pub(super) listed: BTreeSet<NodeKey>,
     pub(super) roster: BTreeSet<NodeKey>,
+    /// Whether this group is the home of the peers that are on no list.
     pub(super) takes_unlisted: bool,
 }
 
@@ -41,7 +46,8 @@ pub(super) struct Assignment<Slot> {
 }
 
 impl<Slot: Copy + Eq> Assignment<Slot> {
-    /// `configured` has the keys of all lists, including those without a group.
+    /// Creates the assignment. `configured` has the keys of all lists, including the lists that
+    /// have no group yet.
     pub(super) fn new(
         groups: Vec<GroupNodes<Slot>>,
         configured: impl Iterator<Item = NodeKey>,

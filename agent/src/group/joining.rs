@@ -1,4 +1,5 @@
-//! The wait for an inviter's answer: its stages, their deadlines, and the reason for a failure.
+//! Waits until an inviter has admitted this node. Each stage of the join has a deadline, and an
+//! error message that says what to check.
 
 use super::connections::LastDial;
 use super::node::{Keys, Node, NodeError};
@@ -14,13 +15,14 @@ use tokio::time::{Instant, sleep};
 const STAGE_DEADLINE: Duration = Duration::from_secs(90);
 /// The time for all stages, and for a dial that is still running. Commands wait for 300 s.
 const TOTAL_DEADLINE: Duration = Duration::from_secs(280);
-/// An inviter's request for a replacement can arrive after its refusal for earlier agents.
+/// An inviter first sends a refusal that older agents understand. Its request to replace the node's
+/// identity can arrive this much later.
 const REPLACEMENT_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
-/// A failed join, by its remedy.
+/// The cause of a failed join, which decides whether a ring retries it.
 pub(crate) enum JoinError {
-    /// The node's seat has had all its replacements (G24).
+    /// The node has replaced its identity as often as the group allows (G24).
     SeatUsedUp(ApiError),
     /// Too few voters have confirmed the node's new identity.
     NoMajority(ApiError),
@@ -54,8 +56,8 @@ impl From<JoinError> for ApiError {
     }
 }
 
-/// Keeps a node that joins for a ring out of a group of strangers (G31). Until it has passed, the
-/// membership is neither stored nor shown to the rest of the agent.
+/// Checks that a group which the node joins for a ring consists mainly of listed nodes (G31). Until
+/// the check has passed, the membership is neither stored nor shown to the rest of the agent.
 pub(super) enum RosterCheck {
     Pending { list: MemberList, admitted_at: Option<Instant> },
     Passed,
@@ -160,15 +162,15 @@ pub(super) async fn await_admission(
     keys: &Keys,
 ) -> Result<(), JoinError> {
     let started = Instant::now();
-    let mut furthest = Stage::InvitersNode;
-    let mut advanced = started;
-    let mut refused = None;
+    let mut furthest_stage = Stage::InvitersNode;
+    let mut stage_started = started;
+    let mut refused_at = None;
     loop {
         let progress = session.call(|session| session.join_progress()).await;
         let progress = progress.ok_or_else(|| ApiError::failed("the agent has stopped joining"))?;
-        if progress.stage > furthest {
-            furthest = progress.stage;
-            advanced = Instant::now();
+        if progress.stage > furthest_stage {
+            furthest_stage = progress.stage;
+            stage_started = Instant::now();
         }
         if let Some(refusal) = &progress.replacement_refusal {
             return Err(refused_replacement(refusal));
@@ -180,7 +182,7 @@ pub(super) async fn await_admission(
                 return Err(JoinError::Strangers(invitation.charter.id()));
             }
             Standing::Refused(JoinRefusal::AlreadyMember) => {
-                let since = *refused.get_or_insert_with(Instant::now);
+                let since = *refused_at.get_or_insert_with(Instant::now);
                 if since.elapsed() >= REPLACEMENT_WAIT {
                     return Err(ApiError::new("refused", INVITER_CANNOT_REPLACE).into());
                 }
@@ -201,7 +203,7 @@ pub(super) async fn await_admission(
             let text = format!("custom messages cannot be received: {error}");
             return Err(ApiError::failed(text).into());
         }
-        let is_late = advanced.elapsed() >= STAGE_DEADLINE && !progress.is_dialling;
+        let is_late = stage_started.elapsed() >= STAGE_DEADLINE && !progress.is_dialling;
         if is_late || started.elapsed() >= TOTAL_DEADLINE {
             let error = unanswered(invitation, progress.stage, progress.dial_error);
             let is_replacing = progress.stage == Stage::Replacement;
@@ -228,6 +230,7 @@ fn refused_replacement(refusal: &ReplacementRefusal) -> JoinError {
 const INVITER_CANNOT_REPLACE: &str = "this node is still on the roster. Its inviter must upgrade \
     to replace the earlier identity, or the voters must remove it first";
 
+/// The error for a join that has timed out in `stage`.
 pub(super) fn unanswered(
     invitation: &Invitation,
     stage: Stage,

@@ -1,4 +1,8 @@
-//! The group's interface to the rest of the agent: members, leader and messages.
+//! The interface between each membership and the rest of the agent.
+//!
+//! A [`GroupLink`] shows the group's members and leader, and carries messages in both directions.
+//! The session holds its other side, the [`LinkEnd`]. [`GroupLinks`] lists the links of all
+//! memberships.
 
 use super::direct::DirectLink;
 use crate::config::{ListedNode, RingName};
@@ -54,8 +58,8 @@ pub(crate) struct MemberView {
 }
 
 impl MemberView {
-    /// Whether the operator sees the member as online. Cycles go by `online` alone, because any
-    /// member can begin a roll call.
+    /// Whether the member is shown as online. Cycles depend only on `online`, because any member
+    /// can cast doubt on another with a roll call.
     pub(crate) const fn responds(&self) -> bool {
         self.online && self.silent_since.is_none()
     }
@@ -83,7 +87,8 @@ type Settlement = Box<dyn Fn(GroupSlot) -> BoxFuture<'static, ()> + Send + Sync>
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct GroupSlot(u64);
 
-/// A membership's place among those of its node, which changes with the configuration.
+/// A membership's ring, label and relation to the node's other memberships. It changes with the
+/// configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Role {
     pub(super) ring: Option<RingName>,
@@ -94,6 +99,7 @@ pub(super) struct Role {
     /// The name by which the operator selects the membership.
     pub(super) label: String,
     pub(super) is_one_of_several: bool,
+    /// Whether an earlier membership is in a group.
     pub(super) has_older_group: bool,
     /// Whether another membership is the home of the peers on no list.
     pub(super) yields_unlisted: bool,
@@ -102,7 +108,7 @@ pub(super) struct Role {
 }
 
 impl Role {
-    /// Whether the wait for the ring's group begins anew (G33).
+    /// Whether the wait for the ring's group starts again (G33).
     pub(super) fn restarts_formation(&self, earlier: &Self) -> bool {
         self.listed != earlier.listed || (earlier.is_withdrawn && !self.is_withdrawn)
     }
@@ -126,7 +132,7 @@ impl Role {
     }
 }
 
-/// The memberships' calls to the cycle service.
+/// The cycle service's functions that the memberships call.
 #[derive(Default)]
 struct Callbacks {
     cycles_status: OnceLock<CyclesStatus>,
@@ -248,13 +254,13 @@ pub(super) struct ListReports {
 pub(super) struct ListProgress {
     /// The status lines on what an operator must correct.
     pub(super) problems: Vec<String>,
-    /// The listed nodes from which no agent has reported. That is no fault.
+    /// The listed nodes from which no agent has reported. They need not run one.
     pub(super) silent: Vec<NodeKey>,
     /// The former members that have left the group.
     pub(super) departed: BTreeSet<NodeKey>,
     /// Why our node cannot reach one of the silent nodes.
     pub(super) dial_error: Option<String>,
-    /// The agents that could found the group; none if one exists.
+    /// The number of agents that could found the group; zero if it exists.
     pub(super) founders: usize,
     /// The time since the list last changed.
     pub(super) waited_ms: u64,
@@ -300,7 +306,8 @@ impl GroupLink {
         self.shared.role.borrow().ring.clone()
     }
 
-    /// The keys of the link's ring. They outlast a missing list, until the node leaves the group.
+    /// The keys on the ring's list. If the list is deleted, they are kept until the node leaves the
+    /// group.
     pub(crate) fn last_listed_keys(&self) -> BTreeSet<NodeKey> {
         self.shared.role.borrow().last_keys.clone()
     }

@@ -1,4 +1,8 @@
-//! Runs the [`Formation`] of a ring's list on the node's connections and its membership.
+//! Forms a ring's group automatically from its list of nodes.
+//!
+//! The protocol's [`Formation`] decides whether this node founds the group, invites a listed node
+//! or joins. This task gives it the membership's state, the time and the other agents' messages,
+//! and executes its effects.
 
 use super::alerts::{NEWS, PROBLEM};
 use super::joining::{JoinError, RosterCheck};
@@ -24,16 +28,17 @@ const TICK: Duration = Duration::from_secs(1);
 /// The pause while the node is offline, or does not allow a membership.
 const RETRY: Duration = Duration::from_secs(3);
 
-/// The work on the list that is in force.
+/// The task that follows a membership's current list.
 struct Follower {
     membership: Arc<Membership>,
     clock: Clock,
     role: Role,
+    /// The time at which the list last changed.
     listed_ms: u64,
     /// The list's formation; `None` without a list, and while the node cannot follow it.
     active: Option<ActiveList>,
     /// The founding or join that is under way. A change of the list does not cut it short.
-    work: JoinSet<Result<(), JoinError>>,
+    pending_entry: JoinSet<Result<(), JoinError>>,
     /// Why the last founding or join has failed.
     failure: Option<String>,
 }
@@ -44,7 +49,7 @@ struct ActiveList {
     _sending: JoinSet<()>,
 }
 
-/// The membership at one step.
+/// The state of the membership, as read before each step.
 #[derive(Default)]
 struct Observation {
     situation: Situation,
@@ -62,13 +67,13 @@ impl Membership {
             role: Role::default(),
             listed_ms: 0,
             active: None,
-            work: JoinSet::new(),
+            pending_entry: JoinSet::new(),
             failure: None,
         };
         follower.run().await;
     }
 
-    /// Lets the list apply again after this node has left, or was removed.
+    /// Makes the node follow the list again after it has left, or was removed.
     pub(super) fn rejoin(&self) -> Result<(), ApiError> {
         if self.ring().is_none() {
             return Err(ApiError::invalid(
@@ -83,7 +88,7 @@ impl Membership {
         self.files.store_list_followed(false).map_err(ApiError::failed)
     }
 
-    /// Leaves the group, and stays open to the list's next one (G30, G31).
+    /// Leaves the group so that the other listed nodes can invite this one to theirs (G30, G31).
     async fn abandon(self: &Arc<Self>) -> Result<(), ApiError> {
         let _reservation = self.reserve();
         self.files.store_list_followed(false).map_err(ApiError::failed)?;
@@ -111,7 +116,7 @@ impl Follower {
                     let role = roles.borrow_and_update().clone();
                     self.set_role(role);
                 }
-                Some(Ok(result)) = self.work.join_next() => self.finish(result),
+                Some(Ok(result)) = self.pending_entry.join_next() => self.finish(result),
                 Some(message) = inbound => received = Some(message),
                 () = tokio::time::sleep(pause), if self.role.ring.is_some() => {}
                 else => return,
@@ -149,8 +154,7 @@ impl Follower {
         self.role = role;
     }
 
-    /// Begins to follow the list. An error is the line for the status that says why the list is not
-    /// followed.
+    /// Begins to follow the list. An error is a line for the status.
     async fn begin(&mut self) -> Result<(), String> {
         if self.now_ms().saturating_sub(self.listed_ms) >= FORMING_MS {
             self.membership.link.set_forming(false);
@@ -262,7 +266,7 @@ impl Follower {
         });
         let observation = observed.await.unwrap_or_default();
 
-        // Once this is stored, the end of the membership outranks the list (G32).
+        // Once this is stored, a node that leaves or is removed does not rejoin by itself (G32).
         if observation.situation.position.group().is_some()
             && !files.has_followed_list()
             && let Err(error) = files.store_list_followed(true)
@@ -289,12 +293,13 @@ impl Follower {
                 let name = format!("list-{:.8}", formation.list().digest().to_string());
                 let reserved = self.membership.reserve();
                 let epoch_ms = reserved.settings.limits.borrow().epoch_ms;
-                self.work.spawn(async move { Ok(reserved.create(&name, epoch_ms).await?) });
+                self.pending_entry
+                    .spawn(async move { Ok(reserved.create(&name, epoch_ms).await?) });
             }
             ListEffect::Join(invitation) => {
                 let check = RosterCheck::against(formation.list().clone());
                 let reserved = self.membership.reserve();
-                self.work.spawn(async move { reserved.join(*invitation, check).await });
+                self.pending_entry.spawn(async move { reserved.join(*invitation, check).await });
             }
             ListEffect::Abandon => {
                 let error = self.membership.abandon().await.err();

@@ -1,5 +1,9 @@
-//! The custom messages by which listed nodes form their groups. Each list has its own queues and
-//! allowances, and hears only its own nodes (G36).
+//! Sends and receives the custom messages by which the nodes on a ring's list form their group
+//! (G36).
+//!
+//! Each list has its own queue and rate limit, and accepts messages only from the nodes on it. Two
+//! nodes can share several lists, of which older agents support only one. The frames of that one
+//! begin with [`PRIMARY_LIST`], and those of the others with [`OTHER_LIST`].
 
 use super::direct::{Contact, Contacts, DirectLink, Outbound, QUEUE, Subscription};
 use super::link::Inbound;
@@ -13,12 +17,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// The first byte of the frames of one list for each node (G36).
-const FIRST_LIST: u8 = 0x43;
+/// The first byte of a frame of the primary list that we share with a node.
+const PRIMARY_LIST: u8 = 0x43;
 /// The first byte of the frames of all other lists.
-const FURTHER_LIST: u8 = 0x44;
-/// The least time between two dials of a listed node. The hosts of a list are started within
-/// minutes of each other.
+const OTHER_LIST: u8 = 0x44;
+/// The minimum time between two dials of a listed node. It is short, because a ring's agents are
+/// usually started within minutes of each other.
 const DIAL_EVERY: Duration = Duration::from_secs(25);
 
 pub(super) fn member_list(nodes: &[ListedNode]) -> MemberList {
@@ -28,8 +32,8 @@ pub(super) fn member_list(nodes: &[ListedNode]) -> MemberList {
 struct Route {
     digest: Digest,
     contacts: Arc<Contacts>,
-    /// The nodes whose own first list this is.
-    named_by: BTreeSet<NodeKey>,
+    /// The nodes that have sent us this list as their primary one.
+    primary_for: BTreeSet<NodeKey>,
     inbound: mpsc::Sender<Inbound>,
 }
 
@@ -39,13 +43,13 @@ impl Route {
     }
 }
 
-/// The list whose frames to `node` begin with [`FIRST_LIST`].
-fn first_list(routes: &[Route], node: NodeKey) -> Option<&Route> {
-    let named = routes.iter().find(|route| route.named_by.contains(&node));
+/// The list whose frames to `node` begin with [`PRIMARY_LIST`].
+fn primary_list(routes: &[Route], node: NodeKey) -> Option<&Route> {
+    let named = routes.iter().find(|route| route.primary_for.contains(&node));
     named.or_else(|| routes.iter().find(|route| route.lists(node)))
 }
 
-/// The lists that are in force.
+/// Passes each incoming frame to the list that it is for.
 #[derive(Default)]
 pub(super) struct ListRouter(Mutex<Vec<Route>>);
 
@@ -54,42 +58,42 @@ impl ListRouter {
         lock(&self.0)
     }
 
-    /// Takes a custom message. Returns `false` if it is not about a list.
+    /// Routes a custom message. Returns `false` if it is not about a list.
     pub(super) fn receive(&self, from: NodeKey, frame: &[u8]) -> bool {
-        let Some((kind @ (&FIRST_LIST | &FURTHER_LIST), payload)) = frame.split_first() else {
+        let Some((kind @ (&PRIMARY_LIST | &OTHER_LIST), payload)) = frame.split_first() else {
             return false;
         };
         let mut routes = self.routes();
-        let Some(digest) = first_list(&routes, from).and_then(|_| list_of(payload)) else {
+        let Some(digest) = primary_list(&routes, from).and_then(|_| list_of(payload)) else {
             return true;
         };
 
         let is_equal = |route: &Route| route.digest == digest && route.lists(from);
-        if *kind == FIRST_LIST && routes.iter().any(is_equal) {
+        if *kind == PRIMARY_LIST && routes.iter().any(is_equal) {
             for route in routes.iter_mut() {
                 if is_equal(route) {
-                    route.named_by.insert(from);
+                    route.primary_for.insert(from);
                 } else {
-                    route.named_by.remove(&from);
+                    route.primary_for.remove(&from);
                 }
             }
         }
 
         let route = match *kind {
-            FIRST_LIST => first_list(&routes, from),
+            PRIMARY_LIST => primary_list(&routes, from),
             _ => routes.iter().find(|route| is_equal(route)),
         };
         if let Some(route) = route
             && lock(&route.contacts).get_mut(&from).is_some_and(Contact::admit)
         {
-            // The sender repeats what is dropped.
+            // If the queue is full, the message is dropped, and the sender retries.
             let _ = route.inbound.try_send(Inbound { from, payload: payload.to_vec() });
         }
         true
     }
 }
 
-/// One list's place in the [`ListRouter`], until it is dropped.
+/// One list's registration with the [`ListRouter`], which ends when the link is dropped.
 pub(super) struct ListLink {
     direct: Arc<DirectLink>,
     digest: Digest,
@@ -114,7 +118,7 @@ impl ListLink {
         direct.lists.routes().push(Route {
             digest,
             contacts: Arc::clone(&contacts),
-            named_by: BTreeSet::new(),
+            primary_for: BTreeSet::new(),
             inbound: inbound_sender,
         });
         let link = Self {
@@ -128,10 +132,11 @@ impl ListLink {
         (link, queue)
     }
 
-    /// Sends a payload of the list's formation, which repeats what is lost.
+    /// Sends a payload, best effort. The [`Formation`](debal_protocol::group::list::Formation)
+    /// retries lost messages.
     pub(super) fn send(&self, to: NodeKey, payload: &[u8], may_dial: bool) {
-        let first = first_list(&self.direct.lists.routes(), to).map(|route| route.digest);
-        let kind = if first == Some(self.digest) { FIRST_LIST } else { FURTHER_LIST };
+        let primary = primary_list(&self.direct.lists.routes(), to).map(|route| route.digest);
+        let kind = if primary == Some(self.digest) { PRIMARY_LIST } else { OTHER_LIST };
         let frame = [&[kind], payload].concat();
         let dial_every = may_dial.then_some(DIAL_EVERY);
         let _ = self.outbound.try_send(Outbound { to, frame, dial_every });
@@ -165,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_reaches_one_list_that_has_its_sender_whatever_floods_another() {
+    fn a_message_reaches_one_list_of_its_sender_even_if_another_is_flooded() {
         let direct = DirectLink::new();
         let links = LISTS.map(|keys| ListLink::open(&direct, &listed(keys)).0);
         let received = |from, kind, keys| {

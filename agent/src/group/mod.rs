@@ -1,8 +1,12 @@
 //! Membership in groups, and their cycles.
 //!
-//! [`Memberships`] answers the operator, and has a [`Membership`] for each ring and for the invited
-//! group. While that is in a group, a `Session` runs the protocol's state machine on libp2p, and
-//! the rest of the agent sees it through a [`GroupLink`].
+//! [`Memberships`] answers the operator's commands. It has a [`Membership`] for each ring and one
+//! for the invited group. While a membership is in a group, a `Session` runs the protocol's state
+//! machine on libp2p, and the rest of the agent sees that group through a `GroupLink`.
+//!
+//! A *ring* is a list of nodes in the configuration, whose agents form a group by themselves. The
+//! *invited group* is one that the operator has created or joined by hand. Labels such as G34 and
+//! M3 cite the rules in `protocol/spec`.
 
 mod addresses;
 mod alerts;

@@ -1,8 +1,9 @@
-//! The agent's side of a fee pass: [`FeeRules::read`], [`FeeRules::decide`], [`FeeRules::apply`].
+//! Runs the fee rules in each pass of the liquidity manager, in three steps: [`FeeRules::read`],
+//! [`FeeRules::decide`] and [`FeeRules::apply`].
 //!
-//! The pass itself is that of `debal fees daemon`. This adds the mode, the approval queue, events,
-//! and the forwards that the valuation needs. Only `apply` changes a fee: in `act` mode by itself,
-//! in `suggest` mode after approval, and in `observe` mode never.
+//! The rules run as they do in `debal fees daemon`. The agent adds its mode, the approval queue and
+//! events, and keeps the forwards from which rebalances are valued. Only `apply` changes a fee: in
+//! `act` mode by itself, in `suggest` mode after approval, and in `observe` mode never.
 
 use super::Shared;
 use super::fee_rates::FeeRates;
@@ -123,7 +124,8 @@ impl FeeReading<'_> {
         (Arc::clone(&self.rules), state)
     }
 
-    /// Shows the learner the node's marked payments, which are the evidence of a reinstall.
+    /// Tells the fee learner of DEBAL's earlier payments on this node, from which it detects a
+    /// reinstall.
     pub(super) fn note_own_records(&mut self, records: &OwnRecords) -> Result<(), String> {
         let NodeReading::ForRules(reading) = &mut self.node else { return Ok(()) };
         let oldest_s = records.marked.iter().map(|payment| payment.mark.at_s).min();
@@ -135,7 +137,7 @@ impl FeeReading<'_> {
 
 enum NodeReading {
     ForRules(Reading),
-    /// There are no rules, or they cannot run now. Rebalances are still judged.
+    /// There are no rules, or they cannot run now. The state is still needed to value rebalances.
     StateOnly(NodeState),
 }
 

@@ -1,4 +1,8 @@
-//! Assigns the configured lists to the stored memberships (G34).
+//! Matches the configured lists with the stored memberships, after the operator has added, renamed,
+//! edited or deleted a list (G34).
+//!
+//! Each list takes the membership whose stored ring it resembles most. A list that resembles none
+//! adopts an existing group whose members it all lists, or else gets a new membership.
 
 use crate::config::{Overlap, Ring};
 use crate::group::list_link::member_list;
@@ -35,6 +39,7 @@ impl StoredGroup {
     }
 }
 
+/// Whether the node is in a membership's group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::group) enum Presence {
     Outside,
@@ -50,11 +55,11 @@ pub(in crate::group) enum Presence {
 pub(in crate::group) struct Snapshot {
     pub(in crate::group) stored: StoredGroup,
     pub(in crate::group) presence: Presence,
-    /// The stored group. Without it, no list adopts the group.
+    /// The group's stored state. If this is `None`, no list can adopt the group.
     pub(in crate::group) group: Option<Rc<Group>>,
 }
 
-/// One membership under the configured lists.
+/// One membership after the configured lists have been matched.
 pub(in crate::group) struct Arranged {
     pub(in crate::group) ring: Option<Ring>,
     pub(in crate::group) presence: Presence,
@@ -82,11 +87,12 @@ pub(in crate::group) fn arrange(snapshots: &[Snapshot], rings: &[Ring]) -> Vec<A
     lists.retain(|ring| digests.insert(member_list(&ring.members).digest()));
     let mut arranged = take_matches(snapshots, &mut lists);
 
-    // Only a new or edited list adopts a group, because only then is the operator told beforehand.
+    // Only a new or edited list may adopt a group, because the operator gets a warning only when a
+    // list changes.
     for (index, Snapshot { stored, presence, .. }) in snapshots.iter().enumerate() {
         if let Some(ring) = arranged[index].ring.clone()
             && *presence == Presence::Outside
-            && likeness(stored, &ring) != Some(Likeness::SameKeys)
+            && similarity(stored, &ring) != Some(Similarity::SameKeys)
             && adopt(snapshots, &mut arranged, &ring)
         {
             arranged[index].ring = None;
@@ -104,36 +110,37 @@ pub(in crate::group) fn arrange(snapshots: &[Snapshot], rings: &[Ring]) -> Vec<A
     arranged
 }
 
+/// The ways in which a list can resemble a stored ring, strongest first.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Likeness {
+enum Similarity {
     SameKeys,
     SameName,
     MostPartners,
 }
 
-fn likeness(stored: &StoredGroup, list: &Ring) -> Option<Likeness> {
+fn similarity(stored: &StoredGroup, list: &Ring) -> Option<Similarity> {
     let stored = stored.ring.as_ref()?;
     let list = StoredRing::from(list);
     let overlap = Overlap::of(&stored.keys, &list.keys, None);
 
     if stored.keys == list.keys {
-        Some(Likeness::SameKeys)
+        Some(Similarity::SameKeys)
     } else if stored.name == list.name && overlap.is_edit() {
-        Some(Likeness::SameName)
+        Some(Similarity::SameName)
     } else {
-        overlap.keeps_most().then_some(Likeness::MostPartners)
+        overlap.keeps_most().then_some(Similarity::MostPartners)
     }
 }
 
-/// For each stored ring, takes the list that continues it out of `lists`.
+/// Finds the list that matches each stored ring, and removes it from `lists`.
 fn take_matches(snapshots: &[Snapshot], lists: &mut Vec<Ring>) -> Vec<Arranged> {
     let mut arranged: Vec<_> =
         snapshots.iter().map(|snapshot| Arranged::new(None, snapshot.presence)).collect();
 
-    for wanted in [Likeness::SameKeys, Likeness::SameName, Likeness::MostPartners] {
+    for wanted in [Similarity::SameKeys, Similarity::SameName, Similarity::MostPartners] {
         for (snapshot, entry) in snapshots.iter().zip(&mut arranged) {
             if entry.ring.is_none() {
-                let continues = |list: &Ring| likeness(&snapshot.stored, list) == Some(wanted);
+                let continues = |list: &Ring| similarity(&snapshot.stored, list) == Some(wanted);
                 entry.ring = lists.iter().position(continues).map(|index| lists.remove(index));
             }
         }

@@ -1,8 +1,9 @@
-//! Predicts the effects of a change of the node's rings.
+//! Predicts what a change of the node's rings will do, so that the operator can confirm it first.
 //!
-//! [`RingState::plan`] has no rule of its own. It applies those that the agent executes, before
-//! and after the change: [`arrange`] for the groups, [`Assignment`] for the channels, and those of
-//! the stored trust. It needs only the data directory, so it also works while the agent is stopped.
+//! [`RingState::plan`] compares the states before and after the change. It computes both with the
+//! running agent's own code: [`arrange`] for the groups, [`Assignment`] for the channels, and
+//! [`Trusted`] for trust. It needs only the data directory, so it also works while the agent is
+//! stopped.
 
 mod arrangement;
 mod text;
@@ -38,9 +39,9 @@ pub(crate) struct RingChange<'a> {
     pub(crate) leaves: Option<&'a str>,
 }
 
-/// The state of a ring or group after a change.
+/// The effect of a change on one ring or group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Course {
+pub(super) enum Transition {
     Forms,
     Continues,
     /// The list takes over a present group.
@@ -57,9 +58,10 @@ pub(super) struct GroupOutcome {
     pub(super) label: String,
     /// The label before the change; `None` for a new ring.
     pub(super) earlier_label: Option<String>,
-    pub(super) course: Course,
+    pub(super) transition: Transition,
     /// Whether the ring's list or the node's membership changes.
     pub(super) is_changed: bool,
+    /// The members whose removal this node will vote for, because the list no longer has them.
     pub(super) votes: BTreeSet<NodeKey>,
     /// Whether this node is a guest, whose votes do not count yet.
     is_guest: bool,
@@ -124,7 +126,8 @@ impl RingState {
         Self { lists, goal, own_key, snapshots, trusted }
     }
 
-    /// The groups that form, continue and end, the votes, the trust, and who sees which channels.
+    /// Predicts which groups form, continue and end, how the node's votes and trust change, and
+    /// which channels each group begins to see.
     pub(crate) fn plan(&self, change: RingChange<'_>) -> Result<Outcome, ConfigError> {
         let rings = |settings| SavedRing::after(&self.lists, settings);
         let unchanged = Changes::new();
@@ -240,13 +243,13 @@ impl Layout {
         let entry = &self.entries[index];
         let earlier_index = self.earlier_index(index, before);
         let earlier = earlier_index.map(|earlier| &before.entries[earlier]);
-        let course = match (&entry.ring, entry.presence) {
-            (Some(_), _) if entry.is_adopted => Course::Adopts,
-            (Some(_), Presence::Member) => Course::Continues,
-            (Some(_), Presence::Withdrawn) => Course::Withdrawn,
-            (Some(_), Presence::Outside | Presence::Entering) => Course::Forms,
-            (None, Presence::Member) => Course::WithoutList,
-            (None, _) => (earlier?.presence == Presence::Member).then_some(Course::Ends)?,
+        let transition = match (&entry.ring, entry.presence) {
+            (Some(_), _) if entry.is_adopted => Transition::Adopts,
+            (Some(_), Presence::Member) => Transition::Continues,
+            (Some(_), Presence::Withdrawn) => Transition::Withdrawn,
+            (Some(_), Presence::Outside | Presence::Entering) => Transition::Forms,
+            (None, Presence::Member) => Transition::WithoutList,
+            (None, _) => (earlier?.presence == Presence::Member).then_some(Transition::Ends)?,
         };
 
         let group = self.snapshots.get(index).and_then(|snapshot| snapshot.group.as_deref());
@@ -268,7 +271,7 @@ impl Layout {
         Some(GroupOutcome {
             label: self.labels[index].clone(),
             earlier_label: earlier_index.map(|earlier| before.labels[earlier].clone()),
-            course,
+            transition,
             is_changed: earlier.is_none_or(|earlier| {
                 earlier.ring != entry.ring || earlier.presence != entry.presence
             }),

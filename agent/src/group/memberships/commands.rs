@@ -1,4 +1,5 @@
-//! Chooses the membership that an operator's command is for.
+//! The operator's commands to create, join, leave and rejoin a group. Each first selects the
+//! membership that it applies to, by `--group` or else from the node's rings.
 
 use super::Memberships;
 use super::table::{Table, TableError, Trial};
@@ -15,7 +16,7 @@ use std::sync::Arc;
 
 /// The kind of the error for a command that must name one of several groups.
 pub(crate) const WHICH_GROUP: &str = "which_group";
-/// Shortest beginning of an id that names a group.
+/// The minimum length of an id prefix that selects a group.
 const ID_PREFIX: usize = 6;
 
 /// A name that does not select exactly one membership. The `choices` are labels.
@@ -62,9 +63,9 @@ fn list_of(membership: &Membership) -> MemberList {
     member_list(&membership.link.role().borrow().listed)
 }
 
-/// The place of a group that the operator joins.
+/// How the membership for an invitation was chosen.
 enum Placement {
-    /// The operator has chosen the place, or the group follows no list.
+    /// The operator has named the membership, or the group follows no list.
     Chosen,
     /// A ring that lists the inviter. A group that does not suit the ring becomes the invited one.
     RingOrInvited,
@@ -82,7 +83,7 @@ impl Table {
             }
             return Ok(at_most_one(all)?.unwrap_or_else(|| self.oldest()));
         };
-        // A founder chooses its group's name, so that never outranks a label.
+        // A label has priority over a group's name, which another operator may have chosen.
         if let Some(labelled) = all.iter().find(|membership| membership.label() == name) {
             return Ok(Arc::clone(labelled));
         }
@@ -104,7 +105,10 @@ impl Table {
     }
 
     /// The membership for a new group. A membership that has a group refuses the command itself.
-    fn place_of_new_group(&mut self, group: Option<&str>) -> Result<Arc<Membership>, ApiError> {
+    fn membership_for_new_group(
+        &mut self,
+        group: Option<&str>,
+    ) -> Result<Arc<Membership>, ApiError> {
         Ok(match group {
             Some(INVITED_GROUP) => self.invited()?,
             Some(_) => self.select(group)?,
@@ -113,7 +117,7 @@ impl Table {
         })
     }
 
-    fn place_of_invitation(
+    fn membership_for_invitation(
         &mut self,
         group: Option<&str>,
         invitation: &Invitation,
@@ -126,7 +130,7 @@ impl Table {
             return Ok((Arc::clone(member), Placement::Chosen));
         }
         if group.is_some() {
-            return Ok((self.place_of_new_group(group)?, Placement::Chosen));
+            return Ok((self.membership_for_new_group(group)?, Placement::Chosen));
         }
 
         let mut rings = self.rings_without_group();
@@ -140,22 +144,21 @@ impl Table {
     }
 }
 
-/// An operator's command that enters a group, and that is concluded even if its caller stops
-/// waiting.
-struct Entering<'a> {
+/// Updates the table when a command to create or join a group ends, even if it is cancelled.
+struct EntryGuard<'a> {
     memberships: &'a Memberships,
     reserved: Reservation,
     /// Whether the membership had a group already. If so, the command is refused.
     was_member: bool,
 }
 
-impl<'a> Entering<'a> {
+impl<'a> EntryGuard<'a> {
     fn new(memberships: &'a Memberships, reserved: Reservation) -> Self {
         Self { memberships, was_member: reserved.has_membership(), reserved }
     }
 }
 
-impl Drop for Entering<'_> {
+impl Drop for EntryGuard<'_> {
     fn drop(&mut self) {
         let mut table = self.memberships.table();
         if let Err(error) = table.end_trial(&self.reserved) {
@@ -175,15 +178,15 @@ impl Memberships {
         self.table().select(group)
     }
 
-    /// Checks that the invitation could be used, or without one that a group could be created.
+    /// Checks that `invitation` could be used, or that a group could be created if it is `None`.
     pub(in crate::group) async fn check(
         &self,
         group: Option<&str>,
         invitation: Option<&Invitation>,
     ) -> Result<(), ApiError> {
         let membership = match invitation {
-            Some(invitation) => self.table().place_of_invitation(group, invitation)?.0,
-            None => self.table().place_of_new_group(group)?,
+            Some(invitation) => self.table().membership_for_invitation(group, invitation)?.0,
+            None => self.table().membership_for_new_group(group)?,
         };
         let node = membership.check().await?;
         invitation.map_or(Ok(()), |invitation| Membership::check_invitation(invitation, &node))
@@ -196,14 +199,14 @@ impl Memberships {
         name: &str,
         epoch_ms: Option<u64>,
     ) -> Result<Arc<Membership>, ApiError> {
-        let reserved = self.table().place_of_new_group(group)?.reserve();
-        let entering = Entering::new(self, reserved);
+        let reserved = self.table().membership_for_new_group(group)?.reserve();
+        let guard = EntryGuard::new(self, reserved);
         self.table().review();
 
         let epoch_ms = epoch_ms.unwrap_or_else(|| self.settings.limits.borrow().epoch_ms);
-        entering.reserved.create(name, epoch_ms).await?;
+        guard.reserved.create(name, epoch_ms).await?;
         self.settings.save_first_mode();
-        Ok(Arc::clone(&entering.reserved))
+        Ok(Arc::clone(&guard.reserved))
     }
 
     pub(crate) async fn join(
@@ -214,7 +217,7 @@ impl Memberships {
         let mut check = RosterCheck::Passed;
         let reserved = {
             let mut table = self.table();
-            let (membership, placement) = table.place_of_invitation(group, &invitation)?;
+            let (membership, placement) = table.membership_for_invitation(group, &invitation)?;
             let is_reported = membership.link.is_reported(invitation.charter.id());
             let trial = if is_reported { Trial::RingsGroup } else { Trial::UnknownGroup };
             match placement {
@@ -229,12 +232,12 @@ impl Memberships {
             }
             membership.reserve()
         };
-        let entering = Entering::new(self, reserved);
+        let guard = EntryGuard::new(self, reserved);
         self.table().review();
 
-        entering.reserved.join(invitation, check).await?;
+        guard.reserved.join(invitation, check).await?;
         self.settings.save_first_mode();
-        Ok(Arc::clone(&entering.reserved))
+        Ok(Arc::clone(&guard.reserved))
     }
 
     /// Returns the answer of [`Membership::leave`], once the links show the departure.
@@ -244,7 +247,8 @@ impl Memberships {
         answer
     }
 
-    /// Lets a list apply again. Without `group`, it is that of the one ring that has no group.
+    /// Makes the node follow a ring's list again after it has left. Without `group`, selects the
+    /// only ring that has no group.
     pub(in crate::group) fn rejoin(
         &self,
         group: Option<&str>,

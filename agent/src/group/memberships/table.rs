@@ -1,4 +1,11 @@
-//! Executes the arrangement of the rings on the memberships, and stores their order (G34).
+//! The table of the node's memberships, which `groups.json` stores (G34).
+//!
+//! [`Table::review`] matches the memberships with the configured rings, saves the result, and tells
+//! each membership's link its role.
+//!
+//! If the operator joins a group through a node that a ring lists, the group may or may not belong
+//! to that ring. The join is then a *trial*: the ring's list is applied only after the group's
+//! roster has been checked against it.
 
 use crate::config::{Ring, RingName};
 use crate::events::report;
@@ -21,15 +28,15 @@ pub(super) enum TableError {
     Io(#[from] std::io::Error),
 }
 
-/// The order in which memberships are shown, before their age.
+/// Whether a membership is in use. Memberships are shown in this order, and then by age.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Use {
+enum Usage {
     Member,
     Waiting,
     Unused,
 }
 
-/// A group that the operator joins through a listed node, without naming the ring.
+/// The kind of a trial, which decides how strictly the roster is checked.
 #[derive(Clone, Copy)]
 pub(super) enum Trial {
     /// Listed nodes report the group as the ring's, so it may have unlisted members.
@@ -40,24 +47,25 @@ pub(super) enum Trial {
 struct Entry {
     membership: Arc<Membership>,
     stored: StoredGroup,
-    /// The configured list that continues `stored.ring`.
+    /// The configured list that matches `stored.ring`.
     ring: Option<Ring>,
-    /// The trial while the operator is joining a group that may turn out not to be the ring's.
+    /// Set while the operator is joining a group that may not belong to the ring.
     trial: Option<Trial>,
 }
 
 impl Entry {
-    fn usage(&self) -> Use {
+    fn usage(&self) -> Usage {
         if self.membership.files.state.exists() {
-            Use::Member
+            Usage::Member
         } else if self.ring.is_some() || self.membership.is_occupied() {
-            Use::Waiting
+            Usage::Waiting
         } else {
-            Use::Unused
+            Usage::Unused
         }
     }
 
-    /// Whether the node has left a ring. That outlasts a time without the list.
+    /// Whether the node has left the ring's group. This stays true while the list is missing from
+    /// the configuration.
     fn is_withdrawn(&self) -> bool {
         self.stored.ring.is_some()
             && !self.membership.has_membership()
@@ -69,7 +77,7 @@ impl Entry {
         self.ring = ring;
     }
 
-    fn passes(&self, trial: Trial, ring: &Ring) -> bool {
+    fn roster_suits_ring(&self, trial: Trial, ring: &Ring) -> bool {
         let list = member_list(&ring.members);
         self.membership.stored_group().is_some_and(|group| match trial {
             Trial::RingsGroup => group.can_follow(&list),
@@ -77,10 +85,10 @@ impl Entry {
         })
     }
 
-    /// The entry as the arrangement needs it. Its group is read only for new lists, because that is
-    /// slow, and only a changed list can adopt a group.
+    /// The input of [`arrange`] for this entry. Reading the group's state is slow, and only a
+    /// changed list can adopt a group, so the state is read only if `has_new_lists`.
     fn snapshot(&self, has_new_lists: bool) -> Snapshot {
-        let presence = if self.usage() == Use::Member {
+        let presence = if self.usage() == Usage::Member {
             Presence::Member
         } else if self.membership.is_occupied() {
             Presence::Entering
@@ -121,8 +129,9 @@ pub(super) struct Table {
     entries: Vec<Entry>,
     /// The configured rings, as of the last review.
     rings: Arc<[Ring]>,
+    /// The content of `groups.json`, so that it is written only when it changes.
     saved: Vec<StoredGroup>,
-    has_failed: bool,
+    last_review_failed: bool,
     /// The number of the group that last had the peers on no list.
     home_of_unlisted: Option<u8>,
 }
@@ -138,12 +147,12 @@ impl Table {
             directory,
             entries: Vec::new(),
             rings: Arc::default(),
-            has_failed: false,
+            last_review_failed: false,
             home_of_unlisted: None,
         };
         table.entries = table.saved.iter().map(|stored| table.new_entry(stored.clone())).collect();
         // Earlier releases stored no home, and used the oldest group.
-        let members = table.entries.iter().filter(|entry| entry.usage() == Use::Member);
+        let members = table.entries.iter().filter(|entry| entry.usage() == Usage::Member);
         let is_stored = table.saved.iter().any(|stored| stored.takes_unlisted);
         let home =
             members.map(|entry| &entry.stored).find(|stored| stored.takes_unlisted || !is_stored);
@@ -174,7 +183,7 @@ impl Table {
     }
 
     pub(super) fn in_use(&self) -> Vec<Arc<Membership>> {
-        let used = self.ordered().into_iter().filter(|entry| entry.usage() != Use::Unused);
+        let used = self.ordered().into_iter().filter(|entry| entry.usage() != Usage::Unused);
         used.map(|entry| Arc::clone(&entry.membership)).collect()
     }
 
@@ -197,15 +206,15 @@ impl Table {
         let rings = Arc::clone(&self.settings.limits.borrow().rings);
         let has_new_lists = std::mem::replace(&mut self.rings, rings) != self.rings;
         let result = self.assign_rings(has_new_lists).and(self.save());
-        self.publish();
+        self.publish_roles();
         self.report_home_of_unlisted();
 
         if let Err(error) = &result
-            && !self.has_failed
+            && !self.last_review_failed
         {
             report(&self.shared.feed, PROBLEM, format!("A ring is not set up: {error}"));
         }
-        self.has_failed = result.is_err();
+        self.last_review_failed = result.is_err();
     }
 
     fn assign_rings(&mut self, has_new_lists: bool) -> Result<(), TableError> {
@@ -224,7 +233,7 @@ impl Table {
     }
 
     fn report_home_of_unlisted(&mut self) {
-        let mut members = self.entries.iter().filter(|entry| entry.usage() == Use::Member);
+        let mut members = self.entries.iter().filter(|entry| entry.usage() == Usage::Member);
         let home = members.find(|entry| entry.stored.takes_unlisted);
         let number = home.map(|entry| entry.stored.number);
         let earlier = std::mem::replace(&mut self.home_of_unlisted, number);
@@ -241,13 +250,13 @@ impl Table {
         }
     }
 
-    /// Gives the unlisted peers to an invited group that the operator enters as the node's only
-    /// one, as its terms have said.
+    /// Makes a newly entered invited group the home of the unlisted peers, if it is the node's only
+    /// group. The terms that the operator has accepted say so.
     pub(super) fn note_entered(&mut self, membership: &Arc<Membership>) {
         let is_entered = |entry: &Entry| {
             Arc::ptr_eq(&entry.membership, membership) && entry.stored.ring.is_none()
         };
-        let mut members = self.entries.iter().filter(|entry| entry.usage() == Use::Member);
+        let mut members = self.entries.iter().filter(|entry| entry.usage() == Usage::Member);
         if members.next().is_some_and(is_entered) && members.next().is_none() {
             for entry in &mut self.entries {
                 entry.stored.takes_unlisted = is_entered(entry);
@@ -255,12 +264,12 @@ impl Table {
         }
     }
 
-    /// An entry with neither a ring nor a group, which becomes the youngest.
+    /// Reuses or adds an entry that has neither a ring nor a group, and moves it to the end.
     fn unused_entry(&mut self) -> Result<&mut Entry, TableError> {
         let is_free = |number: &u8| self.entries.iter().all(|entry| entry.stored.number != *number);
         let free_number = (0..MAX_GROUPS).find(is_free);
         let is_reusable = |entry: &Entry| {
-            entry.usage() == Use::Unused && (!entry.is_withdrawn() || free_number.is_none())
+            entry.usage() == Usage::Unused && (!entry.is_withdrawn() || free_number.is_none())
         };
 
         let entry = match (self.entries.iter().position(is_reusable), free_number) {
@@ -287,19 +296,20 @@ impl Table {
         }
     }
 
-    /// Keeps a ring's list from the group that its membership joins next.
+    /// Begins a trial: until it ends, the ring's list does not apply to the group being joined.
     pub(super) fn begin_trial(&mut self, membership: &Arc<Membership>, trial: Trial) {
         if let Some(entry) = self.entry_of(membership) {
             entry.trial = Some(trial);
         }
     }
 
-    /// Ends a membership's trial. A group that does not suit the list becomes the invited one, and
-    /// the ring goes on as before.
+    /// Ends a trial. If the joined group does not suit the list, it becomes the invited group, and
+    /// the ring moves to another entry.
     pub(super) fn end_trial(&mut self, membership: &Arc<Membership>) -> Result<(), TableError> {
         let Some(entry) = self.entry_of(membership) else { return Ok(()) };
         let Some(trial) = entry.trial.take() else { return Ok(()) };
-        let is_foreign = |ring: &Ring| membership.has_membership() && !entry.passes(trial, ring);
+        let is_foreign =
+            |ring: &Ring| membership.has_membership() && !entry.roster_suits_ring(trial, ring);
         let Some(ring) = entry.ring.clone().filter(is_foreign) else { return Ok(()) };
 
         entry.set_ring(None);
@@ -328,7 +338,7 @@ impl Table {
         Ok(())
     }
 
-    fn publish(&self) {
+    fn publish_roles(&self) {
         let is_one_of_several = self.in_use().len() > 1;
         let mut labels: BTreeSet<_> = self.rings.iter().map(|ring| ring.name.to_string()).collect();
         let has_home = self.entries.iter().any(|entry| entry.stored.takes_unlisted);
@@ -353,7 +363,7 @@ impl Table {
                 yields_unlisted: has_home && !entry.stored.takes_unlisted,
                 is_withdrawn: entry.is_withdrawn(),
             };
-            let is_member = entry.usage() == Use::Member;
+            let is_member = entry.usage() == Usage::Member;
             entry.membership.link.set_has_state(is_member);
             has_older_group |= is_member;
             roles.push((entry.membership.link.clone(), role));

@@ -1,7 +1,8 @@
-//! Notices within the epoch that a member's agent has stopped (G39).
+//! Detects that a member's agent has stopped, without waiting for the next election (G39).
 //!
-//! A member has only a few connections, so the lack of one proves nothing. Neighbours probe each
-//! other. One that loses a neighbour calls it by gossip, and every member judges the response.
+//! A member connects to only a few others, so a missing connection proves nothing. Instead,
+//! connected members probe each other. A member that loses a neighbour gossips a *call* for it. If
+//! no response follows, every member shows that neighbour as offline.
 
 use debal_crypto::NodeId;
 use debal_protocol::cycles::{Capability, Extension};
@@ -9,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// A direct message that no release decodes, and that the transport of each acknowledges.
+/// The probe, a direct message without meaning. Every release acknowledges it in its transport.
 pub(super) const PROBE: [u8; 1] = [0xff];
 /// An idle connection is probed this often, because a crash sends nothing over custom messages.
 const PROBE_EVERY: Duration = Duration::from_secs(20);
@@ -17,8 +18,8 @@ const PROBE_EVERY: Duration = Duration::from_secs(20);
 const PROBES_PER_PERIOD: usize = 8;
 /// The delay of the first call, in which a neighbour can reconnect and its last gossip arrives.
 const CALL_AFTER: Duration = Duration::from_secs(3);
-/// The least pause before a call is repeated. Members add up to as much again, so that one repeats
-/// it for all.
+/// The minimum pause before a call is repeated. Each member adds up to the same again, so that
+/// usually only one of them repeats it.
 const REPEAT_S: u8 = 10;
 /// After this time, a call is only repeated this often. In a long epoch, the calls for one dead
 /// member would otherwise use up [`MESSAGES_PER_EPOCH`], and leave none for a response.
@@ -46,7 +47,7 @@ impl Extension for RollCallMessage {
 }
 
 /// A member that has sent nothing since a neighbour lost it.
-struct Doubt {
+struct Suspicion {
     /// When the member was first unreachable.
     since: Instant,
     /// When we learned of the loss.
@@ -55,7 +56,7 @@ struct Doubt {
     called_at: Option<Instant>,
 }
 
-impl Doubt {
+impl Suspicion {
     fn new(silent_for: Duration, now: Instant) -> Self {
         Self { since: now.checked_sub(silent_for).unwrap_or(now), opened_at: now, called_at: None }
     }
@@ -70,7 +71,7 @@ pub(super) struct RollCall {
     me: NodeId,
     /// The last probe or direct message on each connection.
     probed_at: BTreeMap<NodeId, Instant>,
-    doubts: BTreeMap<NodeId, Doubt>,
+    suspicions: BTreeMap<NodeId, Suspicion>,
     owes_response: bool,
     responded_at: Option<Instant>,
     epoch: u64,
@@ -83,7 +84,7 @@ impl RollCall {
         Self {
             me,
             probed_at: BTreeMap::new(),
-            doubts: BTreeMap::new(),
+            suspicions: BTreeMap::new(),
             owes_response: false,
             responded_at: None,
             epoch: 0,
@@ -93,7 +94,7 @@ impl RollCall {
 
     pub(super) fn connected(&mut self, peer: NodeId, now: Instant) {
         self.probed_at.insert(peer, now);
-        self.doubts.remove(&peer);
+        self.suspicions.remove(&peer);
     }
 
     pub(super) fn disconnected(&mut self, peer: NodeId, now: Instant) {
@@ -103,7 +104,7 @@ impl RollCall {
 
     /// Notes that a neighbour has acknowledged nothing for `silent_for`.
     pub(super) fn missed(&mut self, peer: NodeId, silent_for: Duration, now: Instant) {
-        self.doubts.entry(peer).or_insert_with(|| Doubt::new(silent_for, now));
+        self.suspicions.entry(peer).or_insert_with(|| Suspicion::new(silent_for, now));
     }
 
     /// Notes a direct message, which saves the next probe of that connection.
@@ -114,10 +115,11 @@ impl RollCall {
     /// Notes new gossip that `member` has signed.
     pub(super) fn received_gossip(&mut self, member: NodeId, now: Instant) {
         // Gossip that arrives just after the loss may have been sent before it.
-        let is_newer =
-            |doubt: &Doubt| doubt.called_at.is_some() || now >= doubt.opened_at + CALL_AFTER;
-        if self.doubts.get(&member).is_some_and(is_newer) {
-            self.doubts.remove(&member);
+        let is_newer = |suspicion: &Suspicion| {
+            suspicion.called_at.is_some() || now >= suspicion.opened_at + CALL_AFTER
+        };
+        if self.suspicions.get(&member).is_some_and(is_newer) {
+            self.suspicions.remove(&member);
         }
     }
 
@@ -129,23 +131,26 @@ impl RollCall {
         }
 
         let silent_for = Duration::from_secs(silent_s.min(MAX_CLAIM_S).into());
-        let doubt = self.doubts.entry(member).or_insert_with(|| Doubt::new(silent_for, now));
-        if doubt.called_at.is_none() && doubt.is_confirmed(now) {
+        let suspicion =
+            self.suspicions.entry(member).or_insert_with(|| Suspicion::new(silent_for, now));
+        if suspicion.called_at.is_none() && suspicion.is_confirmed(now) {
             // The member has had no call to respond to yet.
-            *doubt = Doubt::new(silent_for, now);
+            *suspicion = Suspicion::new(silent_for, now);
         }
-        doubt.called_at = Some(now);
+        suspicion.called_at = Some(now);
     }
 
-    /// Forgets the doubts about all but current members.
+    /// Forgets the suspicions about all but current members.
     pub(super) fn retain(&mut self, is_member: impl Fn(&NodeId) -> bool) {
-        self.doubts.retain(|member, _| is_member(member));
+        self.suspicions.retain(|member, _| is_member(member));
     }
 
-    /// Restarts the open doubts, because no response can arrive while our own node is offline.
+    /// Restarts the open suspicions, because no response can arrive while our own node is offline.
     pub(super) fn excuse(&mut self, now: Instant) {
-        for doubt in self.doubts.values_mut().filter(|doubt| !doubt.is_confirmed(now)) {
-            *doubt = Doubt::new(Duration::ZERO, now);
+        for suspicion in
+            self.suspicions.values_mut().filter(|suspicion| !suspicion.is_confirmed(now))
+        {
+            *suspicion = Suspicion::new(Duration::ZERO, now);
         }
     }
 
@@ -199,25 +204,30 @@ impl RollCall {
     ) -> Option<RollCallMessage> {
         let [own_byte, ..] = self.me.0;
         let pause = Duration::from_secs((REPEAT_S + own_byte % REPEAT_S).into());
-        let (member, doubt) = self.doubts.iter_mut().find(|(member, doubt)| {
-            let pause = if now >= doubt.opened_at + LONG_SILENCE { LONG_SILENCE } else { pause };
-            let due = doubt.called_at.map_or(doubt.opened_at + CALL_AFTER, |last| last + pause);
+        let (member, suspicion) = self.suspicions.iter_mut().find(|(member, suspicion)| {
+            let pause =
+                if now >= suspicion.opened_at + LONG_SILENCE { LONG_SILENCE } else { pause };
+            let due =
+                suspicion.called_at.map_or(suspicion.opened_at + CALL_AFTER, |last| last + pause);
             now >= due && may_respond(member)
         })?;
 
-        doubt.called_at = Some(now);
-        let silent_s = now.duration_since(doubt.since).as_secs().try_into().unwrap_or(u8::MAX);
+        suspicion.called_at = Some(now);
+        let silent_s = now.duration_since(suspicion.since).as_secs().try_into().unwrap_or(u8::MAX);
         Some(RollCallMessage::Call { member: *member, silent_s })
     }
 
     /// Since when a member has been unreachable, once it has had the time to respond.
     pub(super) fn silent_since(&self, member: &NodeId, now: Instant) -> Option<Instant> {
-        self.doubts.get(member).filter(|doubt| doubt.is_confirmed(now)).map(|doubt| doubt.since)
+        self.suspicions
+            .get(member)
+            .filter(|suspicion| suspicion.is_confirmed(now))
+            .map(|suspicion| suspicion.since)
     }
 
     /// Whether any member's call for `member` is open.
     pub(super) fn is_called(&self, member: &NodeId) -> bool {
-        self.doubts.get(member).is_some_and(|doubt| doubt.called_at.is_some())
+        self.suspicions.get(member).is_some_and(|suspicion| suspicion.called_at.is_some())
     }
 }
 

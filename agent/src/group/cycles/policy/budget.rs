@@ -1,4 +1,5 @@
-//! The budget that cycles share with the node's own payments, and the member's inputs under it.
+//! Gives the protocol's `Member` its inputs while the node's budget is locked. Cycles share that
+//! budget with the node's own payments.
 
 use super::{CyclePolicy, State};
 use crate::clock;
@@ -43,7 +44,7 @@ impl CyclePolicy {
         };
         self.approvals.book(|book| {
             let mut state = self.state();
-            let mirror = |book: &mut debal_rebalance::keeper::SpendingFile, state: &State| {
+            let sync_budget = |book: &mut debal_rebalance::keeper::SpendingFile, state: &State| {
                 let spent = spent(&state.member, now_ms);
                 // A book that cannot be written allows nothing.
                 book.update(|book| {
@@ -56,7 +57,7 @@ impl CyclePolicy {
                 .unwrap_or_default()
             };
             let refilling;
-            (conditions.budget_msat, refilling) = mirror(book, &state);
+            (conditions.budget_msat, refilling) = sync_budget(book, &state);
             if let Some(pass) = &state.pass {
                 let offers = pass.offers.peers.iter();
                 let busy = offers
@@ -71,7 +72,7 @@ impl CyclePolicy {
             conditions.opens_only = book.read().exceeds_rebate_fees(&policy, now_ms / 1_000);
             state.member.set_conditions(conditions);
             let result = act(&mut state);
-            mirror(book, &state);
+            sync_budget(book, &state);
             result
         })
     }

@@ -1,7 +1,8 @@
 //! Decides what the node offers, lends and spends in cycles, and whom it trusts.
 //!
-//! The liquidity manager and the driver both call it, from their own threads. So it keeps the
-//! `Member` and each group's `Participant`, which the driver gives their inputs, under its locks.
+//! The liquidity manager and the driver both call the policy, from their own threads. Its locks
+//! therefore also guard the protocol's state machines: the `Member`, and each group's
+//! `Participant`.
 
 mod budget;
 mod customers;
@@ -49,7 +50,7 @@ pub(crate) struct CyclePolicy {
     pub(super) stop: watch::Sender<bool>,
 }
 
-/// The member, and all that must change together with it.
+/// The protocol's `Member`, and the state that must change under the same lock.
 pub(crate) struct State {
     /// Only the driver's thread gives the member an input, so the journal has its records in order.
     pub(super) member: Member,
@@ -67,13 +68,13 @@ pub(crate) struct State {
     pass_inputs: Option<offers::PassInputs>,
     list_change: Option<own_payments::ListChange>,
     turns: turns::Turns,
-    /// The reloads that have changed no list. Any setting can enter a price, so they end
-    /// all offers.
+    /// The number of reloads that changed no list. Any setting can affect a price, so each such
+    /// reload withdraws all offers.
     reloads: u64,
-    /// Channels whose bids an epoch's plans have seen, until the manager takes note.
+    /// The channels whose bids an epoch's plans have not served, until the manager collects them.
     planned: BTreeSet<u64>,
     failed: customers::FailedCycles,
-    /// The rebates that the books do not know as such yet.
+    /// The payment hashes of rebates that have yet to be labelled in the books.
     rebate_hashes: BTreeSet<[u8; 32]>,
 }
 

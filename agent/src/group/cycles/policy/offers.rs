@@ -1,5 +1,8 @@
-//! Selects one group's part of the manager's offers and loans, and withdraws it when the settings
-//! change (M3).
+//! Selects the offers and loans that one group gets, and withdraws them if the settings change.
+//!
+//! Each pass of the liquidity manager computes offers for all of the node's peers. A group gets
+//! only those for the peers that it may see (M3). [`Offering`] remembers the settings behind the
+//! published offers, so that the node never consents under settings that the operator has replaced.
 
 use super::private::is_withheld;
 use super::{CyclePolicy, GroupState, Standing};
@@ -49,7 +52,7 @@ impl OfferLimits {
 #[derive(Clone)]
 pub(super) struct PassInputs {
     pub(super) limits: OfferLimits,
-    /// The private channels that counted in any group.
+    /// The private channels that were shared with any group.
     pub(super) private: BTreeSet<ChannelId>,
 }
 
@@ -68,8 +71,8 @@ impl Pass {
     }
 }
 
-/// All that a group's offers depend on. The basis is compared by value, so that a change which
-/// concerns only another ring leaves the offers in force.
+/// The settings that a group's offers depend on. They are compared by value, so that a change which
+/// concerns only another ring does not withdraw the offers.
 struct OfferBasis {
     policy: Arc<Policy>,
     limits: OfferLimits,
@@ -109,7 +112,7 @@ impl CyclePolicy {
 
     /// The channels whose needs wait for this group's plans.
     fn home_channels(&self, group: &JoinedGroup, pass: &Pass) -> BTreeSet<u64> {
-        // They include the peers whose offers we withhold, as only this group ends their wait.
+        // Withheld offers are included, because no other group would end the wait of their needs.
         let assignment = self.groups.assignment();
         let slot = group.link.slot();
         let offers =
@@ -137,7 +140,8 @@ impl CyclePolicy {
         Some(limits)
     }
 
-    /// Removes the bids for balance that is about to be free (G33), and returns their channels.
+    /// Removes the bids for channels that a free cycle may soon refill (G33), and returns those
+    /// channels.
     fn withhold_bids(&self, group: &JoinedGroup, offers: &mut Offers) -> BTreeSet<ChannelId> {
         let mut waiting = BTreeSet::new();
         for (peer, offer) in &mut offers.peers {
@@ -156,8 +160,7 @@ pub(crate) struct Offering<'a> {
     pub(super) policy: &'a CyclePolicy,
     /// The pass that the member's offers come from.
     pub(super) offered: Option<Arc<Pass>>,
-    /// The settings behind the offers in force; `None` without offers or loans. A refresh renews
-    /// them.
+    /// The settings behind the published offers; `None` if there are no offers or loans.
     basis: Option<OfferBasis>,
     /// The channels that have bids in our summary.
     pub(super) bidding: BTreeSet<u64>,
@@ -217,7 +220,7 @@ impl<'a> Offering<'a> {
         }
     }
 
-    /// This group's offers from a pass, without a tag. They are in force until their basis changes.
+    /// Builds this group's offers from a pass, and records the settings that they depend on.
     fn make_offers(&mut self, group: &JoinedGroup, pass: &Pass) -> Offers {
         let config = self.policy.groups.config();
         let mut offers = Offers::default();
@@ -261,7 +264,7 @@ impl<'a> Offering<'a> {
         let policy = self.policy.approvals.policy();
         let slot = group.link.slot();
 
-        // Every change by the operator renews the policy.
+        // Every change by the operator replaces the `Arc`, so an equal pointer means no change.
         let is_outdated = !Arc::ptr_eq(&basis.policy, &policy) && {
             let standings =
                 self.policy.groups.get(slot).map(|newest| self.policy.trust.standings(&newest));

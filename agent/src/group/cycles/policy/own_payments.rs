@@ -1,4 +1,5 @@
-//! Keeps the node's own payments from buying what a cycle is moving, or is about to move for free.
+//! Delays the node's own rebalancing payments for a channel while a cycle is refilling it, or while
+//! a forming group may soon do so for free.
 
 use super::CyclePolicy;
 use crate::group::cycles::groups::JoinedGroup;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// The time that members get to agree on a private channel, and for a pass to offer it (G33).
 const AGREEMENT_TIME: Duration = Duration::from_secs(60);
-/// The pass after a reload can come before the ring of a changed list has begun to form.
+/// The wait after a list has changed. The next pass can start before the ring is marked as forming.
 const LIST_START_TIME: Duration = Duration::from_secs(5);
 const AWAITS_MEMBERS: &str = "the members are forming their group, or agreeing on a channel";
 
@@ -22,7 +23,8 @@ pub(super) struct ListChange {
 }
 
 impl CyclePolicy {
-    /// Keeps cycles from a channel and its parallel ones, while another method rebalances it.
+    /// Excludes a channel and its parallel ones from cycles, while another method rebalances it.
+    /// Fails if that method must wait.
     pub(crate) fn hold(&self, channel: u64) -> Result<(), Reason> {
         if self.awaits_members(channel) {
             let text = AWAITS_MEMBERS.to_owned();
@@ -56,7 +58,8 @@ impl CyclePolicy {
         self.state().held.remove(&channel);
     }
 
-    /// Revises the decisions on proposals that `hold` will refuse, so that no view announces them.
+    /// Marks the proposals that `hold` will refuse as waiting, so that the status does not announce
+    /// them.
     pub(crate) fn defer_to_members(&self, proposals: &[Proposal]) {
         let channels = proposals.iter().map(|proposal| proposal.need.channel);
         for channel in channels.filter(|channel| self.awaits_members(*channel)) {
@@ -68,7 +71,7 @@ impl CyclePolicy {
         self.own_channels(&[channel]).first().map(|own| own.peer)
     }
 
-    /// Whether an own payment into a channel would buy what is about to be free.
+    /// Whether a payment into a channel should wait, because a free cycle may soon be possible.
     fn awaits_members(&self, channel: u64) -> bool {
         let Some(peer) = self.peer_of(channel) else {
             return self.groups.links.all().iter().any(|link| link.is_forming());
@@ -83,7 +86,7 @@ impl CyclePolicy {
 
         let Some(slot) = self.groups.assignment().home(peer) else { return false };
         let Some(home) = self.groups.get(slot) else {
-            // Its session has yet to start.
+            // The session of the home group has not started yet.
             return self.started_at.elapsed() < AGREEMENT_TIME
                 && self.trust.is_trusted_anywhere(peer);
         };

@@ -1,5 +1,8 @@
-//! Supplies the groups' settings and terms to a pass of the liquidity manager, and takes its
-//! result.
+//! Connects the groups with the liquidity manager's passes.
+//!
+//! A *pass* is one run of the manager, which reads the balances and decides what to rebalance.
+//! Before it, [`CyclePolicy::pass_terms`] says what the groups can do for each peer. After it,
+//! [`CyclePolicy::accept_pass`] stores the offers that the groups will publish.
 
 use super::CyclePolicy;
 use super::offers::{OfferLimits, Pass, PassInputs};
@@ -22,7 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// A member's last loans guide our own payments for this many epochs, as while its agent restarts.
+/// Our own payments rely on a member's last loans for this many epochs, which covers a restart of
+/// its agent.
 const LOANS_KEPT_EPOCHS: u64 = 12;
 
 impl CyclePolicy {
@@ -56,8 +60,8 @@ impl CyclePolicy {
         self.state().member.set_credit_limits(credit);
     }
 
-    /// Tells the budget which balance cycles have paid for, so that it is not sold for less, and
-    /// tells the manager's policy whom the goal covers.
+    /// Records the balance that cycles have bought, so that it is not sold for less, and updates
+    /// the set of peers that the goal covers.
     pub(crate) fn prepare_pass(&self) {
         // A budget that cannot be written fails the pass.
         let _ = self.approvals.update(|book| note_cycle_purchases(book, &self.state().member));
@@ -93,7 +97,7 @@ impl CyclePolicy {
 
         let mut state = self.state();
         state.pass_inputs = Some(PassInputs { limits, private });
-        // No turn ends once the service has stopped, so needs must not wait for one.
+        // If the driver has stopped, no plan will come, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();
         let recent = state.member.committed_since(0).chain(state.member.in_flight());
         let cost = |attempt: &Attempt| {
@@ -163,7 +167,7 @@ impl CyclePolicy {
         }
     }
 
-    /// The progress of each open request, in its peer's home alone (M3).
+    /// The progress of each open request, as seen by the home group of its peer (M3).
     pub(super) fn corrections(&self) -> Corrections {
         let assignment = self.groups.assignment();
         let mut all = Corrections::new();
@@ -232,7 +236,7 @@ impl CyclePolicy {
         let by_slot: BTreeMap<_, _> =
             groups.iter().map(|group| (group.link.slot(), self.group_support(group))).collect();
 
-        // A need also waits for another ring's loans, but only its home can end that wait.
+        // Loans from any group count. Bids count only in the peer's home group.
         let support = |node: NodeKey| {
             let of_home = *by_slot.get(&assignment.home(node)?)?;
             let can_borrow = by_slot.iter().any(|(slot, support)| {

@@ -42,7 +42,7 @@ pub(super) fn is_withheld(policy: &debal_liquidity::Policy, id: ChannelId, peer:
 }
 
 fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
-    // The limit shrinks with each pending HTLC, and must not reveal those.
+    // The limit shrinks with each pending HTLC. Rounding it to two digits hides those.
     let max_msat = own.max_msat.min(channel.max_forward_msat);
     let unit_msat = 10_u64.pow(max_msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
 
@@ -85,7 +85,7 @@ impl CyclePolicy {
         let policy = self.approvals.policy();
         let withheld = own.iter().filter(|channel| is_withheld(&policy, channel.id, channel.peer));
         view.withheld = withheld.map(|channel| channel.peer).collect();
-        // Such a peer would describe a new channel before our next pass has found it.
+        // Withhold by peer as well, or the peer could publish a new channel before we know of it.
         let peers = view.members.iter().filter(|peer| is_withheld(&policy, FUTURE_CHANNEL, **peer));
         view.withheld.extend(peers);
 

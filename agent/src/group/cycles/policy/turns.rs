@@ -1,7 +1,9 @@
-//! Keeps the agents of a ring without a group from undoing each other's payments (G37).
+//! Keeps the agents of a ring that has no group from undoing each other's payments (G37).
 //!
-//! They know nothing of each other's balances, modes or budgets. So they pay in the order of their
-//! keys, move little more than ends a request, and do not repeat a payment that has not lasted.
+//! Without a group, the agents know nothing of each other's balances, modes or budgets. So they
+//! take turns in the order of their node keys, and each moves only a little more than its channel
+//! lacks. If a channel is short again soon after a payment, its payments are paused, for longer
+//! each time.
 
 use super::CyclePolicy;
 use crate::group::cycles::groups::List;
@@ -13,13 +15,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The time that each lower key gets, which covers that agent's random delay and its payment.
+/// The wait for each agent with a lower key. It covers that agent's random delay and its payment.
 const TURN_S: u64 = 30;
-/// The most turns by which other agents delay a payment, however many of them only observe.
+/// The maximum number of turns to wait, because many of the other agents may only observe.
 const MAX_TURNS: usize = 10;
 /// The node's balances show a payment after this time.
-const CREDIT_S: u64 = 10;
-/// Another agent answers a payment within this time: one default poll, and its turn.
+const BALANCE_DELAY_S: u64 = 10;
+/// A shortage that returns within this time counts as another agent's reversal of our payment. The
+/// time covers that agent's polling interval and its turn.
 const REVERSAL_S: u64 = 20 * 60;
 const FIRST_PAUSE_S: u64 = 3_600;
 const PAUSE_FACTOR: u64 = 4;
@@ -42,7 +45,7 @@ enum Turn {
     Wait {
         seconds: u64,
     },
-    /// A pause begins.
+    /// The last payment was reversed, so a pause begins.
     Reversed {
         pause_s: u64,
     },
@@ -89,7 +92,7 @@ struct Record {
     /// The part of the shortage that our payments have yet to move.
     unpaid_sat: u64,
     paid_s: Option<u64>,
-    /// The length of the last pause, unless a payment has lasted since.
+    /// The length of the last pause; zero after a payment that was not reversed.
     pause_s: u64,
     paused_until_s: u64,
 }
@@ -120,8 +123,8 @@ impl Turns {
             };
         };
 
-        if now_s.saturating_sub(paid_s) < CREDIT_S {
-            return Turn::Wait { seconds: CREDIT_S };
+        if now_s.saturating_sub(paid_s) < BALANCE_DELAY_S {
+            return Turn::Wait { seconds: BALANCE_DELAY_S };
         }
         if record.unpaid_sat > 0 {
             let sat = record.unpaid_sat.max(min_payment_sat).min(shortage.missing_sat);
@@ -156,8 +159,10 @@ impl Turns {
     }
 }
 
-/// The amount that takes one side of a channel from below theta to a third of the way from there to
-/// half. The other agents' channels then have the most room, and a small forward starts no request.
+/// The amount to add to a side of a channel that is below theta; `None` if it is not.
+///
+/// The target lies a third of the way from theta to half the capacity. That takes little from the
+/// other agents' channels, and a small forward does not make the side short again.
 fn missing_sat(side_sat: u64, capacity_sat: u64, theta_sat: u64) -> Option<u64> {
     let margin_sat = (capacity_sat / 2).saturating_sub(theta_sat) / 3;
     (side_sat < theta_sat).then(|| theta_sat.saturating_add(margin_sat).saturating_sub(side_sat))
@@ -205,7 +210,7 @@ fn reduce(proposal: &mut Proposal, sat: u64) {
 }
 
 impl CyclePolicy {
-    /// Reduces the automatic payments for such rings, and drops those that must wait. Returns the
+    /// Reduces the proposals for rings without a group, and drops those that must wait. Returns the
     /// pauses that begin now.
     pub(crate) fn take_turns(&self, proposals: &mut Vec<Proposal>) -> Vec<Pause> {
         self.state().turns.end_shortages(|channel| {
@@ -392,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payment_that_has_lasted_is_repeated() {
+    fn a_shortage_that_returns_much_later_is_paid_again() {
         let shortage = Shortage { channel: 1, missing_sat: 15, rank: 0 };
         let mut turns = Turns::default();
         for now_s in [0, REVERSAL_S + 1] {

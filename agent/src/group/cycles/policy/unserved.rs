@@ -1,4 +1,7 @@
-//! Returns the needs that the plans have left unserved to the liquidity manager.
+//! Hands a need back to the liquidity manager if the group's plans have not served it.
+//!
+//! The group gets one epoch to serve a bid with cycles. After that, the manager may rebalance the
+//! channel with the node's own payments.
 
 use super::{CyclePolicy, Offering};
 use crate::group::cycles::groups::JoinedGroup;
@@ -6,7 +9,7 @@ use debal_protocol::cycles::{GroupId, Member, Offer};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The bid for one peer, at the end of the group's turn.
+/// The result of our bid for one peer, after an epoch's plans.
 #[derive(Clone, Debug)]
 pub(crate) struct BidResult {
     pub(crate) epoch: u64,
@@ -50,8 +53,8 @@ impl BidResult {
         offers.iter().filter_map(result).collect()
     }
 
-    /// Whether the rest waits for the next plans. It takes half, so that a leader cannot keep a
-    /// need from the node's own payments with token cycles.
+    /// Whether the remainder should wait for the next epoch. That requires half of the amount, so
+    /// that a leader cannot hold off the node's own payments with tiny cycles.
     pub(crate) const fn is_served(&self) -> bool {
         self.served_sat >= self.amount_sat.div_ceil(2)
     }

@@ -1,5 +1,8 @@
-//! The balances of the channels among a group's members and listed nodes, from the members' loans
-//! and the cycles since.
+//! Estimates the balances of the channels among a group's members and listed nodes, for the status.
+//!
+//! Each member publishes its rounded balances together with its loans. [`NetworkMap`] keeps the
+//! newest of them, applies the cycles that have settled since, and records the network's imbalance
+//! over time.
 
 use crate::group::cycles::groups::JoinedGroup;
 use debal_liquidity::status::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
@@ -18,7 +21,7 @@ const CAUSE_PERCENT: u64 = 5;
 
 /// A member's balance with one peer.
 #[derive(Clone, Copy)]
-struct Figure {
+struct KnownBalance {
     loan: Loan,
     at_ms: u64,
     /// The unrounded balance, which is known only for our own channels.
@@ -27,7 +30,7 @@ struct Figure {
     has_request: bool,
 }
 
-impl Figure {
+impl KnownBalance {
     /// The best estimate of the balance, because a loan's balance is rounded down.
     fn local_sat(&self) -> u64 {
         let estimate_sat = self.loan.local_sat.midpoint(self.loan.highest_local_sat());
@@ -45,15 +48,15 @@ pub(super) struct OwnBalance {
     pub(super) read_ms: u64,
 }
 
-/// The newest figure of the channels between two of the group's nodes.
+/// The newest balance of the channels between two of the group's nodes.
 #[derive(Clone, Copy)]
 pub(super) struct SharedBalance {
-    /// The member that has published the figure, and its peer.
+    /// The member that has published the balance, and its peer.
     pub(super) ends: [NodeKey; 2],
     pub(super) capacity_sat: u64,
     pub(super) local_sat: u64,
     pub(super) at_ms: u64,
-    /// Whether either end had a request with its last figure.
+    /// Whether either end had a request with its last balance.
     pub(super) has_request: bool,
 }
 
@@ -63,7 +66,7 @@ struct Published {
     /// For each channel, the first of the member's channels with the same peer.
     first_parallel: BTreeMap<ChannelId, ChannelId>,
     /// The balance with each peer, under the first channel with that peer.
-    figures: BTreeMap<ChannelId, Figure>,
+    balances: BTreeMap<ChannelId, KnownBalance>,
     /// The other end of each channel, by our graph.
     peers: BTreeMap<ChannelId, NodeKey>,
 }
@@ -74,15 +77,15 @@ struct Link {
     member: NodeKey,
     /// The other end; `None` for a peer that is neither a member nor listed.
     peer: Option<NodeKey>,
-    figure: Figure,
-    /// Whether the member's figures add up to its total.
+    balance: KnownBalance,
+    /// Whether the member's balances add up to its total.
     is_total_known: bool,
 }
 
 impl Link {
     /// The member's balance above half.
     fn surplus_sat(&self) -> i128 {
-        i128::from(self.figure.local_sat()) - i128::from(self.figure.loan.capacity_sat / 2)
+        i128::from(self.balance.local_sat()) - i128::from(self.balance.loan.capacity_sat / 2)
     }
 }
 
@@ -108,21 +111,24 @@ impl NetworkMap {
             published.first_parallel.insert(channel.channel, first);
         }
 
-        published.figures.retain(|id, _| published.first_parallel.get(id) == Some(id));
+        published.balances.retain(|id, _| published.first_parallel.get(id) == Some(id));
         self.has_changed = true;
     }
 
-    /// Takes the figures of a member's loans. A peer without a loan keeps its last figure, which
-    /// then shows its age.
+    /// Records the balances in a member's loans. A peer without a loan keeps its last balance, with
+    /// the old time.
     pub(crate) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
         let published = self.members.entry(member).or_default();
         // Loans precede their summary, and a member that sends only loans must not grow the map.
-        published.figures.retain(|id, _| published.first_parallel.contains_key(id));
+        published.balances.retain(|id, _| published.first_parallel.contains_key(id));
         let has_request = lending.has_request();
-        let figure = |loan: &Loan| {
-            (loan.channel, Figure { loan: *loan, at_ms: now_ms, exact_sat: None, has_request })
+        let balance = |loan: &Loan| {
+            (
+                loan.channel,
+                KnownBalance { loan: *loan, at_ms: now_ms, exact_sat: None, has_request },
+            )
         };
-        published.figures.extend(lending.loans().iter().map(figure));
+        published.balances.extend(lending.loans().iter().map(balance));
         self.has_changed = true;
     }
 
@@ -133,16 +139,16 @@ impl NetworkMap {
         }
     }
 
-    /// Takes the graph's channels, and forgets the figures of closed ones, which a silent member
-    /// would never withdraw.
+    /// Records the graph's channels, and forgets the balances of closed ones, which an offline
+    /// member would never withdraw.
     pub(super) fn note_graph(&mut self, channels: impl Iterator<Item = [NodeKey; 2]>) {
         let graph: BTreeSet<_> = channels.map(|[one, other]| pair(one, other)).collect();
         let closed = &self.graph - &graph;
         self.graph = graph;
 
-        for (member, Published { figures, peers, .. }) in &mut self.members {
+        for (member, Published { balances, peers, .. }) in &mut self.members {
             let is_closed = |peer: &NodeKey| closed.contains(&pair(*member, *peer));
-            figures.retain(|id, _| !peers.get(id).is_some_and(is_closed));
+            balances.retain(|id, _| !peers.get(id).is_some_and(is_closed));
         }
     }
 
@@ -153,42 +159,42 @@ impl NetworkMap {
 
     pub(super) fn shared_balances(&self, nodes: &BTreeSet<NodeKey>) -> Vec<SharedBalance> {
         let published = self.published_links(nodes);
-        let requesting = published.iter().filter(|link| link.figure.has_request);
+        let requesting = published.iter().filter(|link| link.balance.has_request);
         let requested: BTreeSet<_> =
             requesting.filter_map(|link| Some(pair(link.member, link.peer?))).collect();
 
-        let balance = |(ends, link): (&[NodeKey; 2], &Link)| {
+        let shared = |(ends, link): (&[NodeKey; 2], &Link)| {
             Some(SharedBalance {
                 ends: [link.member, link.peer?],
-                capacity_sat: link.figure.loan.capacity_sat,
-                local_sat: link.figure.local_sat(),
-                at_ms: link.figure.at_ms,
+                capacity_sat: link.balance.loan.capacity_sat,
+                local_sat: link.balance.local_sat(),
+                at_ms: link.balance.at_ms,
                 has_request: requested.contains(ends),
             })
         };
-        newest_by_pair(&published).iter().filter_map(balance).collect()
+        newest_by_pair(&published).iter().filter_map(shared).collect()
     }
 
     /// Moves the balances along a cycle, also those of a member that it passes as a paid hop.
     pub(crate) fn note_cycle(&mut self, cycle: &Cycle, now_ms: u64) {
         self.last_cycle_ms = Some(now_ms);
         for (into, out) in cycle.hops.iter().zip(cycle.hops.iter().cycle().skip(1)) {
-            for Published { first_parallel, figures, .. } in self.members.values_mut() {
+            for Published { first_parallel, balances, .. } in self.members.values_mut() {
                 let Some(incoming) = first_parallel.get(&into.channel) else { continue };
                 let Some(outgoing) = first_parallel.get(&out.channel) else { continue };
 
-                if let Some(figure) = figures.get_mut(incoming) {
-                    figure.loan.received(into.amount_msat);
+                if let Some(balance) = balances.get_mut(incoming) {
+                    balance.loan.received(into.amount_msat);
                 }
-                if let Some(figure) = figures.get_mut(outgoing) {
-                    figure.loan.sent(out.amount_msat);
+                if let Some(balance) = balances.get_mut(outgoing) {
+                    balance.loan.sent(out.amount_msat);
                 }
             }
         }
         self.has_changed = true;
     }
 
-    /// Every member's own figures, so a channel can occur twice.
+    /// Every member's own balances, so a channel can occur twice.
     fn published_links(&self, nodes: &BTreeSet<NodeKey>) -> Vec<Link> {
         let mut listed_by = BTreeMap::<ChannelId, Vec<NodeKey>>::new();
         for (member, published) in &self.members {
@@ -199,11 +205,11 @@ impl NetworkMap {
 
         let mut links = Vec::new();
         for (member, published) in &self.members {
-            for (channel, figure) in &published.figures {
+            for (channel, balance) in &published.balances {
                 let mut ends = listed_by.get(channel).into_iter().flatten();
                 let peer = published.peers.get(channel).or_else(|| ends.find(|end| *end != member));
                 let peer = peer.copied().filter(|peer| nodes.contains(peer));
-                links.push(Link { member: *member, peer, figure: *figure, is_total_known: true });
+                links.push(Link { member: *member, peer, balance: *balance, is_total_known: true });
             }
         }
 
@@ -212,7 +218,8 @@ impl NetworkMap {
         links
     }
 
-    /// The nodes whose figures omit a channel or a large pending amount, as held HTLCs make them.
+    /// The nodes whose total is unreliable, because their balances omit a channel, or a large
+    /// amount in pending HTLCs.
     fn doubtful_totals(&self, links: &[Link]) -> BTreeSet<NodeKey> {
         let by_ends: BTreeMap<[NodeKey; 2], &Link> =
             links.iter().filter_map(|link| Some(([link.member, link.peer?], link))).collect();
@@ -220,7 +227,7 @@ impl NetworkMap {
 
         let is_doubtful = |&[node, peer]: &[NodeKey; 2]| {
             let Some(own) = by_ends.get(&[node, peer]) else { return true };
-            let tolerance_sat = i128::from(own.figure.loan.capacity_sat / 100 * CAUSE_PERCENT);
+            let tolerance_sat = i128::from(own.balance.loan.capacity_sat / 100 * CAUSE_PERCENT);
             let theirs = by_ends.get(&[peer, node]);
             theirs.is_some_and(|theirs| own.surplus_sat() + theirs.surplus_sat() < -tolerance_sat)
         };
@@ -242,7 +249,7 @@ impl NetworkMap {
 
         let mut sample = imbalance(&pairs, &published, now_ms);
         let is_recent = |last: &ImbalanceSample| last.unix_ms.abs_diff(now_ms) < SAMPLE_MS;
-        // A fall by cycles must not replace the figure that it fell from.
+        // Replace a recent sample, unless the imbalance has fallen: the chart must keep the peak.
         if let Some(last) = self.history.back().copied().filter(is_recent)
             && last.imbalance_ppm <= sample.imbalance_ppm
         {
@@ -258,35 +265,30 @@ impl NetworkMap {
     /// The network for the status; `None` before the first summary, or without a channel among the
     /// group's nodes.
     ///
-    /// Our `own` balances show changes that no loan does yet: a drain within the epoch, or a
+    /// `own_balances` show changes that no loan does yet: a drain within the epoch, or a
     /// channel that is not shared.
     pub(super) fn status(
         &self,
         group: &JoinedGroup,
         aliases: &BTreeMap<NodeKey, String>,
-        own: &[OwnBalance],
+        own_balances: &[OwnBalance],
         now_ms: u64,
     ) -> Option<NetworkStatus> {
         let view = &group.view;
         let nodes = group.nodes();
         let published = self.published_links(&nodes);
         let mut pairs = newest_by_pair(&published);
-        for balance in own {
-            let loan = Loan::new(
-                balance.channel,
-                balance.capacity_sat,
-                balance.local_sat,
-                Band::default(),
-            );
-            let figure = Figure {
+        for own in own_balances {
+            let loan = Loan::new(own.channel, own.capacity_sat, own.local_sat, Band::default());
+            let balance = KnownBalance {
                 loan,
-                at_ms: balance.read_ms,
-                exact_sat: Some(balance.local_sat),
+                at_ms: own.read_ms,
+                exact_sat: Some(own.local_sat),
                 has_request: false,
             };
             let link =
-                Link { member: view.me, peer: Some(balance.peer), figure, is_total_known: false };
-            pairs.insert(pair(view.me, balance.peer), link);
+                Link { member: view.me, peer: Some(own.peer), balance, is_total_known: false };
+            pairs.insert(pair(view.me, own.peer), link);
         }
         if pairs.is_empty() || self.members.is_empty() {
             return None;
@@ -296,9 +298,9 @@ impl NetworkMap {
             Some(NetworkChannel {
                 from: link.member.to_string(),
                 to: link.peer?.to_string(),
-                capacity_sat: link.figure.loan.capacity_sat,
-                local_sat: link.figure.local_sat(),
-                age_s: now_ms.saturating_sub(link.figure.at_ms) / 1_000,
+                capacity_sat: link.balance.loan.capacity_sat,
+                local_sat: link.balance.local_sat(),
+                age_s: now_ms.saturating_sub(link.balance.at_ms) / 1_000,
             })
         };
         let ImbalanceSample { imbalance_ppm, irreducible_ppm, .. } =
@@ -327,13 +329,13 @@ pub(super) fn pair(one: NodeKey, other: NodeKey) -> [NodeKey; 2] {
     [one.min(other), one.max(other)]
 }
 
-/// Each pair of the group's nodes once, with the newer figure of its two ends.
+/// Each pair of the group's nodes once, with the newer balance of its two ends.
 fn newest_by_pair(published: &[Link]) -> Pairs {
     let mut pairs = Pairs::new();
     for link in published {
         let Some(peer) = link.peer else { continue };
         let known = pairs.entry(pair(link.member, peer)).or_insert(*link);
-        if known.figure.at_ms < link.figure.at_ms {
+        if known.balance.at_ms < link.balance.at_ms {
             *known = *link;
         }
     }
@@ -350,8 +352,8 @@ fn node(key: NodeKey, pairs: &Pairs, published: &[Link], group: &JoinedGroup) ->
 
     let links = pairs.values().chain(published.iter().filter(|link| link.peer.is_none()));
     for link in links.filter(|link| link.member == key || link.peer == Some(key)) {
-        let capacity_sat = link.figure.loan.capacity_sat;
-        let members_sat = link.figure.local_sat();
+        let capacity_sat = link.balance.loan.capacity_sat;
+        let members_sat = link.balance.local_sat();
         let local_sat = if link.member == key { members_sat } else { capacity_sat - members_sat };
         node.capacity_sat = node.capacity_sat.saturating_add(capacity_sat);
         node.local_sat = node.local_sat.saturating_add(local_sat);
@@ -364,7 +366,7 @@ fn node(key: NodeKey, pairs: &Pairs, published: &[Link], group: &JoinedGroup) ->
 
 /// The part of a member's surplus in the group that follows from its total, which no cycle changes.
 ///
-/// It takes only the member's own figures: those of its peers are from other moments, and a cycle
+/// It takes only the member's own balances: those of its peers are from other moments, and a cycle
 /// between two of them would look like a change of the total.
 fn fixed_surplus_sat(member: NodeKey, published: &[Link]) -> i128 {
     let own = || published.iter().filter(|link| link.member == member && link.is_total_known);
@@ -381,7 +383,7 @@ fn imbalance(pairs: &Pairs, published: &[Link], unix_ms: u64) -> ImbalanceSample
 
     let imbalance_sat: i128 = pairs.values().map(|link| link.surplus_sat().abs()).sum();
     let most_sat: i128 =
-        pairs.values().map(|link| i128::from(link.figure.loan.capacity_sat / 2)).sum();
+        pairs.values().map(|link| i128::from(link.balance.loan.capacity_sat / 2)).sum();
     let ppm = |sat: i128| u32::try_from(sat * 1_000_000 / most_sat.max(1)).unwrap_or(u32::MAX);
     ImbalanceSample {
         unix_ms,
@@ -446,14 +448,14 @@ mod tests {
     #[test]
     fn a_held_htlc_is_not_blamed_on_the_totals() {
         let mut pending = triangle([89, 89, 89]);
-        let figures = &mut pending.members.get_mut(&key(0)).unwrap().figures;
-        figures.get_mut(&ChannelId(0)).unwrap().loan.sent(600_000_000);
+        let balances = &mut pending.members.get_mut(&key(0)).unwrap().balances;
+        balances.get_mut(&ChannelId(0)).unwrap().loan.sent(600_000_000);
         assert_eq!(percent(&pending)[1], 0);
 
         let mut unlent = triangle([89, 89, 89]);
         unlent.note_graph([[key(0), key(1)]].into_iter());
         for member in unlent.members.values_mut() {
-            member.figures.remove(&ChannelId(0));
+            member.balances.remove(&ChannelId(0));
         }
         assert_eq!(percent(&unlent)[1], 0);
     }

@@ -1,4 +1,5 @@
-//! Collects the conditions of one ring for its verdict, and describes them.
+//! Collects the [`Findings`] for a ring's verdict: everything that keeps the ring from rebalancing,
+//! each with a reason and a remedy for the operator.
 
 use super::Status;
 use super::log::Setback;
@@ -23,12 +24,13 @@ use debal_web::words::span;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A cycle that is open for longer is stuck: a consent without a payment lapses before.
+/// A cycle that stays open longer than this is stuck, because a consent without a payment would
+/// have expired.
 const STUCK_AFTER: Duration = Duration::from_secs(150);
 /// While a part of the ring is offline, only the cycles of so many epochs show what it can do.
 const CURRENT_EPOCHS: u32 = 2;
 /// A cycle within this time shows that an intact ring can rebalance a channel.
-const KEPT_MS: u64 = 7 * DAY_MS;
+const CYCLE_WINDOW_MS: u64 = 7 * DAY_MS;
 
 /// A ring, or an invited group, as this node sees it now.
 pub(super) struct RingView<'a> {
@@ -44,6 +46,7 @@ pub(super) struct RingView<'a> {
     pub(super) channels: Vec<LocalChannel>,
     /// Our node's key; `None` before the first pass.
     pub(super) me: Option<NodeKey>,
+    /// Whether the goal is `balance`.
     lends: bool,
 }
 
@@ -79,21 +82,21 @@ impl<'a> RingView<'a> {
     }
 
     /// The time within which a cycle shows that the ring can rebalance a channel.
-    pub(super) fn kept_ms(&self) -> u64 {
+    pub(super) fn cycle_window_ms(&self) -> u64 {
         // Earlier cycles may have needed the part that is offline now.
         let has_offline_part = self.offline_channel().or_else(|| self.offline_members()).is_some();
         let recent = self.epoch() * CURRENT_EPOCHS;
-        if has_offline_part { recent.as_secs().saturating_mul(1_000) } else { KEPT_MS }
+        if has_offline_part { recent.as_secs().saturating_mul(1_000) } else { CYCLE_WINDOW_MS }
     }
 
     pub(super) fn findings(&self, last_loop: &LastLoop) -> Findings {
         let balances = self.balances();
-        let cut = self.offline_members().filter(|_| balances.is_cut_by(&self.silent_members()));
+        let offline = self.offline_members().filter(|_| balances.is_cut_by(&self.silent_members()));
         Findings {
-            halt: self.halt(),
+            immediate_block: self.immediate_block(),
             fault: self.fault(),
             formation: self.formation(),
-            cut: cut
+            no_loop: offline
                 .map(|offline| Finding {
                     reason: format!("No loop of the ring is intact. {}", offline.reason),
                     ..offline
@@ -102,7 +105,7 @@ impl<'a> RingView<'a> {
             balances,
             obstacle: self.obstacle(),
             delay: self.delay(),
-            at_rest: self.at_rest(),
+            without_shortage: self.without_shortage(),
             epoch: self.epoch(),
             last_cycle_ms: self.group.as_ref().and_then(|group| {
                 self.status.group_record(group.view.id).lock().network.last_cycle_ms
@@ -125,8 +128,8 @@ impl<'a> RingView<'a> {
         Some(Finding::new(RingCause::NoCycle, reason).with_remedy(remedy))
     }
 
-    /// The fault of a node that cannot hear the other agents, which then appear silent.
-    fn deafness(&self) -> Option<Finding> {
+    /// The finding if this node cannot receive custom messages, which makes all others seem absent.
+    fn receive_failure(&self) -> Option<Finding> {
         let error = self.link.receive_error().filter(|_| self.group.is_none())?;
         let reason = format!("This node cannot receive the other agents' messages: {error}");
         let remedy =
@@ -150,7 +153,7 @@ impl<'a> RingView<'a> {
         self.names(self.progress.silent.iter().copied())
     }
 
-    fn halt(&self) -> Option<Finding> {
+    fn immediate_block(&self) -> Option<Finding> {
         let status = self.status;
         if let Some(failure) = &status.policy.state().failure {
             return Some(Finding::new(RingCause::Outage, capitalized(failure)));
@@ -179,8 +182,8 @@ impl<'a> RingView<'a> {
         }
 
         let Some(group) = &self.group else {
-            if let Some(deafness) = self.deafness() {
-                return Some(deafness);
+            if let Some(receive_failure) = self.receive_failure() {
+                return Some(receive_failure);
             }
             if self.link.is_member() {
                 let cause = Finding::new(RingCause::Membership, "This node cannot take part");
@@ -215,8 +218,8 @@ impl<'a> RingView<'a> {
             return None;
         }
 
-        if let Some(deafness) = self.deafness() {
-            return Some(Finding { cause: RingCause::AwaitingMembers, ..deafness });
+        if let Some(receive_failure) = self.receive_failure() {
+            return Some(Finding { cause: RingCause::AwaitingMembers, ..receive_failure });
         }
 
         let Some(names) = self.silent_names().filter(|_| self.group.is_none()) else {
@@ -237,7 +240,7 @@ impl<'a> RingView<'a> {
              or in {minutes} min without them, and then pays their routing fees"
         );
         reason.extend(self.dial_advice());
-        Some(self.with_founding(waiting(&reason)))
+        Some(self.with_create_command(waiting(&reason)))
     }
 
     fn dial_advice(&self) -> Option<String> {
@@ -251,7 +254,7 @@ impl<'a> RingView<'a> {
     }
 
     /// Adds the command that forms a group of the agents that are present.
-    fn with_founding(&self, finding: Finding) -> Finding {
+    fn with_create_command(&self, finding: Finding) -> Finding {
         let agents @ 1.. = self.progress.founders else { return finding };
         let remedy = format!(
             "Ask the other operators to join. They can also do that later: to start now with \
@@ -418,7 +421,7 @@ impl<'a> RingView<'a> {
         Some(finding.with_command("For its route", command))
     }
 
-    fn at_rest(&self) -> Finding {
+    fn without_shortage(&self) -> Finding {
         if !self.lends {
             let reason = "The goal is earnings, so cycles run only where they pay";
             return Finding::new(RingCause::Trading, reason);
@@ -441,7 +444,7 @@ impl<'a> RingView<'a> {
 
         let remedy = offline.and_then(|offline| offline.remedy);
         let balanced = Finding { remedy, ..Finding::new(RingCause::Balanced, reason) };
-        if self.progress.founders > 1 { self.with_founding(balanced) } else { balanced }
+        if self.progress.founders > 1 { self.with_create_command(balanced) } else { balanced }
     }
 }
 

@@ -24,8 +24,8 @@ impl LastLoop {
         debal_text::replace(&directory.ring_loop(ring), &serde_json::to_vec(self)?)
     }
 
-    /// Takes in the present links, and returns whether that changed anything. Another set of nodes
-    /// is another ring, which need not have a loop.
+    /// Records the present links, and returns whether anything changed. If the set of nodes has
+    /// changed, the earlier loop is forgotten.
     pub(super) fn update(
         &mut self,
         nodes: &BTreeSet<NodeKey>,

@@ -5,7 +5,7 @@
 use super::Status;
 use super::findings::RingView;
 use super::loops::LastLoop;
-use super::verdict::{Finding, Findings, Judge};
+use super::verdict::{Finding, Findings, VerdictTracker};
 use crate::books::Books;
 use crate::config::ListedNode;
 use crate::error::ApiError;
@@ -31,7 +31,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// A ring that alternates between working and blocked is reported once in this time.
 const ALERT_GAP: Duration = Duration::from_secs(900);
 
-/// The values with which the books and the quote change.
+/// The values whose change requires reading the books and the quote again.
 #[derive(PartialEq, Eq)]
 struct Inputs {
     pass_s: Option<u64>,
@@ -41,7 +41,7 @@ struct Inputs {
 
 #[derive(Default)]
 pub(super) struct Record {
-    judge: Judge,
+    tracker: VerdictTracker,
     /// `None` until it has been read from the data directory.
     last_loop: Option<LastLoop>,
     /// Whether the last verdict calls for a manual payment.
@@ -90,7 +90,8 @@ impl Record {
     }
 }
 
-/// Whether a manual payment would do what absent agents leave undone. An old figure is no reason.
+/// Whether to suggest a manual payment, because agents that would rebalance the ring are missing or
+/// offline. A shortage counts only if its balance is recent.
 fn needs_quote(ring: &RingView<'_>, findings: &Findings, cause: RingCause) -> bool {
     let is_agent_absent = matches!(cause, RingCause::MissingAgents | RingCause::Offline);
     let is_short = findings.balances.shortages.iter().any(|short| findings.is_current(short));
@@ -126,7 +127,7 @@ impl Status {
         let ring = RingView::new(self, link)?;
         let last_loop = self.monitor.with(link, |record| record.last_loop.clone());
         let findings = ring.findings(&last_loop.unwrap_or_default());
-        let kept_since_ms = clock::unix_ms().saturating_sub(ring.kept_ms());
+        let kept_since_ms = clock::unix_ms().saturating_sub(ring.cycle_window_ms());
         let cycled = self.records().log.cycled_peers(kept_since_ms);
         let trusted =
             ring.nodes.iter().filter(|node| self.policy.trust.is_trusted_anywhere(**node));
@@ -137,12 +138,12 @@ impl Status {
 
         self.monitor.with(link, |record| {
             let Finding { cause, reason, remedy, command, .. } =
-                record.judge.verdict(&findings, describe, Instant::now());
+                record.tracker.verdict(&findings, describe, Instant::now());
             record.needs_quote = needs_quote(&ring, &findings, cause);
             let state = cause.state();
             let serves_us = cause != RingCause::Trading
                 && (state != RingState::Blocked
-                    || ring.me.is_some_and(|me| record.judge.spares(me)));
+                    || ring.me.is_some_and(|me| record.tracker.is_blocked_only_for_others(me)));
             kept_peers.retain(|peer| serves_us && cycled.contains(peer));
 
             Some(RingVerdict {
@@ -180,7 +181,8 @@ impl Status {
             tokio::time::sleep(pause).await;
             let links = self.groups.links.all();
             self.monitor.records().retain(|slot, _| links.iter().any(|link| link.slot() == *slot));
-            // A thread that waits for a manager that hangs would delay the agent's exit.
+            // Skip the tick while the manager holds its lock: if it hangs, a thread that waits for
+            // it would delay the agent's exit.
             let has_group = links.iter().any(|link| link.is_member() || link.ring().is_some());
             if !has_group || self.policy.approvals.is_locked() {
                 continue;
@@ -251,7 +253,7 @@ impl Status {
             return;
         };
         let now_ms = clock::unix_ms();
-        // An agent works without its history.
+        // The history is optional, so an error only leaves out the week's result.
         let books = Books::open(directory.path());
         let week = books.and_then(|books| books.ring_week(&ring.nodes, now_ms)).ok();
         let forwards_unix_ms = self.policy.approvals.balances_read_ms().unwrap_or(now_ms);

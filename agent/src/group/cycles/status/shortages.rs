@@ -1,4 +1,8 @@
-//! The shortages of a ring's channels, and what is known of the others.
+//! Finds the *shortages* among a ring's channels: the sides that hold less than the threshold
+//! theta.
+//!
+//! Our own balances come from the node. Those between other members come from what they last
+//! published, so each has an age.
 
 use super::balance_map::{NetworkMap, SharedBalance, pair};
 use debal_liquidity::{ChannelState, Policy, Request};
@@ -7,7 +11,7 @@ use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Two readings of one figure's age can differ by this much.
+/// Two readings of one balance's age can differ by this much.
 const AGE_TOLERANCE: Duration = Duration::from_secs(2);
 
 /// One end of the channels between two nodes that holds less than theta.
@@ -17,7 +21,7 @@ pub(super) struct Shortage {
     pub(super) ends: [NodeKey; 2],
     /// An upper bound, which agrees with the views that round and with those that truncate.
     pub(super) percent: u64,
-    /// The age of another member's figure; `None` for our own channel.
+    /// The age of another member's published balance; `None` for our own channel.
     pub(super) age: Option<Duration>,
 }
 
@@ -32,14 +36,14 @@ impl Shortage {
 pub(super) struct RingBalances {
     /// The shortages, our own first.
     pub(super) shortages: Vec<Shortage>,
-    /// The age of the newest figure of each pair of other nodes.
+    /// The age of the newest balance between each pair of other nodes.
     pub(super) ages: BTreeMap<[NodeKey; 2], Duration>,
     /// The pairs that have a channel; `None` until the graph has been read.
     pub(super) links: Option<BTreeSet<[NodeKey; 2]>>,
 }
 
 impl RingBalances {
-    /// Combines our `own` channels with `nodes` and the figures that the other members have
+    /// Combines our `own` channels with `nodes` and the balances that the other members have
     /// published.
     pub(super) fn read(
         me: NodeKey,
@@ -72,8 +76,8 @@ impl RingBalances {
         balances
     }
 
-    /// Whether a figure that is at most `age` old, or their closing, accounts for the channels
-    /// between two other nodes.
+    /// Whether we know the state of the channels between two other nodes: they have closed, or
+    /// their balance is at most `age` old.
     pub(super) fn accounts_for(&self, [one, other]: [NodeKey; 2], age: Duration) -> bool {
         let ends = pair(one, other);
         self.ages.get(&ends).is_some_and(|newest| *newest <= age + AGE_TOLERANCE)
@@ -106,9 +110,9 @@ pub(super) fn has_loop<'a>(links: impl Iterator<Item = &'a [NodeKey; 2]>) -> boo
     false
 }
 
-/// The shortage of our channels with one peer. Our channels with one peer are short if they would
-/// make a request. As for loans, they count together, and an exclusion applies to all. A balance
-/// that our settings ask for is no shortage.
+/// The shortage of our channels with one peer, if they would make a request. Parallel channels
+/// count as one, and excluding one of them excludes all. A one-sided balance that the operator's
+/// settings ask for is not a shortage.
 fn own_shortage(
     [me, peer]: [NodeKey; 2],
     policy: &Policy,

@@ -29,7 +29,12 @@ const SHORT_PERCENT: u64 = 40;
 const USED_UP_PERCENT: u64 = 10;
 
 /// The situation of a member that only buys and sells.
-fn trading(state: &GroupState, record: &GroupRecord, has_leader: bool, mode: Mode) -> &'static str {
+fn trading_situation(
+    state: &GroupState,
+    record: &GroupRecord,
+    has_leader: bool,
+    mode: Mode,
+) -> &'static str {
     let tiers = |of: fn(&ChannelSummary) -> &Tiers| -> Vec<Tier> {
         let channels = state.published.iter().flat_map(|summary| summary.channels.iter());
         channels.flat_map(|channel| of(channel).iter()).copied().collect()
@@ -82,7 +87,7 @@ impl Status {
         } else if lends && (record.awaits_plan || state.own_lending(view).is_none()) {
             "waiting for a plan with the members' new loans"
         } else if state.own_lending(view).is_none() {
-            trading(&state, &record, view.leader.is_some(), mode)
+            trading_situation(&state, &record, view.leader.is_some(), mode)
         } else if view.leader.is_none() {
             NO_LEADER
         } else if let Some(text) = reason.or_else(|| slow_correction(&record.slowing_limits, view))
@@ -129,13 +134,14 @@ impl Status {
         network: Option<&NetworkStatus>,
     ) -> Option<String> {
         let reason = self.group_record(group.view.id).lock().empty_reason.clone()?;
-        // Both withhold loans, which the planner takes for a lack of trust or of offers.
+        // A pending cycle or a stuck HTLC withholds loans, which the planner would blame on a lack
+        // of trust or of offers.
         let pending = self.open_cycle(group, Duration::ZERO);
         if let Some(pending) = pending.or_else(|| self.held_channel(&group.nodes())) {
             return Some(pending);
         }
 
-        // Its last loans would look like a band that is too narrow, and their lack like a setting.
+        // The planner cannot tell that a member is offline, and would blame its settings.
         if let EmptyPlan::Blocked(limits) = &reason
             && let Some(limit) = limits.iter().find(|limit| self.is_silent(group, limit.member))
         {
@@ -145,19 +151,19 @@ impl Status {
             ));
         }
 
-        let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
+        let needs_no_cycle = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
         let lacks_agents = group.list.keys().any(|node| group.member(node).is_none());
         let drained = network.and_then(|network| self.drained_channel(network));
         let is_near_half = network.is_none_or(|network| network.imbalance_ppm <= BALANCED_PPM);
 
         Some(match drained {
-            None if is_at_rest && is_near_half => empty_plan(&reason, &group.view),
-            _ if lacks_agents && (is_at_rest || reason == EmptyPlan::NoImprovement) => {
+            None if needs_no_cycle && is_near_half => empty_plan(&reason, &group.view),
+            _ if lacks_agents && (needs_no_cycle || reason == EmptyPlan::NoImprovement) => {
                 "no free cycle passes the listed nodes without an agent. The agents pay them for \
                  a channel beyond its threshold, within their limits"
                     .to_owned()
             }
-            Some(channel) if is_at_rest => format!(
+            Some(channel) if needs_no_cycle => format!(
                 "{channel}, and the last plan had no request for it; if that lasts, `debal why` at \
                  either end has the cause"
             ),
@@ -244,7 +250,7 @@ impl Status {
         by_peer.into_values().collect()
     }
 
-    /// Names the payback limit where it leaves a channel with a listed node short.
+    /// Describes the payback limit, if it keeps a channel with a listed node from being refilled.
     pub(crate) fn payback_line(&self, list: &List) -> Option<String> {
         let policy = self.policy.approvals.policy();
         if !policy.lends() || policy.payback.scope == Scope::Off {

@@ -5,7 +5,7 @@
 use super::balance_map::NetworkMap;
 use super::monitor::Record;
 use super::shortages::RingBalances;
-use super::verdict::{Finding, Findings, Judge};
+use super::verdict::{Finding, Findings, VerdictTracker};
 use crate::events::RING_WORKING;
 use debal_liquidity::ChannelState;
 use debal_liquidity::status::{RingCause, RingState};
@@ -43,7 +43,7 @@ impl Channel {
 #[derive(Default)]
 struct Agent {
     map: NetworkMap,
-    judge: Judge,
+    tracker: VerdictTracker,
     record: Record,
     state: RingState,
     /// The channels whose present shortage a member has published to this one.
@@ -162,18 +162,18 @@ impl Ring {
         let silent: BTreeSet<NodeKey> = self.stopped().map(key).collect();
         let offline = (!silent.is_empty()).then(|| Finding::new(RingCause::Offline, ""));
         Findings {
-            cut: offline.clone().filter(|_| balances.is_cut_by(&silent)),
+            no_loop: offline.clone().filter(|_| balances.is_cut_by(&silent)),
             balances,
             obstacle: offline,
             delay: Finding::new(RingCause::NoCycle, ""),
-            at_rest: Finding::new(RingCause::Balanced, ""),
+            without_shortage: Finding::new(RingCause::Balanced, ""),
             epoch: Duration::from_secs(EPOCH_MINUTES * 60),
             ..Findings::default()
         }
     }
 
     /// Returns whether the member has sent an all-clear.
-    fn judge(&mut self, node: usize, start: Instant) -> Result<bool, &'static str> {
+    fn check_verdict(&mut self, node: usize, start: Instant) -> Result<bool, &'static str> {
         let is_cut = self.is_cut();
         let graph = self.channels.iter().map(|channel| channel.ends.map(key));
         let Some(agent) = &mut self.agents[node] else { return Ok(false) };
@@ -182,7 +182,7 @@ impl Ring {
 
         let agent = self.agents[node].as_mut().unwrap();
         let now = start + Duration::from_secs(self.minute * 60);
-        let cause = agent.judge.verdict(&findings, |_| String::new(), now).cause;
+        let cause = agent.tracker.verdict(&findings, |_| String::new(), now).cause;
         let is_all_clear = agent.record.event(cause, now) == Some(RING_WORKING);
         let was_blocked = std::mem::replace(&mut agent.state, cause.state()) == RingState::Blocked;
         let is_blocked = agent.state == RingState::Blocked;
@@ -221,7 +221,7 @@ impl Ring {
                 self.publish(node);
             }
         }
-        (0..self.agents.len()).map(|node| self.judge(node, start).map(u32::from)).sum()
+        (0..self.agents.len()).map(|node| self.check_verdict(node, start).map(u32::from)).sum()
     }
 }
 

@@ -1,7 +1,11 @@
-//! Decides whether a ring is forming, working or blocked.
+//! Decides a ring's verdict: whether it is forming, working or blocked.
 //!
-//! A working ring crosses its thresholds all day, so a shortage blocks it only if it lasts. It
-//! ends only by a newer figure or with its channel, and never because its figure has aged.
+//! A *shortage* is one side of a channel below the threshold. Even a working ring has shortages all
+//! day, so one blocks the ring only if it lasts. [`VerdictTracker`] therefore times each shortage,
+//! and each other problem in the [`Findings`].
+//!
+//! A shortage ends when a newer balance shows that, or when its channel closes. It never ends just
+//! because the last known balance has grown old.
 
 use super::shortages::{RingBalances, Shortage};
 use debal_liquidity::status::RingCause;
@@ -20,7 +24,7 @@ pub(super) struct Finding {
     pub(super) reason: String,
     pub(super) remedy: Option<String>,
     pub(super) command: Option<String>,
-    /// How long a fault or a cut is known to have lasted. That time counts towards [`GRACE`].
+    /// How long the condition is known to have lasted. That time counts towards [`GRACE`].
     pub(super) age: Duration,
 }
 
@@ -38,45 +42,46 @@ impl Finding {
     }
 }
 
-/// A ring at one moment, in the order of precedence.
+/// The present conditions of a ring, in the order of their precedence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
     /// A condition that blocks the ring at once.
-    pub(super) halt: Option<Finding>,
+    pub(super) immediate_block: Option<Finding>,
     /// A condition that blocks the ring if it lasts.
     pub(super) fault: Option<Finding>,
+    /// The reason why the ring's group is not complete yet.
     pub(super) formation: Option<Finding>,
-    /// The silent members that every loop passes, or the closed channel that broke the last one. A
-    /// cut blocks the ring if it lasts, and keeps it blocked.
-    pub(super) cut: Option<Finding>,
+    /// The reason why no loop of channels is usable: offline members, or a closed channel. It
+    /// blocks the ring if it lasts, or at once if the ring is blocked already.
+    pub(super) no_loop: Option<Finding>,
     pub(super) balances: RingBalances,
     /// A known reason for which the shortages will not end soon.
     pub(super) obstacle: Option<Finding>,
     /// The reason to give without an obstacle, once the shortages have outlasted an epoch.
     pub(super) delay: Finding,
-    /// The verdict without a shortage.
-    pub(super) at_rest: Finding,
+    /// The verdict if all is well.
+    pub(super) without_shortage: Finding,
     pub(super) epoch: Duration,
     /// The time of the group's last committed cycle.
     pub(super) last_cycle_ms: Option<u64>,
 }
 
-/// A shortage since its start, or its last progress.
+/// A shortage that has not ended, timed from its start or from its last improvement.
 #[derive(Clone, Copy)]
-struct Wait {
+struct OpenShortage {
     /// The shortage as it was last seen.
     shortage: Shortage,
     seen_at: Instant,
     since: Instant,
     lowest_percent: u64,
     last_cycle_ms: Option<u64>,
-    /// Whether the shortage blocks the ring. That outlasts the obstacle, which each new plan
-    /// withdraws for a moment.
-    is_late: bool,
+    /// Whether the shortage blocks the ring. This stays set if the obstacle disappears, as it does
+    /// briefly with each new plan.
+    is_overdue: bool,
 }
 
-impl Wait {
-    /// The shortage with the present age of its figure.
+impl OpenShortage {
+    /// The shortage with the present age of its balance.
     fn at(&self, now: Instant) -> Shortage {
         let age = self.shortage.age.map(|age| age + now.duration_since(self.seen_at));
         Shortage { age, ..self.shortage }
@@ -84,20 +89,19 @@ impl Wait {
 
     const fn restart(&mut self, now: Instant) {
         self.since = now;
-        self.is_late = false;
+        self.is_overdue = false;
     }
 }
 
-/// The duration of a ring's conditions.
+/// Remembers for how long each of a ring's conditions has held.
 #[derive(Default)]
-pub(super) struct Judge {
+pub(super) struct VerdictTracker {
     fault_since: Option<Instant>,
-    cut_since: Option<Instant>,
-    is_cut: bool,
-    /// Whether the ring has been blocked since it was last at rest.
+    broken_since: Option<Instant>,
+    is_broken: bool,
+    /// Whether the ring has been blocked since it last had no shortage.
     has_been_blocked: bool,
-    /// The open waits, in the order of the shortages.
-    waits: Vec<Wait>,
+    open_shortages: Vec<OpenShortage>,
 }
 
 /// Notes whether a condition is found, and returns whether it has held for [`GRACE`].
@@ -113,104 +117,111 @@ impl Findings {
         GRACE.min(self.epoch)
     }
 
-    /// Whether a figure is new enough to block the ring, or to offer a payment.
+    /// Whether a shortage's balance is recent enough to block the ring, or to suggest a payment.
     pub(super) fn is_current(&self, shortage: &Shortage) -> bool {
         shortage.age.is_none_or(|age| age <= self.grace() * 2)
     }
 }
 
-impl Judge {
-    /// Judges the ring's present findings. `describe` puts a shortage into words.
+impl VerdictTracker {
+    /// Updates the timers with the present findings, and returns the verdict. `describe` puts a
+    /// shortage into words.
     pub(super) fn verdict(
         &mut self,
         findings: &Findings,
         describe: impl Fn(Shortage) -> String,
         now: Instant,
     ) -> Finding {
-        let is_lasting_cut = has_lasted(&mut self.cut_since, findings.cut.as_ref(), now);
-        self.is_cut = is_lasting_cut || (findings.cut.is_some() && self.has_been_blocked);
+        let is_lasting_break = has_lasted(&mut self.broken_since, findings.no_loop.as_ref(), now);
+        self.is_broken = is_lasting_break || (findings.no_loop.is_some() && self.has_been_blocked);
 
         let is_lasting_fault = has_lasted(&mut self.fault_since, findings.fault.as_ref(), now);
         let fault = findings.fault.as_ref().filter(|_| is_lasting_fault);
-        if let Some(finding) = findings.halt.as_ref().or(fault).or(findings.formation.as_ref()) {
+        if let Some(finding) =
+            findings.immediate_block.as_ref().or(fault).or(findings.formation.as_ref())
+        {
             self.has_been_blocked |= finding.cause.needs_alert();
-            self.waits.retain(|wait| wait.shortage.age.is_some());
-            self.waits.iter_mut().for_each(|wait| wait.restart(now));
+            self.open_shortages.retain(|open| open.shortage.age.is_some());
+            self.open_shortages.iter_mut().for_each(|open| open.restart(now));
             return finding.clone();
         }
 
-        self.update_waits(findings, now);
-        if let Some(late) = self.waits.iter().find(|wait| wait.is_late) {
+        self.update_shortages(findings, now);
+        if let Some(overdue) = self.open_shortages.iter().find(|open| open.is_overdue) {
             self.has_been_blocked = true;
-            let broken = findings.cut.as_ref().filter(|cut| cut.cause == RingCause::NoCycle);
-            let cause = broken.or(findings.obstacle.as_ref()).unwrap_or(&findings.delay);
-            let reason = format!("{}. {}", describe(late.at(now)), cause.reason);
+            let closed =
+                findings.no_loop.as_ref().filter(|no_loop| no_loop.cause == RingCause::NoCycle);
+            let cause = closed.or(findings.obstacle.as_ref()).unwrap_or(&findings.delay);
+            let reason = format!("{}. {}", describe(overdue.at(now)), cause.reason);
             return Finding { reason, ..cause.clone() };
         }
-        if let Some(cut) = findings.cut.as_ref().filter(|_| self.is_cut) {
+        if let Some(no_loop) = findings.no_loop.as_ref().filter(|_| self.is_broken) {
             self.has_been_blocked = true;
-            return cut.clone();
+            return no_loop.clone();
         }
-        if let Some(open) = self.waits.first() {
+        if let Some(open) = self.open_shortages.first() {
             let reason = format!("{}; a correction is due", describe(open.at(now)));
             return Finding::new(RingCause::Correcting, reason);
         }
 
         self.has_been_blocked = false;
-        findings.at_rest.clone()
+        findings.without_shortage.clone()
     }
 
-    fn update_waits(&mut self, findings: &Findings, now: Instant) {
+    fn update_shortages(&mut self, findings: &Findings, now: Instant) {
         let Findings { epoch, last_cycle_ms, ref balances, .. } = *findings;
         let grace = findings.grace();
         let allowed_wait = if findings.obstacle.is_some() { grace } else { epoch + grace };
-        let mut earlier = std::mem::take(&mut self.waits);
+        let mut earlier = std::mem::take(&mut self.open_shortages);
 
         for &shortage in &balances.shortages {
             let Shortage { ends, percent, age } = shortage;
-            let has_stalled = |wait: &Wait| {
-                wait.last_cycle_ms == last_cycle_ms
-                    || percent < wait.lowest_percent + PROGRESS_POINTS
+            let has_stalled = |open: &OpenShortage| {
+                open.last_cycle_ms == last_cycle_ms
+                    || percent < open.lowest_percent + PROGRESS_POINTS
             };
-            let known = earlier.iter().position(|wait| wait.shortage.ends == ends);
-            let mut wait =
-                known.map(|index| earlier.remove(index)).filter(has_stalled).unwrap_or(Wait {
+            let known = earlier.iter().position(|open| open.shortage.ends == ends);
+            let mut open = known.map(|index| earlier.remove(index)).filter(has_stalled).unwrap_or(
+                OpenShortage {
                     shortage,
                     seen_at: now,
                     since: now,
                     lowest_percent: percent,
                     last_cycle_ms,
-                    is_late: false,
-                });
+                    is_overdue: false,
+                },
+            );
 
-            // Customers may have ended it since the figure that began the wait.
-            let waited = now.duration_since(wait.since);
+            // Customers may have ended the shortage, so a later balance must confirm it.
+            let waited = now.duration_since(open.since);
             let is_confirmed = waited >= age.unwrap_or_default() + grace / 2;
-            wait.is_late |=
+            open.is_overdue |=
                 waited >= allowed_wait && is_confirmed && findings.is_current(&shortage);
-            wait.lowest_percent = wait.lowest_percent.min(percent);
-            self.waits.push(Wait { shortage, seen_at: now, ..wait });
+            open.lowest_percent = open.lowest_percent.min(percent);
+            self.open_shortages.push(OpenShortage { shortage, seen_at: now, ..open });
         }
 
-        let is_relieved = earlier.iter().any(|wait| wait.is_late && wait.shortage.age.is_none());
-        self.waits.extend(earlier.into_iter().filter(|wait| {
-            let Shortage { ends, age, .. } = wait.at(now);
+        let is_relieved = earlier.iter().any(|open| open.is_overdue && open.shortage.age.is_none());
+        self.open_shortages.extend(earlier.into_iter().filter(|open| {
+            let Shortage { ends, age, .. } = open.at(now);
             age.is_some_and(|age| !balances.accounts_for(ends, age))
         }));
 
-        // A payment around the ring ends our own shortage, and the others' figures do not show it.
-        for wait in self.waits.iter_mut().filter(|wait| is_relieved && wait.shortage.age.is_some())
+        // If our own shortage has ended, a payment around the ring may have ended the others too,
+        // which their last published balances cannot show yet.
+        for open in
+            self.open_shortages.iter_mut().filter(|open| is_relieved && open.shortage.age.is_some())
         {
-            wait.restart(now);
+            open.restart(now);
         }
     }
 
     /// Whether the ring is blocked only by shortages that do not concern `node`.
-    pub(super) fn spares(&self, node: NodeKey) -> bool {
-        let mut late = self.waits.iter().filter(|wait| wait.is_late).peekable();
-        !self.is_cut
-            && late.peek().is_some()
-            && late.all(|wait| !wait.shortage.ends.contains(&node))
+    pub(super) fn is_blocked_only_for_others(&self, node: NodeKey) -> bool {
+        let mut overdue = self.open_shortages.iter().filter(|open| open.is_overdue).peekable();
+        !self.is_broken
+            && overdue.peek().is_some()
+            && overdue.all(|open| !open.shortage.ends.contains(&node))
     }
 }
 
@@ -226,7 +237,7 @@ mod tests {
         Findings {
             balances: RingBalances { shortages, ..RingBalances::default() },
             delay: Finding::new(NoCycle, ""),
-            at_rest: Finding::new(Balanced, ""),
+            without_shortage: Finding::new(Balanced, ""),
             epoch: Duration::from_secs(600),
             ..Findings::default()
         }
@@ -235,9 +246,9 @@ mod tests {
     /// The verdict at each of these seconds.
     fn causes<const N: usize>(moments: [(u64, &Findings); N]) -> [RingCause; N] {
         let start = Instant::now();
-        let mut judge = Judge::default();
+        let mut tracker = VerdictTracker::default();
         moments.map(|(at_s, ring)| {
-            judge.verdict(ring, |_| String::new(), start + Duration::from_secs(at_s)).cause
+            tracker.verdict(ring, |_| String::new(), start + Duration::from_secs(at_s)).cause
         })
     }
 
@@ -293,11 +304,17 @@ mod tests {
     #[test]
     fn the_time_of_a_roll_call_counts_towards_the_90_seconds() {
         let silent = Finding { age: Duration::from_secs(40), ..Finding::new(Offline, "") };
-        let cut = Findings { cut: Some(silent), ..ring(None) };
-        assert_eq!(causes([(40, &cut), (89, &cut), (90, &cut)]), [Balanced, Balanced, Offline]);
+        let no_loop = Findings { no_loop: Some(silent), ..ring(None) };
+        assert_eq!(
+            causes([(40, &no_loop), (89, &no_loop), (90, &no_loop)]),
+            [Balanced, Balanced, Offline]
+        );
 
-        let absent = Findings { cut: Some(Finding::new(Offline, "")), ..ring(None) };
-        assert_eq!(causes([(30, &absent), (40, &cut), (90, &cut)]), [Balanced, Balanced, Offline]);
+        let absent = Findings { no_loop: Some(Finding::new(Offline, "")), ..ring(None) };
+        assert_eq!(
+            causes([(30, &absent), (40, &no_loop), (90, &no_loop)]),
+            [Balanced, Balanced, Offline]
+        );
     }
 
     #[test]
@@ -309,7 +326,7 @@ mod tests {
         );
 
         let short = ring(Some(10));
-        let paused = Findings { halt: Some(Finding::new(Paused, "")), ..short.clone() };
+        let paused = Findings { immediate_block: Some(Finding::new(Paused, "")), ..short.clone() };
         assert_eq!(
             causes([(0, &short), (10, &paused), (900, &short)]),
             [Correcting, Paused, Correcting]

@@ -1,7 +1,8 @@
-//! The nodes that may borrow free of charge under the goal `balance`.
+//! Keeps the set of trusted nodes, which may borrow free of charge under the goal `balance`.
 //!
-//! Only the operator adds to them: by a list, by choosing the goal without any list, which confirms
-//! the present members, or by naming one. Nothing that a group sends does.
+//! Only the operator can add a node: by putting it on a ring's list, by naming it in a command, or
+//! by choosing the goal while there is no list, which trusts the present members. No message from a
+//! group adds one.
 
 mod rules;
 
@@ -34,7 +35,7 @@ pub(crate) struct TrustChange {
     pub(crate) now: BTreeSet<NodeKey>,
 }
 
-/// The stored keys.
+/// The trusted and revoked nodes, in memory and in the data directory.
 pub(crate) struct TrustStore {
     directory: DataDir,
     feed: Feed,
@@ -48,12 +49,12 @@ impl TrustStore {
             let path = directory.trusted_file();
             let text = format!("No member is trusted: cannot read {}: {error}", path.display());
             report(&feed, "group_problem", text);
-            // The file may have had revocations.
+            // The lost file may have revoked any listed node, so all of them count as revoked.
             Trusted { revoked: listed(), ..Trusted::default() }
         });
 
         if trusted.reported.is_none() {
-            // An upgrade changes no trust.
+            // The file is new or from an earlier release, so there is no change to report.
             trusted.all_listed = trusted.first_group.listed.clone();
             trusted.reported = Some(trusted.nodes());
         }
@@ -80,12 +81,11 @@ impl TrustStore {
         let trusted = self.trusted();
         let stored = trusted.group(group.view.id);
         let standing = |node: NodeKey| {
-            let key = node;
-            let is_confirmed = stored.is_some_and(|stored| stored.members.contains(&key));
-            if is_confirmed || (group.list.contains(node) && trusted.follows_list(key)) {
+            let is_confirmed = stored.is_some_and(|stored| stored.members.contains(&node));
+            if is_confirmed || (group.list.contains(node) && trusted.follows_list(node)) {
                 Some((node, Standing::Trusted))
             } else {
-                trusted.revoked.contains(&key).then_some((node, Standing::Revoked))
+                trusted.revoked.contains(&node).then_some((node, Standing::Revoked))
             }
         };
 

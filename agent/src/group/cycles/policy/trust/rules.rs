@@ -1,4 +1,7 @@
-//! The changes of the stored trust (M4).
+//! The rules by which the stored trust changes with the goal, the lists and the rosters (M4).
+//!
+//! A member is trusted either because a list has it, or because the operator has *confirmed* it. A
+//! revocation overrides both.
 
 use crate::group::link::MemberView;
 use crate::store::{GroupTrust, Trusted};
@@ -8,10 +11,10 @@ use debal_protocol::cycles::GroupId;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The occasion on which the agent finds a goal.
+/// The moment at which the agent reads the goal from its configuration.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
-    /// A missing variable or another file can change the goal without the operator's intent.
+    /// At a start, the goal can differ by accident, as when a variable is missing.
     Start,
     Reload,
 }
@@ -136,8 +139,8 @@ impl Trusted {
         self.revoked.insert(key);
     }
 
-    /// Whether a change to `goal` confirms the present members. A lost file is no change, and
-    /// neither is a start that only brings back an earlier choice.
+    /// Whether changing the goal to `goal` confirms the present members. It does not if the earlier
+    /// goal is unknown, or if a start merely returns to `balance`.
     pub(super) fn is_confirmed_by(&self, goal: Goal, occasion: Occasion) -> bool {
         goal == Goal::Balance
             && self.all_listed.is_empty()

@@ -177,7 +177,8 @@ export function show({ group, groups, cycles, read_only, todo }, { rebates, plan
   put(part(".who"), states[group?.state]?.() ?? "");
   showProblems(group);
   byId("group-certificate").hidden = !group?.leader;
-  put(part(".state"), group && !isWaiting && cycles?.summary ? capitalized(cycles.summary) : "");
+  const summary = group && !isWaiting && cycles?.summary ? capitalized(cycles.summary) : "";
+  keep(part(".state"), summary ? withCode(summary) : [], summary);
   put(byId("plan").querySelector(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
   const votes = !read_only && members.some(member => member.me && member.role === "voter");
   showMembers(group, votes);

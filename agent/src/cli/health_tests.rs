@@ -45,7 +45,7 @@ async fn a_pass_that_hangs_shows_everywhere_and_a_pause_is_still_stored() {
     assert_eq!(operator.run("status --check"), ExitCode::FAILURE);
     assert!(daemon.request_rebalance().await.unwrap_err().to_string().contains("overdue"));
 
-    // The same while the manager hangs with the budget's lock.
+    // The commands also respond while the manager hangs with the budget's lock.
     daemon.api().manager.approvals().book(|_| {
         assert_eq!(operator.run("status"), ExitCode::FAILURE);
         assert_eq!(operator.run("pause"), ExitCode::SUCCESS);

@@ -127,7 +127,7 @@ impl DataDir {
         Self(state.join("books").join(manual::node_name(key)))
     }
 
-    /// The file in which releases before 4d07068 queued fee changes.
+    /// The file in which early releases queued fee changes.
     pub(crate) fn old_fee_approvals(&self) -> PathBuf {
         self.0.join("fee-approvals.json")
     }

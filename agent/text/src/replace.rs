@@ -10,7 +10,7 @@ use std::path::Path;
 /// the new, and the new content is on disk when this returns.
 ///
 /// # Errors
-/// The operating system's.
+/// The file cannot be created, written or renamed.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = AtomicWriteFile::options().preserve_mode(false).mode(0o600).open(path)?;
     file.write_all(bytes)?;

@@ -13,7 +13,7 @@
 //! use std::sync::Arc;
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! // An agent in another process; inside one, its own type is the source.
+//! // This source reaches an agent in another process, through its control socket.
 //! let source = Arc::new(ControlClient::new("debal-data/control.sock"));
 //! let web = Web::open(Setup::default(), source).await?;
 //! println!("open {}", web.door().link(None)?);

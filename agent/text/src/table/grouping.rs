@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 const MARKS: [char; 2] = [',', '.'];
 
-/// How the numbers with only one reading use a mark.
+/// How a table's unambiguous numbers use a comma or a point.
 #[derive(Clone, Copy, Debug, Default)]
 struct MarkUsage {
     separates_groups: bool,

@@ -101,7 +101,7 @@ impl<'a> Header<'a> {
         }
 
         match self.usages[column] {
-            // An order number or a colour.
+            // A `#` can also begin an order number or a colour.
             Usage::Unused => true,
             Usage::Name => is_one_word,
             // A spreadsheet shows this for a number that is wider than its column.

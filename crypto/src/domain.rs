@@ -1,15 +1,14 @@
 //! Every domain-separation label of the project, in one table.
 //!
 //! A label must never be written anywhere else, reused for a second purpose, or be a prefix of
-//! another one: two statements about different things must never share signed bytes.
+//! another one: two statements about different things must never share signed bytes. Protocol
+//! version 1 has also used `debal/1/vrf-binding;` and `debal/1/vrf-seed;`.
 
 /// The purpose of a hash or a signature. The label is hashed first, with its length in front.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Domain {
     /// Signature over a message envelope.
     Envelope,
-    /// Signature that binds a VRF key to an identity.
-    Binding,
     /// Digest of a roster.
     RosterDigest,
     /// Identifier of a cycle of a plan.
@@ -18,15 +17,13 @@ pub enum Domain {
     VrfInput,
     /// VRF output expanded for ranking claims.
     VrfRank,
-    /// VRF output expanded for the seed chain.
-    VrfSeed,
     /// Nonce derivation of VRF proofs.
     VrfNonce,
     /// Derivation of the ed25519 identity key from the seed file.
     DeriveIdentity,
     /// Derivation of the schnorrkel VRF key from the seed file.
     DeriveVrf,
-    /// Derivation of transfer secrets from the seed file.
+    /// Derivation of further secrets from the seed file.
     DeriveSecret,
     /// Digest of a message for duplicate detection.
     MessageDigest,
@@ -36,14 +33,12 @@ pub enum Domain {
 
 impl Domain {
     /// All domains, for the test that keeps labels unique and prefix-free.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 11] = [
         Self::Envelope,
-        Self::Binding,
         Self::RosterDigest,
         Self::CycleId,
         Self::VrfInput,
         Self::VrfRank,
-        Self::VrfSeed,
         Self::VrfNonce,
         Self::DeriveIdentity,
         Self::DeriveVrf,
@@ -57,12 +52,10 @@ impl Domain {
     pub const fn label(self) -> &'static str {
         match self {
             Self::Envelope => "debal/1/envelope;",
-            Self::Binding => "debal/1/vrf-binding;",
             Self::RosterDigest => "debal/1/roster-digest;",
             Self::CycleId => "debal/1/cycle-id;",
             Self::VrfInput => "debal/1/vrf-input;",
             Self::VrfRank => "debal/1/vrf-rank;",
-            Self::VrfSeed => "debal/1/vrf-seed;",
             Self::VrfNonce => "debal/1/vrf-nonce;",
             Self::DeriveIdentity => "debal/1/derive-identity;",
             Self::DeriveVrf => "debal/1/derive-vrf;",

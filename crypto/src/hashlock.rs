@@ -1,7 +1,6 @@
-//! Secrets and the SHA-256 locks they open (the lock of a Lightning HTLC).
+//! Preimages, and the SHA-256 payment hashes that lock Lightning HTLCs.
 //!
-//! A secret must never be printed: its `Debug` shows nothing. It travels only inside claim and
-//! settle messages and the journal.
+//! A preimage must never be printed, so its `Debug` shows nothing.
 
 use crate::bytes::{HexError, decode_hex, encode_hex, public_bytes};
 use serde::{Deserialize, Serialize};

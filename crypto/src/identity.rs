@@ -1,4 +1,4 @@
-//! A member's identity: one seed, two keys derived from it, and the record that binds them.
+//! A member's identity: one seed, and the signing key and VRF key that are derived from it.
 //!
 //! The secret keys stay in this module, with one exception: the network gets the ed25519 seed once,
 //! at its start, to build its transport key.
@@ -7,10 +7,9 @@ use crate::bytes::{NodeId, VrfKey};
 use crate::digest::Digest;
 use crate::domain::Domain;
 use crate::hashlock::Secret;
-use crate::signature::{self, Signature, SignatureError};
+use crate::signature::{self, Signature};
 use crate::vrf::{VrfError, VrfOutput, VrfPreout, VrfProof, VrfSecret};
 use ed25519_dalek::SigningKey;
-use serde::{Deserialize, Serialize};
 use std::fmt;
 use zeroize::Zeroizing;
 
@@ -28,36 +27,8 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// The record that binds a VRF key to an identity; signed by the identity.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Binding {
-    /// The identity that signs.
-    pub node: NodeId,
-    /// The VRF key it will use in elections.
-    pub vrf: VrfKey,
-    /// The identity's signature over the VRF key and the network.
-    pub signature: Signature,
-}
 
-impl Binding {
-    /// Checks that the identity signed this VRF key for `network`.
-    ///
-    /// # Errors
-    /// [`SignatureError`] of the underlying check.
-    pub fn verify(&self, network: &Digest) -> Result<(), SignatureError> {
-        signature::verify(&self.node, Domain::Binding, &self.signed_bytes(network), &self.signature)
-    }
 
-    /// The bytes the identity signs under [`Domain::Binding`], for suites with their own curves.
-    #[must_use]
-    pub fn signed_bytes(&self, network: &Digest) -> Vec<u8> {
-        binding_bytes(&self.vrf, network)
-    }
-}
-
-fn binding_bytes(vrf: &VrfKey, network: &Digest) -> Vec<u8> {
-    [vrf.0, network.0].concat()
-}
 
 impl Identity {
     /// Derives both keys from the 32 bytes of a seed file, each under its own label (R1 of the
@@ -85,14 +56,6 @@ impl Identity {
         self.vrf.public()
     }
 
-    /// The binding record for `network`.
-    #[must_use]
-    pub fn binding(&self, network: &Digest) -> Binding {
-        let vrf = self.vrf_key();
-        let bytes = binding_bytes(&vrf, network);
-        let signature = signature::sign(&self.signing, Domain::Binding, &bytes);
-        Binding { node: self.node, vrf, signature }
-    }
 
     /// Signs `(domain, bytes)`.
     #[must_use]
@@ -107,8 +70,7 @@ impl Identity {
         self.vrf.prove(input, context, &self.secrets)
     }
 
-    /// The transfer secret for `label`: derived, so that a restarted opener finds it again, and
-    /// unpredictable to everyone without the seed.
+    /// A secret for `label` that is the same after a restart, and unpredictable without the seed.
     #[must_use]
     pub fn transfer_secret(&self, label: &Digest) -> Secret {
         Secret::new(Digest::of(Domain::DeriveSecret, &[&*self.secrets, &label.0]).0)
@@ -125,16 +87,8 @@ impl Identity {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use crate::signature::SignatureError;
 
-    #[test]
-    fn a_binding_verifies_for_its_network_only() {
-        let identity = Identity::from_seed(&[5; 32]).unwrap();
-        let network = Digest::of(Domain::RosterDigest, &[b"a"]);
-        let other = Digest::of(Domain::RosterDigest, &[b"b"]);
-        let binding = identity.binding(&network);
-        assert_eq!(binding.verify(&network), Ok(()));
-        assert_eq!(binding.verify(&other), Err(SignatureError::Mismatch));
-    }
 
     #[test]
     fn a_signature_of_one_domain_does_not_verify_in_another() {

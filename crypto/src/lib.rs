@@ -18,10 +18,10 @@ pub mod suite;
 pub mod vrf;
 
 pub use bytes::{HexError, NodeId, VrfKey};
-pub use digest::{Digest, Hasher};
+pub use digest::Digest;
 pub use domain::Domain;
 pub use hashlock::{LockHash, Secret};
-pub use identity::{Binding, Identity};
+pub use identity::Identity;
 pub use seed_file::{SeedFile, SeedFileError};
 pub use signature::{Signature, SignatureError};
 pub use suite::{RealSuite, Suite};

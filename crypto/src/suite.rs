@@ -6,7 +6,6 @@
 use crate::bytes::{NodeId, VrfKey};
 use crate::digest::Digest;
 use crate::domain::Domain;
-use crate::hashlock::Secret;
 use crate::identity::Identity;
 use crate::signature::{self, Signature, SignatureError};
 use crate::vrf::{self, VrfError, VrfOutput, VrfPreout, VrfProof};
@@ -44,8 +43,6 @@ pub trait Suite: Send + Sync {
         preout: &VrfPreout,
         proof: &VrfProof,
     ) -> Result<VrfOutput, VrfError>;
-    /// The transfer secret this member draws for `label`.
-    fn transfer_secret(&self, label: &Digest) -> Secret;
 }
 
 /// Real curves: ed25519 and schnorrkel.
@@ -97,8 +94,5 @@ impl Suite for RealSuite {
         proof: &VrfProof,
     ) -> Result<VrfOutput, VrfError> {
         vrf::verify(key, input, context, preout, proof)
-    }
-    fn transfer_secret(&self, label: &Digest) -> Secret {
-        self.0.transfer_secret(label)
     }
 }

@@ -54,13 +54,11 @@ impl VrfProof {
     }
 }
 
-/// The output of a verified claim: one expansion ranks claims, the other feeds the seed chain.
+/// The output of a verified claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VrfOutput {
     /// Uniform bytes that rank the claim in its epoch.
     pub rank: [u8; 32],
-    /// Uniform bytes that enter the seed two epochs later.
-    pub seed: [u8; 32],
 }
 
 /// Why a VRF claim was refused.
@@ -161,7 +159,6 @@ fn extra_transcript(context: &Digest) -> merlin::Transcript {
 fn expand(in_out: &VRFInOut) -> VrfOutput {
     VrfOutput {
         rank: in_out.make_bytes(Domain::VrfRank.label().as_bytes()),
-        seed: in_out.make_bytes(Domain::VrfSeed.label().as_bytes()),
     }
 }
 
@@ -211,7 +208,6 @@ mod tests {
         let secret = VrfSecret::from_seed(&[1; 32]).unwrap();
         let (preout, proof, output) = secret.prove(&input, &context, &[9; 32]);
         assert_eq!(verify(&secret.public(), &input, &context, &preout, &proof), Ok(output));
-        assert_ne!(output.rank, output.seed);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A member can sign anything, so the code behind the signature checks must be reached too.
 
 use debal_crypto::{
-    Digest, Domain, Identity, NodeId, RealSuite, Secret, Signature, SignatureError, Suite,
+    Digest, Domain, Identity, NodeId, RealSuite, Signature, SignatureError, Suite,
     VrfError, VrfKey, VrfOutput, VrfPreout, VrfProof,
 };
 use debal_protocol::group::{Charter, Crypto, Effect, Group, Invitation, Profile};
@@ -46,10 +46,6 @@ impl Suite for TrustingSuite {
         proof: &VrfProof,
     ) -> Result<VrfOutput, VrfError> {
         self.0.vrf_verify(key, input, context, preout, proof)
-    }
-
-    fn transfer_secret(&self, label: &Digest) -> Secret {
-        self.0.transfer_secret(label)
     }
 }
 

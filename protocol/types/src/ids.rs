@@ -1,4 +1,4 @@
-//! Channel ids and epoch numbers.
+//! Short channel ids.
 //!
 //! A channel id is always printed as `800000x4x0`. It is parsed from that form, from `800000:4:0`,
 //! and from lnd's decimal number.
@@ -103,26 +103,6 @@ impl FromStr for ChannelId {
             [hash, _] if hash.len() == 64 => Err(ChannelIdError::Outpoint(text.to_owned())),
             _ => Err(malformed()),
         }
-    }
-}
-
-/// The number of an epoch, counted from the group's founding.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-pub struct Epoch(pub u64);
-
-impl Epoch {
-    /// The epoch `count` later.
-    #[must_use]
-    pub const fn plus(self, count: u64) -> Self {
-        Self(self.0.saturating_add(count))
-    }
-}
-
-impl fmt::Display for Epoch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

@@ -51,6 +51,6 @@ mod tests {
         assert_eq!(b.verify(&a.node(), Domain::Envelope, b"x", &signature), Ok(()));
         let wrong = Err(SignatureError::Mismatch);
         assert_eq!(b.verify(&b.node(), Domain::Envelope, b"x", &signature), wrong);
-        assert_eq!(b.verify(&a.node(), Domain::Binding, b"x", &signature), wrong);
+        assert_eq!(b.verify(&a.node(), Domain::LightningKey, b"x", &signature), wrong);
     }
 }

@@ -1,7 +1,7 @@
 //! Real keys, where the members of one test verify each valid signature only once between them.
 
 use debal_crypto::{
-    Digest, Domain, NodeId, RealSuite, Secret, Signature, SignatureError, Suite, VrfError, VrfKey,
+    Digest, Domain, NodeId, RealSuite, Signature, SignatureError, Suite, VrfError, VrfKey,
     VrfOutput, VrfPreout, VrfProof,
 };
 use std::cell::RefCell;
@@ -64,9 +64,5 @@ impl Suite for CachingSuite {
         proof: &VrfProof,
     ) -> Result<VrfOutput, VrfError> {
         self.0.vrf_verify(key, input, context, preout, proof)
-    }
-
-    fn transfer_secret(&self, label: &Digest) -> Secret {
-        self.0.transfer_secret(label)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{hash32, hash64};
 use debal_crypto::{
-    Digest, Domain, NodeId, Secret, Signature, SignatureError, Suite, VrfError, VrfKey, VrfOutput,
+    Digest, Domain, NodeId, Signature, SignatureError, Suite, VrfError, VrfKey, VrfOutput,
     VrfPreout, VrfProof,
 };
 
@@ -41,7 +41,7 @@ impl Suite for FastSuite {
         let key = self.vrf_key();
         let preout = hash32(2, &[&key.0, &input.0]);
         let proof = hash64(3, &[&key.0, &input.0, &context.0]);
-        let output = VrfOutput { rank: hash32(4, &[&preout]), seed: hash32(5, &[&preout]) };
+        let output = VrfOutput { rank: hash32(4, &[&preout]) };
         (VrfPreout(preout), VrfProof::from_bytes(&proof), output)
     }
 
@@ -57,9 +57,5 @@ impl Suite for FastSuite {
             Self { node: NodeId(key.0) }.vrf_prove(input, context);
         let is_valid = expected_preout == *preout && expected_proof == *proof;
         if is_valid { Ok(output) } else { Err(VrfError::Mismatch) }
-    }
-
-    fn transfer_secret(&self, label: &Digest) -> Secret {
-        Secret::new(hash32(6, &[&self.node.0, &label.0]))
     }
 }

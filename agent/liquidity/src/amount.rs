@@ -1,4 +1,4 @@
-//! Amounts and rates: saturating arithmetic, and their text.
+//! Saturating arithmetic on amounts and rates, and their formatting for the operator.
 
 /// 100 %, in parts per million.
 pub(crate) const WHOLE_PPM: u64 = 1_000_000;
@@ -10,12 +10,12 @@ pub(crate) fn scale(amount: u64, numerator: u64, denominator: u64) -> u64 {
 }
 
 /// `ppm` parts per million of `amount`, rounded down.
-pub(crate) fn part(amount: u64, ppm: impl Into<u64>) -> u64 {
+pub fn part(amount: u64, ppm: impl Into<u64>) -> u64 {
     scale(amount, ppm.into(), WHOLE_PPM)
 }
 
 /// `msat` as a rate on `sat`, rounded down.
-pub(crate) fn rate_ppm(msat: u64, sat: u64) -> u64 {
+pub fn rate_ppm(msat: u64, sat: u64) -> u64 {
     scale(msat, 1_000, sat.max(1))
 }
 

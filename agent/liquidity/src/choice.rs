@@ -67,8 +67,7 @@ fn appraise(
     let amount_sat = quote.amount_sat;
     let pair = (quote.source_id(), need.channel);
     // A declined price for cycles does not stop the free ones.
-    let free_cycle = method == Method::Cycle && quote.max_cost_msat == 0;
-    if !free_cycle && book.cooldown_left_s(method, pair, policy.cooldown_s, now_s) > 0 {
+    if !quote.is_free_cycle() && book.cooldown_left_s(method, pair, policy.cooldown_s, now_s) > 0 {
         return Err(Reason::Cooldown(method));
     }
     let value_msat =

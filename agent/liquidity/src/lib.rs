@@ -38,16 +38,13 @@ mod trigger;
 #[cfg(test)]
 mod tests;
 
-pub use amount::hex;
-pub use amount::{fee_text, thousands};
+pub use amount::{fee_text, hex, part, rate_ppm, thousands};
 pub use book::{FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation, Spending};
 pub use budget::{Budget, Limit, Remaining, Spent};
 pub use choice::choose;
 pub use goal::{GoalEffects, GoalScope};
-pub use need::TargetSetting;
-pub use need::{ChannelState, Deficit, Need, Origin};
-pub use policy::Goal;
-pub use policy::{Mode, Policy};
+pub use need::{ChannelState, Deficit, Need, Origin, TargetSetting};
+pub use policy::{Goal, Mode, Policy};
 pub use quote::{Method, Proposal, Quote, Source};
 pub use reason::Reason;
 pub use request::{Request, Thresholds};

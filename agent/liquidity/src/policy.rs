@@ -4,7 +4,7 @@ use crate::budget::Budget;
 use crate::capacity::{ByDirection, Role};
 use crate::goal::GoalScope;
 use crate::payback::PaybackLimits;
-use crate::quote::{Method, Quote};
+use crate::quote::Quote;
 use crate::request::Thresholds;
 use crate::settings::Settings;
 use debal_types::NodeKey;
@@ -126,8 +126,7 @@ impl Policy {
     /// Whether a quote must be approved before it is executed.
     #[must_use]
     pub fn needs_approval(&self, quote: &Quote) -> bool {
-        let free_cycle = quote.method == Method::Cycle && quote.max_cost_msat == 0;
-        self.mode == Mode::Suggest && !free_cycle
+        self.mode == Mode::Suggest && !quote.is_free_cycle()
     }
 
     /// The smallest amount that is worth a payment.

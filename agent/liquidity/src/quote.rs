@@ -99,8 +99,14 @@ impl Quote {
         self.max_cost_msat.saturating_mul(1_000).div_ceil(self.amount_sat.max(1))
     }
 
-    pub(crate) fn loss_msat(&self) -> u64 {
+    /// The fee income that the source channel is expected to lose.
+    pub fn loss_msat(&self) -> u64 {
         self.source.as_ref().map_or(0, |source| source.loss_msat)
+    }
+
+    /// Whether this is a group cycle that costs the node nothing.
+    pub(crate) fn is_free_cycle(&self) -> bool {
+        self.method == Method::Cycle && self.max_cost_msat == 0
     }
 
     /// The expected value less cost, if success is worth `value_msat`.
@@ -216,7 +222,6 @@ impl Proposal {
     /// Whether both use the same method between the same channels.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
-        let key = |it: &Self| (it.quote.method, it.quote.source_id(), it.need.channel);
-        key(self) == key(other)
+        self.quote.method == other.quote.method && self.quote.source_id() == other.quote.source_id() && self.need.channel == other.need.channel
     }
 }

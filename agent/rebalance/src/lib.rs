@@ -26,7 +26,7 @@ pub mod search;
 
 pub use engine::stop::Stop;
 pub use search::options::Options;
-pub use search::quoter::{Quoter, RoutingHistory};
+pub use search::quoter::RoutingHistory;
 pub use search::request::Request;
 
 pub use command::{cli, output, ring, suggest};

@@ -82,13 +82,13 @@ impl Spending {
     /// Takes all routing fees of rebates that the cycle journal lists, and books the new ones.
     /// `trusted` are those among them whose creditors the operator trusts.
     pub fn mirror_rebate_fees(&mut self, fees: Vec<RebateFee>, trusted: &[RebateFee], now_s: u64) {
-        self.payback.mirror_rebate_fees(fees, trusted, now_s);
+        self.payback.rebates.mirror(fees, trusted, now_s);
     }
 
     /// Whether routing rebates to trusted members has cost more than its limit in 30 days.
     #[must_use]
     pub fn exceeds_rebate_fees(&self, policy: &Policy, now_s: u64) -> bool {
-        policy.lends() && self.payback.trusted_rebate_fees_msat(now_s) > policy.rebate_fees_msat
+        policy.lends() && self.payback.rebates.trusted_msat(now_s) > policy.rebate_fees_msat
     }
 
     /// Takes all cycles that the cycle journal lists, and books those that have newly committed.

@@ -4,7 +4,7 @@
 use super::rebates::RebateCosts;
 use super::trial::{READING_SKEW_S, Trial};
 use super::{Account, Activity, Bought, CyclePurchase, DAY_S, INCOME_DAYS, Level, MarkedPayment};
-use super::{Outflow, PaybackLimits, RebateFee, TRIAL_S};
+use super::{Outflow, PaybackLimits, TRIAL_S};
 use crate::budget::Spent;
 use crate::need::Origin;
 use crate::record_time::{RecordTime, is_future};
@@ -92,7 +92,7 @@ pub(crate) struct Ledger {
     purchase_ids: BTreeMap<String, u64>,
     /// When the newest purchase began whose id is no longer kept.
     forgotten_until_s: u64,
-    rebates: RebateCosts,
+    pub(crate) rebates: RebateCosts,
     /// The fees that have recovered costs, by Unix day.
     recovered: Vec<DayTotal>,
     cycles: BTreeMap<String, BookedCycle>,
@@ -257,18 +257,7 @@ impl Ledger {
         }
     }
 
-    pub(crate) fn mirror_rebate_fees(
-        &mut self,
-        listed: Vec<RebateFee>,
-        trusted: &[RebateFee],
-        now_s: u64,
-    ) {
-        self.rebates.mirror(listed, trusted, now_s);
-    }
 
-    pub(crate) fn trusted_rebate_fees_msat(&self, now_s: u64) -> u64 {
-        self.rebates.trusted_msat(now_s)
-    }
 
     fn note_recovered(&mut self, msat: u64, now_s: u64) {
         let day = now_s / DAY_S;

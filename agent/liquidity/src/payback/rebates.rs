@@ -40,7 +40,7 @@ fn current_msat(days: &[DailyCost], period_s: u64, now_s: u64) -> u64 {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct RebateCosts {
+pub(crate) struct RebateCosts {
     /// The journal's fees when it was last read.
     booked: Vec<RebateFee>,
     /// Oldest first.
@@ -57,7 +57,7 @@ impl RebateCosts {
 
     /// Books the fees that are new in the journal's list. `trusted` are those among them whose
     /// creditors are trusted now.
-    pub(super) fn mirror(&mut self, mut listed: Vec<RebateFee>, trusted: &[RebateFee], now_s: u64) {
+    pub(crate) fn mirror(&mut self, mut listed: Vec<RebateFee>, trusted: &[RebateFee], now_s: u64) {
         listed.retain(|fee| fee.msat > 0);
         if listed == self.booked {
             return;
@@ -95,7 +95,7 @@ impl RebateCosts {
         current_msat(&self.days, TRIAL_S, now_s)
     }
 
-    pub(super) fn trusted_msat(&self, now_s: u64) -> u64 {
+    pub(crate) fn trusted_msat(&self, now_s: u64) -> u64 {
         current_msat(&self.trusted_days, TRUSTED_S, now_s)
     }
 }

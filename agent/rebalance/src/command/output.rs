@@ -2,6 +2,7 @@
 //!
 //! Every figure is shown with its unit.
 
+use debal_liquidity::thousands;
 use crate::search::report::{FinalBalance, FinalReport, Payment, Report, Row, SplicingChannel};
 use debal_text::visible;
 
@@ -27,11 +28,6 @@ fn fitted(name: &str, mut columns: usize) -> String {
     text + &" ".repeat(columns)
 }
 
-/// A number with separators between thousands.
-#[must_use]
-pub fn thousands(number: u64) -> String {
-    debal_liquidity::thousands(number)
-}
 
 /// Formats a payment's amount, fee rate, route and outcome.
 #[must_use]

@@ -37,7 +37,7 @@ impl Suggestion {
     /// Returns the request for this payment alone, limited to its planned fee rate plus 1 ppm.
     #[must_use]
     pub fn ask(&self) -> NamedRequest {
-        let max_ppm = crate::search::report::ppm(self.fee_msat, self.sat).saturating_add(1);
+        let max_ppm = debal_liquidity::rate_ppm(self.fee_msat, self.sat).saturating_add(1);
         let from = vec![self.from.clone()];
         let to = vec![self.to.clone()];
         NamedRequest { from, to, avoid: Vec::new(), aim: Aim::Amount(self.sat), max_ppm }

@@ -7,8 +7,6 @@
 //!
 //! An unknown payment outcome is never treated as a failure.
 
-pub(crate) use debal_liquidity::hex;
-
 use crate::engine::ChannelId;
 use crate::engine::node::{
     Arrival, ChannelAliases, FailureReason, HopResult, Info, LocalChannel, OpenHtlc, Payment,
@@ -22,10 +20,11 @@ use crate::engine::splice::{limit_replaced, uncovered_hop};
 use crate::search::graph::{Edge, Policy};
 use async_trait::async_trait;
 use debal_lightning::cln::Timeouts;
-use debal_lightning::cln::payments::around::{CircularPayments, HalfEdge, Hop, SendPayState};
+use debal_lightning::cln::payments::circular::{CircularPayments, HalfEdge, Hop, SendPayState};
 use debal_lightning::cln::payments::{
     ChannelReading, ChannelUpdate, HeldState, Holder, Leg, Payments,
 };
+use debal_liquidity::hex;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -45,7 +44,7 @@ const HOLD_POLL_INTERVALS_MS: [u64; 5] = [50, 50, 100, 200, 400];
 /// Sends circular payments through a Core Lightning node.
 #[derive(Debug)]
 pub struct ClnPayer {
-    around: CircularPayments,
+    circular: CircularPayments,
     holds: Payments,
     /// The payment secret that the hold plugins require of each returning HTLC, by payment hash.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
@@ -58,7 +57,8 @@ pub struct ClnPayer {
     extra_blocks: AtomicU32,
 }
 
-pub(crate) fn bytes<const N: usize>(hex: &str) -> Option<[u8; N]> {
+/// Decodes exactly `N` bytes from hex.
+pub(crate) fn decode_hex<const N: usize>(hex: &str) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     for (index, byte) in bytes.iter_mut().enumerate() {
         *byte = u8::from_str_radix(hex.get(index * 2..index * 2 + 2)?, 16).ok()?;
@@ -131,10 +131,10 @@ impl ClnPayer {
     /// Creates a client for the node's RPC socket, without connecting yet.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
-        let around = CircularPayments::new(socket.clone(), Timeouts::default());
+        let circular = CircularPayments::new(socket.clone(), Timeouts::default());
         let holds = Payments::new(socket, Timeouts::default());
         Self {
-            around,
+            circular,
             holds,
             secrets: Mutex::default(),
             labels: Mutex::default(),
@@ -145,14 +145,14 @@ impl ClnPayer {
 
     /// Lists our channels, and caches the id to use for each as a route's last hop.
     async fn own_channels(&self) -> Result<Vec<ChannelReading>> {
-        let channels = self.around.read_channels().await?;
+        let channels = self.circular.read_channels().await?;
         let ids = channels.iter().map(|own| (own.channel.channel_id, own.last_hop.channel_id));
         *self.last_hops.lock().unwrap_or_else(PoisonError::into_inner) = ids.collect();
         Ok(channels)
     }
 
     async fn with_own_channels(&self, halves: &[HalfEdge]) -> Result<Vec<Edge>> {
-        let (info, own) = tokio::join!(self.around.get_info(), self.own_channels());
+        let (info, own) = tokio::join!(self.circular.get_info(), self.own_channels());
         let mut edges = edges(halves);
         // The graph has announced channels only.
         let info = info?;
@@ -207,7 +207,7 @@ impl ClnPayer {
 #[async_trait]
 impl Payer for ClnPayer {
     async fn info(&self) -> Result<Info> {
-        let info = self.around.get_info().await?;
+        let info = self.circular.get_info().await?;
         let key = info.node.parse().ok();
         let key =
             key.ok_or_else(|| PayerError::rejected("the node returned an invalid public key"))?;
@@ -215,7 +215,7 @@ impl Payer for ClnPayer {
     }
 
     async fn ready(&self) -> Result<()> {
-        let synced = || async { Ok(self.around.get_info().await?.synced_to_chain) };
+        let synced = || async { Ok(self.circular.get_info().await?.synced_to_chain) };
         crate::engine::chain_sync::wait(synced).await?;
         self.holds.holders().await.map_err(PayerError::NoHoldPlugins)
     }
@@ -258,7 +258,7 @@ impl Payer for ClnPayer {
 
     async fn hop_results(&self) -> Vec<HopResult> {
         let mut results = Vec::new();
-        for constraint in self.around.constraints().await.unwrap_or_default() {
+        for constraint in self.circular.constraints().await.unwrap_or_default() {
             let of = ResultOf::Channel { id: constraint.channel_id, back: constraint.back };
             if let Some(msat) = constraint.minimum_msat {
                 results.push(HopResult::passed(of, msat, constraint.at_s));
@@ -271,7 +271,7 @@ impl Payer for ClnPayer {
     }
 
     async fn graph(&self) -> Result<PublicGraph> {
-        let (halves, names) = tokio::join!(self.around.graph(), self.around.names());
+        let (halves, names) = tokio::join!(self.circular.graph(), self.circular.names());
         let edges = self.with_own_channels(&halves?).await?;
         let named = names?;
         let names = named.into_iter().filter_map(|(key, name)| Some((key.parse().ok()?, name)));
@@ -279,12 +279,12 @@ impl Payer for ClnPayer {
     }
 
     async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
-        let mut halves = self.around.halves_of_node(&self.around.get_info().await?.node).await?;
+        let mut halves = self.circular.halves_of_node(&self.circular.get_info().await?.node).await?;
         for node in nodes {
-            halves.extend(self.around.halves_of_node(&node.to_string()).await?);
+            halves.extend(self.circular.halves_of_node(&node.to_string()).await?);
         }
         for id in channels {
-            halves.extend(self.around.halves_of_channel(id.0).await?);
+            halves.extend(self.circular.halves_of_channel(id.0).await?);
         }
         self.with_own_channels(&halves).await.map(Some)
     }
@@ -327,7 +327,7 @@ impl Payer for ClnPayer {
         };
         let channels: Vec<u64> = request.channels.iter().map(|channel| channel.0).collect();
         let secret = self.holds.hold_on_any(&leg, &channels, &hex(&proposed)).await?;
-        let secret = secret.and_then(|secret| bytes(&secret)).ok_or(PayerError::DuplicateHash)?;
+        let secret = secret.and_then(|secret| decode_hex(&secret)).ok_or(PayerError::DuplicateHash)?;
 
         self.secrets.lock().unwrap_or_else(PoisonError::into_inner).insert(hash, secret);
         if let Some(label) = request.label {
@@ -363,7 +363,7 @@ impl Payer for ClnPayer {
         let label =
             self.labels.lock().unwrap_or_else(PoisonError::into_inner).remove(&payment.hash);
         let secret = hex(&payment.secret);
-        match self.around.send_labelled(&hops, &hash, &secret, label.as_deref()).await {
+        match self.circular.send_labelled(&hops, &hash, &secret, label.as_deref()).await {
             Ok(SendPayState::Failed { at, code }) => {
                 return Ok(classify_failure(at, &code, None, last));
             }
@@ -372,7 +372,7 @@ impl Payer for ClnPayer {
         }
         let mut missed = 0;
         while missed < STATUS_POLLS {
-            match self.around.course_with_update(&hash, WAIT_S).await {
+            match self.circular.course_with_update(&hash, WAIT_S).await {
                 Ok((SendPayState::Paid, _)) => return Ok(SendResult::Paid),
                 Ok((SendPayState::Failed { at, code }, update)) => {
                     return Ok(classify_failure(at, &code, update, last));
@@ -447,7 +447,7 @@ impl Payer for ClnPayer {
         }
         // The hold plugins no longer accept the returning HTLC, but the outgoing HTLC may still be
         // pending.
-        Ok(match self.around.course(&hex(&hash), 0).await? {
+        Ok(match self.circular.course(&hex(&hash), 0).await? {
             SendPayState::InFlight => PaymentStatus::Open,
             SendPayState::Paid => PaymentStatus::Paid,
             SendPayState::Failed { .. } | SendPayState::Unknown => PaymentStatus::Over,
@@ -455,6 +455,6 @@ impl Payer for ClnPayer {
     }
 
     async fn delete_failed(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
-        Ok(self.around.delete_failed(&hex(&hash)).await?)
+        Ok(self.circular.delete_failed(&hex(&hash)).await?)
     }
 }

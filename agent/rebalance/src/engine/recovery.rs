@@ -25,7 +25,7 @@ pub(crate) async fn recover(
 ) -> Result<usize, JournalError> {
     let mut ended = 0;
     for entry in journal.open_payments() {
-        let Some(hash) = super::cln::bytes(&entry.hash).map(PaymentHash) else { continue };
+        let Some(hash) = super::cln::decode_hex(&entry.hash).map(PaymentHash) else { continue };
         let is_stuck = journal.is_stuck(&entry);
         let queries = if is_stuck { STUCK_STATUS_QUERIES } else { STATUS_QUERIES };
 
@@ -54,7 +54,7 @@ pub(crate) async fn forget_failed(
     snapshot: &mut PaymentJournal,
 ) -> Result<(), JournalError> {
     for entry in snapshot.open_payments() {
-        let Some(hash) = super::cln::bytes(&entry.hash).map(PaymentHash) else { continue };
+        let Some(hash) = super::cln::decode_hex(&entry.hash).map(PaymentHash) else { continue };
         if snapshot.is_stuck(&entry) && matches!(node.status(hash).await, Ok(PaymentStatus::Over)) {
             snapshot.mark(Entry { mark: Mark::Over, ..entry })?;
         }
@@ -101,7 +101,8 @@ mod tests {
     use crate::engine::node::Payment;
     use crate::engine::payer::HoldRequest;
     use crate::engine::simulated::{Network, PeerFault, read};
-    use crate::engine::{ChannelId, cln::hex};
+    use crate::engine::ChannelId;
+use debal_liquidity::hex;
 
     #[tokio::test(start_paused = true)]
     async fn an_htlc_that_our_node_has_held_ends_before_the_balances_are_read() {

@@ -55,7 +55,7 @@ pub enum LimitKind {
 }
 
 fn thousands(number: impl Into<u64>) -> String {
-    crate::output::thousands(number.into())
+    debal_liquidity::thousands(number.into())
 }
 
 impl Limit {

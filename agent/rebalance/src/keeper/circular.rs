@@ -12,12 +12,12 @@ use crate::keeper::parallel::substitutes;
 use crate::keeper::runner::{Done, KeeperError, LiquidityManager};
 use crate::keeper::snapshot::STUCK_AFTER_S;
 use crate::keeper::survey::{channel_state, held_channels};
-use crate::search::report::{Attempt, ppm};
+use crate::search::report::Attempt;
 use crate::search::session::FeeAllowance;
 use crate::search::{RunNode, run};
 use crate::{Options, Request};
 use debal_liquidity::payback::Bought;
-use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
+use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text, rate_ppm};
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
@@ -102,7 +102,7 @@ impl LiquidityManager<'_> {
             None => {
                 let what = moved.what().replacen("Move", "Moved", 1);
                 let fee = fee_text(done.fee_msat);
-                let ppm = ppm(done.fee_msat, moved.quote.amount_sat);
+                let ppm = rate_ppm(done.fee_msat, moved.quote.amount_sat);
                 moved.quote.cost_msat = done.fee_msat;
                 moved.gain_msat = proposal.gain_msat.saturating_mul(moved.quote.amount_sat)
                     / proposal.quote.amount_sat.max(1);

@@ -1,7 +1,7 @@
 //! The mode and limits of automatic rebalancing.
 
 use debal_liquidity::payback::{PaybackLimits, Scope};
-use debal_liquidity::{Policy, Thresholds};
+use debal_liquidity::{Budget, Policy, Thresholds};
 use std::time::Duration;
 
 pub use debal_liquidity::Mode;
@@ -68,21 +68,8 @@ impl Terms {
 impl From<&Terms> for Policy {
     /// The policy of a node that has no swaps and no settings per channel.
     fn from(terms: &Terms) -> Self {
-        let mut policy = Self { mode: terms.mode, ..Self::default() };
-        (policy.target_ppm, policy.band_ppm) = (terms.target_ppm, terms.band_ppm);
-        (policy.floor_ppm, policy.fee_max_ppm) = (terms.floor_ppm, terms.fee_max_ppm);
-        (policy.margin_ppm, policy.cooldown_s) = (terms.margin_ppm, terms.cooldown_s);
-        policy.limits.total_day_msat = terms.day_msat;
-        policy.limits.routing_hour_msat = terms.hour_msat;
-        policy.limits.routing_day_msat = terms.day_msat;
-        policy.limits.peer_day_msat = terms.peer_msat;
-        policy
+        Self { mode: terms.mode, target_ppm: terms.target_ppm, band_ppm: terms.band_ppm, floor_ppm: terms.floor_ppm, fee_max_ppm: terms.fee_max_ppm, margin_ppm: terms.margin_ppm, cooldown_s: terms.cooldown_s,
+limits: Budget { total_day_msat: terms.day_msat, routing_hour_msat: terms.hour_msat, routing_day_msat: terms.day_msat, peer_day_msat: terms.peer_msat }, ..Self::default() }
     }
 }
 
-/// `ppm` parts per million of `amount`, rounded down.
-#[must_use]
-pub fn part(amount: u64, ppm: u32) -> u64 {
-    let product = u128::from(amount).saturating_mul(u128::from(ppm));
-    u64::try_from(product / 1_000_000).unwrap_or(u64::MAX)
-}

@@ -1,10 +1,9 @@
 //! Limits for the goal `balance`: each peer's band, the range of local balance within which the
 //! node lends.
 
-use crate::keeper::config::part;
 use crate::keeper::offers::{GroupOffers, GroupTerms};
 use crate::keeper::survey::Survey;
-use debal_liquidity::{ChannelState, GoalScope, Mode, Need, Request};
+use debal_liquidity::{ChannelState, GoalScope, Mode, Need, Request, part};
 use debal_protocol::cycles::lending::{
     Band, CorrectionState, Lending, LendingLimits, RequestTarget,
 };

@@ -2,10 +2,9 @@
 
 use crate::engine::limits::{BalanceLimits, Bound};
 use crate::engine::node::LocalChannel;
-use crate::keeper::config::part;
 use crate::keeper::parallel::has_own_target;
 use crate::keeper::survey::{Survey, target_sat};
-use debal_liquidity::{ChannelState, Need, Origin, Policy, TargetSetting};
+use debal_liquidity::{ChannelState, Need, Origin, Policy, TargetSetting, part};
 use std::collections::BTreeMap;
 
 /// The balance that a source channel withholds from rebalances that ignore its earnings.

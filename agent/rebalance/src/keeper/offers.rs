@@ -7,8 +7,7 @@
 use crate::engine::node::LocalChannel;
 use crate::keeper::lending::{GroupSupport, Partners, PeerSupport};
 use crate::keeper::survey::Survey;
-use crate::search::report::ppm;
-use debal_liquidity::{ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason, Spending};
+use debal_liquidity::{ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason, Spending, part, rate_ppm};
 use debal_protocol::cycles::lending::LendingLimits;
 use debal_protocol::cycles::{LoneQuote, Member, Offer, Tier, Tiers};
 use debal_types::{ChannelId, NodeKey};
@@ -113,9 +112,6 @@ fn rate(ppm: u64) -> u32 {
     u32::try_from(ppm).unwrap_or(u32::MAX)
 }
 
-fn share(sat: u64, ppm: u32) -> u64 {
-    sat.saturating_mul(ppm.into()) / 1_000_000
-}
 
 /// Whether the payback limit has reduced the bids below the minimum payment amount.
 fn is_too_small(bids: &[Tier; 2], need: &Need, policy: &Policy) -> bool {
@@ -196,8 +192,7 @@ impl Bidding {
     fn bids(&self, survey: &Survey<'_>, need: &Need) -> Option<[Tier; 2]> {
         let (_, quotes) = self.quotes.get(&need.channel)?;
         let lone = |quote: &Quote| {
-            let loss_msat = quote.source.as_ref().map_or(0, |source| source.loss_msat);
-            let cost_ppm = ppm(quote.cost_msat.saturating_add(loss_msat), quote.amount_sat);
+            let cost_ppm = rate_ppm(quote.cost_msat.saturating_add(quote.loss_msat()), quote.amount_sat);
             LoneQuote::new(quote.amount_sat, rate(cost_ppm), quote.probability_ppm)
         };
         let max_ppm = survey.policy.max_price_ppm(need, need.value_ppm());
@@ -366,7 +361,7 @@ impl Bidding {
         paid.sort_by_key(|tier| std::cmp::Reverse(tier.price_ppm));
         let paid = paid.into_iter().collect::<Tiers>().limited(deficit_sat);
         // Free cycles lower earnings, so they are requested only for a target set by the operator.
-        let wanted = deficit_sat >= share(capacity_sat, survey.policy.band_ppm)
+        let wanted = deficit_sat >= part(capacity_sat, survey.policy.band_ppm)
             && channels.iter().all(|offered| survey.has_target(&offered.state));
         let ceiling_sat = sum(&|offered| offered.ceiling_sat(survey, terms));
         let free = [
@@ -396,7 +391,7 @@ impl Offered<'_> {
     fn limit_sat(&self, survey: &Survey<'_>) -> u64 {
         let capacity_sat = self.state.capacity_sat;
         if self.is_unproven(survey) {
-            share(capacity_sat, UNPROVEN_SHARE_PPM)
+            part(capacity_sat, UNPROVEN_SHARE_PPM)
         } else {
             capacity_sat
         }
@@ -417,7 +412,7 @@ impl Offered<'_> {
         let band_sat = if self.is_unproven(survey) {
             0
         } else {
-            share(self.state.capacity_sat, terms.lend_band_ppm)
+            part(self.state.capacity_sat, terms.lend_band_ppm)
         };
         match survey.value(&self.state) {
             Ok(value) => {
@@ -434,13 +429,13 @@ impl Offered<'_> {
         let state = &self.state;
         let target_sat = survey.target_sat(state);
         let settings = policy.settings.channel(state.id, &state.peer);
-        let default_sat = share(state.capacity_sat, policy.floor_ppm);
+        let default_sat = part(state.capacity_sat, policy.floor_ppm);
         let lowest_sat =
             settings.floor_sat(state.capacity_sat).unwrap_or(if default_sat > target_sat {
                 default_sat
             } else {
                 default_sat
-                    .min(target_sat.saturating_sub(share(state.capacity_sat, terms.lend_band_ppm)))
+                    .min(target_sat.saturating_sub(part(state.capacity_sat, terms.lend_band_ppm)))
             });
         let value = survey.value(state).ok()?;
         // Even a new channel can spare the balance that incoming forwards keep adding.
@@ -452,7 +447,7 @@ impl Offered<'_> {
         let surplus_ppm = rate(value.ask_ppm(state.local_sat, surplus_sat));
         let lent_ppm = rate(value.ask_ppm(state.local_sat - surplus_sat, lent_sat));
         let wanted = survey.gives_surplus_away(state)
-            && surplus_sat >= share(state.capacity_sat, policy.band_ppm);
+            && surplus_sat >= part(state.capacity_sat, policy.band_ppm);
         Some([
             Tier::new(surplus_sat, surplus_ppm, wanted),
             Tier::new(lent_sat, lent_ppm.max(terms.price_ppm).max(surplus_ppm), false),

@@ -7,11 +7,12 @@ use crate::keeper::circular::search_options;
 use crate::keeper::failing_peers::refused_hops;
 use crate::keeper::parallel::substitutes;
 use crate::keeper::survey::{Survey, percent};
-use crate::keeper::{NodeSnapshot, config};
+use crate::keeper::NodeSnapshot;
 use crate::search::estimator::PredictionCache;
-use crate::search::report::{Attempt, Shortfall, ppm};
-use crate::{Quoter, Request, RoutingHistory};
-use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source};
+use crate::search::report::{Attempt, Shortfall};
+use crate::search::quoter::Quoter;
+use crate::{Request, RoutingHistory};
+use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source, part, rate_ppm};
 use debal_protocol::cycles::limits::TIERS;
 use debal_protocol::cycles::{Tier, Tiers};
 use std::collections::BTreeMap;
@@ -47,7 +48,7 @@ impl RouteSearch {
             let node = (snapshot.info.clone(), snapshot.channels.clone(), &snapshot.graph);
             let history = std::mem::take(&mut self.history);
             let predictions = self.predictions.clone();
-            let mut quoter = Quoter::with_cache(node, history, predictions, snapshot.now_s);
+            let mut quoter = Quoter::new(node, history, predictions, snapshot.now_s);
             quoter.import(&self.hop_results);
             quoter
         })
@@ -78,16 +79,13 @@ fn parts(attempts: &[Attempt]) -> Vec<Part> {
     parts
 }
 
-fn loss_msat(quote: &Quote) -> u64 {
-    quote.source.as_ref().map_or(0, |source| source.loss_msat)
-}
 
 /// The total profit of the profitable quotes: the amount valued at `worth_ppm`, less the fee and
 /// the value that the source channel loses.
 fn surplus_msat(quotes: &[Result<Quote, Reason>], worth_ppm: u64) -> u64 {
     let surplus = |quote: &Quote| {
         let worth_msat = quote.amount_sat.saturating_mul(worth_ppm) / 1_000;
-        worth_msat.saturating_sub(quote.cost_msat).saturating_sub(loss_msat(quote))
+        worth_msat.saturating_sub(quote.cost_msat).saturating_sub(quote.loss_msat())
     };
     quotes.iter().flatten().map(surplus).fold(0, u64::saturating_add)
 }
@@ -173,9 +171,8 @@ impl Survey<'_> {
         // value of its balance is counted.
         let limit_ppm = self.policy.max_price_ppm(need, need.value_ppm());
         let worth_ppm = need.value_ppm().max(limit_ppm);
-        let losses = quotes.iter().flatten().map(|quote| ppm(loss_msat(quote), quote.amount_sat));
-        let cheap_ppm =
-            losses.max().unwrap_or(0).saturating_sub(config::part(worth_ppm, SAVING_PPM));
+        let losses = quotes.iter().flatten().map(|quote| rate_ppm(quote.loss_msat(), quote.amount_sat));
+        let cheap_ppm = losses.max().unwrap_or(0).saturating_sub(part(worth_ppm, SAVING_PPM));
         let count = sources.len();
         let mut cheap = sources;
         cheap.retain(|id, sat| self.loss_ppm(*id, need.amount_sat.min(*sat)) < cheap_ppm);
@@ -221,7 +218,7 @@ impl Survey<'_> {
     fn loss_ppm(&self, id: u64, amount_sat: u64) -> u64 {
         let Some(channel) = self.node.channel(id) else { return u64::MAX };
         let Ok(value) = self.value(&self.state_of(channel)) else { return u64::MAX };
-        ppm(value.loss_msat(channel.local_sat, amount_sat), amount_sat)
+        rate_ppm(value.loss_msat(channel.local_sat, amount_sat), amount_sat)
     }
 
     /// A channel's spare balance, priced by the value lost if the node's own rebalances spend it.
@@ -231,7 +228,7 @@ impl Survey<'_> {
         let mut tiers: Vec<Tier> = Vec::new();
         for index in 0..TIERS as u64 {
             let loss_msat = value.loss_msat(channel.local_sat - index * part_sat, part_sat);
-            let price_ppm = u32::try_from(ppm(loss_msat, part_sat)).unwrap_or(u32::MAX);
+            let price_ppm = u32::try_from(rate_ppm(loss_msat, part_sat)).unwrap_or(u32::MAX);
             match tiers.last_mut() {
                 Some(last) if last.price_ppm >= price_ppm => last.amount_sat += part_sat,
                 _ => tiers.push(Tier::new(part_sat, price_ppm, false)),
@@ -246,7 +243,7 @@ impl Survey<'_> {
         let source =
             Source::new(part.from, &channel.alias, value.loss_msat(channel.local_sat, part.sat));
         // The cheapest route may fail, so allow more expensive ones, within a bound near the quote.
-        let max_ppm = ppm(part.fee_msat, part.sat).saturating_mul(3).saturating_add(100);
+        let max_ppm = rate_ppm(part.fee_msat, part.sat).saturating_mul(3).saturating_add(100);
         let max_msat = part.sat.saturating_mul(max_ppm) / 1_000;
         Ok(Quote::new(Method::Circular, part.sat, part.fee_msat, max_msat).with_source(source))
     }
@@ -259,9 +256,10 @@ impl Survey<'_> {
         let least_sat = self.policy.min_payment_sat();
         let floor = self.policy.floor_ppm / 10_000;
         let others = self.possible_sources(target);
-        let able =
-            others.map(|it| self.state_of(it)).filter(|it| floorless.spare_sat(it) > least_sat);
-        let floors = able.map(|it| (percent(it.local_sat - least_sat, it.capacity_sat), it.alias));
+        let states = others.map(|channel| self.state_of(channel));
+let floors = states.filter(|state| floorless.spare_sat(state) > least_sat).map(|state| {
+(percent(state.local_sat - least_sat, state.capacity_sat), state.alias)
+});
         let lower_floor = floors.max().filter(|(share, _)| (1..u64::from(floor)).contains(share));
         Reason::NoSource { lower_floor }
     }

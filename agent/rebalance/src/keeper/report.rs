@@ -5,17 +5,16 @@ use crate::keeper::PassSummary;
 use crate::keeper::approvals::{ApprovalQueue, State};
 use crate::keeper::balances::CurrentChannel;
 use crate::keeper::book::Pending;
-use crate::keeper::config::{Mode, part};
+use crate::keeper::config::Mode;
 use crate::keeper::requests::AnsweredRequest;
 use crate::keeper::survey::{Verdict, percent};
-use debal_liquidity::payback::Account;
-use debal_liquidity::payback::Scope;
+use debal_liquidity::payback::{Account, Scope};
 use debal_liquidity::status::todo::HeldBack;
 use debal_liquidity::status::{
     ChannelStatus, Explanation, FeeValue, Htlc, PaybackStatus, Proposals, Proposed, RequestStatus,
     Side, Status, StuckHtlc,
 };
-use debal_liquidity::{Policy, Proposal, Reason};
+use debal_liquidity::{Policy, Proposal, Reason, part};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ use crate::engine::node::{LocalChannel, OpenHtlc};
 use crate::keeper::NodeSnapshot;
 use crate::keeper::advice::{Advice, Advisor};
 use crate::keeper::book::Pending;
-use crate::keeper::config::{Mode, Terms, part};
+use crate::keeper::config::{Mode, Terms};
 use crate::keeper::demand::Discounts;
 use crate::keeper::lending::Corrections;
 use crate::keeper::partner_hops::PartnerHops;
@@ -18,10 +18,8 @@ use debal_fees::{Rules, state};
 use debal_liquidity::payback::Account;
 use debal_liquidity::status::Obstacle;
 use debal_liquidity::status::todo::gain_text;
-use debal_liquidity::{
-    ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
-    Spending, choose, fee_text, thousands,
-};
+use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
+    Spending, choose, fee_text, thousands, part, rate_ppm};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,7 +38,7 @@ impl Wish {
     /// The expected additional income, in ppm of the amount.
     #[must_use]
     pub fn worth_ppm(&self) -> u64 {
-        crate::search::report::ppm(self.gain_msat, self.sat)
+        rate_ppm(self.gain_msat, self.sat)
     }
 }
 

@@ -4,7 +4,7 @@ use super::{
     DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RETRY_S,
     RebateNode, RouteAttempt, check_invoice_text, complete_route,
 };
-use crate::engine::cln::{bytes, hex};
+use crate::engine::cln::decode_hex;
 use crate::engine::node::{Error, Result};
 use crate::search::graph::Hop;
 use async_trait::async_trait;
@@ -12,6 +12,7 @@ use debal_lightning::cln::Timeouts;
 use debal_lightning::cln::payments::around;
 use debal_lightning::cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
 use debal_types::ChannelId;
+use debal_liquidity::hex;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -134,7 +135,7 @@ impl RebateNode for ClnRebates {
             .payee
             .parse()
             .ok()
-            .zip(bytes(&terms.hash))
+            .zip(decode_hex(&terms.hash))
             .ok_or_else(|| Error::Refused("the invoice has no payee or no hash".to_owned()))?;
         Ok(DecodedInvoice::new(payee, hash, terms.amount_msat, terms.expires_s))
     }

@@ -4,13 +4,14 @@
 //! the index is built once per [`Quoter`], and the GNN runs only when its inputs have changed.
 
 use crate::engine::journal::{PaymentJournal, Seen, learned};
+use crate::engine::moves;
 use crate::engine::node::{HopResult, Info, LocalChannel, PublicGraph};
 use crate::search::estimator::{Beliefs, ModelGraph, PredictionCache};
 use crate::search::graph::RoutingGraph;
 use crate::search::options::Options;
 use crate::search::report::RunResult;
 use crate::search::request::Request;
-use crate::search::run::{RunError, Terms, place_of, search};
+use crate::search::run::{RunError, Terms, search};
 use crate::search::targets::IndexedSnapshot;
 use std::path::Path;
 
@@ -29,7 +30,7 @@ impl RoutingHistory {
     #[must_use]
     pub fn read(state: Option<&Path>, node: &Info) -> Self {
         let Some(state) = state else { return Self::default() };
-        let directory = place_of(state, node);
+        let directory = moves::place(state, &node.key);
         let (beliefs, open_htlcs) = learned(&directory);
         Self { beliefs, open_htlcs, journal: PaymentJournal::snapshot(&directory) }
     }
@@ -37,75 +38,28 @@ impl RoutingHistory {
 
 /// Plans circular payments, and sends none.
 #[derive(Debug)]
-pub struct Quoter {
-    pub(crate) read: IndexedSnapshot,
-    model: ModelGraph,
+pub(crate) struct Quoter {
+    read: IndexedSnapshot,
     journal: PaymentJournal,
 }
 
 impl Quoter {
-    /// Indexes a graph for dry runs. `state` is the directory with earlier payments' results.
-    #[must_use]
-    pub fn new(
-        node: (Info, Vec<LocalChannel>, &PublicGraph),
-        state: Option<&Path>,
-        now_s: u64,
-    ) -> Self {
-        let history = RoutingHistory::read(state, &node.0);
-        Self::with_history(node, history, now_s)
-    }
-
-    /// Indexes a graph for dry runs, using payment results that are already loaded.
-    #[must_use]
-    pub fn with_history(
-        node: (Info, Vec<LocalChannel>, &PublicGraph),
-        history: RoutingHistory,
-        now_s: u64,
-    ) -> Self {
-        Self::with_cache(node, history, PredictionCache::default(), now_s)
-    }
-
-    /// Like [`Self::with_history`], but skips the GNN if its result is in `predictions`.
-    pub(crate) fn with_cache(
+    /// Indexes a graph for dry runs. Skips the GNN if its result is in `predictions`.
+    pub(crate) fn new(
         node: (Info, Vec<LocalChannel>, &PublicGraph),
         history: RoutingHistory,
         predictions: PredictionCache,
         now_s: u64,
     ) -> Self {
+        let RoutingHistory { beliefs, open_htlcs, journal } = history;
         let map = RoutingGraph::new(node.0.key, &node.2.edges);
         let model = ModelGraph::new(&map).with_cache(predictions);
-        Self::indexed((map, model), node, history, now_s)
+        let read = IndexedSnapshot::indexed((map, &model), node, (beliefs, &open_htlcs), now_s);
+        Self { read, journal }
     }
 
-    /// Reloads our channel balances and stored payment results, but reuses the graph's index. The
-    /// graph must be the one given to [`Self::new`].
-    #[must_use]
-    pub fn updated(
-        self,
-        node: (Info, Vec<LocalChannel>, &PublicGraph),
-        state: Option<&Path>,
-        now_s: u64,
-    ) -> Self {
-        let history = RoutingHistory::read(state, &node.0);
-        Self::indexed((self.read.map, self.model), node, history, now_s)
-    }
-
-    fn indexed(
-        (map, model): (RoutingGraph, ModelGraph),
-        node: (Info, Vec<LocalChannel>, &PublicGraph),
-        history: RoutingHistory,
-        now_s: u64,
-    ) -> Self {
-        let RoutingHistory { beliefs, open_htlcs, journal } = history;
-        Self {
-            read: IndexedSnapshot::indexed((map, &model), node, (beliefs, &open_htlcs), now_s),
-            model,
-            journal,
-        }
-    }
-
-    /// Adds the node's payment history to the liquidity estimates. [`Self::updated`] discards it.
-    pub fn import(&mut self, results: &[HopResult]) {
+    /// Adds the node's payment history to the liquidity estimates.
+    pub(crate) fn import(&mut self, results: &[HopResult]) {
         self.read.beliefs.import(&self.read.map, results, self.read.now_s);
     }
 
@@ -113,7 +67,7 @@ impl Quoter {
     ///
     /// # Errors
     /// The request contradicts itself or the settings.
-    pub async fn plan_over(
+    pub(crate) async fn plan_over(
         &mut self,
         channels: Vec<LocalChannel>,
         request: &Request,

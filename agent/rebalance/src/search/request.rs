@@ -1,4 +1,4 @@
-//! A rebalance request in typed values, as obtained by resolving the names in an [`NamedRequest`].
+//! A rebalance request in typed values, as obtained by resolving the names in a [`NamedRequest`].
 
 use crate::failure::Failure;
 use crate::search::names::{Miss, Named};
@@ -116,7 +116,7 @@ impl IndexedSnapshot {
     }
 
     /// Resolves names among all nodes and channels of the graph.
-    pub(crate) fn resolve_any(
+    fn resolve_any(
         &self,
         words: &[String],
         note: Note<'_>,

@@ -6,7 +6,7 @@ use super::RunNode;
 use crate::engine::journal::{JournalError, PaymentJournal, Seen, learned};
 use crate::engine::node::Error;
 use crate::engine::recovery::{forget_failed, recover};
-use crate::engine::{Payer, PayerError};
+use crate::engine::{Payer, PayerError, moves};
 use crate::failure::Failure;
 use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::RoutingGraph;
@@ -95,11 +95,6 @@ pub(crate) fn unix_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// A node's subdirectory of the state directory.
-pub(crate) fn place_of(state: &Path, info: &crate::engine::node::Info) -> PathBuf {
-    let short: String = info.key.to_string().chars().take(16).collect();
-    state.join("rebalance").join(short)
-}
 
 /// Resolves an earlier run's pending payments without sending new ones. For use at startup.
 ///
@@ -108,21 +103,21 @@ pub(crate) fn place_of(state: &Path, info: &crate::engine::node::Info) -> PathBu
 pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> {
     let info = node.info().await.map_err(RunError::from)?;
     let mut journal =
-        PaymentJournal::open(&place_of(state, &info), unix_s()).map_err(RunError::Journal)?;
+        PaymentJournal::open(&moves::place(state, &info.key), unix_s()).map_err(RunError::Journal)?;
     Ok(recover(node, &mut journal, false).await.map_err(RunError::Journal)?)
 }
 
 /// The number of unresolved payments in a node's journal, read without locking it.
 #[must_use]
 pub fn count_open(state: &Path, node: &NodeKey) -> usize {
-    PaymentJournal::snapshot(&crate::engine::moves::place(state, node)).open_payments().len()
+    PaymentJournal::snapshot(&moves::place(state, node)).open_payments().len()
 }
 
 /// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
 /// its journal does not reach back that far. The journal is read without locking it.
 #[must_use]
 pub fn fees_since(state: &Path, node: &NodeKey, since_s: u64, now_s: u64) -> Option<u64> {
-    PaymentJournal::try_snapshot(&crate::engine::moves::place(state, node))?
+    PaymentJournal::try_snapshot(&moves::place(state, node))?
         .fees_since(since_s, now_s)
 }
 
@@ -190,7 +185,7 @@ impl Run {
     ) -> Result<Self, RunError> {
         let began = Instant::now();
         let info = node.payer.info().await?;
-        let place = terms.state.as_ref().map(|state| place_of(state, &info));
+        let place = terms.state.as_ref().map(|state| moves::place(state, &info.key));
         let (journal, ended_before) = if terms.dry_run {
             let mut snapshot = place.as_deref().map(PaymentJournal::snapshot).unwrap_or_default();
             forget_failed(node.payer, &mut snapshot).await?;

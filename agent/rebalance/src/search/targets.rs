@@ -180,13 +180,6 @@ impl IndexedSnapshot {
         }
     }
 
-    /// The channel directions that the names in `avoid` exclude from routes.
-    ///
-    /// # Errors
-    /// A name is unknown or ambiguous. A closed channel is not an error.
-    pub fn barred(&self, avoid: &[String]) -> Result<BTreeSet<u32>, Failure> {
-        Ok(self.avoided(&self.resolve_any(avoid, &mut |_| {})?))
-    }
 
     pub(crate) fn avoided(&self, named: &BTreeSet<Named>) -> BTreeSet<u32> {
         if named.is_empty() {

@@ -3,10 +3,10 @@
 //! A probe has a random payment hash with no known preimage, so it can only fail. A payment is
 //! journaled before it is sent, and settled only if the incoming HTLC matches it.
 
+use debal_liquidity::thousands;
 use super::circle::Circle;
 use super::limits::RingLimits;
 use super::step::timelock;
-use crate::command::output::thousands;
 use crate::engine::journal::{Entry, JournalError, Mark, PaymentJournal};
 use crate::engine::limits::BalanceLimits;
 use crate::engine::moves;

@@ -2,6 +2,7 @@
 //!
 //! Every command that is printed as a next step carries the amount and the limits it needs.
 
+use debal_liquidity::thousands;
 use super::around::{self, Found, move_within, price, probe_within, widest_within};
 use super::circle::Circle;
 use super::cli::{Paying, Ring, Shown};
@@ -9,7 +10,6 @@ use super::file::RingFile;
 use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::step::{Member, Step, lower_fees, members, timelock};
 use super::{keep, show};
-use crate::command::output::thousands;
 use crate::engine::Payer;
 use crate::engine::limits::{BalanceLimits, Bound};
 use crate::engine::moves;

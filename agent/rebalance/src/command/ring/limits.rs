@@ -1,8 +1,8 @@
 //! The fee and CLTV limits of a payment around the ring.
 
+use debal_liquidity::thousands;
 use super::around::Price;
 use super::file::RingFile;
-use crate::command::output::thousands;
 use crate::failure::Failure;
 use crate::search::routes::MAX_DELTA;
 use debal_text::amount;

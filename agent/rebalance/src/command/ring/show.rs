@@ -2,11 +2,12 @@
 //!
 //! The output must always end with a next step.
 
+use debal_liquidity::thousands;
 use super::around::Found;
 use super::circle::Circle;
 use super::step::{DEFENSIVE_PPM, Member};
 pub(super) use crate::command::output::wrapped;
-use crate::command::output::{splice, thousands};
+use crate::command::output::splice;
 use crate::engine::node::LocalChannel;
 use crate::search::report::SplicingChannel;
 use crate::search::targets::IndexedSnapshot;

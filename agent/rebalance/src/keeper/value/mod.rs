@@ -7,11 +7,11 @@ mod curve;
 #[cfg(test)]
 mod tests;
 
-use crate::keeper::config::{Terms, part};
+use crate::keeper::config::Terms;
 use crate::keeper::survey::{Survey, signed};
 use curve::{Claim, Claims, Curve};
 use debal_fees::NodeState;
-use debal_liquidity::{ChannelState, Origin, Policy, Reason};
+use debal_liquidity::{ChannelState, Origin, Policy, Reason, part};
 use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.

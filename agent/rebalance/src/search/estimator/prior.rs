@@ -26,9 +26,6 @@ pub enum Prior {
     Model,
     /// One bimodal distribution for all channels.
     Fixed,
-    /// A baseline for benchmarks: a bimodal distribution in which the end with the lower fee rate
-    /// is the depleted one in 80 % of channels.
-    CheaperSideEmpty,
     /// Bimodal, with the side that has the higher fee rate usually the emptier one, as on mainnet.
     DearerSideEmpty,
 }
@@ -231,7 +228,7 @@ impl Estimates {
         let topology = graph.topology.as_ref()?;
         let distributions = match prior {
             Prior::Fixed => return None,
-            Prior::CheaperSideEmpty | Prior::DearerSideEmpty => Arc::default(),
+            Prior::DearerSideEmpty => Arc::default(),
             Prior::Model => {
                 let known = known.filter_map(|(id, (low, high))| {
                     let position = *graph.positions.by_id.get(&id)?;
@@ -272,11 +269,9 @@ impl Estimates {
     }
 
     fn shape_of(&self, channel: &ChannelPrior, way: Way, losses: &Losses) -> Option<Shape> {
-        let rule = |fee_rate| Some(Shape::simple(Bimodal::dearer_side_empty(fee_rate)));
-        match self.in_use(losses) {
+                match self.in_use(losses) {
             Prior::Model => Some(Shape::learned(channel.distribution(way)?, losses.correction)),
-            Prior::DearerSideEmpty => rule(channel.fee_rate(way)),
-            Prior::CheaperSideEmpty => rule(channel.fee_rate(way).reverse()),
+            Prior::DearerSideEmpty => Some(Shape::simple(Bimodal::dearer_side_empty(channel.fee_rate(way)))),
             Prior::Fixed => None,
         }
     }

@@ -3,8 +3,8 @@
 //!
 //! Causes are tested in the order in which they would have to be removed, so that the advice works.
 
+use debal_liquidity::thousands;
 use super::{PeerFailures, Reason, Row, Shortfall, outcome};
-use crate::command::output::thousands;
 use crate::engine::Outcome;
 use crate::engine::limits::Breach;
 use crate::engine::node::FailureReason;

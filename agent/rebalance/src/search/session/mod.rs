@@ -11,7 +11,6 @@ mod suspects;
 mod verify;
 
 use super::RunNode;
-use crate::engine::cln::hex;
 use crate::engine::journal::{Entry, JournalError, Mark, PaymentJournal};
 use crate::engine::limits::BalanceLimits;
 use crate::engine::moves;
@@ -28,6 +27,7 @@ use crate::search::selection::{
     Candidates, Choice, EndChannel, NetworkView, SearchGoal, TargetProgress, Weights,
 };
 use crate::search::stuck::PendingRoute;
+use debal_liquidity::hex;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;

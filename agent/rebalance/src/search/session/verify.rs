@@ -3,8 +3,8 @@
 //! A member that reports a cheap channel as empty may own the expensive route around it. So each
 //! choice is compared with the one that the node would make from its own results alone.
 
+use debal_liquidity::rate_ppm;
 use super::{RunState, Session};
-use crate::search::report::ppm;
 use crate::search::routes::Route;
 use crate::search::selection::Choice;
 
@@ -21,7 +21,7 @@ impl Session<'_> {
             |route: &&Route| informed.is_none_or(|choice| choice.ways.last() == route.ways.last());
         let routes: Vec<Route> = self.unaided_routes.iter().filter(same_target).cloned().collect();
         let choice = self.choose(&beliefs, &routes, false)?;
-        let rate = |choice: &Choice| Some(ppm(self.price(choice)?.fee_msat, choice.sat));
+        let rate = |choice: &Choice| Some(rate_ppm(self.price(choice)?.fee_msat, choice.sat));
         if let (Some(informed), Some(alone_ppm)) = (informed, rate(&choice))
             && rate(informed)? <= alone_ppm + alone_ppm / 4 + TOLERANCE_PPM
         {

@@ -3,7 +3,6 @@
 
 mod limits;
 mod prices;
-mod quotes;
 mod reasons;
 mod reports;
 

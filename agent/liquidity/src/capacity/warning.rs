@@ -13,7 +13,7 @@ const CHANNELS_NAMED: usize = 10;
 /// One of the node's totals is low.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapacityWarning {
-    /// Each id calls for one remedy.
+    /// The id. A script makes one swap for each id.
     pub id: String,
     /// The total that is low.
     pub direction: Direction,
@@ -46,7 +46,7 @@ pub struct CapacityWarning {
     /// Whether payments in flight, or ones that have only just ended, may still raise the total.
     #[serde(default)]
     pub awaits_payments: bool,
-    /// The further shortages under this id. They get none of their own while swaps fail.
+    /// The number of further shortages that got no id of their own, because swaps are failing.
     #[serde(default)]
     pub reminders: u32,
 }
@@ -77,22 +77,22 @@ impl CapacityWarning {
             reminders: episode.reminders,
         };
 
-        let awaited_sat = supply.expected_sat.saturating_add(episode.awaited_sat());
-        let least_sat = levels.all_clear_sat.saturating_sub(awaited_sat);
-        if least_sat == 0 {
+        let future_total_sat = supply.expected_sat.saturating_add(episode.pending_sat());
+        let missing_sat = levels.all_clear_sat.saturating_sub(future_total_sat);
+        if missing_sat == 0 {
             return warning;
         }
         let rounded = |sat: u64| sat / 1_000 * 1_000;
-        warning.amount_sat = rounded(levels.target_sat.saturating_sub(awaited_sat)).max(least_sat);
+        warning.amount_sat = rounded(levels.target_sat.saturating_sub(future_total_sat)).max(missing_sat);
 
         let room_sat = supply.room_sat().saturating_sub(opposite_least_sat(reading, direction));
-        let most_sat = rounded(room_sat.min(part(supply.room_sat(), swap::USED_ROOM_PPM)));
-        let swap_sat = warning.amount_sat.max(swap::MIN_SAT).min(most_sat);
-        if swap_sat >= least_sat.max(swap::MIN_SAT) {
+        let max_swap_sat = rounded(room_sat.min(part(supply.room_sat(), swap::USED_ROOM_PPM)));
+        let swap_sat = warning.amount_sat.max(swap::MIN_SAT).min(max_swap_sat);
+        if swap_sat >= missing_sat.max(swap::MIN_SAT) {
             let rooms = supply.rooms.iter().filter(|room| room.sat > 0).take(CHANNELS_NAMED);
             warning.amount_sat = swap_sat;
             warning.channels = rooms.map(|room| room.access.channel.id).collect();
-            warning.commands = swap::commands(direction, &supply.rooms, swap_sat, least_sat);
+            warning.commands = swap::commands(direction, &supply.rooms, swap_sat, missing_sat);
         }
         warning
     }

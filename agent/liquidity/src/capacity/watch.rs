@@ -1,16 +1,18 @@
-//! Raises and ends the warnings on the node's totals. The state is stored, so that a restart does
-//! not repeat a warning.
+//! Raises and ends the warnings that the node can send or receive too little in total. The state is
+//! stored, so that a restart does not repeat a warning.
 //!
 //! `tests/properties.rs` checks that:
 //! 1. a short outage, a restart, a pending HTLC or a syncing graph changes no warning;
-//! 2. the levels are fixed at the start, so the named remedy ends a warning, and only a rise does;
+//! 2. a warning keeps its initial levels, so the recommended swap ends it, and falling demand does
+//!    not;
 //! 3. each new shortage is reported at once, also after a partial remedy: under a new id, or as a
 //!    reminder if swaps have failed and none has succeeded;
 //! 4. a total that lasts for months raises no warning;
 //! 5. a script whose swaps all fail gets a second id after a day, and no third one.
 //!
-//! If the demand behind a shortage is in doubt, the operator gets a question instead of a warning.
-//! A warning that has been issued stays one, because a shop that cannot receive also has few sales.
+//! If the payments behind a shortage may be swaps or rebalances, the operator gets a question
+//! instead of a warning. An open warning does not turn into a question when payments become rare,
+//! because a shop that cannot receive also has few sales.
 
 use super::episode::Episode;
 use super::levels::Levels;
@@ -23,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const ANSWER_WITHIN_S: u64 = 86_400;
 const ANSWERS_KEPT: usize = 512;
 
-/// The open warnings, and the answers to earlier ones.
+/// The open warnings, and the filters that recognise the operator's swaps for earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CapacityWatch {
@@ -32,8 +34,8 @@ pub struct CapacityWatch {
     episodes: BTreeMap<Direction, Episode>,
     /// The filters for the operator's responses, by the id of their warning. The ids sort by time.
     answers: BTreeMap<String, Answer>,
-    /// A total that the response to the opposite warning has taken below its threshold. It causes a
-    /// warning only at half of this amount, or two automated swaps could undo each other forever.
+    /// The amount to which a swap for the opposite direction has lowered a total, if that is below its
+    /// threshold. It warns only at half of this, or two scripts could undo each other's swaps forever.
     overshot_sat: BTreeMap<Direction, u64>,
     /// The threshold of the last warning, kept until the total also exceeds the present all-clear
     /// level. A new channel raises the levels, which must not cause the next warning.
@@ -46,7 +48,7 @@ pub struct CapacityWatch {
     /// The open warnings that now wait for the group's loans. They were raised before the node
     /// joined its ring.
     #[serde(skip)]
-    held_back: BTreeSet<Direction>,
+    waiting_for_loans: BTreeSet<Direction>,
     /// Whether the node had a declared role in the last reading.
     is_role_declared: bool,
 }
@@ -61,7 +63,7 @@ impl CapacityWatch {
         self.questions.values()
     }
 
-    /// Whether the warnings rest on a declared role.
+    /// Whether the operator has declared the node's role.
     #[must_use]
     pub const fn is_role_declared(&self) -> bool {
         self.is_role_declared
@@ -74,7 +76,7 @@ impl CapacityWatch {
 
     /// Whether a warning advises no swap for now, because free cycles could end its shortage.
     pub(crate) fn is_held_back(&self, direction: Direction) -> bool {
-        self.held_back.contains(&direction)
+        self.waiting_for_loans.contains(&direction)
     }
 
     /// The ids of warnings that have ended without a rise, and so get no all-clear.
@@ -82,7 +84,7 @@ impl CapacityWatch {
         self.withdrawn.values()
     }
 
-    /// The answers, by the id of their warning.
+    /// The filters for the operator's swaps, by the id of their warning.
     #[must_use]
     pub const fn answers(&self) -> &BTreeMap<String, Answer> {
         &self.answers
@@ -112,15 +114,15 @@ impl CapacityWatch {
                 Supply::new(reading, direction).certain_sat > warning.available_sat
             })
         });
-        self.held_back.clear();
+        self.waiting_for_loans.clear();
         let mut distance_sat = u64::MAX;
         for direction in Direction::ALL {
             let supply = Supply::new(reading, direction);
-            let present = Levels::new(reading, direction, &supply);
+            let current_levels = Levels::new(reading, direction, &supply);
 
-            self.follow(direction, &supply, present, reading);
-            self.follow_question(direction, &supply, present, reading);
-            if let Some(levels) = present.filter(|_| !self.warnings.contains_key(&direction)) {
+            self.update_warning(direction, &supply, current_levels, reading);
+            self.update_question(direction, &supply, current_levels, reading);
+            if let Some(levels) = current_levels.filter(|_| !self.warnings.contains_key(&direction)) {
                 if has_risen.get(direction.opposite()) && supply.expected_sat < levels.threshold_sat
                 {
                     self.overshot_sat.insert(direction, supply.expected_sat);
@@ -128,13 +130,11 @@ impl CapacityWatch {
                 self.raise_if_low(direction, &supply, levels, reading);
             }
 
-            let fixed = self.episodes.get(&direction).map(|episode| episode.levels);
-            if fixed.is_some_and(|fixed| {
-                self.awaits_loans(direction, &supply, fixed.threshold_sat, reading)
-            }) {
-                self.held_back.insert(direction);
+            let warning_levels = self.episodes.get(&direction).map(|episode| episode.levels);
+            if let Some(levels) = warning_levels && self.awaits_loans(direction, &supply, levels.threshold_sat, reading) {
+                self.waiting_for_loans.insert(direction);
             }
-            if let Some(levels) = fixed.or(present) {
+            if let Some(levels) = warning_levels.or(current_levels) {
                 distance_sat = distance_sat.min(levels.distance_sat(supply.expected_sat));
             }
         }
@@ -175,8 +175,8 @@ impl CapacityWatch {
             self.questions.insert(direction, question);
         } else {
             let mut episode = Episode::new(levels, least_sat, reading.now_s);
-            episode.advance(direction, supply, reading);
-            self.issue(direction, episode, supply, reading);
+            episode.update(direction, supply, reading);
+            self.issue_new_id(direction, episode, supply, reading);
         }
     }
 
@@ -200,14 +200,14 @@ impl CapacityWatch {
 
     /// Removes a question once its doubt or its shortage has ended, and otherwise updates its
     /// amount.
-    fn follow_question(
+    fn update_question(
         &mut self,
         direction: Direction,
         supply: &Supply<'_>,
-        present: Option<Levels>,
+        current_levels: Option<Levels>,
         reading: &Reading,
     ) {
-        let is_low = present.is_some_and(|levels| supply.certain_sat < levels.all_clear_sat);
+        let is_low = current_levels.is_some_and(|levels| supply.certain_sat < levels.all_clear_sat);
         if !is_low || reading.shortage_doubt(direction, supply.expected_sat).is_none() {
             self.questions.remove(&direction);
         } else if let Some(question) = self.questions.get_mut(&direction) {
@@ -216,31 +216,31 @@ impl CapacityWatch {
     }
 
     /// Ends the open warning of a direction, gives it a new id, or brings it up to date.
-    fn follow(
+    fn update_warning(
         &mut self,
         direction: Direction,
         supply: &Supply<'_>,
-        present: Option<Levels>,
+        current_levels: Option<Levels>,
         reading: &Reading,
     ) {
         let Some(warning) = self.warnings.get(&direction) else { return };
         let id = warning.id.clone();
         let now_s = reading.now_s;
         let least_sat = reading.least_sat.get(direction);
-        let upgraded = || Episode::new(Levels::of_stored(warning, reading), least_sat, now_s);
-        let mut episode = self.episodes.get(&direction).copied().unwrap_or_else(upgraded);
+        let from_old_format = || Episode::new(Levels::of_stored(warning, reading), least_sat, now_s);
+        let mut episode = self.episodes.get(&direction).copied().unwrap_or_else(from_old_format);
 
         // Only the operator's settings change the levels. Falling demand does not, because a shop
         // that cannot receive has no sales.
         let mut is_wanted = reading.declares(direction) != Some(false);
         if episode.least_sat != least_sat {
             episode.least_sat = least_sat;
-            episode.levels = present.unwrap_or_default();
+            episode.levels = current_levels.unwrap_or_default();
             is_wanted &= supply.certain_sat < episode.levels.threshold_sat;
         }
 
         if let Some(answered_sat) = reading.transfers.answered_sat.get(&id) {
-            episode.follow_answers(*answered_sat, direction, supply, reading);
+            episode.record_swaps(*answered_sat, direction, supply, reading);
         }
 
         if !is_wanted {
@@ -249,7 +249,7 @@ impl CapacityWatch {
             self.end(direction, now_s.saturating_add(ANSWER_WITHIN_S));
             self.last_threshold_sat.insert(direction, episode.levels.threshold_sat);
         } else {
-            let is_id_due = episode.advance(direction, supply, reading);
+            let is_id_due = episode.update(direction, supply, reading);
             let was_checked = std::mem::replace(&mut episode.is_checked_for_doubt, true);
             if (is_id_due || !was_checked)
                 && reading.shortage_doubt(direction, supply.expected_sat).is_some()
@@ -257,7 +257,7 @@ impl CapacityWatch {
                 self.withdraw(direction, id, now_s);
             } else if is_id_due {
                 self.end(direction, now_s);
-                self.issue(direction, episode, supply, reading);
+                self.issue_new_id(direction, episode, supply, reading);
             } else {
                 self.store(id, direction, episode, supply, reading);
             }
@@ -270,7 +270,7 @@ impl CapacityWatch {
     }
 
     /// Reports a shortage under an id that has not been used.
-    fn issue(
+    fn issue_new_id(
         &mut self,
         direction: Direction,
         mut episode: Episode,
@@ -279,7 +279,7 @@ impl CapacityWatch {
     ) {
         let mut ids = (reading.now_s..=u64::MAX).map(|at_s| format!("{at_s}-{}", direction.name()));
         let id = ids.find(|id| !self.answers.contains_key(id)).unwrap_or_default();
-        episode.report(supply, reading.now_s);
+        episode.record_new_id(supply, reading.now_s);
         self.store(id, direction, episode, supply, reading);
     }
 
@@ -298,7 +298,7 @@ impl CapacityWatch {
         }
 
         let warning = CapacityWarning::new(id.clone(), direction, &episode, supply, reading);
-        let amount_sat = warning.amount_sat.saturating_add(episode.awaited_sat());
+        let amount_sat = warning.amount_sat.saturating_add(episode.pending_sat());
         self.warnings.insert(direction, warning);
 
         let usual_sat = reading.usage.get(direction.opposite()).payment_sat;

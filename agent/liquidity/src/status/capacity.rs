@@ -1,4 +1,4 @@
-//! The node's totals and their warnings, as the status has them.
+//! The part of the status with the amounts that the node can send and receive, and their warnings.
 
 use super::Status;
 use crate::capacity::{CapacityWarning, CapacityWatch, Direction, NodeCapacity, UnusableCause};
@@ -25,7 +25,7 @@ pub struct Unusable {
 /// A total that is low. A webhook receives these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Shortage {
-    /// Each id calls for one remedy.
+    /// The id. A script makes one swap for each id.
     pub id: String,
     /// The total.
     pub direction: Direction,
@@ -60,7 +60,7 @@ pub struct Shortage {
     /// Whether payments in flight, or ones that have only just ended, may still raise the total.
     #[serde(default)]
     pub awaits_payments: bool,
-    /// The further shortages under this id. They get none of their own while swaps fail.
+    /// The number of further shortages that got no id of their own, because swaps are failing.
     #[serde(default)]
     pub reminders: u32,
 }

@@ -1,7 +1,8 @@
-//! Notices the end of an outage, after which a lender refreshes and asks its circle (L10).
+//! Detects the end of an outage, so that a lender publishes its loans again at once (L10).
 //!
-//! A member that was absent does not know the others' requests, and they do not know that their
-//! last plan could succeed now. Without this refresh, both would wait for the next epoch.
+//! Loans are normally published once in an epoch. Publishing them again is called a *refresh*, and
+//! makes the leader plan again. A member that was away has missed the others' requests, and a plan
+//! that failed without it could succeed now. Without a refresh, both would wait for the next epoch.
 
 use super::{Action, Participant, PassReading};
 use crate::cycles::epoch::EpochView;
@@ -9,54 +10,62 @@ use crate::cycles::member::Member;
 use debal_types::{NodeKey, Now};
 use std::collections::BTreeSet;
 
-/// The outages that a participant knows of, and the refresh that their end requires.
+/// The members that are unreachable, and whether a refresh is due because one has returned.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Recovery {
-    /// The epoch of the last tick.
-    epoch: Option<u64>,
+    /// The epoch of the last tick; `None` before the first one.
+    last_epoch: Option<u64>,
     highest_epoch: u64,
-    /// The trusted members to which the agent had no connection at the last tick.
-    disconnected: BTreeSet<NodeKey>,
-    /// The argument of the last call of [`Participant::set_offline_peers`].
+    /// The trusted members to whose agents we had no connection at the last tick.
+    disconnected_agents: BTreeSet<NodeKey>,
+    /// The peers with which our node has an inactive channel now.
     offline_peers: BTreeSet<NodeKey>,
-    /// The members that have been offline peers, and whose return has not been handled.
-    awaited_peers: BTreeSet<NodeKey>,
-    /// A refresh is due from the first pass since this time, in Unix milliseconds.
-    refresh_from_ms: Option<u64>,
+    /// The members that are among `offline_peers`, or were so since the last tick.
+    recently_offline: BTreeSet<NodeKey>,
+    /// `Some` if a refresh is due. It needs a pass of the liquidity manager that has read the
+    /// balances at this Unix millisecond or later.
+    earliest_pass_ms: Option<u64>,
 }
 
 impl Recovery {
-    /// Makes a refresh due, for which the present pass will do.
+    /// Makes a refresh due. It need not wait for a new pass.
     pub(super) fn require_refresh(&mut self) {
-        self.refresh_from_ms.get_or_insert(0);
+        self.earliest_pass_ms.get_or_insert(0);
     }
 
-    /// Requires a refresh if the leader may have an outdated summary of ours. It keeps the first of
-    /// an epoch, which can be from an earlier process, or from before the clock was corrected.
-    fn follow_epoch(&mut self, view: &EpochView) {
-        let may_have_summary = match self.epoch.replace(view.epoch) {
+    /// Requires a refresh if we have started in the middle of an epoch, or a corrected clock has
+    /// taken us back to an earlier one. The leader uses only a member's first summary of an epoch,
+    /// so it may then have an outdated one of ours.
+    fn update_epoch(&mut self, view: &EpochView) {
+        let may_have_published = match self.last_epoch {
             None => view.remaining_ms < view.length_ms,
             Some(last) => last != view.epoch && view.epoch <= self.highest_epoch,
         };
-        if may_have_summary {
+        if may_have_published {
             self.require_refresh();
         }
+
+        self.last_epoch = Some(view.epoch);
         self.highest_epoch = self.highest_epoch.max(view.epoch);
     }
 
+    /// Whether a refresh is due, and the pass made at `pass_ms` is recent enough for it.
     pub(super) fn is_refresh_due(&self, pass_ms: u64) -> bool {
-        self.refresh_from_ms.is_some_and(|from_ms| pass_ms >= from_ms)
+        self.earliest_pass_ms.is_some_and(|earliest_ms| pass_ms >= earliest_ms)
     }
 
+    /// Records that the loans of the pass made at `pass_ms` were published.
     pub(super) fn note_refresh(&mut self, pass_ms: u64) {
-        self.refresh_from_ms.take_if(|from_ms| pass_ms >= *from_ms);
+        if self.is_refresh_due(pass_ms) {
+            self.earliest_pass_ms = None;
+        }
     }
 }
 
 impl Participant {
-    /// Takes the peers with an inactive channel. While the node does not respond, all are offline.
+    /// Sets the peers with an inactive channel. While our node does not respond, pass all peers.
     pub fn set_offline_peers(&mut self, peers: BTreeSet<NodeKey>) {
-        self.recovery.awaited_peers.extend(peers.intersection(&self.view.members));
+        self.recovery.recently_offline.extend(peers.intersection(&self.view.members));
         self.recovery.offline_peers = peers;
     }
 
@@ -69,29 +78,33 @@ impl Participant {
         now: Now,
     ) {
         let recovery = &mut self.recovery;
-        recovery.follow_epoch(&self.view);
+        recovery.update_epoch(&self.view);
 
-        // The clock may have gone back.
-        recovery.refresh_from_ms = recovery.refresh_from_ms.map(|from_ms| from_ms.min(now.wall_ms));
+        // If the clock was set back, do not wait until it reaches the stored time again.
+        recovery.earliest_pass_ms = recovery.earliest_pass_ms.map(|ms| ms.min(now.wall_ms));
         let Some(limits) = pass.and_then(|pass| pass.lending) else { return };
 
+        // A trusted member's agent has reconnected.
         let disconnected = member.disconnected().intersection(&limits.trusted).copied().collect();
-        if !recovery.disconnected.is_subset(&disconnected) {
+        if !recovery.disconnected_agents.is_subset(&disconnected) {
             recovery.require_refresh();
             self.changed_ms = now.tick_ms;
-            // Our own node may be back, while the manager still pauses after its failed passes.
-            let is_any_offline = !recovery.offline_peers.is_empty();
-            self.actions.extend(is_any_offline.then_some(Action::PrepareOffers));
+            // The outage may have been our own. The liquidity manager then waits before it retries
+            // its failed pass, so ask for one now.
+            if !recovery.offline_peers.is_empty() {
+                self.actions.push(Action::PrepareOffers);
+            }
         }
-        recovery.disconnected = disconnected;
+        recovery.disconnected_agents = disconnected;
 
-        // A pass lends nothing on an inactive channel, so the refresh needs a new one.
-        let mut returned = recovery.awaited_peers.difference(&recovery.offline_peers);
+        // A channel with a trusted member is active again. The last pass has offered no loan on it,
+        // so the refresh needs a new pass.
+        let mut returned = recovery.recently_offline.difference(&recovery.offline_peers);
         if returned.any(|peer| limits.trusted.contains(peer)) {
-            recovery.refresh_from_ms = Some(now.wall_ms);
+            recovery.earliest_pass_ms = Some(now.wall_ms);
             self.changed_ms = now.tick_ms;
             self.actions.push(Action::PrepareOffers);
         }
-        recovery.awaited_peers.retain(|peer| recovery.offline_peers.contains(peer));
+        recovery.recently_offline.retain(|peer| recovery.offline_peers.contains(peer));
     }
 }

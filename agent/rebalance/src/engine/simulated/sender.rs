@@ -14,6 +14,8 @@ use std::collections::BinaryHeap;
 const APRIORI_PROBABILITY: f64 = 0.6;
 const PREVIOUS_SUCCESS_PROBABILITY: f64 = 0.95;
 const MIN_ROUTE_PROBABILITY: f64 = 0.01;
+/// lnd's cost of locking one msat for one block, in msat.
+const RISK_FACTOR: f64 = 15e-9;
 
 /// A call of `QueryRoutes` from the node to itself.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +32,14 @@ pub struct Request<'a> {
     pub time_pref: f64,
 }
 
+impl Request<'_> {
+    /// lnd's virtual cost of a failed attempt: 100 sat plus 0.1 %, scaled by the time preference.
+    fn attempt_cost_msat(&self) -> f64 {
+        let amount_msat = self.sat as f64 * 1e3;
+        (1e5 + amount_msat * 1e-3) * ((0.5 - 0.45 * self.time_pref).recip() - 1.0)
+    }
+}
+
 /// The result of sending an HTLC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
@@ -41,23 +51,36 @@ pub enum Sent {
     Unfit,
 }
 
-/// The amounts, in msat, that lnd's mission control has seen succeed and fail between two nodes.
+/// Mission control's record of the HTLCs from one node to the node `to`.
 #[derive(Clone, Copy, Debug)]
-struct Pair {
+struct PairHistory {
     to: u32,
-    passed: u64,
-    failed: u64,
+    /// Amounts up to this one are expected to succeed.
+    passed_msat: u64,
+    /// Amounts from this one on are expected to fail.
+    failed_msat: u64,
 }
 
-/// The best known path from a node to the destination; amounts in msat.
+/// The best known path from a node to the destination.
 #[derive(Clone, Copy, Debug)]
 struct Path {
-    arc: u32,
+    first_arc: u32,
+    /// The value that the search minimises: `weight` plus the expected cost of failed attempts.
     distance: f64,
+    /// The fees and the cost of the time locks, in msat.
     weight: f64,
-    chance: f64,
-    receives: f64,
-    fee: f64,
+    probability: f64,
+    /// The amount that the path's first node must receive, including its own fee.
+    incoming_msat: f64,
+    /// The outbound fee of the path's first node.
+    fee_msat: f64,
+}
+
+/// A channel direction, with its index in the graph.
+#[derive(Clone, Copy, Debug)]
+struct IndexedArc {
+    index: u32,
+    arc: Arc,
 }
 
 /// lnd's sender on a simulated network.
@@ -65,8 +88,9 @@ struct Path {
 pub struct Sender<'a> {
     network: &'a Network,
     /// Each node's incoming channel directions, sorted so that parallel channels are adjacent.
-    entering: Vec<Vec<(u32, Arc)>>,
-    tried: Vec<Vec<Pair>>,
+    incoming: Vec<Vec<IndexedArc>>,
+    /// Mission control, by sending node.
+    history: Vec<Vec<PairHistory>>,
 }
 
 impl<'a> Sender<'a> {
@@ -74,120 +98,149 @@ impl<'a> Sender<'a> {
     #[must_use]
     pub fn new(network: &'a Network) -> Self {
         let map = network.map();
-        let into = |node: u32| {
-            let all = map.entering(node).iter().filter_map(|at| Some((*at, *map.arc(*at)?)));
-            let usable = |arc: &Arc| {
-                arc.from == map.me() || (!arc.policy.disabled && map.entering(arc.from).len() > 1)
-            };
-            let mut all: Vec<(u32, Arc)> = all.filter(|(_, arc)| usable(arc)).collect();
-            all.sort_by_key(|(_, arc)| arc.from);
-            all
+        let is_usable = |arc: &Arc| {
+            arc.from == map.me() || (!arc.policy.disabled && map.entering(arc.from).len() > 1)
         };
-        let entering = (0u32..).take(map.nodes()).map(into).collect();
-        Self { network, entering, tried: vec![Vec::new(); map.nodes()] }
+
+        let mut incoming = vec![Vec::new(); map.nodes()];
+        for (index, &arc) in (0..).zip(map.arcs()).filter(|(_, arc)| is_usable(arc)) {
+            incoming[arc.to as usize].push(IndexedArc { index, arc });
+        }
+        for arcs in &mut incoming {
+            arcs.sort_by_key(|entry| entry.arc.from);
+        }
+        Self { network, incoming, history: vec![Vec::new(); map.nodes()] }
     }
 
     /// Empties mission control.
     pub fn forget(&mut self) {
-        self.tried.iter_mut().for_each(Vec::clear);
+        self.history.iter_mut().for_each(Vec::clear);
     }
 
-    fn chance(&self, arc: &Arc, msat: u64) -> f64 {
-        let filled = msat as f64 / (arc.capacity_sat as f64 * 1e3);
-        let tight = if filled < 0.5 { 0.0 } else { 0.5 / (1.0 + ((1.0 - filled) * 40.0).exp()) };
-        // Without a conclusive result for this hop, lnd averages the a priori success probability
-        // with the results of the same node's other hops.
-        let mut sum = APRIORI_PROBABILITY * (1.0 - tight);
+    /// The probability that a hop forwards `msat`, by lnd's a priori estimator.
+    fn hop_probability(&self, arc: &Arc, msat: u64) -> f64 {
+        // The probability falls by up to half as the amount approaches the capacity.
+        let share = msat as f64 / (arc.capacity_sat as f64 * 1e3);
+        let penalty = if share < 0.5 { 0.0 } else { 0.5 / (1.0 + ((1.0 - share) * 40.0).exp()) };
+
+        // Without a conclusive result for this hop, lnd averages the a priori probability with the
+        // results of the same node's other hops.
+        let mut sum = APRIORI_PROBABILITY * (1.0 - penalty);
         let mut count = 1.0;
-        for pair in self.tried.get(arc.from as usize).into_iter().flatten() {
-            if msat <= pair.passed || msat >= pair.failed {
-                let known = if msat <= pair.passed { PREVIOUS_SUCCESS_PROBABILITY } else { 0.0 };
-                if pair.to == arc.to {
-                    return known;
-                }
-                (sum, count) = (sum + known, count + 1.0);
+        for pair in self.history.get(arc.from as usize).into_iter().flatten() {
+            let probability = if msat <= pair.passed_msat {
+                PREVIOUS_SUCCESS_PROBABILITY
+            } else if msat >= pair.failed_msat {
+                0.0
+            } else {
+                continue;
+            };
+            if pair.to == arc.to {
+                return probability;
             }
+            sum += probability;
+            count += 1.0;
         }
         sum / count
     }
 
-    /// Prepends a hop to `path`, using the most expensive eligible channel of `parallel`.
-    fn extend(&self, path: &Path, parallel: &[(u32, Arc)], request: &Request<'_>) -> Option<Path> {
+    /// Whether pathfinding may send `msat` over a channel. It knows only our own balances.
+    fn can_carry(&self, entry: &IndexedArc, msat: u64, request: &Request<'_>) -> bool {
+        let IndexedArc { index, arc } = entry;
+        if arc.from != self.network.map().me() {
+            return (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
+        }
+        request.from.contains(index)
+            && self.network.balances(|balances| balances[*index as usize] >= msat)
+    }
+
+    /// Prepends a hop to `path`, over the most expensive usable channel of `parallel`. `None` if
+    /// the longer path would exceed the fee limit, or be too unlikely.
+    fn extend(&self, path: &Path, parallel: &[IndexedArc], request: &Request<'_>) -> Option<Path> {
         let me = self.network.map().me();
-        let msat = path.receives as u64;
-        let fits = |(number, arc): &&(u32, Arc)| {
-            if arc.from == me {
-                let has =
-                    |all: &mut [u64]| all.get(*number as usize).is_some_and(|has| *has >= msat);
-                return request.from.contains(number) && self.network.balances(has);
-            }
-            (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat)
+        let outbound_fee_msat = |arc: &Arc| {
+            arc.policy.base_msat as f64 + arc.policy.ppm as f64 * path.incoming_msat * 1e-6
         };
-        let fee_of =
-            |arc: &Arc| arc.policy.base_msat as f64 + arc.policy.ppm as f64 * path.receives * 1e-6;
-        let (number, arc) =
-            parallel.iter().filter(fits).max_by(|a, b| fee_of(&a.1).total_cmp(&fee_of(&b.1)))?;
-        let inbound = arc.inbound.0 as f64 + arc.inbound.1 as f64 * path.receives * 1e-6;
-        let inbound = if arc.to == me { 0.0 } else { inbound.max(-path.fee) };
-        let sends = path.receives + inbound;
-        let amount = request.sat as f64 * 1e3;
-        if sends - amount > amount * request.max_ppm as f64 * 1e-6 {
+        let IndexedArc { index, arc } = parallel
+            .iter()
+            .filter(|entry| self.can_carry(entry, path.incoming_msat as u64, request))
+            .max_by(|a, b| outbound_fee_msat(&a.arc).total_cmp(&outbound_fee_msat(&b.arc)))?;
+
+        // The receiving node's inbound discount can at most cancel its outbound fee.
+        let (base_msat, ppm) = arc.inbound;
+        let inbound_fee_msat = base_msat as f64 + ppm as f64 * path.incoming_msat * 1e-6;
+        let inbound_fee_msat = if arc.to == me { 0.0 } else { inbound_fee_msat.max(-path.fee_msat) };
+        let htlc_msat = path.incoming_msat + inbound_fee_msat;
+        let amount_msat = request.sat as f64 * 1e3;
+        if htlc_msat - amount_msat > amount_msat * request.max_ppm as f64 * 1e-6 {
             return None;
         }
-        let (fee, delta, chance) = if arc.from == me {
+
+        let (fee_msat, cltv_delta, hop_probability) = if arc.from == me {
             (0.0, 0, PREVIOUS_SUCCESS_PROBABILITY)
         } else {
             // Add 500 msat, so that an amount at which this hop has failed still counts as failing
             // despite rounding.
-            (fee_of(arc), arc.policy.delta, self.chance(arc, sends as u64 + 500))
+            let probability = self.hop_probability(arc, htlc_msat as u64 + 500);
+            (outbound_fee_msat(arc), arc.policy.delta, probability)
         };
-        let chance = path.chance * chance;
-        let weight = path.weight + (fee + inbound).max(0.0) + sends * f64::from(delta) * 15e-9;
-        let attempt = (1e5 + amount * 1e-3) * ((0.5 - 0.45 * request.time_pref).recip() - 1.0);
-        let distance = weight + attempt / chance;
-        let receives = sends + fee;
-        (chance >= MIN_ROUTE_PROBABILITY).then_some(Path {
-            arc: *number,
-            distance,
+        let probability = path.probability * hop_probability;
+        let time_lock_cost = htlc_msat * f64::from(cltv_delta) * RISK_FACTOR;
+        let weight = path.weight + (fee_msat + inbound_fee_msat).max(0.0) + time_lock_cost;
+
+        (probability >= MIN_ROUTE_PROBABILITY).then_some(Path {
+            first_arc: *index,
+            distance: weight + request.attempt_cost_msat() / probability,
             weight,
-            chance,
-            receives,
-            fee,
+            probability,
+            incoming_msat: htlc_msat + fee_msat,
+            fee_msat,
         })
     }
 
-    /// Returns the route that `QueryRoutes` would find, as channel directions.
+    /// Returns the route that `QueryRoutes` would find, as channel directions. Like lnd, it runs
+    /// Dijkstra's algorithm backwards from the destination.
     #[must_use]
     pub fn query(&self, request: &Request<'_>) -> Option<Vec<u32>> {
         let map = self.network.map();
         let me = map.me();
-        let last = map.arc(request.to)?.from;
-        let receives = request.sat as f64 * 1e3;
-        let end = Path { arc: 0, distance: 0.0, weight: 0.0, chance: 1.0, receives, fee: 0.0 };
+        let last_peer = map.arc(request.to)?.from;
+        let mut paths = vec![Path {
+            first_arc: 0,
+            distance: 0.0,
+            weight: 0.0,
+            probability: 1.0,
+            incoming_msat: request.sat as f64 * 1e3,
+            fee_msat: 0.0,
+        }];
         // The index in `paths` of each node's best path; zero if there is none yet.
-        let mut best = vec![0usize; map.nodes()];
-        let mut paths = vec![end];
-        let mut heap = BinaryHeap::from([Reverse((0u64, me, 0usize))]);
-        while let Some(Reverse((_, node, at))) = heap.pop() {
-            if best.get(node as usize) != Some(&at) {
+        let mut best = vec![0_usize; map.nodes()];
+        let mut queue = BinaryHeap::from([Reverse((0_u64, me, 0_usize))]);
+
+        while let Some(Reverse((_, node, path_index))) = queue.pop() {
+            if best[node as usize] != path_index {
                 continue;
             }
-            if node == me && at > 0 {
-                return route(map, |node| Some(paths.get(*best.get(node as usize)?)?.arc));
+            if node == me && path_index > 0 {
+                return route(map, |node| paths[best[node as usize]].first_arc);
             }
-            let path = *paths.get(at)?;
-            for parallel in self.entering.get(node as usize)?.chunk_by(|a, b| a.1.from == b.1.from)
-            {
-                let from = parallel.first()?.1.from;
-                let place = best.get_mut(from as usize)?;
-                let known = if *place == 0 { f64::MAX } else { paths.get(*place)?.distance };
-                if (node == me && from != last) || known <= path.distance {
+
+            let path = paths[path_index];
+            for parallel in self.incoming[node as usize].chunk_by(|a, b| a.arc.from == b.arc.from) {
+                let sender = parallel[0].arc.from;
+                let known_distance = match best[sender as usize] {
+                    0 => f64::MAX,
+                    index => paths[index].distance,
+                };
+                if (node == me && sender != last_peer) || known_distance <= path.distance {
                     continue;
                 }
-                let longer = self.extend(&path, parallel, request);
-                if let Some(longer) = longer.filter(|longer| longer.distance < known) {
-                    *place = paths.len();
-                    heap.push(Reverse((longer.distance as u64, from, *place)));
+
+                if let Some(longer) = self.extend(&path, parallel, request)
+                    && longer.distance < known_distance
+                {
+                    best[sender as usize] = paths.len();
+                    queue.push(Reverse((longer.distance as u64, sender, paths.len())));
                     paths.push(longer);
                 }
             }
@@ -202,47 +255,50 @@ impl<'a> Sender<'a> {
         let Some(hops) = inner.map.price(ways, sat.saturating_mul(1_000), 0, false) else {
             return Sent::Unfit;
         };
+
         let mut locked = Vec::new();
         for (way, hop) in ways.iter().zip(hops) {
             let taken = inner.lock(*way, hop.amount_msat);
-            self.learn(*way, hop.amount_msat, taken.is_ok());
+            self.record_result(*way, hop.amount_msat, taken.is_ok());
             let Ok(taken) = taken else { break };
             locked.push((taken, hop.amount_msat));
         }
+
         let arrived = locked.len() == ways.len();
         inner.world().attempts += usize::from(!locked.is_empty());
         inner.release(&locked, arrived && settle);
         match locked.len() {
             0 => Sent::Unfit,
             _ if arrived => Sent::Arrived,
-            at => Sent::Failed(at),
+            position => Sent::Failed(position),
         }
     }
 
-    fn learn(&mut self, way: u32, msat: u64, passed: bool) {
+    fn record_result(&mut self, way: u32, msat: u64, passed: bool) {
         let Some(arc) = self.network.map().arc(way) else { return };
-        let Some(pairs) = self.tried.get_mut(arc.from as usize) else { return };
+        let Some(pairs) = self.history.get_mut(arc.from as usize) else { return };
         if pairs.iter().all(|pair| pair.to != arc.to) {
-            pairs.push(Pair { to: arc.to, passed: 0, failed: u64::MAX });
+            pairs.push(PairHistory { to: arc.to, passed_msat: 0, failed_msat: u64::MAX });
         }
+
         for pair in pairs.iter_mut().filter(|pair| pair.to == arc.to) {
             if passed {
-                pair.passed = pair.passed.max(msat + 1_000);
-                pair.failed = pair.failed.max(pair.passed + 1);
+                pair.passed_msat = pair.passed_msat.max(msat + 1_000);
+                pair.failed_msat = pair.failed_msat.max(pair.passed_msat + 1);
             } else {
-                pair.failed = pair.failed.min(msat);
-                pair.passed = pair.passed.min(msat.saturating_sub(1));
+                pair.failed_msat = pair.failed_msat.min(msat);
+                pair.passed_msat = pair.passed_msat.min(msat.saturating_sub(1));
             }
         }
     }
 }
 
 /// Builds the circular route from our node, following the channel that `next` gives for each node.
-fn route(map: &RoutingGraph, next: impl Fn(u32) -> Option<u32>) -> Option<Vec<u32>> {
+fn route(map: &RoutingGraph, next: impl Fn(u32) -> u32) -> Option<Vec<u32>> {
     let mut ways = Vec::new();
     let mut node = map.me();
     while ways.len() < map.nodes() {
-        let way = next(node)?;
+        let way = next(node);
         ways.push(way);
         node = map.arc(way)?.to;
         if node == map.me() {

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-
 public_bytes!(
     /// A BLAKE3 digest under one [`Domain`].
     Digest,

@@ -27,9 +27,6 @@ impl fmt::Debug for Identity {
     }
 }
 
-
-
-
 impl Identity {
     /// Derives both keys from the 32 bytes of a seed file, each under its own label (R1 of the
     /// specification).
@@ -55,7 +52,6 @@ impl Identity {
     pub fn vrf_key(&self) -> VrfKey {
         self.vrf.public()
     }
-
 
     /// Signs `(domain, bytes)`.
     #[must_use]
@@ -88,7 +84,6 @@ impl Identity {
 mod tests {
     use super::*;
     use crate::signature::SignatureError;
-
 
     #[test]
     fn a_signature_of_one_domain_does_not_verify_in_another() {

@@ -157,9 +157,7 @@ fn extra_transcript(context: &Digest) -> merlin::Transcript {
 }
 
 fn expand(in_out: &VRFInOut) -> VrfOutput {
-    VrfOutput {
-        rank: in_out.make_bytes(Domain::VrfRank.label().as_bytes()),
-    }
+    VrfOutput { rank: in_out.make_bytes(Domain::VrfRank.label().as_bytes()) }
 }
 
 /// Verifies a claim and returns its output.

@@ -222,6 +222,8 @@ impl Proposal {
     /// Whether both use the same method between the same channels.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
-        self.quote.method == other.quote.method && self.quote.source_id() == other.quote.source_id() && self.need.channel == other.need.channel
+        self.quote.method == other.quote.method
+            && self.quote.source_id() == other.quote.source_id()
+            && self.need.channel == other.need.channel
     }
 }

@@ -14,16 +14,12 @@ impl Msat {
     /// of eight such amounts still fits in 64 bits.
     pub const MAX: Self = Self(1 << 60);
 
-
-
-
     /// This amount as millionths of `whole`, rounded down; `None` if `whole` is zero.
     #[must_use]
     pub fn ppm_of(self, whole: Self) -> Option<u32> {
         let scaled = u128::from(self.0).saturating_mul(1_000_000);
         scaled.checked_div(u128::from(whole.0)).map(|ppm| u32::try_from(ppm).unwrap_or(u32::MAX))
     }
-
 }
 
 impl fmt::Display for Msat {
@@ -35,7 +31,6 @@ impl fmt::Display for Msat {
 #[cfg(test)]
 mod tests {
     use super::*;
-
 
     #[test]
     fn shares_of_two_to_the_sixty_lose_no_unit() {

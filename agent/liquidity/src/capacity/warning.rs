@@ -83,7 +83,8 @@ impl CapacityWarning {
             return warning;
         }
         let rounded = |sat: u64| sat / 1_000 * 1_000;
-        warning.amount_sat = rounded(levels.target_sat.saturating_sub(future_total_sat)).max(missing_sat);
+        warning.amount_sat =
+            rounded(levels.target_sat.saturating_sub(future_total_sat)).max(missing_sat);
 
         let room_sat = supply.room_sat().saturating_sub(opposite_least_sat(reading, direction));
         let max_swap_sat = rounded(room_sat.min(part(supply.room_sat(), swap::USED_ROOM_PPM)));

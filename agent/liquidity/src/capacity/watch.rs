@@ -122,7 +122,8 @@ impl CapacityWatch {
 
             self.update_warning(direction, &supply, current_levels, reading);
             self.update_question(direction, &supply, current_levels, reading);
-            if let Some(levels) = current_levels.filter(|_| !self.warnings.contains_key(&direction)) {
+            if let Some(levels) = current_levels.filter(|_| !self.warnings.contains_key(&direction))
+            {
                 if has_risen.get(direction.opposite()) && supply.expected_sat < levels.threshold_sat
                 {
                     self.overshot_sat.insert(direction, supply.expected_sat);
@@ -131,7 +132,9 @@ impl CapacityWatch {
             }
 
             let warning_levels = self.episodes.get(&direction).map(|episode| episode.levels);
-            if let Some(levels) = warning_levels && self.awaits_loans(direction, &supply, levels.threshold_sat, reading) {
+            if let Some(levels) = warning_levels
+                && self.awaits_loans(direction, &supply, levels.threshold_sat, reading)
+            {
                 self.waiting_for_loans.insert(direction);
             }
             if let Some(levels) = warning_levels.or(current_levels) {
@@ -227,7 +230,8 @@ impl CapacityWatch {
         let id = warning.id.clone();
         let now_s = reading.now_s;
         let least_sat = reading.least_sat.get(direction);
-        let from_old_format = || Episode::new(Levels::of_stored(warning, reading), least_sat, now_s);
+        let from_old_format =
+            || Episode::new(Levels::of_stored(warning, reading), least_sat, now_s);
         let mut episode = self.episodes.get(&direction).copied().unwrap_or_else(from_old_format);
 
         // Only the operator's settings change the levels. Falling demand does not, because a shop

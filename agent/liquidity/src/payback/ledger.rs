@@ -257,8 +257,6 @@ impl Ledger {
         }
     }
 
-
-
     fn note_recovered(&mut self, msat: u64, now_s: u64) {
         let day = now_s / DAY_S;
         self.recovered.retain(|total| total.day.abs_diff(day) <= INCOME_DAYS);

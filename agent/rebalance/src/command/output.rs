@@ -2,8 +2,8 @@
 //!
 //! Every figure is shown with its unit.
 
-use debal_liquidity::thousands;
 use crate::search::report::{FinalBalance, FinalReport, Payment, Report, Row, SplicingChannel};
+use debal_liquidity::thousands;
 use debal_text::visible;
 
 /// The advice after a payment whose cancellation the node did not confirm.
@@ -27,7 +27,6 @@ fn fitted(name: &str, mut columns: usize) -> String {
     }
     text + &" ".repeat(columns)
 }
-
 
 /// Formats a payment's amount, fee rate, route and outcome.
 #[must_use]

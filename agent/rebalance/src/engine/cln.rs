@@ -279,7 +279,8 @@ impl Payer for ClnPayer {
     }
 
     async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
-        let mut halves = self.circular.halves_of_node(&self.circular.get_info().await?.node).await?;
+        let mut halves =
+            self.circular.halves_of_node(&self.circular.get_info().await?.node).await?;
         for node in nodes {
             halves.extend(self.circular.halves_of_node(&node.to_string()).await?);
         }
@@ -327,7 +328,8 @@ impl Payer for ClnPayer {
         };
         let channels: Vec<u64> = request.channels.iter().map(|channel| channel.0).collect();
         let secret = self.holds.hold_on_any(&leg, &channels, &hex(&proposed)).await?;
-        let secret = secret.and_then(|secret| decode_hex(&secret)).ok_or(PayerError::DuplicateHash)?;
+        let secret =
+            secret.and_then(|secret| decode_hex(&secret)).ok_or(PayerError::DuplicateHash)?;
 
         self.secrets.lock().unwrap_or_else(PoisonError::into_inner).insert(hash, secret);
         if let Some(label) = request.label {

@@ -98,11 +98,11 @@ pub async fn delete_failed(node: &dyn Payer, hash: PaymentHash) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::ChannelId;
     use crate::engine::node::Payment;
     use crate::engine::payer::HoldRequest;
     use crate::engine::simulated::{Network, PeerFault, read};
-    use crate::engine::ChannelId;
-use debal_liquidity::hex;
+    use debal_liquidity::hex;
 
     #[tokio::test(start_paused = true)]
     async fn an_htlc_that_our_node_has_held_ends_before_the_balances_are_read() {

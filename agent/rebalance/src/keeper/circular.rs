@@ -17,7 +17,9 @@ use crate::search::session::FeeAllowance;
 use crate::search::{RunNode, run};
 use crate::{Options, Request};
 use debal_liquidity::payback::Bought;
-use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text, rate_ppm};
+use debal_liquidity::{
+    Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text, rate_ppm,
+};
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 

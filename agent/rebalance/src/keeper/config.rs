@@ -68,8 +68,21 @@ impl Terms {
 impl From<&Terms> for Policy {
     /// The policy of a node that has no swaps and no settings per channel.
     fn from(terms: &Terms) -> Self {
-        Self { mode: terms.mode, target_ppm: terms.target_ppm, band_ppm: terms.band_ppm, floor_ppm: terms.floor_ppm, fee_max_ppm: terms.fee_max_ppm, margin_ppm: terms.margin_ppm, cooldown_s: terms.cooldown_s,
-limits: Budget { total_day_msat: terms.day_msat, routing_hour_msat: terms.hour_msat, routing_day_msat: terms.day_msat, peer_day_msat: terms.peer_msat }, ..Self::default() }
+        Self {
+            mode: terms.mode,
+            target_ppm: terms.target_ppm,
+            band_ppm: terms.band_ppm,
+            floor_ppm: terms.floor_ppm,
+            fee_max_ppm: terms.fee_max_ppm,
+            margin_ppm: terms.margin_ppm,
+            cooldown_s: terms.cooldown_s,
+            limits: Budget {
+                total_day_msat: terms.day_msat,
+                routing_hour_msat: terms.hour_msat,
+                routing_day_msat: terms.day_msat,
+                peer_day_msat: terms.peer_msat,
+            },
+            ..Self::default()
+        }
     }
 }
-

@@ -7,7 +7,9 @@
 use crate::engine::node::LocalChannel;
 use crate::keeper::lending::{GroupSupport, Partners, PeerSupport};
 use crate::keeper::survey::Survey;
-use debal_liquidity::{ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason, Spending, part, rate_ppm};
+use debal_liquidity::{
+    ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason, Spending, part, rate_ppm,
+};
 use debal_protocol::cycles::lending::LendingLimits;
 use debal_protocol::cycles::{LoneQuote, Member, Offer, Tier, Tiers};
 use debal_types::{ChannelId, NodeKey};
@@ -112,7 +114,6 @@ fn rate(ppm: u64) -> u32 {
     u32::try_from(ppm).unwrap_or(u32::MAX)
 }
 
-
 /// Whether the payback limit has reduced the bids below the minimum payment amount.
 fn is_too_small(bids: &[Tier; 2], need: &Need, policy: &Policy) -> bool {
     let bid_sat = bids.iter().map(|bid| bid.amount_sat).fold(0, u64::saturating_add);
@@ -192,7 +193,8 @@ impl Bidding {
     fn bids(&self, survey: &Survey<'_>, need: &Need) -> Option<[Tier; 2]> {
         let (_, quotes) = self.quotes.get(&need.channel)?;
         let lone = |quote: &Quote| {
-            let cost_ppm = rate_ppm(quote.cost_msat.saturating_add(quote.loss_msat()), quote.amount_sat);
+            let cost_ppm =
+                rate_ppm(quote.cost_msat.saturating_add(quote.loss_msat()), quote.amount_sat);
             LoneQuote::new(quote.amount_sat, rate(cost_ppm), quote.probability_ppm)
         };
         let max_ppm = survey.policy.max_price_ppm(need, need.value_ppm());
@@ -390,11 +392,7 @@ impl Offered<'_> {
     /// The most that the channel offers in one direction, apart from bids. Lower if it is new.
     fn limit_sat(&self, survey: &Survey<'_>) -> u64 {
         let capacity_sat = self.state.capacity_sat;
-        if self.is_unproven(survey) {
-            part(capacity_sat, UNPROVEN_SHARE_PPM)
-        } else {
-            capacity_sat
-        }
+        if self.is_unproven(survey) { part(capacity_sat, UNPROVEN_SHARE_PPM) } else { capacity_sat }
     }
 
     /// Whether the channel is too new for a demand estimate, and has no target set by the operator.

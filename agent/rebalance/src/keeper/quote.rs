@@ -3,14 +3,14 @@
 //! Prices come from a dry run over a snapshot of the node; no HTLC is sent.
 
 use crate::engine::node::HopResult;
+use crate::keeper::NodeSnapshot;
 use crate::keeper::circular::search_options;
 use crate::keeper::failing_peers::refused_hops;
 use crate::keeper::parallel::substitutes;
 use crate::keeper::survey::{Survey, percent};
-use crate::keeper::NodeSnapshot;
 use crate::search::estimator::PredictionCache;
-use crate::search::report::{Attempt, Shortfall};
 use crate::search::quoter::Quoter;
+use crate::search::report::{Attempt, Shortfall};
 use crate::{Request, RoutingHistory};
 use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source, part, rate_ppm};
 use debal_protocol::cycles::limits::TIERS;
@@ -78,7 +78,6 @@ fn parts(attempts: &[Attempt]) -> Vec<Part> {
     }
     parts
 }
-
 
 /// The total profit of the profitable quotes: the amount valued at `worth_ppm`, less the fee and
 /// the value that the source channel loses.
@@ -171,7 +170,8 @@ impl Survey<'_> {
         // value of its balance is counted.
         let limit_ppm = self.policy.max_price_ppm(need, need.value_ppm());
         let worth_ppm = need.value_ppm().max(limit_ppm);
-        let losses = quotes.iter().flatten().map(|quote| rate_ppm(quote.loss_msat(), quote.amount_sat));
+        let losses =
+            quotes.iter().flatten().map(|quote| rate_ppm(quote.loss_msat(), quote.amount_sat));
         let cheap_ppm = losses.max().unwrap_or(0).saturating_sub(part(worth_ppm, SAVING_PPM));
         let count = sources.len();
         let mut cheap = sources;
@@ -257,9 +257,9 @@ impl Survey<'_> {
         let floor = self.policy.floor_ppm / 10_000;
         let others = self.possible_sources(target);
         let states = others.map(|channel| self.state_of(channel));
-let floors = states.filter(|state| floorless.spare_sat(state) > least_sat).map(|state| {
-(percent(state.local_sat - least_sat, state.capacity_sat), state.alias)
-});
+        let floors = states
+            .filter(|state| floorless.spare_sat(state) > least_sat)
+            .map(|state| (percent(state.local_sat - least_sat, state.capacity_sat), state.alias));
         let lower_floor = floors.max().filter(|(share, _)| (1..u64::from(floor)).contains(share));
         Reason::NoSource { lower_floor }
     }

@@ -18,8 +18,10 @@ use debal_fees::{Rules, state};
 use debal_liquidity::payback::Account;
 use debal_liquidity::status::Obstacle;
 use debal_liquidity::status::todo::gain_text;
-use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
-    Spending, choose, fee_text, thousands, part, rate_ppm};
+use debal_liquidity::{
+    ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
+    Spending, choose, fee_text, part, rate_ppm, thousands,
+};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

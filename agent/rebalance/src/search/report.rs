@@ -1,6 +1,7 @@
 //! The report of a run: the amount moved in each channel, and the reason for any shortfall.
 //!
-//! Every shortfall must have a reason, and every reason must name a value to change.
+//! [`Report`] is what `debal rebalance` prints, also as JSON. [`RunResult`] adds the typed values
+//! that the liquidity manager needs. The module `reason` finds the cause of each shortfall.
 
 mod balances;
 mod reason;
@@ -11,11 +12,12 @@ pub(crate) use reason::{Cause, RunOutcome, StopReason};
 use crate::engine::Outcome;
 use crate::engine::failures::Finding;
 use crate::engine::node::FailureReason;
+use crate::search::graph::RoutingGraph;
 use crate::search::names::Names;
-use crate::search::options::Options;
 use crate::search::request::Goal;
 use crate::search::session::{PaymentAttempt, RunState};
-use crate::search::targets::{ChannelAssignment, IndexedSnapshot, NamedRequest, Role};
+use crate::search::targets::{ChannelAssignment, IndexedSnapshot, Role};
+use debal_liquidity::rate_ppm;
 use debal_types::{ChannelId, NodeKey};
 use reason::Reasons;
 use serde::Serialize;
@@ -157,153 +159,150 @@ impl From<Reason> for Shortfall {
     }
 }
 
-/// The fee in ppm of the amount, rounded down.
-#[must_use]
-pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
-    let part = u128::from(fee_msat) * 1_000 / u128::from(sat.max(1));
-    u64::try_from(part).unwrap_or(u64::MAX)
-}
+fn outcome_text(map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> String {
+    let (position, reason) = match &attempt.outcome {
+        Outcome::Paid(_) => return "paid".to_owned(),
+        Outcome::Refused(refusal) => return format!("failed back: {refusal}"),
+        Outcome::Hangs => return "stuck; the next run checks its status".to_owned(),
+        Outcome::NotSent(error) => return format!("not sent: {error}"),
+        Outcome::Failed { at, why } => (*at, why),
+    };
 
-/// A description of a payment's outcome.
-fn outcome(
-    map: &crate::search::graph::RoutingGraph,
-    names: &Names,
-    one: &PaymentAttempt,
-) -> String {
-    match &one.outcome {
-        Outcome::Paid(_) => "paid".to_owned(),
-        Outcome::Failed { at, why } => {
-            let name = |node: u32| names.of(&map.key(node));
-            let place = one.ways.get(*at).and_then(|way| map.arc(*way)).map_or_else(
-                || "at the last hop".to_owned(),
-                |arc| format!("from {} to {}", name(arc.from), name(arc.to)),
-            );
-            let is_refusal =
-                matches!(Finding::of(*at, why, one.ways.len()), Finding::AmountRefused { .. });
-            match why {
-                _ if why.is_unreadable() => "unreadable failure from an unknown hop".to_owned(),
-                FailureReason::Balance if is_refusal => format!("refused {place}"),
-                FailureReason::Balance => format!("insufficient liquidity {place}"),
-                FailureReason::Policy(_) => format!("outdated channel policy {place}"),
-                FailureReason::Away => format!("channel unavailable {place}"),
-                FailureReason::Ours => "failed back by our node".to_owned(),
-                FailureReason::Other(code) => format!("{code} {place}"),
-            }
-        }
-        Outcome::Refused(refusal) => format!("failed back: {refusal}"),
-        Outcome::Hangs => "stuck; the next run checks its status".to_owned(),
-        Outcome::NotSent(why) => format!("not sent: {why}"),
+    let name = |node: u32| names.of(&map.key(node));
+    let hop = match attempt.ways.get(position).and_then(|way| map.arc(*way)) {
+        Some(arc) => format!("from {} to {}", name(arc.from), name(arc.to)),
+        None => "at the last hop".to_owned(),
+    };
+    let finding = Finding::of(position, reason, attempt.ways.len());
+    let is_refusal = matches!(finding, Finding::AmountRefused { .. });
+
+    match reason {
+        _ if reason.is_unreadable() => "unreadable failure from an unknown hop".to_owned(),
+        FailureReason::Balance if is_refusal => format!("refused {hop}"),
+        FailureReason::Balance => format!("insufficient liquidity {hop}"),
+        FailureReason::Policy(_) => format!("outdated channel policy {hop}"),
+        FailureReason::Away => format!("channel unavailable {hop}"),
+        FailureReason::Ours => "failed back by our node".to_owned(),
+        FailureReason::Other(code) => format!("{code} {hop}"),
     }
 }
 
 /// Describes a payment attempt with node aliases and short channel ids.
 #[must_use]
-pub fn payment(
-    map: &crate::search::graph::RoutingGraph,
-    names: &Names,
-    one: &PaymentAttempt,
-) -> Payment {
-    let arcs = || one.ways.iter().filter_map(|way| map.arc(*way));
-    let name = |node: u32| names.of(&map.key(node));
+pub fn payment(map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> Payment {
+    let arcs = || attempt.ways.iter().filter_map(|way| map.arc(*way));
+    let other_nodes = arcs().map(|arc| arc.to).filter(|node| *node != map.me());
     Payment {
-        sat: one.sat,
-        fee_msat: one.fee_msat,
-        ppm: ppm(one.fee_msat, one.sat),
-        via: arcs().filter(|arc| arc.to != map.me()).map(|arc| name(arc.to)).collect(),
+        sat: attempt.sat,
+        fee_msat: attempt.fee_msat,
+        ppm: rate_ppm(attempt.fee_msat, attempt.sat),
+        via: other_nodes.map(|node| names.of(&map.key(node))).collect(),
         channels: arcs().map(|arc| ChannelId(arc.id).to_string()).collect(),
-        outcome: outcome(map, names, one),
-        at_ms: one.at_ms,
+        outcome: outcome_text(map, names, attempt),
+        at_ms: attempt.at_ms,
     }
 }
 
-/// Builds the report of a run. `broke` is true if a fee budget was exhausted.
-#[must_use]
-pub fn report(
-    (read, ask): (&IndexedSnapshot, &NamedRequest),
-    places: &[ChannelAssignment],
-    now: &RunState,
-    tries: &[PaymentAttempt],
-    broke: bool,
-) -> Report {
-    let requested_sat = ask.goal().requested_sat(places, &Options::default());
-    let avoided = read.barred(&ask.avoid).unwrap_or_default();
-    let ending = RunOutcome { requested_sat, broke, avoided, ..RunOutcome::default() };
-    describe((read, ask.goal()), places, (now, tries), &ending).report
+/// Everything that is known about a run after its last payment.
+pub(crate) struct FinishedRun<'a> {
+    /// The node as it was before the run.
+    pub(crate) read: &'a IndexedSnapshot,
+    pub(crate) places: &'a [ChannelAssignment],
+    pub(crate) state: &'a RunState,
+    pub(crate) attempts: &'a [PaymentAttempt],
+    pub(crate) ending: RunOutcome,
 }
 
-fn is_target(places: &[ChannelAssignment], id: u64) -> bool {
-    places.iter().any(|place| place.role == Role::To && place.channel.id == id)
-}
+impl FinishedRun<'_> {
+    pub(crate) fn result(&self, goal: Goal) -> RunResult {
+        let Self { read, state, attempts, ending, .. } = self;
+        let moved_sat: u64 = self.settled().map(|attempt| attempt.sat).sum();
+        let fee_msat: u64 = self.settled().map(|attempt| attempt.fee_msat).sum();
+        let is_complete = moved_sat >= ending.requested_sat;
 
-pub(crate) fn describe(
-    (read, goal): (&IndexedSnapshot, Goal),
-    places: &[ChannelAssignment],
-    (now, tries): (&RunState, &[PaymentAttempt]),
-    ending: &RunOutcome,
-) -> RunResult {
-    let paid = || tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
-    let moved_sat: u64 = paid().map(|one| one.sat).sum();
-    let fee_msat: u64 = paid().map(|one| one.fee_msat).sum();
-    let arc_id = |way: Option<&u32>| way.and_then(|way| now.map.arc(*way)).map(|arc| arc.id);
-    let complete = moved_sat >= ending.requested_sat;
-    let reasons = Reasons::new(&read.names, (now, tries), ending);
-    let mut shortfalls = BTreeMap::new();
-
-    // A payment that arrived on a substitute counts for the target of its route.
-    let target_of = |one: &PaymentAttempt| match one.outcome {
-        Outcome::Paid(id) if is_target(places, id) => Some(id),
-        _ => arc_id(one.ways.last()),
-    };
-    let mut row = |place: &ChannelAssignment| {
-        let id = place.channel.id;
-        let moved = paid().filter(|one| match place.role {
-            Role::From => arc_id(one.ways.first()) == Some(id),
-            _ => target_of(one) == Some(id),
-        });
-        let moved_sat = moved.map(|one| one.sat).sum();
-        let short = !complete && place.role == Role::To && moved_sat < place.wish_sat;
-        let absence = reason::unusable(read, place).map(Shortfall::from);
-        let shortfall = absence.or_else(|| short.then(|| reasons.of(place)));
-        let reason = shortfall.map(|found| shortfalls.entry(id).or_insert(found).reason.clone());
-        Row {
-            channel: ChannelId(id).to_string(),
-            peer: place.channel.peer.to_string(),
-            name: read.names.of(&place.channel.peer),
-            role: if place.role == Role::From { "pays" } else { "is paid" },
-            capacity_sat: place.channel.capacity_sat,
-            local_sat: place.channel.local_sat,
-            wished_sat: place.wish_sat,
-            moved_sat,
-            reason,
+        let reasons = Reasons::new(&read.names, state, attempts, ending);
+        let mut rows = Vec::new();
+        let mut shortfalls = BTreeMap::new();
+        for place in self.places.iter().filter(|place| place.role != Role::Idle) {
+            let mut row = self.row(place);
+            let is_short = !is_complete && place.role == Role::To && row.moved_sat < row.wished_sat;
+            let shortfall = match reason::unusable(read, place) {
+                Some(reason) => Some(Shortfall::from(reason)),
+                None => is_short.then(|| reasons.of(place)),
+            };
+            if let Some(shortfall) = shortfall {
+                row.reason = Some(shortfall.reason.clone());
+                shortfalls.insert(place.channel.id, shortfall);
+            }
+            rows.push((place.role, row));
         }
-    };
+        if !is_complete {
+            reason::explain_sources(&mut rows, goal, ending);
+        }
 
-    let active = places.iter().filter(|place| place.role != Role::Idle);
-    let mut rows: Vec<(Role, Row)> = active.map(|place| (place.role, row(place))).collect();
-    if !complete {
-        reason::explain_sources(&mut rows, goal, ending);
+        let describe = |attempt| payment(&state.map, &read.names, attempt);
+        let report = Report {
+            node: read.info.key.to_string(),
+            wished_sat: ending.requested_sat,
+            moved_sat,
+            fee_msat,
+            ppm: rate_ppm(fee_msat, moved_sat),
+            htlcs: attempts.len(),
+            channels: rows.into_iter().map(|(_, row)| row).collect(),
+            payments: attempts.iter().map(describe).collect(),
+            ..Report::default()
+        };
+        let with_source = |attempt: &PaymentAttempt| {
+            Some(Attempt { source: self.source_id(attempt)?, payment: attempt.clone() })
+        };
+        RunResult {
+            report,
+            attempts: attempts.iter().filter_map(with_source).collect(),
+            shortfalls,
+            was_superseded: ending.was_superseded,
+            open_payments: 0,
+            may_be_held: ending.may_be_held,
+            peer_failures: ending.peer_failures.clone(),
+        }
     }
-    let report = Report {
-        node: read.info.key.to_string(),
-        wished_sat: ending.requested_sat,
-        moved_sat,
-        fee_msat,
-        ppm: ppm(fee_msat, moved_sat),
-        htlcs: tries.len(),
-        channels: rows.into_iter().map(|(_, row)| row).collect(),
-        payments: tries.iter().map(|one| payment(&now.map, &read.names, one)).collect(),
-        ..Report::default()
-    };
-    let attempt = |one: &PaymentAttempt| {
-        Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() })
-    };
-    RunResult {
-        report,
-        attempts: tries.iter().filter_map(attempt).collect(),
-        shortfalls,
-        was_superseded: ending.was_superseded,
-        open_payments: 0,
-        may_be_held: ending.may_be_held,
-        peer_failures: ending.peer_failures.clone(),
+
+    fn settled(&self) -> impl Iterator<Item = &PaymentAttempt> {
+        self.attempts.iter().filter(|attempt| matches!(attempt.outcome, Outcome::Paid(_)))
+    }
+
+    fn source_id(&self, attempt: &PaymentAttempt) -> Option<u64> {
+        Some(self.state.map.arc(*attempt.ways.first()?)?.id)
+    }
+
+    /// The target channel that a payment counts for. If it has arrived over a parallel channel that
+    /// is no target, that is the last channel of its planned route.
+    fn target_id(&self, attempt: &PaymentAttempt) -> Option<u64> {
+        let is_target =
+            |id| self.places.iter().any(|place| place.role == Role::To && place.channel.id == id);
+        match attempt.outcome {
+            Outcome::Paid(id) if is_target(id) => Some(id),
+            _ => Some(self.state.map.arc(*attempt.ways.last()?)?.id),
+        }
+    }
+
+    /// The row of a source or target channel, without a reason.
+    fn row(&self, place: &ChannelAssignment) -> Row {
+        let channel = &place.channel;
+        let is_source = place.role == Role::From;
+        let payments = self.settled().filter(|attempt| {
+            let id = if is_source { self.source_id(attempt) } else { self.target_id(attempt) };
+            id == Some(channel.id)
+        });
+        Row {
+            channel: ChannelId(channel.id).to_string(),
+            peer: channel.peer.to_string(),
+            name: self.read.names.of(&channel.peer),
+            role: if is_source { "pays" } else { "is paid" },
+            capacity_sat: channel.capacity_sat,
+            local_sat: channel.local_sat,
+            wished_sat: place.wish_sat,
+            moved_sat: payments.map(|attempt| attempt.sat).sum(),
+            reason: None,
+        }
     }
 }

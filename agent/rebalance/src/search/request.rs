@@ -116,11 +116,7 @@ impl IndexedSnapshot {
     }
 
     /// Resolves names among all nodes and channels of the graph.
-    fn resolve_any(
-        &self,
-        words: &[String],
-        note: Note<'_>,
-    ) -> Result<BTreeSet<Named>, Failure> {
+    fn resolve_any(&self, words: &[String], note: Note<'_>) -> Result<BTreeSet<Named>, Failure> {
         let mut named = BTreeSet::new();
         if words.is_empty() {
             return Ok(named);

@@ -12,7 +12,7 @@ use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::RoutingGraph;
 use crate::search::names::{Names, is_channel_point};
 use crate::search::options::Options;
-use crate::search::report::{RunOutcome, RunResult, StopReason, describe};
+use crate::search::report::{FinishedRun, RunOutcome, RunResult, StopReason};
 use crate::search::request::{Note, Request};
 use crate::search::selection::Weights;
 use crate::search::session::{
@@ -95,15 +95,14 @@ pub(crate) fn unix_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-
 /// Resolves an earlier run's pending payments without sending new ones. For use at startup.
 ///
 /// # Errors
 /// The node or the state directory is unavailable, or another run is in progress.
 pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> {
     let info = node.info().await.map_err(RunError::from)?;
-    let mut journal =
-        PaymentJournal::open(&moves::place(state, &info.key), unix_s()).map_err(RunError::Journal)?;
+    let mut journal = PaymentJournal::open(&moves::place(state, &info.key), unix_s())
+        .map_err(RunError::Journal)?;
     Ok(recover(node, &mut journal, false).await.map_err(RunError::Journal)?)
 }
 
@@ -117,8 +116,7 @@ pub fn count_open(state: &Path, node: &NodeKey) -> usize {
 /// its journal does not reach back that far. The journal is read without locking it.
 #[must_use]
 pub fn fees_since(state: &Path, node: &NodeKey, since_s: u64, now_s: u64) -> Option<u64> {
-    PaymentJournal::try_snapshot(&moves::place(state, node))?
-        .fees_since(since_s, now_s)
+    PaymentJournal::try_snapshot(&moves::place(state, node))?.fees_since(since_s, now_s)
 }
 
 /// Rebalances, or plans the payments of a dry run. `now_s` is the Unix time used for the decay of
@@ -289,19 +287,23 @@ pub(crate) async fn search(
         stuck_cycles: options.stuck_cycles.iter().map(route_of).collect(),
     };
 
-    let mut each = |map: &RoutingGraph, one: &PaymentAttempt| on_attempt(map, &read.names, one);
-    let mut session = Session::on(node, journal, &mut each, start).with_rules(rules);
-    let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
+    let mut notify =
+        |map: &RoutingGraph, attempt: &PaymentAttempt| on_attempt(map, &read.names, attempt);
+    let mut session = Session::on(node, journal, &mut notify, start).with_rules(rules);
+    let stop_reason = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
 
     let requested_sat = request.goal.requested_sat(&places, options);
     let is_command_line = options.is_command_line;
-    let ending = RunOutcome { requested_sat, cut, avoided, is_command_line, ..session.outcome() };
+    let ending =
+        RunOutcome { requested_sat, stop_reason, avoided, is_command_line, ..session.outcome() };
     let ended_s = session.now_s();
-    let (now, tries, _) = session.finish();
-    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
+    let (state, attempts, _) = session.finish();
+    journal.learn(&state.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
 
-    let mut result = describe((read, request.goal), &places, (&now, &tries), &ending);
-    read.map = now.map;
+    let finished =
+        FinishedRun { read, places: &places, state: &state, attempts: &attempts, ending };
+    let mut result = finished.result(request.goal);
+    read.map = state.map;
     result.open_payments = journal.open_payments().len();
     result.report.dry_run = terms.dry_run;
     Ok(result)
@@ -313,11 +315,11 @@ async fn drive(
     dry_run: bool,
 ) -> Result<Option<StopReason>, JournalError> {
     if dry_run {
-        while let Some(ready) = session.next_payment() {
-            if session.tries.len() >= MAX_DRY_RUN_PAYMENTS {
+        while let Some(payment) = session.next_payment() {
+            if session.attempts.len() >= MAX_DRY_RUN_PAYMENTS {
                 return Ok(Some(StopReason::Listed(MAX_DRY_RUN_PAYMENTS)));
             }
-            session.suppose(&ready);
+            session.simulate_success(payment);
         }
         return Ok(None);
     }
@@ -325,7 +327,7 @@ async fn drive(
     if session.was_stopped() {
         return Ok(Some(StopReason::Interrupted));
     }
-    Ok((session.tries.len() >= MAX_ATTEMPTS).then_some(StopReason::Attempts(MAX_ATTEMPTS)))
+    Ok((session.attempts.len() >= MAX_ATTEMPTS).then_some(StopReason::Attempts(MAX_ATTEMPTS)))
 }
 
 /// Queries the node's channels, aliases and graph concurrently, then imports its payment history.

@@ -180,7 +180,6 @@ impl IndexedSnapshot {
         }
     }
 
-
     pub(crate) fn avoided(&self, named: &BTreeSet<Named>) -> BTreeSet<u32> {
         if named.is_empty() {
             return BTreeSet::new();

@@ -3,7 +3,6 @@
 //! A probe has a random payment hash with no known preimage, so it can only fail. A payment is
 //! journaled before it is sent, and settled only if the incoming HTLC matches it.
 
-use debal_liquidity::thousands;
 use super::circle::Circle;
 use super::limits::RingLimits;
 use super::step::timelock;
@@ -19,6 +18,7 @@ use crate::search::graph::Hop;
 use crate::search::options::Options;
 use crate::search::stuck::{PendingRoute, StuckRoutes};
 use crate::search::targets::IndexedSnapshot;
+use debal_liquidity::thousands;
 use std::time::Duration;
 
 /// The maximum number of probes in the search for the largest amount that the ring can carry.

@@ -2,7 +2,6 @@
 //!
 //! Every command that is printed as a next step carries the amount and the limits it needs.
 
-use debal_liquidity::thousands;
 use super::around::{self, Found, move_within, price, probe_within, widest_within};
 use super::circle::Circle;
 use super::cli::{Paying, Ring, Shown};
@@ -20,6 +19,7 @@ use crate::search::RunNode;
 use crate::search::options::Options;
 use crate::search::run::{self, unix_s, usual_state};
 use crate::search::targets::IndexedSnapshot;
+use debal_liquidity::thousands;
 use debal_text::shell_word;
 use serde_json::json;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
 //! The fee and CLTV limits of a payment around the ring.
 
-use debal_liquidity::thousands;
 use super::around::Price;
 use super::file::RingFile;
 use crate::failure::Failure;
 use crate::search::routes::MAX_DELTA;
+use debal_liquidity::thousands;
 use debal_text::amount;
 
 /// The highest fee rate for which a command is suggested if the operator has set no limit. Higher

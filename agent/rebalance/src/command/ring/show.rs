@@ -2,15 +2,15 @@
 //!
 //! The output must always end with a next step.
 
-use debal_liquidity::thousands;
 use super::around::Found;
 use super::circle::Circle;
 use super::step::{DEFENSIVE_PPM, Member};
-pub(super) use crate::command::output::wrapped;
 use crate::command::output::splice;
+pub(super) use crate::command::output::wrapped;
 use crate::engine::node::LocalChannel;
 use crate::search::report::SplicingChannel;
 use crate::search::targets::IndexedSnapshot;
+use debal_liquidity::thousands;
 
 /// The width of the alias column, in characters.
 const NAME: usize = 14;

@@ -1,11 +1,11 @@
 //! The action that each member must take before the ring can be balanced, as a short instruction.
 
-use debal_liquidity::thousands;
 use super::circle::{Circle, Link};
 use super::limits::RingLimits;
 use crate::search::graph::{Arc, RoutingGraph};
 use crate::search::routes::MAX_DELTA;
 use crate::search::targets::IndexedSnapshot;
+use debal_liquidity::thousands;
 use serde::Serialize;
 
 /// The fee rate with which members deter forwards until their ring is balanced.

@@ -169,7 +169,8 @@ impl<'a> Sender<'a> {
         // The receiving node's inbound discount can at most cancel its outbound fee.
         let (base_msat, ppm) = arc.inbound;
         let inbound_fee_msat = base_msat as f64 + ppm as f64 * path.incoming_msat * 1e-6;
-        let inbound_fee_msat = if arc.to == me { 0.0 } else { inbound_fee_msat.max(-path.fee_msat) };
+        let inbound_fee_msat =
+            if arc.to == me { 0.0 } else { inbound_fee_msat.max(-path.fee_msat) };
         let htlc_msat = path.incoming_msat + inbound_fee_msat;
         let amount_msat = request.sat as f64 * 1e3;
         if htlc_msat - amount_msat > amount_msat * request.max_ppm as f64 * 1e-6 {

@@ -25,20 +25,20 @@ pub(super) struct Refill {
     approved: bool,
 }
 
-
 impl From<&Refill> for Proposal {
     fn from(refill: &Refill) -> Self {
         let Refill { id, names: [source, target], why, .. } = refill.clone();
         let mut need = Need::new(refill.to, refill.sat, refill.gain_msat);
-        need.peer.clone_from(&refill.peer); need.alias = target; need.fee_limit_ppm = refill.max_ppm;
-
+        need.peer.clone_from(&refill.peer);
+        need.alias = target;
+        need.fee_limit_ppm = refill.max_ppm;
 
         let cost_msat = refill.sat.saturating_mul(refill.about_ppm).div_ceil(1_000);
         let max_ppm = u32::try_from(refill.max_ppm).unwrap_or(u32::MAX);
-let max_cost_msat = part(refill.sat.saturating_mul(1_000), max_ppm);
-let quote = Quote::new(Method::Circular, refill.sat, cost_msat, max_cost_msat);
+        let max_cost_msat = part(refill.sat.saturating_mul(1_000), max_ppm);
+        let quote = Quote::new(Method::Circular, refill.sat, cost_msat, max_cost_msat);
         let quote = quote.with_source(Source::new(refill.from, source, 0));
         let proposal = Self::new(need, quote, refill.gain_msat, refill.made_s);
-Self { id, why, approved: refill.approved, ..proposal }
+        Self { id, why, approved: refill.approved, ..proposal }
     }
 }

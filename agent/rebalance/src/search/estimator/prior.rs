@@ -269,9 +269,11 @@ impl Estimates {
     }
 
     fn shape_of(&self, channel: &ChannelPrior, way: Way, losses: &Losses) -> Option<Shape> {
-                match self.in_use(losses) {
+        match self.in_use(losses) {
             Prior::Model => Some(Shape::learned(channel.distribution(way)?, losses.correction)),
-            Prior::DearerSideEmpty => Some(Shape::simple(Bimodal::dearer_side_empty(channel.fee_rate(way)))),
+            Prior::DearerSideEmpty => {
+                Some(Shape::simple(Bimodal::dearer_side_empty(channel.fee_rate(way))))
+            }
             Prior::Fixed => None,
         }
     }

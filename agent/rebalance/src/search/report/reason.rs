@@ -3,8 +3,7 @@
 //!
 //! Causes are tested in the order in which they would have to be removed, so that the advice works.
 
-use debal_liquidity::thousands;
-use super::{PeerFailures, Reason, Row, Shortfall, outcome};
+use super::{PeerFailures, Reason, Row, Shortfall, outcome_text};
 use crate::engine::Outcome;
 use crate::engine::limits::Breach;
 use crate::engine::node::FailureReason;
@@ -17,6 +16,7 @@ use crate::search::selection::EndChannel;
 use crate::search::session::{PaymentAttempt, RunState};
 use crate::search::stuck::StuckRoutes;
 use crate::search::targets::{Absent, ChannelAssignment, IndexedSnapshot, Role};
+use debal_liquidity::thousands;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,9 +46,8 @@ pub(crate) enum Cause {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunOutcome {
     pub(crate) requested_sat: u64,
-    /// A fee budget was used up.
-    pub(crate) broke: bool,
-    pub(crate) cut: Option<StopReason>,
+    pub(crate) is_budget_exhausted: bool,
+    pub(crate) stop_reason: Option<StopReason>,
     /// The target channels that were abandoned because no route to them was worth an attempt.
     pub(crate) given_up: BTreeSet<u32>,
     /// The channel directions that the operator excluded from routes.
@@ -75,29 +74,30 @@ impl RunOutcome {
     }
 }
 
-fn plain(code: &'static str, text: impl Into<String>) -> Reason {
+fn reason_with(code: &'static str, text: impl Into<String>) -> Reason {
     Reason { code, text: text.into(), needs_ppm: None }
 }
 
 /// The reason that a channel could take no part in the run, if there is one.
 pub(super) fn unusable(read: &IndexedSnapshot, place: &ChannelAssignment) -> Option<Reason> {
     match (place.absent, read.held_htlcs(&place.channel)) {
-        (Some(Absent::Hangs(_)), Some(held)) => Some(plain("hangs", held.to_string())),
-        (Some(absent), _) => Some(absence(absent)),
+        (Some(Absent::Hangs(_)), Some(held)) => Some(reason_with("hangs", held.to_string())),
+        (Some(absent), _) => Some(absence_reason(absent)),
         (None, _) => place.channel.is_funder_below_reserve().then(|| {
             let reason = debal_liquidity::Reason::FunderBelowReserve;
-            plain(reason.code(), reason.to_string())
+            reason_with(reason.code(), reason.to_string())
         }),
     }
 }
 
-fn absence(absent: Absent) -> Reason {
+fn absence_reason(absent: Absent) -> Reason {
     match absent {
-        Absent::Away => plain("away", "the peer is offline"),
-        Absent::Hangs(minutes) => {
-            plain("hangs", format!("an HTLC has been stuck in this channel for {minutes} min"))
-        }
-        Absent::Unlisted => plain("unlisted", "the channel is not in the node's graph yet"),
+        Absent::Away => reason_with("away", "the peer is offline"),
+        Absent::Hangs(minutes) => reason_with(
+            "hangs",
+            format!("an HTLC has been stuck in this channel for {minutes} min"),
+        ),
+        Absent::Unlisted => reason_with("unlisted", "the channel is not in the node's graph yet"),
     }
 }
 
@@ -113,7 +113,7 @@ pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal, ending: &Run
         "no target channel needs more local balance",
         "; select one with --to and --amount",
     );
-    let reason = of_target.unwrap_or_else(|| plain("no_target", text));
+    let reason = of_target.unwrap_or_else(|| reason_with("no_target", text));
     for (role, row) in rows {
         if *role == Role::From && row.moved_sat < row.wished_sat {
             row.reason.get_or_insert_with(|| reason.clone());
@@ -124,8 +124,8 @@ pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal, ending: &Run
 /// Determines why each target channel received less than requested.
 pub(super) struct Reasons<'a> {
     names: &'a Names,
-    now: &'a RunState,
-    tries: &'a [PaymentAttempt],
+    state: &'a RunState,
+    attempts: &'a [PaymentAttempt],
     ending: &'a RunOutcome,
     /// The cheapest routes to all targets, whatever the fee limit.
     routes: OnceCell<Vec<Route>>,
@@ -134,67 +134,70 @@ pub(super) struct Reasons<'a> {
 impl<'a> Reasons<'a> {
     pub(super) fn new(
         names: &'a Names,
-        (now, tries): (&'a RunState, &'a [PaymentAttempt]),
+        state: &'a RunState,
+        attempts: &'a [PaymentAttempt],
         ending: &'a RunOutcome,
     ) -> Self {
-        Self { names, now, tries, ending, routes: OnceCell::new() }
+        Self { names, state, attempts, ending, routes: OnceCell::new() }
     }
 
     pub(super) fn of(&self, place: &ChannelAssignment) -> Shortfall {
-        let Some(arc) = place.arc else { return absence(Absent::Unlisted).into() };
-        if self.ending.cut == Some(StopReason::Interrupted) {
-            return plain("interrupted", "the run was stopped").into();
+        let Some(arc) = place.arc else { return absence_reason(Absent::Unlisted).into() };
+        if self.ending.stop_reason == Some(StopReason::Interrupted) {
+            return reason_with("interrupted", "the run was stopped").into();
         }
-        let wish = &self.now.wish;
+        let wish = &self.state.wish;
         let room = self.room_sat(arc);
-        let left = self.left_sat(arc);
-        let least = wish.least_sat.min(left).max(1);
+        let left_sat = self.left_sat(arc);
+        let least = wish.least_sat.min(left_sat).max(1);
         self.stuck(arc)
             .or_else(|| self.cause(arc))
             .or_else(|| self.barred(arc))
             .or_else(|| self.no_source(wish.least_sat.min(room).min(wish.most_sat).max(1)))
-            .or_else(|| (room == 0).then(|| plain("full", "the peer has no more balance to send")))
-            .or_else(|| self.last_hop(arc, left))
+            .or_else(|| {
+                (room == 0).then(|| reason_with("full", "the peer has no more balance to send"))
+            })
+            .or_else(|| self.last_hop(arc, left_sat))
             .or_else(|| self.htlc_limit(wish.from.iter().map(|end| end.arc), least, "each source"))
-            .map_or_else(|| self.by_routes(arc, left), Shortfall::from)
+            .map_or_else(|| self.shortfall_from_routes(arc, left_sat), Shortfall::from)
     }
 
     /// The amount that a target channel could still receive.
     fn room_sat(&self, target: u32) -> u64 {
-        self.now.wish.to.iter().find(|end| end.arc == target).map_or(0, |end| end.most_sat)
+        self.state.wish.to.iter().find(|end| end.arc == target).map_or(0, |end| end.most_sat)
     }
 
     /// The amount that the run was still to move into a target channel.
     fn left_sat(&self, target: u32) -> u64 {
-        self.room_sat(target).min(self.now.wish.most_sat)
+        self.room_sat(target).min(self.state.wish.most_sat)
     }
 
     fn stuck(&self, target: u32) -> Option<Reason> {
-        let mut stuck = self.tries.iter().filter(|one| one.outcome == Outcome::Hangs);
-        let sources = &self.now.wish.from;
+        let mut stuck = self.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Hangs);
+        let sources = &self.state.wish.from;
         let usable = |end: &EndChannel| {
-            end.most_sat >= self.now.wish.least_sat && !self.now.barred.contains(&end.arc)
+            end.most_sat >= self.state.wish.least_sat && !self.state.barred.contains(&end.arc)
         };
         let text = if self.ending.may_be_held {
             "the node stopped responding during a payment"
-        } else if stuck.clone().any(|one| one.ways.last() == Some(&target)) {
+        } else if stuck.clone().any(|attempt| attempt.ways.last() == Some(&target)) {
             "a payment to this channel is stuck; try again when it has failed back"
         } else if stuck.next().is_some() && !sources.iter().any(usable) {
             "a stuck payment blocks the source channel; try again when it has failed back"
         } else {
             return None;
         };
-        Some(plain("hangs", text))
+        Some(reason_with("hangs", text))
     }
 
     fn cause(&self, arc: u32) -> Option<Reason> {
-        let map = &self.now.map;
+        let map = &self.state.map;
         Some(match *self.ending.causes.get(&arc)? {
-            Cause::Superseded(breach) => plain("superseded", breach.to_string()),
+            Cause::Superseded(breach) => reason_with("superseded", breach.to_string()),
             Cause::Refused { htlcs } => {
                 let sender = self.names.of(&map.key(map.arc(arc)?.from));
                 let unit = if htlcs == 1 { "HTLC" } else { "HTLCs" };
-                plain(
+                reason_with(
                     "refused",
                     format!(
                         "{sender} refused {htlcs} {unit}, although the channel has the balance"
@@ -202,7 +205,7 @@ impl<'a> Reasons<'a> {
                 )
             }
             Cause::Unreadable => {
-                plain("unreadable", "an unknown node on the route sends unreadable failures")
+                reason_with("unreadable", "an unknown node on the route sends unreadable failures")
             }
         })
     }
@@ -212,89 +215,97 @@ impl<'a> Reasons<'a> {
         if self.ending.avoided.contains(&arc) {
             let text =
                 self.ending.with_options("the channel or its peer is excluded", " by --avoid");
-            return Some(plain("no_way", text));
+            return Some(reason_with("no_way", text));
         }
-        let last = self.tries.iter().rfind(|one| one.ways.contains(&arc));
-        let last = last.filter(|_| self.now.barred.contains(&arc))?;
+        let last = self.attempts.iter().rfind(|attempt| attempt.ways.contains(&arc));
+        let last = last.filter(|_| self.state.barred.contains(&arc))?;
         if let Some(reason) = self.outdated_policy(last) {
             return Some(reason);
         }
-        let text = format!("last attempt: {}", outcome(&self.now.map, self.names, last));
-        Some(plain("no_way", text))
+        let text = format!("last attempt: {}", outcome_text(&self.state.map, self.names, last));
+        Some(reason_with("no_way", text))
     }
 
     /// The explanation for a payment that failed on an outdated channel policy, if the run then
     /// excluded that channel.
-    fn outdated_policy(&self, one: &PaymentAttempt) -> Option<Reason> {
-        let Outcome::Failed { at, why: FailureReason::Policy(_) } = one.outcome else {
+    fn outdated_policy(&self, attempt: &PaymentAttempt) -> Option<Reason> {
+        let Outcome::Failed { at, why: FailureReason::Policy(_) } = attempt.outcome else {
             return None;
         };
-        self.now.barred.contains(one.ways.get(at)?).then(|| {
-            let failure = outcome(&self.now.map, self.names, one);
-            plain("outdated_policy", format!("{failure}; try again when gossip has updated it"))
+        self.state.barred.contains(attempt.ways.get(at)?).then(|| {
+            let failure = outcome_text(&self.state.map, self.names, attempt);
+            reason_with(
+                "outdated_policy",
+                format!("{failure}; try again when gossip has updated it"),
+            )
         })
     }
 
     fn no_source(&self, sat: u64) -> Option<Reason> {
-        let able = || self.now.wish.from.iter().filter(|end| end.most_sat >= sat);
-        if able().any(|end| !self.now.barred.contains(&end.arc)) {
+        let large_enough = || self.state.wish.from.iter().filter(|end| end.most_sat >= sat);
+        if large_enough().any(|end| !self.state.barred.contains(&end.arc)) {
             return None;
         }
-        if let Some(reason) = self.now.wish.from.iter().find_map(|end| self.cause(end.arc)) {
+        if let Some(reason) = self.state.wish.from.iter().find_map(|end| self.cause(end.arc)) {
             return Some(reason);
         }
 
-        let Some(first) = able().next() else {
+        let Some(first) = large_enough().next() else {
             let text = self.ending.with_options(
                 "no source channel has balance to spare",
                 "; select one with --from and --amount",
             );
-            return Some(plain("no_source", text));
+            return Some(reason_with("no_source", text));
         };
         let why = self.barred(first.arc)?.text;
-        Some(plain("no_source", format!("no source channel is usable; {why}")))
+        Some(reason_with("no_source", format!("no source channel is usable; {why}")))
     }
 
     /// The reason, if any, that the peer's policy blocks payments into the target channel `arc`.
-    fn last_hop(&self, arc: u32, left: u64) -> Option<Reason> {
-        let last = self.now.map.arc(arc)?;
-        let peer = self.names.of(&self.now.map.key(last.from));
+    fn last_hop(&self, arc: u32, left_sat: u64) -> Option<Reason> {
+        let last = self.state.map.arc(arc)?;
+        let peer = self.names.of(&self.state.map.key(last.from));
         if last.policy.disabled {
             let text = format!("{peer} has disabled this channel, or sent no policy for it");
-            return Some(plain("disabled", text));
+            return Some(reason_with("disabled", text));
         }
         let smallest = last.policy.min_msat.div_ceil(1_000);
-        if smallest > left {
+        if smallest > left_sat {
             let text =
                 format!("{peer} has a minimum HTLC of {} sat on this channel", thousands(smallest));
-            return Some(plain("htlc_limit", text));
+            return Some(reason_with("htlc_limit", text));
         }
-        self.htlc_limit(std::iter::once(arc), self.now.wish.least_sat.min(left), &peer)
+        self.htlc_limit(std::iter::once(arc), self.state.wish.least_sat.min(left_sat), &peer)
     }
 
     /// The explanation if every direction in `arcs` has a maximum HTLC below the minimum payment.
-    fn htlc_limit(&self, arcs: impl Iterator<Item = u32>, least: u64, who: &str) -> Option<Reason> {
-        let arc = arcs.max_by_key(|arc| self.now.map.largest_sat(*arc))?;
-        let largest = self.now.map.largest_sat(arc);
+    fn htlc_limit(
+        &self,
+        arcs: impl Iterator<Item = u32>,
+        least: u64,
+        subject: &str,
+    ) -> Option<Reason> {
+        let arc = arcs.max_by_key(|arc| self.state.map.largest_sat(*arc))?;
+        let largest = self.state.map.largest_sat(arc);
         if largest >= self.ending.lowest_sat.unwrap_or(least).min(least) {
             return None;
         }
-        let limit = thousands(self.now.map.arc(arc)?.policy.max_msat / 1_000);
+        let limit = thousands(self.state.map.arc(arc)?.policy.max_msat / 1_000);
         let advice = if self.ending.is_command_line {
             format!("use --min-payment {largest}")
         } else {
             format!("rebalancing.min_payment_sat would have to be at most {largest}")
         };
         let text = match largest {
-            0 => format!("{who} has no free HTLC slot"),
-            _ => format!("{who} allows HTLCs of at most {limit} sat; {advice}"),
+            0 => format!("{subject} has no free HTLC slot"),
+            _ => format!("{subject} allows HTLCs of at most {limit} sat; {advice}"),
         };
-        Some(plain("htlc_limit", text))
+        Some(reason_with("htlc_limit", text))
     }
 
     fn routes(&self) -> &[Route] {
         self.routes.get_or_init(|| {
-            let RunState { map, beliefs, wish, barred, now_s, .. } = self.now;
+            let RunState { map, beliefs, wish, barred, now_s, .. } = self.state;
             let largest = wish.to.iter().map(|end| end.most_sat).max().unwrap_or(0);
             let sat = wish.least_sat.min(wish.most_sat).min(largest).max(1);
             let arcs = |ends: &[EndChannel], least: u64| -> Vec<u32> {
@@ -304,22 +315,22 @@ impl<'a> Reasons<'a> {
             let to = arcs(&wish.to, 1);
             let max_ppm = DIAGNOSIS_MAX_PPM.max(wish.max_ppm);
             let query = Query { from: &from, to: &to, max_ppm, sat, barred, now_s: *now_s };
-            cheapest(map, beliefs, &query, &|route| self.settles_reason(route))
+            cheapest(map, beliefs, &query, &|route| self.decides_reason(route))
         })
     }
 
     /// Whether no further route can change the reason for this route's target channel: the route is
     /// within the fee limit, so a limit of the run has kept it from being used.
-    fn settles_reason(&self, route: &Route) -> bool {
+    fn decides_reason(&self, route: &Route) -> bool {
         let Some(&target) = route.ways.last() else { return false };
-        let left = self.left_sat(target);
-        let limit = self.ending.fees.of_route(&route.ways, self.now.wish.max_ppm);
+        let left_sat = self.left_sat(target);
+        let limit = self.ending.fees.of_route(&route.ways, self.state.wish.max_ppm);
 
-        self.run_limit(target, left).is_some()
+        self.run_limit(target, left_sat).is_some()
             && !self.ending.fees.is_too_long(&route.ways)
             && !self.is_stuck(route)
             && self
-                .needed_ppm(route, left)
+                .needed_ppm(route, left_sat)
                 .zip(limit)
                 .is_some_and(|(needed, limit)| needed <= limit)
     }
@@ -328,12 +339,12 @@ impl<'a> Reasons<'a> {
         route.ways.iter().any(|way| self.ending.stuck.avoids(*way))
     }
 
-    /// The fee limit needed to move `left` sat over a route. Base fees weigh most on small amounts,
+    /// The fee limit needed to move `left_sat` sat over a route. Base fees weigh most on small amounts,
     /// so the rate is that of the smallest payment expected.
-    fn needed_ppm(&self, route: &Route, left: u64) -> Option<u64> {
-        let RunState { map, beliefs, wish, now_s, .. } = self.now;
+    fn needed_ppm(&self, route: &Route, left_sat: u64) -> Option<u64> {
+        let RunState { map, beliefs, wish, now_s, .. } = self.state;
         let [source, between @ .., _] = route.ways.as_slice() else { return None };
-        let whole = left.min(wish.from.iter().find(|end| end.arc == *source)?.most_sat);
+        let whole = left_sat.min(wish.from.iter().find(|end| end.arc == *source)?.most_sat);
         let likely = between.iter().filter_map(|way| {
             Some(beliefs.quantile(map.way(*way, map.arc(*way)?), 0.5, *now_s) as u64)
         });
@@ -351,32 +362,43 @@ impl<'a> Reasons<'a> {
         u64::try_from((u128::from(fee_msat) * 1_000).div_ceil(u128::from(sat))).ok()
     }
 
-    fn by_routes(&self, arc: u32, left: u64) -> Shortfall {
-        let max_ppm = self.now.wish.max_ppm;
+    fn shortfall_from_routes(&self, arc: u32, left_sat: u64) -> Shortfall {
+        let max_ppm = self.state.wish.max_ppm;
         let routes = self.routes().iter().filter(|route| route.ways.last() == Some(&arc));
         let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.ways));
         let (stuck, routes): (Vec<&Route>, Vec<&Route>) =
             routes.partition(|route| self.is_stuck(route));
         let fees = routes.into_iter().filter_map(|route| {
-            Some((self.needed_ppm(route, left)?, self.ending.fees.of_route(&route.ways, max_ppm)))
+            Some((
+                self.needed_ppm(route, left_sat)?,
+                self.ending.fees.of_route(&route.ways, max_ppm),
+            ))
         });
         let (within, over): (Vec<_>, Vec<_>) =
             fees.partition(|(needed, limit)| limit.is_some_and(|limit| *needed <= limit));
         let next = over.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
         if !within.is_empty() {
             let next_ppm = next.map(|(needed, _)| needed);
-            return self.run_limit(arc, left).unwrap_or_else(|| used_up(next_ppm)).into();
+            return self
+                .run_limit(arc, left_sat)
+                .unwrap_or_else(|| little_liquidity(next_ppm))
+                .into();
         }
-        if stuck.iter().filter_map(|route| self.needed_ppm(route, left)).any(|ppm| ppm <= max_ppm) {
+        if stuck
+            .iter()
+            .filter_map(|route| self.needed_ppm(route, left_sat))
+            .any(|ppm| ppm <= max_ppm)
+        {
             let text =
                 "an earlier payment is stuck on the route; try again when it has failed back";
-            return plain("hangs", text).into();
+            return reason_with("hangs", text).into();
         }
         let Some((needed, limit)) = next else {
             let text = "no route from the source channels can carry a payment; try other sources";
-            let mut tries = self.tries.iter().filter(|one| one.ways.last() == Some(&arc));
-            let outdated = tries.find_map(|one| self.outdated_policy(one));
-            return outdated.unwrap_or_else(|| plain("no_way", text)).into();
+            let mut attempts =
+                self.attempts.iter().filter(|attempt| attempt.ways.last() == Some(&arc));
+            let outdated = attempts.find_map(|attempt| self.outdated_policy(attempt));
+            return outdated.unwrap_or_else(|| reason_with("no_way", text)).into();
         };
         let text = if limit < max_ppm {
             format!("needs {needed} ppm; its own fee limit or the fee ratio allows {limit}")
@@ -388,33 +410,34 @@ impl<'a> Reasons<'a> {
     }
 
     /// The limit of the run, if any, that kept a target channel from using affordable routes.
-    fn run_limit(&self, arc: u32, left: u64) -> Option<Reason> {
-        if self.ending.broke {
+    fn run_limit(&self, arc: u32, left_sat: u64) -> Option<Reason> {
+        if self.ending.is_budget_exhausted {
             let budget =
                 self.ending.with_options("the fee budget", " (--max-fee or --max-fee-day)");
-            return Some(plain("budget", format!("{budget} is used up")));
+            return Some(reason_with("budget", format!("{budget} is used up")));
         }
 
-        match self.ending.cut.filter(|_| !self.ending.given_up.contains(&arc)) {
+        match self.ending.stop_reason.filter(|_| !self.ending.given_up.contains(&arc)) {
             Some(StopReason::Listed(count)) => {
                 let text = format!(
                     "a dry run lists only the first {count} payments; a real run continues"
                 );
-                Some(plain("not_listed", text))
+                Some(reason_with("not_listed", text))
             }
             Some(StopReason::Attempts(count)) => {
                 let text = format!("reached the limit of {count} HTLCs per run; run it again");
-                Some(plain("attempts", text))
+                Some(reason_with("attempts", text))
             }
-            _ => (left < self.now.wish.least_sat)
-                .then(|| plain("small", format!("only {} sat are left to move", thousands(left)))),
+            _ => (left_sat < self.state.wish.least_sat).then(|| {
+                reason_with("small", format!("only {} sat are left to move", thousands(left_sat)))
+            }),
         }
     }
 }
 
 /// The reason if the routes within the fee limit lack liquidity. `next_ppm` is the fee rate of the
 /// cheapest route above the limit.
-fn used_up(next_ppm: Option<u64>) -> Reason {
+fn little_liquidity(next_ppm: Option<u64>) -> Reason {
     let advice = next_ppm
         .map_or("try again later".to_owned(), |ppm| format!("the next route needs {ppm} ppm"));
     let text = format!("routes within the fee limit have little liquidity left; {advice}");

@@ -23,23 +23,23 @@ struct SearchTerms {
 impl Session<'_> {
     /// Repeats the route search if the candidate routes are stale.
     pub(super) fn refresh_routes(&mut self) {
-        if !std::mem::take(&mut self.stale) {
+        if !std::mem::take(&mut self.needs_search) {
             return;
         }
-        self.fresh = true;
-        self.affected = 0;
+        self.is_search_current = true;
+        self.affected_routes = 0;
 
         let targets = self.targets();
         self.active_targets = targets.iter().map(|end| end.arc).collect();
-        self.routes = self.search(&self.now.beliefs, &targets);
-        if let Some(beliefs) = self.now.beliefs.without_reports() {
+        self.routes = self.search(&self.state.beliefs, &targets);
+        if let Some(beliefs) = self.state.beliefs.without_reports() {
             self.unaided_routes = self.search(&beliefs, &targets);
         }
     }
 
     fn search(&self, beliefs: &Beliefs, targets: &[EndChannel]) -> Vec<Route> {
-        let wish = &self.now.wish;
-        let free = |end: &&EndChannel| end.most_sat > 0 && !self.now.barred.contains(&end.arc);
+        let wish = &self.state.wish;
+        let free = |end: &&EndChannel| end.most_sat > 0 && !self.state.barred.contains(&end.arc);
         let most = |ends: &[EndChannel]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
         let whole = most(&wish.from).min(most(targets)).min(wish.most_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
@@ -65,7 +65,7 @@ impl Session<'_> {
                     barred: &self.excluded(terms.is_last_resort),
                     now_s: self.now_s(),
                 };
-                for route in find(&self.now.map, beliefs, &query) {
+                for route in find(&self.state.map, beliefs, &query) {
                     let known = routes.entry(route.ways.clone()).or_insert_with(|| route.clone());
                     known.rank = known.rank.min(route.rank);
                     known.milli_ppm = known.milli_ppm.min(route.milli_ppm);
@@ -90,7 +90,7 @@ impl Session<'_> {
     pub(super) fn widen(&mut self) -> bool {
         // Allow small payments only as a last resort: the peer may forward them over a channel
         // parallel to the target channel, and we then fail them back.
-        let open = self.now.wish.to.iter_mut().filter(|end| end.most_sat > 0);
+        let open = self.state.wish.to.iter_mut().filter(|end| end.most_sat > 0);
         let open = open.filter(|end| self.active_targets.contains(&end.arc));
         if open.map(|end| std::mem::take(&mut end.least_sat)).max().unwrap_or(0) > 0 {
             return true;
@@ -105,7 +105,7 @@ impl Session<'_> {
 
     /// The next batch of target channels, lowest last-hop fee rate first.
     fn targets(&self) -> Vec<EndChannel> {
-        let RunState { map, wish, barred, .. } = &self.now;
+        let RunState { map, wish, barred, .. } = &self.state;
         let open = |end: &EndChannel| {
             end.most_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
         };
@@ -133,7 +133,8 @@ impl Session<'_> {
             _ => None,
         };
         let over = |route: &&Route| affected.is_none_or(|way| route.ways.contains(way));
-        self.affected = self.affected.saturating_add(self.routes.iter().filter(over).count());
-        self.stale |= self.affected >= self.routes.len().div_ceil(2);
+        self.affected_routes =
+            self.affected_routes.saturating_add(self.routes.iter().filter(over).count());
+        self.needs_search |= self.affected_routes >= self.routes.len().div_ceil(2);
     }
 }

@@ -25,7 +25,7 @@ impl Session<'_> {
         let now_s = self.now_s();
         let paid = matches!(outcome, Outcome::Paid(_));
 
-        let RunState { map, beliefs, wish, barred, .. } = &mut self.now;
+        let RunState { map, beliefs, wish, barred, .. } = &mut self.state;
         for way in choice.ways.iter().take(passed) {
             let alike: Vec<_> = map
                 .alike(*way)
@@ -56,7 +56,7 @@ impl Session<'_> {
                 less(&mut wish.most_sat);
                 let ends = first.into_iter().chain(choice.ways.last().copied());
                 let full = ends.filter(|end| choice.sat > map.largest_sat(*end) / 2);
-                self.settling.extend(full.map(|end| (end, SETTLING_RETRIES)));
+                self.settling_retries.extend(full.map(|end| (end, SETTLING_RETRIES)));
                 self.resizing.note_settled(choice);
                 self.clear_route(choice);
             }
@@ -87,11 +87,11 @@ impl Session<'_> {
     /// still count against the channel's in-flight limit.
     fn take_settling_retry(&mut self, choice: &Choice, finding: Finding) -> bool {
         let Finding::AmountRefused { hop } = finding else { return false };
-        let retries = choice.ways.get(hop).and_then(|way| self.settling.get_mut(way));
+        let retries = choice.ways.get(hop).and_then(|way| self.settling_retries.get_mut(way));
         let Some(retries @ 1..) = retries else { return false };
 
         *retries -= 1;
-        self.pause = true;
+        self.needs_pause = true;
         true
     }
 
@@ -105,22 +105,22 @@ impl Session<'_> {
             Finding::AmountRefused { .. } => self.note_refusal(choice, way, true),
             Finding::RouteRefused { .. } => self.note_refusal(choice, way, false),
             Finding::Policy { policy, .. }
-                if self.may_correct(way) && self.now.map.correct(way, policy) => {}
-            _ => _ = self.now.barred.insert(way),
+                if self.may_correct(way) && self.state.map.correct(way, policy) => {}
+            _ => _ = self.state.barred.insert(way),
         }
     }
 
     fn learn_shortage(&mut self, way: u32, amount_sat: u64) {
-        let sat = amount_sat.saturating_add(self.held.get(&way).copied().unwrap_or(0));
+        let sat = amount_sat.saturating_add(self.in_flight_sat.get(&way).copied().unwrap_or(0));
         let now_s = self.now_s();
 
-        let RunState { map, beliefs, .. } = &mut self.now;
+        let RunState { map, beliefs, .. } = &mut self.state;
         let alike = map.alike(way).filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)));
         alike.for_each(|other| beliefs.refused(other, sat, now_s));
     }
 
     fn may_correct(&mut self, way: u32) -> bool {
-        let times = self.corrected.entry(way).or_default();
+        let times = self.policy_updates.entry(way).or_default();
         *times = times.saturating_add(1);
         *times <= MAX_POLICY_UPDATES
     }

@@ -97,8 +97,8 @@ impl Session<'_> {
         let failures = &mut self.failures.entry(arc).or_default().peer;
         failures.htlcs += 1;
         if failures.htlcs >= limit {
-            self.now.barred.insert(arc);
-            self.stale = true;
+            self.state.barred.insert(arc);
+            self.needs_search = true;
         }
     }
 
@@ -107,7 +107,7 @@ impl Session<'_> {
         let &[source, .., target] = choice.ways.as_slice() else { return false };
         let failed = |arc: u32| self.failures.get(&arc).map_or(0, |failures| failures.peer.htlcs);
 
-        let in_flight = u32::try_from(self.running.len()).unwrap_or(u32::MAX);
+        let in_flight = u32::try_from(self.in_flight.len()).unwrap_or(u32::MAX);
         let source_limit = self.source_limit(source).unwrap_or(u32::MAX);
         in_flight > 0
             && (failed(target) > 0 || failed(source).saturating_add(in_flight) >= source_limit)
@@ -115,7 +115,7 @@ impl Session<'_> {
 
     /// Handles a refusal on our channel `arc`, by a smaller part or by another route.
     pub(super) fn note_refusal(&mut self, choice: &Choice, arc: u32, may_be_too_large: bool) {
-        let min_sat = self.now.wish.least_sat;
+        let min_sat = self.state.wish.least_sat;
         let failures = self.failures.entry(arc).or_default();
 
         // Even a part of the minimum size gets one retry, as the refusal may be momentary.
@@ -131,7 +131,7 @@ impl Session<'_> {
             Some(divisor) => self.set_part_limit(arc, Some((choice.sat / divisor).max(min_sat))),
             None => self.end_retries(arc),
         }
-        self.pause = true;
+        self.needs_pause = true;
         // A customer may have taken the balance, and then the peer is not at fault.
         self.needs_reading = true;
     }
@@ -159,18 +159,18 @@ impl Session<'_> {
     /// Bars the routes that were refused on our channel `arc`, and restores its part size.
     fn end_retries(&mut self, arc: u32) {
         self.set_part_limit(arc, None);
-        self.stale = true;
+        self.needs_search = true;
 
-        let map = &self.now.map;
+        let map = &self.state.map;
         let failures = self.failures.entry(arc).or_default();
         failures.has_tried_sizes = true;
 
         for route in std::mem::take(&mut failures.retried_routes) {
             match *route.as_slice() {
-                [source, ..] if source == arc => _ = self.now.barred.insert(source),
+                [source, ..] if source == arc => _ = self.state.barred.insert(source),
                 [_, .., into_peer, _] => {
                     let Some(hop) = map.arc(into_peer) else { continue };
-                    self.now.barred.extend(map.arcs_between(hop.from, hop.to));
+                    self.state.barred.extend(map.arcs_between(hop.from, hop.to));
                     failures.peer.previous_nodes.insert(map.key(hop.from));
                 }
                 // The hop into the peer is our source channel, which other targets may need.
@@ -191,7 +191,7 @@ impl Session<'_> {
 
     /// Lowers a channel's maximum HTLC in the run's graph to fit parts of `sat`, or restores it.
     fn set_part_limit(&mut self, arc: u32, sat: Option<u64>) {
-        let Some(policy) = self.now.map.arc(arc).map(|arc| arc.policy) else { return };
+        let Some(policy) = self.state.map.arc(arc).map(|arc| arc.policy) else { return };
         let part_limit = &mut self.failures.entry(arc).or_default().part_limit;
 
         let advertised_msat = part_limit.map_or(policy.max_msat, |limit| limit.advertised_msat);
@@ -199,7 +199,7 @@ impl Session<'_> {
 
         // The search leaves 1 % of a maximum HTLC for fees.
         let max_msat = sat.map_or(u64::MAX, |sat| sat.saturating_mul(1_010)).min(advertised_msat);
-        self.stale |= self.now.map.correct(arc, Policy { max_msat, ..policy });
+        self.needs_search |= self.state.map.correct(arc, Policy { max_msat, ..policy });
     }
 
     pub(super) fn unreadable_failures(&self, target: u32) -> u32 {
@@ -226,7 +226,7 @@ impl Session<'_> {
     /// The failures at the run's peers, by the short channel id of the source or target.
     pub(crate) fn peer_failures(&self) -> BTreeMap<u64, PeerFailures> {
         let by_channel = |(arc, failures): (&u32, &ChannelFailures)| {
-            Some((self.now.map.arc(*arc)?.id, failures.peer.clone()))
+            Some((self.state.map.arc(*arc)?.id, failures.peer.clone()))
         };
         self.failures.iter().filter_map(by_channel).collect()
     }

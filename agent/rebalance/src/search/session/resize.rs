@@ -42,7 +42,7 @@ impl Session<'_> {
         // Without a reading the amounts stay. The next payment's own check still guards the limits.
         let channels = read_channels(node.payer, &self.stop).await.ok();
 
-        let mut wish = self.now.wish.clone();
+        let mut wish = self.state.wish.clone();
         for source in &mut wish.from {
             self.resize_channel(source, Breach::Floor, channels.as_deref());
         }
@@ -50,8 +50,8 @@ impl Session<'_> {
             self.resize_channel(target, Breach::Ceiling, channels.as_deref());
         }
 
-        self.now.wish = wish;
-        self.stale = true;
+        self.state.wish = wish;
+        self.needs_search = true;
     }
 
     fn resize_channel(
@@ -65,18 +65,18 @@ impl Session<'_> {
         let superseded = self.resizing.superseded_parts.get(&end.arc).copied().unwrap_or(0);
         let percent = RETRY_PERCENT.get(superseded.saturating_sub(1)).copied().unwrap_or(0);
         // A small amount gets its retries too, or they would never be used up.
-        let smallest_sat = if percent > 0 { self.now.wish.least_sat.min(room_sat) } else { 0 };
+        let smallest_sat = if percent > 0 { self.state.wish.least_sat.min(room_sat) } else { 0 };
         let sat = (room_sat.saturating_mul(percent) / 100).max(smallest_sat);
 
         if sat < end.most_sat {
-            end.most_sat = if sat < self.now.wish.least_sat { 0 } else { sat };
+            end.most_sat = if sat < self.state.wish.least_sat { 0 } else { sat };
             self.resizing.lowered.insert(end.arc, limit);
         }
     }
 
     /// The part of a channel's remaining amount that its limits and its liquidity still allow.
     fn fit(&mut self, end: EndChannel, limit: Breach, channels: &[LocalChannel]) -> u64 {
-        let id = self.now.map.arc(end.arc).map(|arc| arc.id);
+        let id = self.state.map.arc(end.arc).map(|arc| arc.id);
         let Some(channel) = channels.iter().find(|channel| Some(channel.id) == id) else {
             return 0;
         };
@@ -90,7 +90,7 @@ impl Session<'_> {
         };
         self.excuse_refusals(end.arc, liquidity_sat);
 
-        let fee_ppm = if limit == Breach::Floor { self.now.wish.max_ppm } else { 0 };
+        let fee_ppm = if limit == Breach::Floor { self.state.wish.max_ppm } else { 0 };
         let deliverable = |room_sat: u64| net_of_fee(room_sat.min(liquidity_sat), fee_ppm);
         if end.most_sat <= deliverable(room.tolerated_sat()) {
             end.most_sat
@@ -101,7 +101,7 @@ impl Session<'_> {
 
     /// The channels that have no room left because of other payments.
     pub(super) fn superseded_channels(&self) -> impl Iterator<Item = (u32, Cause)> {
-        let wish = &self.now.wish;
+        let wish = &self.state.wish;
         let exhausted =
             wish.from.iter().chain(&wish.to).filter(|end| end.most_sat < wish.least_sat);
         exhausted.filter_map(|end| {

@@ -29,7 +29,7 @@ pub(super) struct Suspects {
 impl Session<'_> {
     /// Derives the restrictions anew from the stuck payments and cycles.
     pub(super) fn update_stuck_routes(&mut self) {
-        let RunState { map, wish, .. } = &self.now;
+        let RunState { map, wish, .. } = &self.state;
         let stuck =
             StuckRoutes::new(map, self.journal.stuck_routes().chain(&self.rules.stuck_cycles));
 
@@ -40,14 +40,14 @@ impl Session<'_> {
             .extend(wish.from.iter().map(|source| source.arc).filter(is_suspected));
         self.suspects.last_resort.clear();
         self.suspects.stuck = stuck;
-        self.stale = true;
+        self.needs_search = true;
     }
 
     /// The channel directions that a route search must leave out.
     pub(super) fn excluded(&self, is_last_resort: bool) -> BTreeSet<u32> {
         let Suspects { stuck, sources, channels, .. } = &self.suspects;
 
-        let mut excluded = self.now.barred.clone();
+        let mut excluded = self.state.barred.clone();
         excluded.extend(stuck.barred.iter().chain(sources).chain(channels));
         if !is_last_resort {
             excluded.extend(&stuck.suspected);
@@ -57,7 +57,7 @@ impl Session<'_> {
 
     /// The other nodes of a route, in order.
     pub(super) fn nodes_of(&self, choice: &Choice) -> Vec<u32> {
-        choice.ways.iter().skip(1).filter_map(|way| Some(self.now.map.arc(*way)?.from)).collect()
+        choice.ways.iter().skip(1).filter_map(|way| Some(self.state.map.arc(*way)?.from)).collect()
     }
 
     /// Whether every node of a route may get another HTLC beside the pending ones.
@@ -85,7 +85,7 @@ impl Session<'_> {
             if index == 0 {
                 self.suspects.sources.insert(*source);
             } else {
-                self.suspects.channels.extend(self.now.map.entering(node));
+                self.suspects.channels.extend(self.state.map.entering(node));
             }
         }
     }
@@ -110,10 +110,10 @@ impl Session<'_> {
 
         let Suspects { stuck, last_resort, .. } = &mut self.suspects;
         let has_no_other_route = |target: &&u32| {
-            let peer = self.now.map.arc(**target).map(|arc| arc.from);
+            let peer = self.state.map.arc(**target).map(|arc| arc.from);
             !stuck.suspected.is_empty()
                 && peer.is_some_and(|peer| !stuck.last_peers.contains(&peer))
-                && self.past.get(*target).is_none_or(|past| past.sat == 0)
+                && self.progress.get(*target).is_none_or(|past| past.sat == 0)
         };
         let before = last_resort.len();
         last_resort.extend(self.active_targets.iter().filter(has_no_other_route));

@@ -3,10 +3,10 @@
 //! A member that reports a cheap channel as empty may own the expensive route around it. So each
 //! choice is compared with the one that the node would make from its own results alone.
 
-use debal_liquidity::rate_ppm;
 use super::{RunState, Session};
 use crate::search::routes::Route;
 use crate::search::selection::Choice;
+use debal_liquidity::rate_ppm;
 
 /// Members' liquidity reports are not tested if relying on them raises a payment's fee rate by at
 /// most 25 % plus this margin.
@@ -16,7 +16,7 @@ impl Session<'_> {
     /// A payment that tests other members' liquidity reports by ignoring them. `None` if
     /// `informed`, the payment chosen with those reports, is about as cheap.
     pub(super) fn unaided_choice(&self, informed: Option<&Choice>) -> Option<Choice> {
-        let beliefs = self.now.beliefs.without_reports()?;
+        let beliefs = self.state.beliefs.without_reports()?;
         let same_target =
             |route: &&Route| informed.is_none_or(|choice| choice.ways.last() == route.ways.last());
         let routes: Vec<Route> = self.unaided_routes.iter().filter(same_target).cloned().collect();
@@ -34,7 +34,7 @@ impl Session<'_> {
     /// The amount that tests a member's liquidity report: the route's reported liquidity plus one
     /// minimum payment, so that a single failed HTLC confirms the report.
     fn trial_sat(&self, choice: &Choice) -> u64 {
-        let RunState { map, beliefs, wish, .. } = &self.now;
+        let RunState { map, beliefs, wish, .. } = &self.state;
         let [_, between @ .., target] = choice.ways.as_slice() else { return choice.sat };
         let most_sat = |number: u32| {
             let (bound, _) = beliefs.chances(map.way(number, map.arc(number)?), self.now_s());

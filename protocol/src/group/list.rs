@@ -2,9 +2,16 @@
 //!
 //! [`Formation`] decides only when to found, invite and join. The membership itself is that of
 //! [`crate::group::Group`], as if an operator had run the commands.
+//!
+//! This file exchanges reports in rounds: a node asks the listed nodes for their [`Position`], and
+//! tells them its own. From the answers, `founding` and `joining` decide what the node does, and
+//! `status` explains a group that is incomplete.
 
 mod founding;
 mod joining;
+mod status;
+
+pub use status::Absence;
 
 use crate::group::crypto::checksum;
 use crate::group::invitation::Invitation;
@@ -28,12 +35,8 @@ const SILENT_MS: u64 = 100_000;
 /// Once the group has formed, a silent node is asked once in so many rounds. Most run no agent, and
 /// an agent that starts asks by itself.
 const ROUNDS_PER_PROBE: u64 = 10;
-/// An admission has reached all connected members after so many rounds.
-const ADMISSION_ROUNDS: u8 = 4;
 /// A newcomer asks the next voter after this time, and a voter invites a node no more often.
 const INVITE_EVERY_MS: u64 = 15_000;
-/// A node counts as having an agent for this long after its last report, as during a restart.
-const AGENT_KNOWN_MS: u64 = 3_600_000;
 
 /// The keys of the nodes that belong in the group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +67,7 @@ impl MemberList {
     }
 }
 
-/// A node's place with respect to any group.
+/// Whether a node is in a group, or would join one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Position {
     /// The node is in no group, and would join one.
@@ -189,29 +192,6 @@ pub enum JoinFailure {
     Final,
 }
 
-/// The reason that a listed node is not in this node's group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Absence {
-    /// The listed node sends no report: it is unreachable, or runs no agent whose list has our key.
-    Silent,
-    /// The listed node's list has other keys than ours.
-    OtherList,
-    /// The listed node is a member of another group.
-    OtherGroup,
-    /// The listed node keeps reporting our group, but is not on our roster.
-    OtherRoster,
-    /// The listed node has left, or was removed.
-    Withdrawn,
-    /// The listed node is a voter, and reports that we were removed.
-    HasRemovedUs,
-    /// The listed node is in a group, but no member that can invite has reported.
-    CannotInvite,
-    /// The listed node is in one of several groups, and we are in none.
-    Split(Digest),
-    /// We have joined the listed node's group, and found mostly unlisted voters.
-    AmongStrangers,
-}
-
 /// A listed node's newest report.
 #[derive(Clone, Copy, Debug)]
 struct Report {
@@ -323,7 +303,8 @@ impl Formation {
         &self.list
     }
 
-    /// Does what is due. Call it about once a second.
+    /// Advances the round, and founds or joins a group when that is due. Call it about once a
+    /// second.
     #[must_use]
     pub fn tick(&mut self, situation: &Situation, now_ms: u64) -> Vec<ListEffect> {
         self.avoided.retain(|_, until_ms| *until_ms > now_ms);
@@ -424,7 +405,8 @@ impl Formation {
         std::mem::take(&mut self.effects)
     }
 
-    /// Members that have only departed ones in common cannot exchange their rosters.
+    /// Counts the rounds in which a peer reports our group without being on our roster. That lasts
+    /// if the only members that both know have left, as the two then cannot exchange rosters.
     fn compare_rosters(&mut self, situation: &Situation, now_ms: u64) {
         for (key, peer) in &mut self.peers {
             let is_apart = !situation.members.contains(key)
@@ -433,14 +415,15 @@ impl Formation {
         }
     }
 
-    fn begin_round(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
+    fn begin_round(&mut self, situation: &Situation, asks_all: bool, now_ms: u64) {
         self.round = self.round.wrapping_add(1);
         self.round_began_ms = now_ms;
-        self.ask(situation, tells_all, now_ms);
+        self.ask(situation, asks_all, now_ms);
     }
 
-    /// The members of a complete group, whose lists agree, send each other nothing.
-    fn ask(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
+    /// Asks for the reports that this round still lacks. Unless `asks_all` is set, members whose
+    /// lists agree are not asked, so a complete group sends nothing.
+    fn ask(&mut self, situation: &Situation, asks_all: bool, now_ms: u64) {
         self.asked_ms = now_ms;
         let position = self.own_position(situation, now_ms);
         let is_probing =
@@ -451,7 +434,7 @@ impl Formation {
             let differs = peer.recent(now_ms).is_some_and(|report| !report.has_equal_list);
             let is_absent =
                 !situation.members.contains(key) && (asks_silent || peer.recent(now_ms).is_some());
-            peer.answered != Some(self.round) && (tells_all || is_absent || differs)
+            peer.answered != Some(self.round) && (asks_all || is_absent || differs)
         };
         let asked: Vec<NodeKey> = self.peers.iter().filter(is_asked).map(|(key, _)| *key).collect();
         for key in asked {
@@ -474,73 +457,5 @@ impl Formation {
 
     const fn is_waiting(&self, now_ms: u64) -> bool {
         now_ms.saturating_sub(self.began_ms) < FORMING_MS
-    }
-
-    /// Whether bids and own payments should wait, because the group or a member is about to come.
-    #[must_use]
-    pub fn is_forming(&self, situation: &Situation, now_ms: u64) -> bool {
-        let is_coming = |(key, peer): (&NodeKey, &Peer)| {
-            let is_willing =
-                matches!(peer.position(now_ms), Some(Position::Outside | Position::Busy));
-            is_willing && !situation.members.contains(key) && !situation.removed.contains(key)
-        };
-        self.is_waiting(now_ms)
-            && match situation.position {
-                Position::Outside | Position::Busy => self.next_request_ms.is_some(),
-                Position::Withdrawn => false,
-                Position::Member { .. } => {
-                    !situation.has_strangers && self.peers.iter().any(is_coming)
-                }
-            }
-    }
-
-    /// The number of listed agents with a lower key (G37). `None` in a group, or if alone.
-    #[must_use]
-    pub fn payment_rank(&self, situation: &Situation, now_ms: u64) -> Option<usize> {
-        let is_known = |report: Report| now_ms.saturating_sub(report.heard_ms) < AGENT_KNOWN_MS;
-        let agents = || self.peers.iter().filter(|(_, peer)| peer.report.is_some_and(is_known));
-
-        (situation.position.group().is_none() && agents().next().is_some())
-            .then(|| agents().filter(|(key, _)| **key < self.me).count())
-    }
-
-    /// The groups that other nodes with an equal list report as this ring's.
-    #[must_use]
-    pub fn reported_groups(&self, now_ms: u64) -> BTreeSet<Digest> {
-        self.peers.values().filter_map(|peer| peer.group(now_ms)).collect()
-    }
-
-    /// The listed nodes that keep the group from being complete.
-    #[must_use]
-    pub fn absences(&self, situation: &Situation, now_ms: u64) -> BTreeMap<NodeKey, Absence> {
-        let own_group = situation.position.group();
-        let is_split = self.other_groups(situation, now_ms).len() > 1;
-        let has_inviter =
-            self.peers.values().any(|peer| peer.position(now_ms).is_some_and(Position::can_invite));
-
-        let absence = |key: &NodeKey, peer: &Peer| match peer.recent(now_ms) {
-            Some(Report { has_equal_list: false, .. }) => Some(Absence::OtherList),
-            // Its departure may not have arrived.
-            _ if situation.members.contains(key) => peer
-                .group(now_ms)
-                .filter(|group| Some(*group) != own_group)
-                .map(|_| Absence::OtherGroup),
-            _ if situation.removed.contains(key) => Some(Absence::Withdrawn),
-            None => Some(Absence::Silent),
-            Some(Report { position: Position::Withdrawn, .. }) => Some(Absence::Withdrawn),
-            Some(Report { position: Position::Member { group, .. }, .. }) => match own_group {
-                Some(own) if own == group => {
-                    (peer.rounds_apart >= ADMISSION_ROUNDS).then_some(Absence::OtherRoster)
-                }
-                _ if self.avoided.contains_key(&group) => Some(Absence::AmongStrangers),
-                Some(_) if !situation.is_lone_founder => Some(Absence::OtherGroup),
-                _ if peer.refuses_us(now_ms) => Some(Absence::HasRemovedUs),
-                Some(_) => Some(Absence::OtherGroup),
-                None if is_split => Some(Absence::Split(group)),
-                None => (!has_inviter).then_some(Absence::CannotInvite),
-            },
-            Some(_) => None,
-        };
-        self.peers.iter().filter_map(|(key, peer)| Some((*key, absence(key, peer)?))).collect()
     }
 }

@@ -6,9 +6,11 @@
 //! be priced and checked before it is sent.
 
 mod cheaper;
+mod sampling;
+
+pub(crate) use sampling::NetworkView;
 
 use crate::search::amounts::{AmountRange, FirstAmount, Sample, first_amount};
-use crate::search::estimator::Beliefs;
 use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::RoutingGraph;
 use crate::search::packing::{Allocation, Packing, Solver};
@@ -147,73 +149,6 @@ struct Prospect {
     samples: Vec<Sample>,
     /// The value of the route's whole liquidity, summed over the samples.
     rough_gain: f64,
-}
-
-/// The node's view of the network when it chooses a payment.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct NetworkView<'a> {
-    /// The channel graph.
-    pub map: &'a RoutingGraph,
-    /// The liquidity estimates.
-    pub beliefs: &'a Beliefs,
-    /// The amount of our in-flight HTLCs in each direction, in sat.
-    pub held: &'a BTreeMap<u32, u64>,
-    /// The current time, in Unix seconds.
-    pub now_s: u64,
-}
-
-impl NetworkView<'_> {
-    /// Draws `count` samples of the linear program's limits: the liquidity of each direction in
-    /// `arcs`, and then the total amount to move.
-    fn sample_limits(
-        &self,
-        arcs: &BTreeSet<u32>,
-        wish: &SearchGoal,
-        count: usize,
-    ) -> Vec<Vec<f64>> {
-        let own_limits_sat: BTreeMap<u32, u64> =
-            wish.from.iter().chain(&wish.to).map(|end| (end.arc, end.most_sat)).collect();
-
-        let mut samples = vec![Vec::new(); count];
-        for arc in arcs {
-            let liquidity = match own_limits_sat.get(arc) {
-                Some(limit_sat) => {
-                    // Subtract HTLCs in flight: our channel's HTLC limit may apply to their sum.
-                    let held = self.held.get(arc).copied().unwrap_or(0) as f64;
-                    let room = (self.max_htlc_sat(*arc) - held).max(0.0);
-                    vec![room.min(*limit_sat as f64); count]
-                }
-                None => self.sample_liquidity(*arc, count),
-            };
-            samples.iter_mut().zip(liquidity).for_each(|(limits, sat)| limits.push(sat));
-        }
-
-        samples.iter_mut().for_each(|limits| limits.push(wish.most_sat as f64));
-        samples
-    }
-
-    /// Draws `count` random samples of the amount that a channel direction can forward, in sat.
-    fn sample_liquidity(&self, number: u32, count: usize) -> Vec<f64> {
-        let mut liquidity = vec![0.0f64; count];
-        for other in self.map.alike(number) {
-            let Some(way) = self.map.arc(other).map(|arc| self.map.way(other, arc)) else {
-                continue;
-            };
-            let quantile = self.beliefs.quantiles(way, self.now_s);
-            for (sat, part) in liquidity.iter_mut().zip(stratified_quantiles(way.id, count)) {
-                // The two directions of a channel have complementary balances.
-                *sat = sat.max(quantile(if way.back { 1.0 - part } else { part }));
-            }
-        }
-        let held = self.held.get(&number).copied().unwrap_or(0) as f64;
-        let max_htlc_sat = self.max_htlc_sat(number);
-        liquidity.into_iter().map(|sat| (sat - held).max(0.0).min(max_htlc_sat)).collect()
-    }
-
-    /// A direction's maximum HTLC in sat, less 1 % for the fees of later hops.
-    fn max_htlc_sat(&self, number: u32) -> f64 {
-        self.map.arc(number).map_or(0.0, |arc| arc.policy.max_msat as f64 / 1_010.0)
-    }
 }
 
 impl<'a> Candidates<'a> {
@@ -575,23 +510,4 @@ fn smallest(map: &RoutingGraph, route: &Route, max_ppm: u64) -> u64 {
         if is_within_limit(&middle) { high = middle } else { low = middle }
     }
     high
-}
-
-/// A channel's balance quantile (0 to 1) in each sample. This is Latin hypercube sampling: each
-/// stratum occurs once, in an order that the channel id determines.
-fn stratified_quantiles(id: u64, count: usize) -> Vec<f64> {
-    let splitmix = |value: u64| {
-        let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        value ^ (value >> 31)
-    };
-
-    let midpoint = |stratum: usize| (stratum as f64 + 0.5) / count as f64;
-    let mut quantiles: Vec<f64> = (0..count).map(midpoint).collect();
-    // A Fisher-Yates shuffle.
-    for index in 1..count {
-        let random = splitmix(splitmix(id).wrapping_add(index as u64)) >> 32;
-        quantiles.swap(index, ((random * (index as u64 + 1)) >> 32) as usize);
-    }
-    quantiles
 }

@@ -6,14 +6,17 @@
 use crate::Stop;
 use crate::engine::node::{Info, LocalChannel};
 use crate::keeper::advice::Advisor;
+use crate::keeper::announced_limits::LimitBasis;
 use crate::keeper::balances::Balances;
 use crate::keeper::book::{BookError, Pending, SpendingFile};
 use crate::keeper::capacity::CapacityReport;
 use crate::keeper::config::Terms;
+use crate::keeper::lending::FormingRing;
 use crate::keeper::preview::OfferPreview;
 use crate::keeper::requests::AnsweredRequest;
 use crate::keeper::survey::{Verdict, VerdictDetails};
-use debal_liquidity::{Method, Policy, Proposal, Remaining};
+use debal_liquidity::{Method, Policy, Proposal, Remaining, Spending};
+use debal_protocol::cycles::Attempt;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
@@ -37,8 +40,8 @@ pub struct PassSummary {
     pub info: Info,
     /// The node's channels, each with the pass's decision for it.
     pub channels: Vec<(LocalChannel, Verdict)>,
-    /// Stuck HTLCs.
-    pub hanging: Vec<Pending>,
+    /// The HTLCs that have been pending for too long.
+    pub stuck_htlcs: Vec<Pending>,
     /// The time of the pass, in Unix seconds.
     pub at_s: u64,
 }
@@ -56,8 +59,8 @@ pub(crate) struct State {
     pub(crate) requests: Vec<AnsweredRequest>,
     pub(crate) balances: Balances,
     pub(crate) last_error: Option<String>,
-    stuck_cycles: Vec<debal_protocol::cycles::Attempt>,
-    pub(crate) forming_ring: crate::keeper::lending::FormingRing,
+    stuck_cycles: Vec<Attempt>,
+    pub(crate) forming_ring: FormingRing,
 }
 
 /// The proposals, policy and latest snapshot, shared between the operator and the passes.
@@ -111,26 +114,23 @@ impl ApprovalQueue {
     ///
     /// # Errors
     /// The book cannot be written.
-    pub fn update<T>(
-        &self,
-        change: impl FnOnce(&mut debal_liquidity::Spending) -> T,
-    ) -> Result<T, BookError> {
+    pub fn update<T>(&self, change: impl FnOnce(&mut Spending) -> T) -> Result<T, BookError> {
         self.state().book.update(change)
     }
 
     /// The stuck cycles that the node has opened. Its circular payments avoid their routes.
     #[must_use]
-    pub fn stuck_cycles(&self) -> Vec<debal_protocol::cycles::Attempt> {
+    pub fn stuck_cycles(&self) -> Vec<Attempt> {
         self.state().stuck_cycles.clone()
     }
 
     /// Replaces [`Self::stuck_cycles`].
-    pub fn set_stuck_cycles(&self, cycles: Vec<debal_protocol::cycles::Attempt>) {
+    pub fn set_stuck_cycles(&self, cycles: Vec<Attempt>) {
         self.state().stuck_cycles = cycles;
     }
 
     /// Sets the rings whose first cycles may end a shortage of the node's totals.
-    pub fn set_forming_ring(&self, ring: crate::keeper::lending::FormingRing) {
+    pub fn set_forming_ring(&self, ring: FormingRing) {
         self.state().forming_ring = ring;
     }
 
@@ -178,11 +178,9 @@ impl ApprovalQueue {
 
     /// The last pass's facts for a channel's announced limit.
     #[must_use]
-    pub fn limit_basis(&self, channel: u64) -> crate::keeper::announced_limits::LimitBasis {
+    pub fn limit_basis(&self, channel: u64) -> LimitBasis {
         let basis = self.capacity().and_then(|report| report.limit_bases.get(&channel).copied());
-        basis.unwrap_or_else(|| {
-            crate::keeper::announced_limits::LimitBasis::unread(self.policy().role)
-        })
+        basis.unwrap_or_else(|| LimitBasis::unread(self.policy().role))
     }
 
     pub(crate) fn set_capacity(&self, report: CapacityReport) {
@@ -202,15 +200,18 @@ impl ApprovalQueue {
     /// Stores the result of a pass.
     pub(crate) fn publish(
         &self,
-        picture: PassSummary,
+        summary: PassSummary,
         chosen: Vec<Proposal>,
         details: BTreeMap<u64, VerdictDetails>,
         requests: Vec<AnsweredRequest>,
     ) -> Result<(), BookError> {
         let mut state = self.state();
         let policy = Arc::clone(&state.policy);
-        state.book.update(|book| book.propose(&chosen, &policy, picture.at_s))?;
-        (state.last_pass, state.chosen, state.last_error) = (Some(picture), chosen, None);
+        state.book.update(|book| book.propose(&chosen, &policy, summary.at_s))?;
+
+        state.last_pass = Some(summary);
+        state.chosen = chosen;
+        state.last_error = None;
         state.details = details;
         state.requests = requests;
         Ok(())
@@ -278,14 +279,14 @@ impl ApprovalQueue {
     /// Whether a payment is under way.
     #[must_use]
     pub fn is_paying(&self) -> bool {
-        let paying = |method| matches!(method, Method::Circular | Method::Manual);
-        self.state().book.read().reservations().any(|held| paying(held.method))
+        let is_payment = |method| matches!(method, Method::Circular | Method::Manual);
+        self.state().book.read().reservations().any(|reservation| is_payment(reservation.method))
     }
 
     /// Approves or declines a proposal.
     ///
     /// # Errors
-    /// [`NotOpen`].
+    /// The proposal is not awaiting approval, or the book cannot be written.
     pub fn resolve(&self, id: &str, approve: bool, now_s: u64) -> Result<Proposal, NotOpen> {
         let is_waiting = self.state().waiting().any(|proposal| proposal.id == id);
         let decided =
@@ -298,6 +299,6 @@ impl ApprovalQueue {
     /// The node's public key in hex; `None` before the first pass.
     #[must_use]
     pub fn node(&self) -> Option<String> {
-        self.state().last_pass.as_ref().map(|picture| picture.info.key.to_string())
+        self.state().last_pass.as_ref().map(|pass| pass.info.key.to_string())
     }
 }

@@ -6,7 +6,6 @@ use crate::engine::node::ChannelAliases;
 use crate::keeper::channel_ids::ChannelIds;
 use debal_liquidity::Proposal;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -56,7 +55,8 @@ pub struct Pending {
     /// When the HTLC was first seen, in Unix seconds.
     pub since_s: u64,
     /// Whether the operator has been notified that the HTLC is stuck.
-    pub told: bool,
+    #[serde(rename = "told")]
+    pub is_reported: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -96,18 +96,21 @@ impl SpendingFile {
         let path = directory.join(FILE_NAME);
         let io = |error| BookError::Io { path: path.clone(), error };
         std::fs::create_dir_all(directory).map_err(io)?;
+
         let mut text = String::new();
         match File::open(&path) {
             Ok(file) => file.take(MAX_BYTES).read_to_string(&mut text).map(drop).map_err(io)?,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => text.push_str("{}"),
             Err(error) => return Err(io(error)),
         }
+
         let mut stored: Stored = serde_json::from_str(&text).map_err(|error| {
             BookError::Damaged { path: path.clone(), reason: error.to_string() }
         })?;
         for refill in std::mem::take(&mut stored.waiting) {
             stored.book.restore(Proposal::from(&refill));
         }
+
         let written = serde_json::to_string(&stored).unwrap_or_default();
         Ok(Self { path: Some(path), stored, history_ids: None, written, unsaved: false })
     }
@@ -153,9 +156,11 @@ impl SpendingFile {
         if !self.unsaved {
             return Ok(());
         }
+
         let replaced = debal_text::replace(path, text.as_bytes());
         replaced.map_err(|error| BookError::Io { path: path.clone(), error })?;
-        (self.written, self.unsaved) = (text, false);
+        self.written = text;
+        self.unsaved = false;
         Ok(())
     }
 
@@ -190,42 +195,33 @@ impl SpendingFile {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn see(&mut self, open: Vec<Pending>) -> Result<(), BookError> {
+    pub fn set_pending_htlcs(&mut self, open: Vec<Pending>) -> Result<(), BookError> {
         let before = std::mem::take(&mut self.stored.pending);
-        let same = |one: &Pending, other: &Pending| {
-            let key = |it: &Pending| (it.channel, it.incoming, it.sat, it.expiry);
-            key(one) == key(other)
-        };
-        let known =
-            |one: Pending| before.iter().find(|old| same(old, &one)).copied().unwrap_or(one);
-        let known = open.into_iter().map(|htlc| {
+        let key = |htlc: &Pending| (htlc.channel, htlc.incoming, htlc.sat, htlc.expiry);
+
+        for htlc in open {
+            let known = before.iter().find(|known| key(known) == key(&htlc)).unwrap_or(&htlc);
             // A stored time in the future came from a wrong clock, so the earlier time is kept.
-            Pending { since_s: known(htlc).since_s.min(htlc.since_s), ..known(htlc) }
-        });
-        self.stored.pending = known.collect();
+            let since_s = known.since_s.min(htlc.since_s);
+            self.stored.pending.push(Pending { since_s, ..*known });
+        }
         self.save()
     }
 
-    /// The stuck HTLCs: those pending for more than `longer_s` seconds.
-    pub fn hanging(&self, longer_s: u64, now_s: u64) -> impl Iterator<Item = &Pending> {
-        let old = move |one: &&Pending| one.since_s.saturating_add(longer_s) < now_s;
-        self.stored.pending.iter().filter(old)
+    /// The HTLCs that have been pending for more than `after_s` seconds.
+    pub fn stuck_htlcs(&self, after_s: u64, now_s: u64) -> impl Iterator<Item = &Pending> {
+        self.stored.pending.iter().filter(move |htlc| htlc.since_s.saturating_add(after_s) < now_s)
     }
 
     /// Returns the stuck HTLCs not yet reported to the operator, and marks them as reported.
-    pub(crate) fn news_of_hanging(&mut self, longer_s: u64, now_s: u64) -> Vec<Pending> {
+    pub(crate) fn take_newly_stuck(&mut self, after_s: u64, now_s: u64) -> Vec<Pending> {
         let new: Vec<Pending> =
-            self.hanging(longer_s, now_s).filter(|one| !one.told).copied().collect();
-        for one in self.stored.pending.iter_mut().filter(|one| new.contains(one)) {
-            (one.told, self.unsaved) = (true, true);
+            self.stuck_htlcs(after_s, now_s).filter(|htlc| !htlc.is_reported).copied().collect();
+        for htlc in self.stored.pending.iter_mut().filter(|htlc| new.contains(htlc)) {
+            htlc.is_reported = true;
+            self.unsaved = true;
         }
         new
-    }
-
-    /// The channels with an HTLC that has been pending for more than `longer_s` seconds.
-    #[must_use]
-    pub fn stuck(&self, longer_s: u64, now_s: u64) -> BTreeSet<u64> {
-        self.hanging(longer_s, now_s).map(|one| one.channel).collect()
     }
 }
 

@@ -138,17 +138,18 @@ fn a_stuck_htlc_is_timed_from_when_it_was_first_seen_and_reported_once() {
         sat: 4_000,
         expiry: 900,
         since_s,
-        told: false,
+        is_reported: false,
     };
-    book.see(vec![open(NOW)]).unwrap();
+    book.set_pending_htlcs(vec![open(NOW)]).unwrap();
     drop(book);
     let mut book = SpendingFile::open(directory.path()).unwrap();
-    book.see(vec![open(NOW + 700)]).unwrap();
-    assert_eq!(book.stuck(600, NOW + 700), BTreeSet::from([7]));
-    assert_eq!(book.news_of_hanging(600, NOW + 700).len(), 1);
-    assert_eq!(book.news_of_hanging(600, NOW + 710).len(), 0);
-    book.see(vec![]).unwrap();
-    assert!(book.stuck(600, NOW + 720).is_empty());
+    book.set_pending_htlcs(vec![open(NOW + 700)]).unwrap();
+    let stuck: Vec<u64> = book.stuck_htlcs(600, NOW + 700).map(|htlc| htlc.channel).collect();
+    assert_eq!(stuck, [7]);
+    assert_eq!(book.take_newly_stuck(600, NOW + 700).len(), 1);
+    assert_eq!(book.take_newly_stuck(600, NOW + 710).len(), 0);
+    book.set_pending_htlcs(vec![]).unwrap();
+    assert_eq!(book.stuck_htlcs(600, NOW + 720).count(), 0);
 }
 
 #[test]

@@ -43,16 +43,18 @@ impl LiquidityManager<'_> {
     /// `node`.
     pub(crate) fn close_interrupted(&self, node: &NodeKey, now_s: u64) -> Result<(), BookError> {
         self.approvals.update(|book| {
-            let open: Vec<_> =
-                book.reservations().filter(|it| it.method == Method::Circular).collect();
-            for held in open {
+            let open: Vec<_> = book
+                .reservations()
+                .filter(|reservation| reservation.method == Method::Circular)
+                .collect();
+            for reservation in open {
                 let state = self.state.as_deref();
-                let journaled =
-                    state.and_then(|state| run::fees_since(state, node, held.at_s, now_s));
-                let cost_msat = journaled.unwrap_or(u64::MAX).min(held.max_cost_msat);
-                let bought = Bought::new(book.reserved_sat(held.id), cost_msat);
-                let outcome = Outcome::Moved { cost_msat: held.max_cost_msat };
-                book.finish_purchase(held.id, outcome, bought, now_s);
+                let journaled_msat =
+                    state.and_then(|state| run::fees_since(state, node, reservation.at_s, now_s));
+                let cost_msat = journaled_msat.unwrap_or(u64::MAX).min(reservation.max_cost_msat);
+                let bought = Bought::new(book.reserved_sat(reservation.id), cost_msat);
+                let outcome = Outcome::Moved { cost_msat: reservation.max_cost_msat };
+                book.finish_purchase(reservation.id, outcome, bought, now_s);
             }
         })
     }
@@ -74,17 +76,18 @@ impl LiquidityManager<'_> {
         let Info { key, height, .. } = self.node.info().await.map_err(failed)?;
         self.close_interrupted(&key, now_s)?;
         let channels = self.node.channels().await.map_err(failed)?;
+
         let reserved = match self.recheck(proposal, &policy, (&channels, height), now_s) {
-            Ok(current) => {
-                let held = self
+            Ok(payment) => {
+                let reservation = self
                     .approvals
-                    .update(|book| book.reserve(&current.proposal, &policy, now_s))?;
-                held.map(|held| (current, held))
+                    .update(|book| book.reserve(&payment.proposal, &policy, now_s))?;
+                reservation.map(|reservation| (payment, reservation))
             }
             Err(reason) => Err(reason),
         };
         let done = match reserved {
-            Ok((current, held)) => self.send(&current, &held, &policy, now_s).await?,
+            Ok((payment, reservation)) => self.send(&payment, &reservation, &policy, now_s).await?,
             Err(reason) => {
                 self.approvals.update(|book| book.withdraw(&proposal.id))?;
                 Done { why: Some(reason.to_string()), ..Done::default() }
@@ -95,8 +98,13 @@ impl LiquidityManager<'_> {
         self.last.memory.partner_hops.note_payment(moved_sat);
         self.last.memory.unfinished_requests.note_payment(&proposal.need, moved_sat, now_s);
 
+        self.report_payment(proposal, &done);
+        Ok(done)
+    }
+
+    fn report_payment(&mut self, proposal: &Proposal, done: &Done) {
         let mut moved = proposal.clone();
-        moved.quote.amount_sat = moved_sat;
+        moved.quote.amount_sat = done.moved_msat / 1_000;
         match &done.why {
             Some(why) => {
                 self.report("refill_failed", format!("{}: failed, {why}", proposal.what()))
@@ -114,7 +122,6 @@ impl LiquidityManager<'_> {
                 self.report("refill", format!("{what} for {fee} ({ppm} ppm){loss}"));
             }
         }
-        Ok(done)
     }
 
     /// Reduces a proposal to the amount that current balances and settings allow.
@@ -127,12 +134,12 @@ impl LiquidityManager<'_> {
     ) -> Result<CheckedPayment, Reason> {
         let Proposal { need, quote, .. } = proposal;
         let stuck: Vec<Pending> =
-            self.approvals.book(|book| book.hanging(STUCK_AFTER_S, now_s).copied().collect());
-        let held = held_channels(listed, height, &stuck);
+            self.approvals.book(|book| book.stuck_htlcs(STUCK_AFTER_S, now_s).copied().collect());
+        let excluded = held_channels(listed, height, &stuck);
         let capacity = self.approvals.capacity().unwrap_or_default();
         let state_of = |id: u64| {
             let mut state =
-                channel_state(listed.iter().find(|channel| channel.id == id)?, height, &held);
+                channel_state(listed.iter().find(|channel| channel.id == id)?, height, &excluded);
             if let Some(flows) = capacity.flows.get(&id) {
                 flows.withhold(&mut state);
             }
@@ -216,37 +223,41 @@ impl LiquidityManager<'_> {
         options
     }
 
+    /// Runs the route search within the reserved fee, and records the result in the book.
     async fn send(
         &self,
         payment: &CheckedPayment,
-        held: &Reservation,
+        reservation: &Reservation,
         policy: &Policy,
         now_s: u64,
     ) -> Result<Done, KeeperError> {
         let quote = &payment.proposal.quote;
-        let to = held.channel;
-        let request = Request::new([quote.source_id()].into(), to, quote.amount_sat, held.max_ppm);
+        let to = reservation.channel;
+        let request =
+            Request::new([quote.source_id()].into(), to, quote.amount_sat, reservation.max_ppm);
 
         let payer = self.node;
         let node = RunNode::new(payer).with_graph(&self.last.graph);
-        let budget = FeeAllowance { run_msat: Some(held.max_cost_msat), day_msat: None };
+        let budget = FeeAllowance { run_msat: Some(reservation.max_cost_msat), day_msat: None };
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
 
         let mut options = self.payment_options(payment, policy, now_s);
         options.stop = Some(self.approvals.stop_signal());
         // Save a payment in `engine::moves` if its success is found only after a crash or outage.
         options.records_moves = true;
-        let mark = self.approvals.update(|book| book.mark_purchase(held.id))?;
+        let mark = self.approvals.update(|book| book.mark_purchase(reservation.id))?;
         options.label = mark.map(|mark| mark.to_string());
         let result = match run::execute(node, &request, &terms, &options, now_s).await {
             Ok(result) => result,
             Err(error) => {
                 if !error.may_have_paid() {
-                    self.approvals.update(|book| book.finish(held.id, Outcome::Released, now_s))?;
+                    self.approvals
+                        .update(|book| book.finish(reservation.id, Outcome::Released, now_s))?;
                 }
                 return Err(KeeperError::Node(error.to_string()));
             }
         };
+
         let report = &result.report;
         let mut cost_msat = report.fee_msat;
         // A stuck payment may still cost its fee.
@@ -269,15 +280,17 @@ impl LiquidityManager<'_> {
         } else {
             Outcome::Failed { cost_msat }
         };
+
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
         self.approvals.update(|book| {
             // The payback limit counts only fees paid: a stuck payment's invoice is cancelled, so
             // it should fail back. The budget still counts its fee, as a precaution.
             let bought = Bought::new(report.moved_sat, report.fee_msat);
-            book.finish_purchase(held.id, outcome, bought, ended_s);
+            book.finish_purchase(reservation.id, outcome, bought, ended_s);
             book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);
             record_run(&mut book.backoffs, &payment.channels, &result, ended_s);
         })?;
+
         let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();
         Ok(Done {
             moved_msat: report.moved_sat.saturating_mul(1_000),

@@ -31,6 +31,8 @@ const fn expected_sat(channel: &ChannelState) -> u64 {
 }
 
 impl Survey<'_> {
+    /// A channel's need, or the reason that it has none. Writes the fee rates before and after the
+    /// rebalance to `verdict`, and the amounts of both rules to `advice`.
     pub(crate) fn need(
         &self,
         channel: &ChannelState,
@@ -45,45 +47,51 @@ impl Survey<'_> {
             let text = "the node's payments and invoices are still being read".to_owned();
             return Err(Reason::Unavailable { method: Method::Circular, text });
         }
-        let mut most_sat = deficit.amount_sat;
-        let whole = match self.fee_rate_ppm(channel.id) {
-            Some(_) => self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules),
+
+        let mut max_sat = deficit.amount_sat;
+        let full_forecast = match self.fee_rate_ppm(channel.id) {
+            Some(_) => self.worth(channel.id, signed(max_sat)).map_err(Reason::BadRules),
             None => Err(Reason::PolicyUnknown),
         };
         if deficit.origin == Origin::Target {
-            let value_msat = whole.as_ref().map_or(0, gain_msat);
-            return Ok(self.policy.need(channel, deficit.origin, most_sat, value_msat));
+            let value_msat = full_forecast.as_ref().map_or(0, gain_msat);
+            return Ok(self.policy.need(channel, deficit.origin, max_sat, value_msat));
         }
         if self.policy.effects(&channel.peer).serves_requests {
-            let amount_sat = self.requested_sat(channel, most_sat)?;
-            let worth = whole
+            let amount_sat = self.requested_sat(channel, max_sat)?;
+            let worth = full_forecast
                 .and_then(|_| self.worth(channel.id, signed(amount_sat)).map_err(Reason::BadRules));
             let value_msat = worth.as_ref().map_or(0, gain_msat);
             return Ok(self.policy.need(channel, Origin::Target, amount_sat, value_msat));
         }
-        let mut whole = whole?;
+
+        let mut full_forecast = full_forecast?;
         if self.needs_trial(channel.id) {
-            most_sat = most_sat.min(self.trial_sat(channel)?);
-            whole = self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules)?;
+            max_sat = max_sat.min(self.trial_sat(channel)?);
+            full_forecast = self.worth(channel.id, signed(max_sat)).map_err(Reason::BadRules)?;
         }
-        let mut chosen = self.by_rule(channel, (most_sat, &whole), verdict.demand);
+
+        let mut chosen =
+            self.size_by_fixed_rule(channel, (max_sat, &full_forecast), verdict.demand);
         if let Some(model) = self.advisor.model() {
             let traffic = self.traffic(channel);
             let request =
-                self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
+                self.learned_request(model, channel.id, traffic, expected_sat(channel), max_sat);
             // If the learned policy only advises, ignore its errors: the fixed demand rule decides.
             let request = if self.advisor.decides() { request? } else { request.unwrap_or(None) };
-            let learned = request.and_then(|request| self.by_model(channel, request));
+            let learned = request.and_then(|request| self.size_by_learned_policy(channel, request));
+
             let wish = |(wish, _): &(Wish, Worth)| *wish;
             let rule = chosen.as_ref().ok().map(wish);
             *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
             if self.advisor.decides() {
                 // The reason to report if the fixed demand rule would rebalance, but the learned
                 // policy would not.
-                let waits = Reason::NotRequested { local_percent: channel.local_percent() };
-                chosen = learned.ok_or(chosen.err().unwrap_or(waits));
+                let not_requested = Reason::NotRequested { local_percent: channel.local_percent() };
+                chosen = learned.ok_or(chosen.err().unwrap_or(not_requested));
             }
         }
+
         let (wish, worth) = chosen?;
         verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
         let value = self.value(channel)?;
@@ -118,30 +126,33 @@ impl Survey<'_> {
     fn trial_sat(&self, channel: &ChannelState) -> Result<u64, Reason> {
         // Forwards can also use the balance that is reserved for the node's own payments.
         let can_send_sat = self.node.channel(channel.id).map_or(0, |listed| listed.can_send_sat);
-        let stock_sat = can_send_sat.saturating_add(channel.pending_sat);
-        if stock_sat >= TRIAL_SAT / 2 {
+        let available_sat = can_send_sat.saturating_add(channel.pending_sat);
+        if available_sat >= TRIAL_SAT / 2 {
             return Err(Reason::IrregularDemand { local_percent: channel.local_percent() });
         }
         Ok(TRIAL_SAT.max(self.policy.min_payment_sat()))
     }
 
-    /// Sizes a rebalance to the demand expected in the forecast period, up to `most_sat`. `whole`
-    /// is the forecast for moving all of `most_sat`.
-    fn by_rule(
+    /// Sizes a rebalance to the demand expected in the forecast period, up to `max_sat`. `full_forecast`
+    /// is the forecast for moving all of `max_sat`.
+    fn size_by_fixed_rule(
         &self,
         channel: &ChannelState,
-        (most_sat, whole): (u64, &Worth),
+        (max_sat, full_forecast): (u64, &Worth),
         demand: Demand,
     ) -> Result<(Wish, Worth), Reason> {
-        let sold_msat = whole.served_after_msat.saturating_sub(whole.served_before_msat);
+        let sold_msat =
+            full_forecast.served_after_msat.saturating_sub(full_forecast.served_before_msat);
         let sold_sat = u64::try_from(sold_msat / 1_000).unwrap_or(0);
         if sold_sat == 0 {
             return Err(self.no_demand(channel, demand));
         }
+
         // Balance beyond the expected forwards would cost fees and earn none.
-        let least_sat = self.policy.min_payment_sat().min(most_sat);
-        let sat = sold_sat.next_multiple_of(1_000).clamp(least_sat, most_sat);
-        let worth = if sat == most_sat { Ok(*whole) } else { self.worth(channel.id, signed(sat)) };
+        let min_sat = self.policy.min_payment_sat().min(max_sat);
+        let sat = sold_sat.next_multiple_of(1_000).clamp(min_sat, max_sat);
+        let worth =
+            if sat == max_sat { Ok(*full_forecast) } else { self.worth(channel.id, signed(sat)) };
         let worth = worth.map_err(Reason::BadRules)?;
         match gain_msat(&worth) {
             0 => Err(Reason::NoGain),
@@ -149,11 +160,15 @@ impl Survey<'_> {
         }
     }
 
-    fn by_model(&self, channel: &ChannelState, request: LearnedRequest) -> Option<(Wish, Worth)> {
+    fn size_by_learned_policy(
+        &self,
+        channel: &ChannelState,
+        request: LearnedRequest,
+    ) -> Option<(Wish, Worth)> {
         let LearnedRequest { sat, ppm } = request;
-        let least_sat = self.policy.min_payment_sat().min(sat);
+        let min_sat = self.policy.min_payment_sat().min(sat);
         let sat = (sat as f64 * self.unreplaced_share(channel.id)) as u64;
-        if sat < least_sat {
+        if sat < min_sat {
             return None;
         }
         let worth = self.worth(channel.id, signed(sat)).ok()?;
@@ -166,15 +181,16 @@ impl Survey<'_> {
         &self,
         model: &NeedModel,
         id: u64,
-        mut seen: Observation,
+        mut observation: Observation,
         local_sat: u64,
         deficit_sat: u64,
     ) -> Result<Option<LearnedRequest>, Reason> {
         let fee_after = |sat: u64| self.fee_ppm_at(id, local_sat.saturating_add(sat));
-        seen.local_sat = local_sat;
-        seen.deficit_sat = deficit_sat;
-        seen.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
-        let request = model.decide_monotone(&seen).map_err(|_| Reason::NotFinite)?;
+        observation.local_sat = local_sat;
+        observation.deficit_sat = deficit_sat;
+        observation.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
+
+        let request = model.decide_monotone(&observation).map_err(|_| Reason::NotFinite)?;
         let Some(request) = request else { return Ok(None) };
         // Cap the value at the channel's fee rate after the rebalance, which the fee rules may
         // lower as the local balance rises.
@@ -182,6 +198,7 @@ impl Survey<'_> {
         Ok(Some(LearnedRequest { sat: request.amount_sat, ppm }))
     }
 
+    /// The reason that more local balance would forward nothing more.
     fn no_demand(&self, channel: &ChannelState, demand: Demand) -> Reason {
         let local_percent = channel.local_percent();
         let horizon_h = self.terms.horizon_h;

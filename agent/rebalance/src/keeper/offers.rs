@@ -91,10 +91,17 @@ impl GroupOffers {
 /// The state of offered needs, kept between passes.
 #[derive(Debug, Default)]
 pub(crate) struct Bidding {
-    /// By channel: the Unix time of the last route search, and the quotes without the group.
-    quotes: BTreeMap<u64, (u64, Vec<Quote>)>,
+    /// By channel: the last route search.
+    searches: BTreeMap<u64, SoloSearch>,
     /// The channels whose needs an epoch's plans have left unserved.
     unserved: BTreeSet<u64>,
+}
+
+/// The quotes for serving a need without the group.
+#[derive(Debug)]
+struct SoloSearch {
+    at_s: u64,
+    quotes: Vec<Quote>,
 }
 
 /// Records in `book` the rates that the member has paid for cycles, as a floor for its asks.
@@ -110,7 +117,7 @@ pub fn note_cycle_purchases(book: &mut Spending, member: &Member) {
     }
 }
 
-fn rate(ppm: u64) -> u32 {
+fn saturating_ppm(ppm: u64) -> u32 {
     u32::try_from(ppm).unwrap_or(u32::MAX)
 }
 
@@ -155,11 +162,15 @@ impl GroupTerms {
 
     /// The maximum rate (ppm) and unspent cost (msat) approved for cycles into a channel.
     fn approved(&self, survey: &Survey<'_>, channel: &LocalChannel) -> Option<(u32, u64)> {
-        let held = survey.book.serving(channel.id, survey.node.now_s);
-        let held = held.filter(|it| it.method == Method::Cycle)?;
-        let since = self.costs.iter().filter(|it| it.0 == channel.peer && it.1 >= held.at_s);
-        let left_msat = since.fold(held.max_cost_msat, |left, it| left.saturating_sub(it.2));
-        (left_msat >= 1_000).then_some((rate(held.max_ppm), left_msat))
+        let approval = survey.book.serving(channel.id, survey.node.now_s);
+        let approval = approval.filter(|reservation| reservation.method == Method::Cycle)?;
+
+        let left_msat = (self.costs.iter())
+            .filter(|(peer, began_s, _)| *peer == channel.peer && *began_s >= approval.at_s)
+            .fold(approval.max_cost_msat, |left, (_, _, cost_msat)| {
+                left.saturating_sub(*cost_msat)
+            });
+        (left_msat >= 1_000).then_some((saturating_ppm(approval.max_ppm), left_msat))
     }
 }
 
@@ -169,8 +180,9 @@ impl Bidding {
     pub(crate) fn begin(&mut self, terms: &GroupTerms, needy: &BTreeSet<u64>, now_s: u64) {
         self.unserved.extend(&terms.planned);
         self.unserved.retain(|id| needy.contains(id));
-        self.quotes
-            .retain(|id, it| needy.contains(id) && it.0.saturating_add(QUOTES_TTL_S) > now_s);
+        self.searches.retain(|id, search| {
+            needy.contains(id) && search.at_s.saturating_add(QUOTES_TTL_S) > now_s
+        });
     }
 
     /// Whether the group's plans have left a channel's need to the node's own payments. In
@@ -181,36 +193,43 @@ impl Bidding {
     }
 
     pub(crate) fn has_route(&self, channel: u64) -> bool {
-        self.quotes.get(&channel).is_some_and(|(_, quotes)| !quotes.is_empty())
+        self.searches.get(&channel).is_some_and(|search| !search.quotes.is_empty())
     }
 
-    pub(crate) fn searched(&mut self, channel: u64, lone: &[Result<Quote, Reason>], now_s: u64) {
-        self.quotes.insert(channel, (now_s, lone.iter().flatten().cloned().collect()));
+    pub(crate) fn record_search(
+        &mut self,
+        channel: u64,
+        results: &[Result<Quote, Reason>],
+        now_s: u64,
+    ) {
+        let quotes = results.iter().flatten().cloned().collect();
+        self.searches.insert(channel, SoloSearch { at_s: now_s, quotes });
     }
 
     /// The bids for a need, capped by the cost of rebalancing without the group; `None` until that
     /// cost is known.
     fn bids(&self, survey: &Survey<'_>, need: &Need) -> Option<[Tier; 2]> {
-        let (_, quotes) = self.quotes.get(&need.channel)?;
-        let lone = |quote: &Quote| {
+        let search = self.searches.get(&need.channel)?;
+        let to_lone_quote = |quote: &Quote| {
             let cost_ppm =
                 rate_ppm(quote.cost_msat.saturating_add(quote.loss_msat()), quote.amount_sat);
-            LoneQuote::new(quote.amount_sat, rate(cost_ppm), quote.probability_ppm)
+            LoneQuote::new(quote.amount_sat, saturating_ppm(cost_ppm), quote.probability_ppm)
         };
+
         let max_ppm = survey.policy.max_price_ppm(need, need.value_ppm());
-        let quotes: Vec<_> = quotes.iter().map(lone).collect();
-        let bids = Tier::bids(need.amount_sat, rate(max_ppm), &quotes);
+        let quotes: Vec<_> = search.quotes.iter().map(to_lone_quote).collect();
+        let bids = Tier::bids(need.amount_sat, saturating_ppm(max_ppm), &quotes);
         Some(survey.within_payback(bids, need))
     }
 
     /// The quotes to choose from for a need: a group cycle while the need is offered to the group,
-    /// otherwise the other methods' quotes in `lone`. `None` if the operator has already approved a
+    /// otherwise the other methods' quotes in `solo_quotes`. `None` if the operator has already approved a
     /// price for cycles.
-    pub(crate) fn answers(
+    pub(crate) fn quotes_to_choose_from(
         &self,
         (survey, terms): (&Survey<'_>, &GroupTerms),
         (channel, need): (&LocalChannel, &Need),
-        mut lone: Vec<Result<Quote, Reason>>,
+        mut solo_quotes: Vec<Result<Quote, Reason>>,
     ) -> Option<Vec<Result<Quote, Reason>>> {
         let policy = &survey.policy;
         let id = need.channel;
@@ -218,26 +237,29 @@ impl Bidding {
             terms.has_partners && terms.support.of(channel.peer) != GroupSupport::None;
         let bids = self.bids(survey, need).filter(|_| has_partners);
         let Some(bids) = bids.filter(|_| policy.mode != Mode::Observe) else {
-            return Some(lone);
+            return Some(solo_quotes);
         };
+
         if is_too_small(&bids, need, policy)
             && let Some(account) = survey.payback(need)
         {
-            lone.insert(0, Err(Reason::Payback(account)));
-            return Some(lone);
+            solo_quotes.insert(0, Err(Reason::Payback(account)));
+            return Some(solo_quotes);
         }
-        let routed = policy.mode != Mode::Observe && self.has_route(id);
-        let turn = match (policy.mode, self.unserved.contains(&id)) {
+
+        let has_route = policy.mode != Mode::Observe && self.has_route(id);
+        let is_groups_turn = match (policy.mode, self.unserved.contains(&id)) {
             (_, false) => true,
-            (Mode::Suggest, true) => !routed,
+            (Mode::Suggest, true) => !has_route,
             // Offer the need to the group again, except right after its plans left it unserved.
-            (_, true) => routed && !terms.planned.contains(&id),
+            (_, true) => has_route && !terms.planned.contains(&id),
         };
-        if !turn {
+        if !is_groups_turn {
             let text = "the group's plans have left this need open".to_owned();
-            lone.push(Err(Reason::Unavailable { method: Method::Cycle, text }));
-            return Some(lone);
+            solo_quotes.push(Err(Reason::Unavailable { method: Method::Cycle, text }));
+            return Some(solo_quotes);
         }
+
         let cost = |tier: &Tier| tier.amount_sat.saturating_mul(tier.price_ppm.into()) / 1_000;
         let max_msat = bids.iter().map(cost).fold(0, u64::saturating_add);
         let quote = Quote::new(Method::Cycle, need.amount_sat, max_msat, max_msat);
@@ -245,14 +267,20 @@ impl Bidding {
     }
 
     /// A channel's bids: in full in `act` mode, and up to the approved cost in `suggest` mode.
-    fn paid_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms, it: &Offered<'_>) -> [Tier; 2] {
+    fn paid_tiers(
+        &self,
+        survey: &Survey<'_>,
+        terms: &GroupTerms,
+        offered: &Offered<'_>,
+    ) -> [Tier; 2] {
         let nothing = [Tier::new(0, 0, true); 2];
-        let Some(need) = it.need else { return nothing };
+        let Some(need) = offered.need else { return nothing };
         let Some(bids) = self.bids(survey, need) else { return nothing };
         if is_too_small(&bids, need, &survey.policy) {
             return nothing;
         }
-        match (survey.policy.mode, terms.approved(survey, it.channel)) {
+
+        match (survey.policy.mode, terms.approved(survey, offered.channel)) {
             (Mode::Act, _) => bids,
             (Mode::Suggest, Some((max_ppm, mut left_msat))) => bids.map(|tier| {
                 let tier = Tier::new(tier.amount_sat, tier.price_ppm.min(max_ppm), true);
@@ -283,36 +311,42 @@ impl Bidding {
             offers.source_costs.insert(channel.id, survey.source_costs(&state));
             by_peer.entry(channel.peer).or_default().push(Offered { channel, state, need });
         }
+
         let mut unclaimed = BTreeMap::new();
-        for (peer, all) in by_peer {
-            let shared: Vec<_> = all.iter().filter(|it| terms.offers(survey, it.channel)).collect();
+        for (peer, parallel) in by_peer {
+            let shared: Vec<_> =
+                parallel.iter().filter(|offered| terms.offers(survey, offered.channel)).collect();
             if shared.is_empty() {
                 continue;
             }
             let mut offer = Offer {
-                channels: shared.iter().map(|it| ChannelId(it.channel.id)).collect(),
-                local_sat: shared.iter().map(|it| it.channel.local_sat).sum(),
-                capacity_sat: Some(shared.iter().map(|own| own.channel.capacity_sat).sum()),
+                channels: shared.iter().map(|offered| ChannelId(offered.channel.id)).collect(),
+                local_sat: shared.iter().map(|offered| offered.channel.local_sat).sum(),
+                capacity_sat: Some(shared.iter().map(|offered| offered.channel.capacity_sat).sum()),
                 ..Offer::default()
             };
+
             // Forwarding is non-strict, so excluding one channel from sending or receiving excludes
             // all channels with its peer.
             let mut receives = survey.policy.mode != Mode::Observe && !terms.lends_only;
             let mut sends = receives;
-            for Offered { state, .. } in &all {
+            for Offered { state, .. } in &parallel {
                 let settings = survey.policy.settings.channel(state.id, &state.peer);
                 receives &= settings.check_target(state.id, state.height).is_ok();
                 sends &= settings.check_source(state.id, state.height).is_ok();
             }
-            let usable: Vec<_> =
-                shared.into_iter().filter(|it| it.state.online && !it.state.stuck).collect();
+
+            let usable: Vec<_> = shared
+                .into_iter()
+                .filter(|offered| offered.state.online && !offered.state.stuck)
+                .collect();
             if receives {
                 self.offer_to_receive(survey, terms, &usable, &mut offer, &mut offers.bidding);
             } else {
                 // Channels that may not receive make no bid. Adding them to `bidding` lets the next
                 // plans mark their needs as unserved, after which the node may pay for them itself.
-                let needy = usable.iter().filter(|it| it.need.is_some());
-                offers.bidding.extend(needy.map(|it| it.channel.id));
+                let needy = usable.iter().filter(|offered| offered.need.is_some());
+                offers.bidding.extend(needy.map(|offered| offered.channel.id));
             }
             if sends {
                 offer.send = send_tiers(survey, terms, &usable).limited(terms.exposure_sat);
@@ -320,19 +354,24 @@ impl Bidding {
             }
             offers.peers.insert(peer, offer);
         }
+
         offers.urgent = offers.bidding.clone();
         offers.urgent.retain(|id| survey.requests_outbound(*id));
+
         let mut bidding = offers.bidding.iter().filter_map(|id| needs.get(id));
         // Under the goal `balance`, surplus local balance is given away only as loans to trusted
         // members.
         if !survey.policy.lends() && bidding.all(|need| need.origin == Origin::Target) {
             release_surplus_for_targets(&mut offers.peers, &unclaimed);
         }
+
         offers.lending = survey.lending_limits(terms, &offers, needs);
         offers.opens_only = terms.opens_only;
         offers
     }
 
+    /// Sets the receiving side of one peer's offer: the bids first, then the free tiers. Adds the
+    /// channels that bid to `bidding`.
     fn offer_to_receive(
         &self,
         survey: &Survey<'_>,
@@ -341,18 +380,23 @@ impl Bidding {
         offer: &mut Offer,
         bidding: &mut BTreeSet<u64>,
     ) {
-        let sum = |of: &dyn Fn(&Offered<'_>) -> u64| channels.iter().map(|it| of(it)).sum::<u64>();
-        let local_sat = sum(&|it| it.state.local_sat + it.state.pending_sat);
-        let target_sat = sum(&|it| survey.target_sat(&it.state));
-        let capacity_sat = sum(&|it| it.state.capacity_sat);
+        let sum = |amount: &dyn Fn(&Offered<'_>) -> u64| {
+            channels.iter().map(|offered| amount(offered)).sum::<u64>()
+        };
+        let local_sat = sum(&|offered| offered.state.local_sat + offered.state.pending_sat);
+        let target_sat = sum(&|offered| survey.target_sat(&offered.state));
+        let capacity_sat = sum(&|offered| offered.state.capacity_sat);
         let deficit_sat = target_sat.saturating_sub(local_sat);
+
         let mut paid = [None; 2];
-        for it in channels {
-            let tiers = self.paid_tiers(survey, terms, it);
-            bidding.extend(tiers.iter().any(|tier| tier.amount_sat > 0).then_some(it.channel.id));
+        for offered in channels {
+            let tiers = self.paid_tiers(survey, terms, offered);
+            bidding
+                .extend(tiers.iter().any(|tier| tier.amount_sat > 0).then_some(offered.channel.id));
             paid.iter_mut().zip(tiers).for_each(|(all, tier)| merge(all, tier, u32::min));
         }
         let mut paid = paid.map(|tier| tier.unwrap_or(Tier::new(0, 0, true)));
+
         // Parallel channels share their peer's payback limit.
         let mut needs = channels.iter().filter_map(|offered| offered.need);
         if needs.clone().all(|need| survey.payback(need).is_some())
@@ -362,6 +406,7 @@ impl Bidding {
         }
         paid.sort_by_key(|tier| std::cmp::Reverse(tier.price_ppm));
         let paid = paid.into_iter().collect::<Tiers>().limited(deficit_sat);
+
         // Free cycles lower earnings, so they are requested only for a target set by the operator.
         let wanted = deficit_sat >= part(capacity_sat, survey.policy.band_ppm)
             && channels.iter().all(|offered| survey.has_target(&offered.state));
@@ -373,15 +418,19 @@ impl Bidding {
         let room_sat = ceiling_sat.saturating_sub(local_sat.saturating_add(paid.total_sat()));
         let unproven_sat = sum(&|offered| offered.limit_sat(survey));
         let free = free.into_iter().collect::<Tiers>().limited(room_sat.min(unproven_sat));
-        let most_sat = sum(&|it| it.state.can_receive_sat).min(terms.exposure_sat);
+
+        let max_sat = sum(&|offered| offered.state.can_receive_sat).min(terms.exposure_sat);
         offer.receive =
-            paid.iter().copied().chain(free.iter().copied()).collect::<Tiers>().limited(most_sat);
-        let quotes = channels.iter().filter_map(|it| self.quotes.get(&it.channel.id));
-        let lone = |it: &Quote| Tier::new(it.amount_sat, rate(it.cost_ppm()), true);
-        offer.lone = quotes.flat_map(|(_, quotes)| quotes).map(lone).collect();
+            paid.iter().copied().chain(free.iter().copied()).collect::<Tiers>().limited(max_sat);
+
+        let searches = channels.iter().filter_map(|offered| self.searches.get(&offered.channel.id));
+        let to_tier =
+            |quote: &Quote| Tier::new(quote.amount_sat, saturating_ppm(quote.cost_ppm()), true);
+        offer.lone = searches.flat_map(|search| &search.quotes).map(to_tier).collect();
     }
 }
 
+/// A channel that may be offered to the group, with its need in this pass.
 struct Offered<'a> {
     channel: &'a LocalChannel,
     state: ChannelState,
@@ -427,23 +476,24 @@ impl Offered<'_> {
         let state = &self.state;
         let target_sat = survey.target_sat(state);
         let settings = policy.settings.channel(state.id, &state.peer);
-        let default_sat = part(state.capacity_sat, policy.floor_ppm);
-        let lowest_sat =
-            settings.floor_sat(state.capacity_sat).unwrap_or(if default_sat > target_sat {
-                default_sat
-            } else {
-                default_sat
-                    .min(target_sat.saturating_sub(part(state.capacity_sat, terms.lend_band_ppm)))
-            });
+
+        let mut default_floor_sat = part(state.capacity_sat, policy.floor_ppm);
+        if default_floor_sat <= target_sat {
+            let band_sat = part(state.capacity_sat, terms.lend_band_ppm);
+            default_floor_sat = default_floor_sat.min(target_sat.saturating_sub(band_sat));
+        }
+        let floor_sat = settings.floor_sat(state.capacity_sat).unwrap_or(default_floor_sat);
+
         let value = survey.value(state).ok()?;
         // Even a new channel can spare the balance that incoming forwards keep adding.
-        let most_sat = state.can_send_sat.min(self.limit_sat(survey).max(value.inflow_sat));
-        let above = |sat: u64| state.local_sat.saturating_sub(sat).min(most_sat);
-        let surplus_sat = above(target_sat.max(lowest_sat));
+        let max_sat = state.can_send_sat.min(self.limit_sat(survey).max(value.inflow_sat));
+        let above = |sat: u64| state.local_sat.saturating_sub(sat).min(max_sat);
+        let surplus_sat = above(target_sat.max(floor_sat));
         let lends = self.need.is_none() && !self.is_unproven(survey);
-        let lent_sat = if lends { above(lowest_sat) - surplus_sat } else { 0 };
-        let surplus_ppm = rate(value.ask_ppm(state.local_sat, surplus_sat));
-        let lent_ppm = rate(value.ask_ppm(state.local_sat - surplus_sat, lent_sat));
+        let lent_sat = if lends { above(floor_sat) - surplus_sat } else { 0 };
+
+        let surplus_ppm = saturating_ppm(value.ask_ppm(state.local_sat, surplus_sat));
+        let lent_ppm = saturating_ppm(value.ask_ppm(state.local_sat - surplus_sat, lent_sat));
         let wanted = survey.gives_surplus_away(state)
             && surplus_sat >= part(state.capacity_sat, policy.band_ppm);
         Some([
@@ -478,6 +528,7 @@ fn release_surplus_for_targets(
     if best_bid_ppm == 0 || least_ask_ppm <= best_bid_ppm / 2 {
         return;
     }
+
     for (peer, offer) in offers {
         offer.receive = offer.receive.iter().copied().filter(|tier| tier.price_ppm > 0).collect();
         let free_sat = unclaimed_sat.get(peer).map_or(0, |sat| offer.send.total_sat().min(*sat));
@@ -498,14 +549,16 @@ fn merge(all: &mut Option<Tier>, tier: Tier, safer: fn(u32, u32) -> u32) {
     }
 }
 
+/// The asks of all usable channels with one peer, merged.
 fn send_tiers(survey: &Survey<'_>, terms: &GroupTerms, channels: &[&Offered<'_>]) -> Tiers {
     let mut merged = [None; 2];
-    for tiers in channels.iter().filter_map(|it| it.send_tiers(survey, terms)) {
+    for tiers in channels.iter().filter_map(|offered| offered.send_tiers(survey, terms)) {
         merged.iter_mut().zip(tiers).for_each(|(all, tier)| merge(all, tier, u32::max));
     }
+
     // A channel's surplus is netted against the deficits of its parallel channels.
-    let local_sat: u64 = channels.iter().map(|it| it.state.local_sat).sum();
-    let target_sat: u64 = channels.iter().map(|it| survey.target_sat(&it.state)).sum();
+    let local_sat: u64 = channels.iter().map(|offered| offered.state.local_sat).sum();
+    let target_sat: u64 = channels.iter().map(|offered| survey.target_sat(&offered.state)).sum();
     let [surplus, lent] = merged;
     // No balance below the target is offered while a parallel channel bids: the peer could buy on
     // one channel and sell on the other.

@@ -4,7 +4,7 @@
 use crate::engine::node::LocalChannel;
 use crate::keeper::channel_ids::ChannelIds;
 use crate::keeper::pass::Inputs;
-use crate::keeper::survey::{Survey, VerdictDetails, plain};
+use crate::keeper::survey::{Survey, VerdictDetails, display_name};
 use crate::keeper::{Event, PassSummary};
 use debal_fees::state::Forward;
 use debal_liquidity::payback::{
@@ -261,7 +261,9 @@ pub(crate) fn take_events(
                 is_node_blocking = true;
                 None
             }
-            Some(account) => Some(on_hold(&format!(" to {}", plain(&channel.name)), account)),
+            Some(account) => {
+                Some(on_hold(&format!(" to {}", display_name(&channel.name)), account))
+            }
             None => unlimited_loss(book, policy, channel, now_s),
         };
         events.extend(event.filter(|_| book.take_peer_payback_notice(&peer, now_s)));
@@ -301,7 +303,7 @@ fn unlimited_loss(
     let text = format!(
         "Rebalancing to {} has lost {} so far, and {unsold}. It continues{cause}; \
          rebalancing.payback = \"all\" would stop it",
-        plain(&channel.name),
+        display_name(&channel.name),
         fee_text(account.unrecovered_msat),
     );
     Some(Event { kind: "rebalancing_loss", text })

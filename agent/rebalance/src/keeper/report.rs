@@ -56,7 +56,7 @@ impl ApprovalQueue {
             status.looked_unix_ms = Some(pass.at_s.saturating_mul(1_000));
             status.balances_unix_ms = state.balances.read_ms;
             status.hanging = pass
-                .hanging
+                .stuck_htlcs
                 .iter()
                 .filter(|htlc| state.is_open(htlc.channel))
                 .map(|htlc| stuck_htlc(pass, htlc))

@@ -10,7 +10,7 @@ use crate::keeper::offers::{GroupOffers, GroupTerms};
 use crate::keeper::pass::{Advisers, Decision, Fees, Inputs, Memory, OwnRecords};
 use crate::keeper::preview::ProspectiveGroup;
 use crate::keeper::snapshot::{NodeSnapshot, STUCK_AFTER_S};
-use crate::keeper::survey::plain;
+use crate::keeper::survey::display_name;
 use crate::search::run::count_open;
 use async_trait::async_trait;
 use debal_fees::learn::traffic::NodeDemand;
@@ -189,9 +189,11 @@ impl<'a> LiquidityManager<'a> {
         let node = node.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.close_interrupted(&node.info.key, now_s)?;
         self.follow_channels(&node.channels.iter().map(|channel| channel.id).collect()).await?;
+
         let (rules, state) = source.state(now_s).await.map_err(KeeperError::State)?;
         let own_records = source.own_records();
         let stuck_htlcs = self.track_stuck_htlcs(&node, &own_records)?;
+
         // Read the policy before the group's terms, so that a configuration reload in between marks
         // the offers as outdated.
         let policy = self.approvals.policy();
@@ -261,35 +263,39 @@ impl<'a> LiquidityManager<'a> {
                     sat: htlc.sat,
                     expiry: htlc.expiry,
                     since_s: own.pending_since_s(channel.id, htlc, node.info.height, node.now_s)?,
-                    told: false,
+                    is_reported: false,
                 })
             })
         });
         let open = open.collect();
-        let (new, all) = self.approvals.book(|book| {
-            book.see(open)?;
-            let new = book.news_of_hanging(STUCK_AFTER_S, node.now_s);
-            Ok::<_, BookError>((new, book.hanging(STUCK_AFTER_S, node.now_s).copied().collect()))
+        let (new, stuck) = self.approvals.book(|book| {
+            book.set_pending_htlcs(open)?;
+            let new = book.take_newly_stuck(STUCK_AFTER_S, node.now_s);
+            Ok::<_, BookError>((
+                new,
+                book.stuck_htlcs(STUCK_AFTER_S, node.now_s).copied().collect(),
+            ))
         })?;
-        for one in new {
-            let name = node.channel(one.channel).map_or("", |channel| channel.name.as_str());
-            let hours = u64::from(one.expiry.saturating_sub(node.info.height)) / 6;
+
+        for htlc in new {
+            let name = node.channel(htlc.channel).map_or("", |channel| channel.name.as_str());
+            let hours = u64::from(htlc.expiry.saturating_sub(node.info.height)) / 6;
             // Only the last node that the HTLC has reached can fail it back.
-            let who = if one.incoming {
+            let holder = if htlc.incoming {
                 "it is held by this node or further downstream".to_owned()
             } else {
-                format!("it is held by {} or further downstream", plain(name))
+                format!("it is held by {} or further downstream", display_name(name))
             };
             let text = format!(
                 "An HTLC of {} sat has been stuck in the channel with {} for over {} minutes: \
-                 {who}. The channel would be force-closed in about {hours} h, at block {}",
-                thousands(one.sat),
-                plain(name),
+                 {holder}. The channel would be force-closed in about {hours} h, at block {}",
+                thousands(htlc.sat),
+                display_name(name),
                 STUCK_AFTER_S / 60,
-                one.expiry
+                htlc.expiry
             );
             self.report("htlc_hangs", text);
         }
-        Ok(all)
+        Ok(stuck)
     }
 }

@@ -104,6 +104,7 @@ impl Assessment {
         texts.dedup();
         let remedy = first.remedy(self.verdict.fee_ppm[1].unsigned_abs());
         self.set(first.code(), texts.join("; "), remedy.as_deref());
+
         self.details.obstacle = Obstacle::of(first, self.verdict.fee_ppm[1].unsigned_abs());
         self.details.blocked = !matches!(
             first,
@@ -149,6 +150,7 @@ impl Assessment {
         if proposal.quote.method == Method::Cycle && automatic {
             return self.left_to_cycles();
         }
+
         let mut text = proposal.summary();
         if proposal.gain_msat > 0 {
             text += &format!("; it earns {}", gain_text(proposal.gain_msat));
@@ -180,15 +182,18 @@ pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
 pub fn channel_state(channel: &LocalChannel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
     let mut state =
         ChannelState::new(channel.id, channel.peer, channel.capacity_sat, channel.local_sat);
-    plain(&channel.name).clone_into(&mut state.alias);
+    display_name(&channel.name).clone_into(&mut state.alias);
     state.pending_sat = channel.pending_sat();
-    (state.can_send_sat, state.can_receive_sat) = (channel.can_send_sat, channel.can_receive_sat);
-    (state.online, state.stuck) = (channel.usable, stuck.contains(&channel.id));
+    state.can_send_sat = channel.can_send_sat;
+    state.can_receive_sat = channel.can_receive_sat;
+    state.online = channel.usable;
+    state.stuck = stuck.contains(&channel.id);
     state.height = height;
     state
 }
 
-/// The channels that their pending HTLCs exclude. `stuck` has the long-pending ones.
+/// The channels that must not be rebalanced because of their pending HTLCs. `stuck` lists the
+/// HTLCs that have been pending for too long.
 pub(crate) fn held_channels(
     channels: &[LocalChannel],
     height: u32,
@@ -256,17 +261,15 @@ impl<'a> Survey<'a> {
         book: Spending,
         stuck: BTreeSet<u64>,
     ) -> Self {
-        let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
-        let valuation = Valuation::new(rules, state);
-        let inbound = InboundRates::new(state, terms.demand_days);
+        let fee_channels =
+            state.channels.iter().map(|channel| (channel.chan_id, channel)).collect();
         let values = node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect();
-        let advisor = Arc::default();
-        let requests = BTreeSet::new();
+
         Self {
             terms,
             policy,
             node,
-            valuation,
+            valuation: Valuation::new(rules, state),
             state,
             fee_channels,
             demand: OnceCell::new(),
@@ -274,9 +277,9 @@ impl<'a> Survey<'a> {
             disabled: node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect(),
             book,
             stuck,
-            advisor,
-            inbound,
-            requests,
+            advisor: Arc::default(),
+            inbound: InboundRates::new(state, terms.demand_days),
+            requests: BTreeSet::new(),
             own_requests: BTreeSet::new(),
             unfinished_requests: BTreeSet::new(),
             sales_sat: BTreeMap::new(),
@@ -372,8 +375,9 @@ impl<'a> Survey<'a> {
         let demand =
             if sat > 0 { self.dependable_demand(chan_id) } else { self.expected_demand(chan_id) };
         let horizon_h = self.terms.horizon_h;
-        let asked = Move { chan_id, amount_msat: sat.saturating_mul(1_000), demand, horizon_h };
-        let mut worth = self.valuation.worth(&asked).map_err(|error| error.to_string())?;
+        let change = Move { chan_id, amount_msat: sat.saturating_mul(1_000), demand, horizon_h };
+        let mut worth = self.valuation.worth(&change).map_err(|error| error.to_string())?;
+
         if let Some(ppm) = self.proven_rate_ppm(chan_id).filter(|_| sat > 0) {
             let sold_msat = worth.served_after_msat.saturating_sub(worth.served_before_msat);
             let proven_msat = signed(part(
@@ -399,12 +403,16 @@ impl<'a> Survey<'a> {
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
             ..Verdict::default()
         };
+
         let prices = self.value(&state).ok().map(|value| value.prices(state.local_sat));
         let has_unequal_fees = self.has_unequal_fees(channel);
         let mut details = VerdictDetails { prices, has_unequal_fees, ..VerdictDetails::default() };
+
         let need = self.need(&state, &mut verdict, &mut details.advice);
-        verdict.wish =
-            need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });
+        verdict.wish = need
+            .as_ref()
+            .ok()
+            .map(|need| Wish { sat: need.amount_sat, gain_msat: need.value_msat });
         let mut assessment = Assessment { verdict, details };
         let need = need.map_err(|reason| assessment.reject(&[reason])).ok();
         (assessment, need)
@@ -456,6 +464,7 @@ impl<'a> Survey<'a> {
                 "{balance}. All its sales fell on one day long ago, so this is a trial"
             );
         }
+
         let demand = thousands(verdict.demand.out_msat_per_day / 1_000);
         let gain = fee_text(proposal.gain_msat);
         let value = if self.advisor.decides() {
@@ -469,7 +478,7 @@ impl<'a> Survey<'a> {
 
 /// A peer's alias, or a placeholder if it is blank.
 #[must_use]
-pub fn plain(name: &str) -> &str {
+pub fn display_name(name: &str) -> &str {
     if name.trim().is_empty() { "an unnamed peer" } else { name }
 }
 
@@ -480,27 +489,31 @@ pub(crate) fn signed(sat: u64) -> i64 {
 
 /// Replaces the aliases of zero-conf channels in the fee rules' state with their confirmed ids,
 /// which the graph and the route search use.
-pub fn rename(state: &mut NodeState, known: &BTreeSet<u64>) {
+pub fn use_confirmed_ids(state: &mut NodeState, known: &BTreeSet<u64>) {
     let renamed: Vec<(u64, u64)> = state
         .channels
         .iter()
         .filter(|channel| !known.contains(&channel.chan_id))
         .filter_map(|channel| Some((channel.chan_id, channel.switches.confirmed_id?)))
-        .filter(|(_, now)| known.contains(now))
+        .filter(|(_, confirmed)| known.contains(confirmed))
         .collect();
     if renamed.is_empty() {
         return;
     }
-    let of = |id: u64| renamed.iter().find(|(old, _)| *old == id).map_or(id, |(_, now)| *now);
+
+    let confirm = |id: &mut u64| {
+        if let Some((_, confirmed)) = renamed.iter().find(|(alias, _)| *alias == *id) {
+            *id = *confirmed;
+        }
+    };
     for channel in &mut state.channels {
-        channel.chan_id = of(channel.chan_id);
+        confirm(&mut channel.chan_id);
     }
-    let state::Node { forwards, failed_forwards, .. } = &mut state.node;
-    for forward in forwards {
-        (forward.chan_id_in, forward.chan_id_out) =
-            (of(forward.chan_id_in), of(forward.chan_id_out));
+    for forward in &mut state.node.forwards {
+        confirm(&mut forward.chan_id_in);
+        confirm(&mut forward.chan_id_out);
     }
-    for failed in failed_forwards {
-        failed.chan_id_out = of(failed.chan_id_out);
+    for failed in &mut state.node.failed_forwards {
+        confirm(&mut failed.chan_id_out);
     }
 }

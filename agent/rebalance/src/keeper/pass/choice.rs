@@ -100,17 +100,19 @@ impl Chooser<'_, '_, '_> {
         let now_s = survey.node.now_s;
         let Memory { misses, bidding, preview_bidding, .. } = &mut *self.memory;
         if self.prospective_group.is_some_and(|group| group.takes_need(survey, channel)) {
-            preview_bidding.searched(need.channel, &answers, now_s);
+            preview_bidding.record_search(need.channel, &answers, now_s);
         }
         if let Some(group) = self.group.filter(|group| group.takes_need(survey, channel)) {
-            bidding.searched(need.channel, &answers, now_s);
-            let Some(turn) = bidding.answers((survey, group), (channel, need), answers) else {
+            bidding.record_search(need.channel, &answers, now_s);
+            let Some(quotes) =
+                bidding.quotes_to_choose_from((survey, group), (channel, need), answers)
+            else {
                 self.cycles_expected.insert(need.channel);
                 misses.insert(need.channel, now_s);
                 assessment.left_to_cycles();
                 return Vec::new();
             };
-            answers = turn;
+            answers = quotes;
         }
         if let Some(group) = self.group.filter(|group| group.lends_for(survey, channel))
             && !bidding.is_released(group, survey.policy.mode, need.channel)

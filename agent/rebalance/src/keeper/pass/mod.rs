@@ -27,7 +27,9 @@ use crate::keeper::payback;
 use crate::keeper::preview::{OfferPreview, ProspectiveGroup};
 use crate::keeper::quote::RouteSearch;
 use crate::keeper::requests::{AnsweredRequest, Decisions, UnfinishedRequests};
-use crate::keeper::survey::{Assessment, Survey, Verdict, VerdictDetails, held_channels, rename};
+use crate::keeper::survey::{
+    Assessment, Survey, Verdict, VerdictDetails, held_channels, use_confirmed_ids,
+};
 use crate::keeper::value::purchases_since_s;
 use crate::keeper::{ApprovalQueue, Event, KeeperError, NodeSnapshot, PassSummary};
 use crate::search::estimator::PredictionCache;
@@ -211,7 +213,7 @@ impl ApprovalQueue {
     ) -> Result<Decision, KeeperError> {
         let NodeSnapshot { info, now_s, .. } = inputs.node;
         let now_s = *now_s;
-        let hanging = inputs.stuck_htlcs.clone();
+        let stuck_htlcs = inputs.stuck_htlcs.clone();
         let channel_ids = self.book(|book| book.channel_ids().clone());
         let mut events = Vec::new();
         let book = self.update(|book| {
@@ -236,7 +238,8 @@ impl ApprovalQueue {
         capacity.await_forming_ring(&self.state().forming_ring);
         self.set_offer_preview(preview);
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
-        let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
+        let snapshot =
+            PassSummary { info: info.clone(), channels: verdicts, stuck_htlcs, at_s: now_s };
         events
             .extend(self.update(|book| payback::take_events(book, &policy, &snapshot, &details))?);
         self.set_capacity(self.update(|book| capacity.record(book, &mut events))?);
@@ -402,7 +405,7 @@ fn use_current_ids(inputs: &mut Inputs<'_>, curves: &mut Curves, ids: &ChannelId
             curves.insert(confirmed_id, *curve);
         }
     }
-    rename(state, &inputs.node.channels.iter().map(|channel| channel.id).collect());
+    use_confirmed_ids(state, &inputs.node.channels.iter().map(|channel| channel.id).collect());
     for forward in &mut state.node.forwards {
         forward.chan_id_in = ids.current(forward.chan_id_in);
         forward.chan_id_out = ids.current(forward.chan_id_out);

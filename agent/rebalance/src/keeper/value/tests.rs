@@ -221,7 +221,7 @@ impl TestNode {
         let mut bidding = Bidding::default();
         let offered =
             snapshot.channels.iter().filter(|channel| !survey.only_takes_surplus(channel));
-        offered.for_each(|channel| bidding.searched(channel.id, &[], NOW_S));
+        offered.for_each(|channel| bidding.record_search(channel.id, &[], NOW_S));
         let terms = GroupTerms {
             public: snapshot.channels.iter().map(|channel| channel.id).collect(),
             has_partners: true,

@@ -16,7 +16,7 @@ pub(crate) fn wrapped(text: &str) -> String {
 }
 
 /// Truncates or pads a name to `columns` terminal columns. Emoji and East Asian letters take two.
-fn fitted(name: &str, mut columns: usize) -> String {
+fn fit_to_width(name: &str, mut columns: usize) -> String {
     let mut text = String::new();
     for letter in visible(name).chars() {
         let Some(left) = columns.checked_sub(if letter < '\u{2600}' { 1 } else { 2 }) else {
@@ -30,8 +30,8 @@ fn fitted(name: &str, mut columns: usize) -> String {
 
 /// Formats a payment's amount, fee rate, route and outcome.
 #[must_use]
-pub fn payment(one: &Payment) -> String {
-    let Payment { sat, ppm, via, outcome, .. } = one;
+pub fn payment(payment: &Payment) -> String {
+    let Payment { sat, ppm, via, outcome, .. } = payment;
     let line = format!("{:>12} sat {ppm:>5} ppm  {}: {outcome}", thousands(*sat), via.join(" > "));
     // Node aliases are untrusted, and may contain control characters.
     wrapped(&visible(&line))
@@ -48,7 +48,7 @@ fn row(row: &Row, balances: Option<&[FinalBalance]>) -> String {
         None => Some(row.local_sat.saturating_add(row.moved_sat)),
     };
 
-    let name = fitted(&row.name, 18);
+    let name = fit_to_width(&row.name, 18);
     let line = format!(
         "{:<15} {name} {:<7} {:>3} % {:>3} % {:>12} {:>12}\n",
         row.channel,
@@ -69,8 +69,8 @@ pub fn report(report: &Report) -> String {
 }
 
 /// Names a channel's pending splice.
-pub(crate) fn splice(own: &SplicingChannel) -> String {
-    let SplicingChannel { channel, name, splice } = own;
+pub(crate) fn splice(splicing: &SplicingChannel) -> String {
+    let SplicingChannel { channel, name, splice } = splicing;
     wrapped(&format!("The splice of {channel} with {} is {splice}.", visible(name)))
 }
 
@@ -92,9 +92,10 @@ fn report_with(report: &Report, balances: Option<&[FinalBalance]>, open_payments
             "{:<15} {:<18} {:<7} {:>5} {:>5} {:>12} {:>12}\n",
             "channel", "peer", "", "local", "after", "wanted sat", "moved sat"
         );
-        report.channels.iter().for_each(|one| text += &row(one, balances));
+        text.extend(report.channels.iter().map(|channel| row(channel, balances)));
         text.push('\n');
     }
+
     let Report { wished_sat, moved_sat, fee_msat, ppm, htlcs, took_ms, .. } = report;
     let verb = if report.dry_run { "would move" } else { "moved" };
     if report.ended_before > 0 {
@@ -111,8 +112,9 @@ fn report_with(report: &Report, balances: Option<&[FinalBalance]>, open_payments
     if *wished_sat == 0 {
         return text + "nothing to do: no target channel is far enough below its target\n";
     }
+
     let unit = if *htlcs == 1 { "HTLC" } else { "HTLCs" };
-    let sum = format!(
+    let totals = format!(
         "{verb} {} of {} sat for {} ({ppm} ppm), {htlcs} {unit}, {}.{} s\n",
         thousands(*moved_sat),
         thousands(*wished_sat),
@@ -120,7 +122,7 @@ fn report_with(report: &Report, balances: Option<&[FinalBalance]>, open_payments
         took_ms / 1_000,
         took_ms % 1_000 / 100,
     );
-    text + &wrapped(&sum)
+    text + &wrapped(&totals)
 }
 
 #[cfg(test)]
@@ -162,10 +164,12 @@ mod tests {
 
     #[test]
     fn names_neither_widen_a_line_nor_act_on_the_terminal() {
-        assert_eq!(fitted("\u{26a1}\u{26a1}\u{26a1}", 5), "\u{26a1}\u{26a1} ");
-        let (via, outcome) = (vec!["a-long-name.example\u{1b}[2J".to_owned(); 7], "paid".into());
-        let one = Payment { sat: 1, fee_msat: 0, ppm: 0, via, channels: vec![], outcome, at_ms: 0 };
-        let shown = payment(&one);
+        assert_eq!(fit_to_width("\u{26a1}\u{26a1}\u{26a1}", 5), "\u{26a1}\u{26a1} ");
+        let via = vec!["a-long-name.example\u{1b}[2J".to_owned(); 7];
+        let outcome = "paid".into();
+        let paid =
+            Payment { sat: 1, fee_msat: 0, ppm: 0, via, channels: vec![], outcome, at_ms: 0 };
+        let shown = payment(&paid);
         assert!(shown.lines().all(|line| line.len() <= 80 && !line.contains('\u{1b}')));
         assert!(shown.ends_with(": paid\n"), "{shown}");
     }

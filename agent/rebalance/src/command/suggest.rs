@@ -1,8 +1,8 @@
 //! Values each payment of a rebalance plan, with the model that also sets the node's fees.
 //!
-//! A dry run lists the possible payments (observe). [`suggest`] compares each one's expected
-//! earnings with its fee (suggest). [`Suggestion::ask`] builds the request for one payment (act).
-//! Current fee rates alone must never justify a payment, because a rebalance lowers them.
+//! A dry run lists the possible payments. [`suggest`] compares each one's expected earnings with
+//! its fee, and [`Suggestion::ask`] builds the request that makes one of them. The earnings are
+//! forecast with the fee rules and not with current fee rates, because a rebalance lowers those.
 
 use crate::search::report::Report;
 use crate::search::targets::{Aim, NamedRequest};
@@ -50,24 +50,26 @@ impl Suggestion {
 pub fn suggest(plan: &Report, rules: &Rules, state: &NodeState, days: u32) -> Vec<Suggestion> {
     let mut state = state.clone();
     let mut suggestions = Vec::new();
-    for one in &plan.payments {
-        let ends = [one.channels.first(), one.channels.last()];
+    for payment in &plan.payments {
+        let ends = [payment.channels.first(), payment.channels.last()];
         let [Some(from), Some(to)] =
             ends.map(|end| end.and_then(|id| id.parse::<ChannelId>().ok()))
         else {
             continue;
         };
-        let amount_msat = i64::try_from(one.sat.saturating_mul(1_000)).unwrap_or(i64::MAX);
+
+        let amount_msat = i64::try_from(payment.sat.saturating_mul(1_000)).unwrap_or(i64::MAX);
         let gain = |id: ChannelId, amount_msat: i64| {
             let demand = observed_demand(&state, id.0, days);
             let horizon_h = days.saturating_mul(24);
-            let asked = Move { chan_id: id.0, amount_msat, demand, horizon_h };
-            worth(rules, &state, &asked).map(|worth| worth.gain_msat)
+            let change = Move { chan_id: id.0, amount_msat, demand, horizon_h };
+            worth(rules, &state, &change).map(|worth| worth.gain_msat)
         };
-        let both = gain(to, amount_msat)
+        let total_gain = gain(to, amount_msat)
             .and_then(|into| gain(from, -amount_msat).map(|out| into.saturating_add(out)));
-        let fee_msat = i64::try_from(one.fee_msat).unwrap_or(i64::MAX);
-        let (gain_msat, unjudged) = match both {
+
+        let fee_msat = i64::try_from(payment.fee_msat).unwrap_or(i64::MAX);
+        let (gain_msat, unjudged) = match total_gain {
             Ok(gain_msat) => (gain_msat, None),
             Err(error) => (0, Some(error.to_string())),
         };
@@ -76,10 +78,11 @@ pub fn suggest(plan: &Report, rules: &Rules, state: &NodeState, days: u32) -> Ve
             shift(&mut state, to.0, amount_msat / 1_000);
             shift(&mut state, from.0, -amount_msat / 1_000);
         }
+
         let from = from.to_string();
         let to = to.to_string();
-        let sat = one.sat;
-        let fee_msat = one.fee_msat;
+        let sat = payment.sat;
+        let fee_msat = payment.fee_msat;
         suggestions.push(Suggestion { from, to, sat, fee_msat, gain_msat, pays, unjudged });
     }
     suggestions

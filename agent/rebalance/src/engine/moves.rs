@@ -1,7 +1,6 @@
 //! The accounting log of settled circular payments: one line each, never pruned.
 //!
-//! Logging must never block a payment. A write error is only reported, as the payment has already
-//! settled.
+//! A write error is only reported and stops nothing, as the payment has already settled.
 
 use crate::engine::Outcome;
 use crate::search::graph::RoutingGraph;
@@ -42,10 +41,10 @@ pub fn place(state: &Path, node: &NodeKey) -> PathBuf {
 
 /// Returns the record of a payment attempt, or `None` unless it settled.
 #[must_use]
-pub fn of(map: &RoutingGraph, one: &PaymentAttempt) -> Option<Move> {
-    let Outcome::Paid(to) = one.outcome else { return None };
-    let from = map.arc(*one.ways.first()?)?.id;
-    Some(paid((from, to), one.sat, one.fee_msat))
+pub fn of(map: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
+    let Outcome::Paid(to) = attempt.outcome else { return None };
+    let from = map.arc(*attempt.ways.first()?)?.id;
+    Some(paid((from, to), attempt.sat, attempt.fee_msat))
 }
 
 /// Creates the record of a payment between two channels, dated now.
@@ -62,14 +61,14 @@ pub fn paid((from, to): (u64, u64), sat: u64, fee_msat: u64) -> Move {
     }
 }
 
-/// Appends a record to the log in the directory `place`.
+/// Appends a record to the log in `directory`.
 ///
 /// # Errors
 /// The directory or the log cannot be written.
-pub fn write(place: &Path, one: &Move) -> std::io::Result<()> {
-    std::fs::create_dir_all(place)?;
-    let mut file = OpenOptions::new().create(true).append(true).open(place.join(FILE))?;
-    file.write_all(format!("{}\n", serde_json::to_string(one)?).as_bytes())
+pub fn write(directory: &Path, record: &Move) -> std::io::Result<()> {
+    std::fs::create_dir_all(directory)?;
+    let mut file = OpenOptions::new().create(true).append(true).open(directory.join(FILE))?;
+    file.write_all(format!("{}\n", serde_json::to_string(record)?).as_bytes())
 }
 
 /// Reads the logged payments of `nodes`, given as directory names, or of all nodes if `nodes` is
@@ -77,9 +76,10 @@ pub fn write(place: &Path, one: &Move) -> std::io::Result<()> {
 #[must_use]
 pub fn read(state: &Path, nodes: &[String]) -> Vec<Move> {
     let listed = std::fs::read_dir(state.join("rebalance")).into_iter().flatten().flatten();
-    let of = |name: &str| nodes.is_empty() || nodes.iter().any(|node| node == name);
-    let places = listed.filter(|entry| of(&entry.file_name().to_string_lossy()));
-    let mut moves: Vec<Move> = places
+    let is_wanted = |name: &str| nodes.is_empty() || nodes.iter().any(|node| node == name);
+    let directories = listed.filter(|entry| is_wanted(&entry.file_name().to_string_lossy()));
+
+    let mut moves: Vec<Move> = directories
         .flat_map(|entry| {
             let mut text = String::new();
             let file = File::open(entry.path().join(FILE)).ok();
@@ -88,7 +88,7 @@ pub fn read(state: &Path, nodes: &[String]) -> Vec<Move> {
             lines.filter_map(|line| serde_json::from_str(line).ok()).collect::<Vec<Move>>()
         })
         .collect();
-    moves.sort_by_key(|one| one.at_ms);
+    moves.sort_by_key(|record| record.at_ms);
     moves
 }
 
@@ -99,14 +99,15 @@ mod tests {
     #[test]
     fn payments_are_recorded_per_node() {
         let state = tempfile::tempdir().unwrap();
-        let one = paid((1 << 40, 2 << 40), 500, 70);
-        assert_eq!((one.out_msat, one.in_msat), (500_070, 500_000));
-        write(&place(state.path(), &NodeKey([2; 33])), &one).unwrap();
-        write(&place(state.path(), &NodeKey([3; 33])), &Move { at_ms: 1, ..one.clone() }).unwrap();
+        let record = paid((1 << 40, 2 << 40), 500, 70);
+        assert_eq!((record.out_msat, record.in_msat), (500_070, 500_000));
+        write(&place(state.path(), &NodeKey([2; 33])), &record).unwrap();
+        write(&place(state.path(), &NodeKey([3; 33])), &Move { at_ms: 1, ..record.clone() })
+            .unwrap();
         let damaged = place(state.path(), &NodeKey([3; 33])).join(FILE);
         OpenOptions::new().append(true).open(damaged).unwrap().write_all(b"{\"at").unwrap();
         assert_eq!(read(state.path(), &[]).len(), 2);
-        assert_eq!(read(state.path(), &["02".repeat(8)]), [one]);
+        assert_eq!(read(state.path(), &["02".repeat(8)]), [record]);
         assert_eq!(read(&state.path().join("none"), &[]), []);
     }
 }

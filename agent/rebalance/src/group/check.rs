@@ -88,17 +88,18 @@ impl CyclePlanner {
     pub(crate) fn arcs(&self, cycle: &Cycle) -> Result<Vec<u32>, RouteError> {
         let opener = cycle.opener().ok_or(CycleError::Parties)?.node;
         let start = self.network.node(opener).ok_or(RouteError::Misplaced(opener))?;
-        let mut at = start;
+
+        let mut current = start;
         let mut visited = BTreeSet::new();
         let mut arcs = Vec::new();
         for hop in &cycle.hops {
-            let arc = self.network.leaving_by(hop.channel, at);
+            let arc = self.network.leaving_by(hop.channel, current);
             let arc = arc.ok_or(RouteError::Disconnected(hop.channel))?;
-            at = self.network.arc(arc).to;
-            visited.insert(at);
+            current = self.network.arc(arc).to;
+            visited.insert(current);
             arcs.push(arc);
         }
-        if at == start && visited.len() == arcs.len() {
+        if current == start && visited.len() == arcs.len() {
             Ok(arcs)
         } else {
             Err(RouteError::NotACycle)
@@ -119,12 +120,13 @@ impl CyclePlanner {
     pub fn route(&self, cycle: &Cycle) -> Result<Vec<Hop>, RouteError> {
         cycle.check()?;
         let map = &self.network.map;
-        let arcs: Vec<_> = self.arcs(cycle)?.into_iter().map(|it| self.network.arc(it)).collect();
+        let arcs: Vec<_> = self.arcs(cycle)?.into_iter().map(|arc| self.network.arc(arc)).collect();
         for party in &cycle.parties {
             if map.key(arcs[usize::from(party.hop)].from) != party.node {
                 return Err(RouteError::Misplaced(party.node));
             }
         }
+
         for index in 1..arcs.len() {
             let into = cycle.hops[index - 1];
             let out = cycle.hops[index];
@@ -132,23 +134,28 @@ impl CyclePlanner {
             if policy.disabled || !(policy.min_msat..=policy.max_msat).contains(&out.amount_msat) {
                 return Err(RouteError::Unusable(out.channel));
             }
+
             let paid_msat = into.amount_msat - out.amount_msat;
             let due_msat = |inbound| RoutingGraph::toll_msat(inbound, arcs[index], out.amount_msat);
             let blocks = into.cltv_delta - out.cltv_delta;
             // A discount that we cannot see may waive the whole fee. If it does not, the HTLC fails
             // at no cost, and the failure gives the leader the hop and its policy.
-            let least_msat =
+            let min_fee_msat =
                 if self.sees_inbound_fees { due_msat(arcs[index - 1].inbound) } else { 0 };
-            if paid_msat < least_msat || blocks < policy.delta {
+            if paid_msat < min_fee_msat || blocks < policy.delta {
                 return Err(RouteError::Underpaid(out.channel));
             }
+
             // The leader may not see the discounts.
-            let most_msat = due_msat(arcs[index - 1].undiscounted());
+            let max_fee_msat = due_msat(arcs[index - 1].undiscounted());
             let is_party = cycle.parties.iter().any(|party| usize::from(party.hop) == index);
-            if !is_party && paid_msat.saturating_sub(most_msat) > most_msat / 4 + TOLERANCE_MSAT {
+            if !is_party
+                && paid_msat.saturating_sub(max_fee_msat) > max_fee_msat / 4 + TOLERANCE_MSAT
+            {
                 return Err(RouteError::Overpaid(out.channel));
             }
         }
+
         let hops = cycle.hops.iter().zip(arcs).map(|(hop, arc)| Hop {
             id: arc.id,
             to: map.key(arc.to),

@@ -1,4 +1,4 @@
-//! Information from failures other than balances: offline hops, new policies, offers that fail.
+//! Remembers what failures show apart from balances: offline hops, new policies, failing offers.
 //!
 //! An opener can report any failure that it likes, so another member's report holds for one epoch.
 //! Only our own HTLCs have lasting effects.
@@ -25,7 +25,7 @@ pub(crate) enum Source {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Limit {
-    most_sat: u64,
+    max_sat: u64,
     until_s: u64,
     own_failures: u32,
 }
@@ -38,48 +38,51 @@ pub(crate) struct FailureHistory {
 }
 
 impl FailureHistory {
-    /// A direction is used for no more than `most_sat` for a while.
-    pub(crate) fn limit(&mut self, side: Side, source: Source, most_sat: u64, now_s: u64) {
+    /// Limits a direction to `max_sat` for a while.
+    pub(crate) fn limit(&mut self, side: Side, source: Source, max_sat: u64, now_s: u64) {
         let limit = self.limits.entry((side, source)).or_default();
-        let lasts_s = match source {
+        let duration_s = match source {
             Source::Own => (LIMIT_S << limit.own_failures.min(16)).min(LONGEST_S),
             Source::Reported => REPORTED_S,
         };
         let own_failures = limit.own_failures.saturating_add((source == Source::Own).into());
-        *limit = Limit { most_sat, until_s: now_s.saturating_add(lasts_s), own_failures };
+        *limit = Limit { max_sat, until_s: now_s.saturating_add(duration_s), own_failures };
     }
 
-    /// A member offers a channel anew, which outweighs any report and one failure of our own.
+    /// Lifts the limits of a channel that a member has offered again. The offer outweighs any
+    /// report, and a single failure of our own.
     pub(crate) fn renew(&mut self, id: u64) {
-        let both = ((id, false), Source::Reported)..=((id, true), Source::Own);
-        for (_, limit) in self.limits.range_mut(both).filter(|(_, it)| it.own_failures <= 1) {
+        let keys = ((id, false), Source::Reported)..=((id, true), Source::Own);
+        for (_, limit) in self.limits.range_mut(keys).filter(|(_, limit)| limit.own_failures <= 1) {
             limit.until_s = limit.until_s.saturating_sub(REPORTED_S);
         }
     }
 
-    /// A payment has passed this direction.
+    /// Removes the limits that a successful payment of `sat` has exceeded. Another member's report
+    /// cannot remove our own limit.
     pub(crate) fn clear(&mut self, side: Side, source: Source, sat: u64) {
         for key in [(side, Source::Reported), (side, source)] {
-            if self.limits.get(&key).is_some_and(|limit| sat > limit.most_sat) {
+            if self.limits.get(&key).is_some_and(|limit| sat > limit.max_sat) {
                 self.limits.remove(&key);
             }
         }
     }
 
+    /// The lowest current limit of each direction.
     pub(crate) fn limits_sat(&self, now_s: u64) -> BTreeMap<Side, u64> {
         let mut limits = BTreeMap::new();
         for ((side, _), limit) in self.limits.iter().filter(|(_, limit)| now_s < limit.until_s) {
-            let most_sat = limits.entry(*side).or_insert(u64::MAX);
-            *most_sat = limit.most_sat.min(*most_sat);
+            let max_sat = limits.entry(*side).or_insert(u64::MAX);
+            *max_sat = limit.max_sat.min(*max_sat);
         }
         limits
     }
 
     /// Records a new policy, and returns whether the direction had been corrected before.
     pub(crate) fn correct(&mut self, side: Side, source: Source, new: Policy, now_s: u64) -> bool {
-        let lasts_s = if source == Source::Own { CORRECTION_S } else { REPORTED_S };
+        let duration_s = if source == Source::Own { CORRECTION_S } else { REPORTED_S };
         let reported = self.corrections.remove(&(side, Source::Reported));
-        let until_s = now_s.saturating_add(lasts_s);
+        let until_s = now_s.saturating_add(duration_s);
         self.corrections.insert((side, source), (new, until_s)).or(reported).is_some()
     }
 
@@ -88,6 +91,8 @@ impl FailureHistory {
         chosen.map(|((side, _), (policy, _))| (*side, *policy))
     }
 
+    /// Drops old entries. An expired limit is kept for a while, so that a further failure still
+    /// doubles its time.
     pub(crate) fn forget(&mut self, now_s: u64) {
         self.limits.retain(|_, limit| now_s < limit.until_s.saturating_add(LONGEST_S));
         self.corrections.retain(|_, (_, until_s)| now_s < *until_s);

@@ -14,18 +14,19 @@ use debal_protocol::cycles::{
 use debal_types::{ChannelId, NodeKey};
 use std::sync::Arc;
 
-/// Two significant digits, so that an observation does not identify a payment.
+/// Rounds to two significant digits, so that an observation does not identify a payment.
 fn rounded(sat: u64, up: bool) -> u64 {
     let unit = 10_u64.pow(sat.checked_ilog10().unwrap_or(0).saturating_sub(1));
     if up { sat.div_ceil(unit).saturating_mul(unit) } else { sat / unit * unit }
 }
 
-const fn source(by: Option<Witness>) -> Source {
-    if by.is_some() { Source::Reported } else { Source::Own }
+const fn source(witness: Option<Witness>) -> Source {
+    if witness.is_some() { Source::Reported } else { Source::Own }
 }
 
-/// The report of a failure that names no node (F8). The encoding has no value for it, but an opener
-/// never misses its own policy. Earlier releases avoid the first hop, as they always did.
+/// The report of a failure that names no node (F8). The encoding has no value for it, so it reuses
+/// one that cannot occur: a violation of the opener's own policy. Earlier releases read that as a
+/// reason to avoid the first hop.
 pub const UNREADABLE_FAILURE: Outcome =
     Outcome::RolledBack { hop: 0, failure: HopFailure::Policy(None) };
 
@@ -51,65 +52,78 @@ fn finding(position: usize, failure: HopFailure, hops: usize) -> Finding {
 }
 
 impl CyclePlanner {
-    /// Takes in a summary as it was published, our own included. A repeat changes nothing.
+    /// Learns from a published summary, which may be our own. A repeated summary changes nothing.
     pub fn learn_summary(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
         if self.network.node(member).is_none() {
             return;
         }
+
         let order = (summary.epoch, summary.sequence);
         let witness = Witness::of(&member);
-        let (last, seen) = self.heard.get(&member).cloned().unzip();
+        let (last, known) = self.last_summaries.get(&member).cloned().unzip();
         if last.is_some_and(|last| order <= last) {
             return;
         }
-        self.heard.insert(member, (order, summary.observations.to_vec()));
+        self.last_summaries.insert(member, (order, summary.observations.to_vec()));
 
-        let ageless = |it: &Observation| (it.channel, it.min_sat, it.max_sat, it.moved_sat);
-        let is_new =
-            |one: &&Observation| seen.iter().flatten().all(|it| ageless(it) != ageless(one));
-        let others = if member == self.me { &[][..] } else { &summary.observations };
-        for one in others.iter().filter(is_new) {
-            self.learn_observation(witness, one, now_s);
+        // A summary may repeat an observation of the previous one, with a higher age.
+        let without_age = |observation: &Observation| {
+            (observation.channel, observation.min_sat, observation.max_sat, observation.moved_sat)
+        };
+        let is_new = |observation: &&Observation| {
+            known.iter().flatten().all(|known| without_age(known) != without_age(observation))
+        };
+        let reported = if member == self.me { &[][..] } else { &summary.observations };
+        for observation in reported.iter().filter(is_new) {
+            self.learn_observation(witness, observation, now_s);
         }
         self.learn_balances(member, summary, now_s);
     }
 
-    /// Takes in only the balances of a summary, as a refresh repeats them.
+    /// Learns only the balances of a summary, which is the part that a refresh repeats.
     pub fn learn_balances(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
         let Some(node) = self.network.node(member) else { return };
         let witness = Witness::of(&member);
+
         let mut balances = Vec::new();
         for channel in summary.channels.iter().filter(|channel| channel.bucket < BUCKETS) {
             // A member states the balances of its own channels only.
             let Some(arc) = self.network.leaving_by(channel.channel, node) else { continue };
             let way = self.network.way(arc);
-            let edge =
+            let bucket_start_sat =
                 |bucket: u8| way.capacity_sat.saturating_mul(bucket.into()) / u64::from(BUCKETS);
-            let low_sat = edge(channel.bucket);
-            let high_sat = edge(channel.bucket + 1);
+            let low_sat = bucket_start_sat(channel.bucket);
+            let high_sat = bucket_start_sat(channel.bucket + 1);
             self.beliefs.hear_balance(way, (low_sat, high_sat), witness, now_s);
             self.failures.renew(way.id);
             balances.push((way, low_sat.midpoint(high_sat)));
         }
+
         if member == self.me {
             self.own = balances;
         }
     }
 
-    fn learn_observation(&mut self, witness: Witness, one: &Observation, now_s: u64) {
-        let age_s = u64::from(one.age_s);
-        let arc = self.network.number((one.channel.0, false)).filter(|_| age_s < FADE_S);
+    fn learn_observation(&mut self, witness: Witness, observation: &Observation, now_s: u64) {
+        let age_s = u64::from(observation.age_s);
+        let arc = self.network.number((observation.channel.0, false)).filter(|_| age_s < FADE_S);
         let Some(way) = arc.map(|arc| self.network.way(arc)) else { return };
         let at_s = now_s.saturating_sub(age_s);
-        if one.moved_sat != 0 {
-            let moved = Way { back: one.moved_sat < 0, ..way };
-            self.beliefs.hear_move(moved, one.moved_sat.unsigned_abs(), true, witness, at_s);
+        if observation.moved_sat != 0 {
+            let moved = Way { back: observation.moved_sat < 0, ..way };
+            self.beliefs.hear_move(
+                moved,
+                observation.moved_sat.unsigned_abs(),
+                true,
+                witness,
+                at_s,
+            );
         }
-        self.beliefs.hear_bounds(way, (one.min_sat, one.max_sat), witness, at_s);
+        self.beliefs.hear_bounds(way, (observation.min_sat, observation.max_sat), witness, at_s);
     }
 
-    /// Takes in how a cycle ended, once. Its opener is the witness: our own attempts also score the
-    /// GNN and the members' reports.
+    /// Learns from a cycle's outcome; call it once for each cycle. The outcome counts as a report
+    /// of the opener. If we opened the cycle, it also scores the GNN and the members' reports.
     pub fn learn_outcome(&mut self, cycle: &Cycle, outcome: &Outcome, now_s: u64) {
         let Some(opener) = cycle.opener().map(|party| party.node) else { return };
         self.stuck.note_outcome(cycle, outcome, now_s);
@@ -127,6 +141,7 @@ impl CyclePlanner {
         if witness.is_none() {
             self.refresh_estimates(now_s);
         }
+
         for (arc, hop) in arcs.iter().zip(&cycle.hops).take(passed) {
             let sat = hop.amount_msat / 1_000;
             self.failures.clear(self.network.side(*arc), source(witness), sat);
@@ -154,38 +169,50 @@ impl CyclePlanner {
         self.network.map.alike(arc).map(|other| self.network.way(other)).collect()
     }
 
-    fn learn_passage(&mut self, arc: u32, sat: u64, moved: bool, by: Option<Witness>, now_s: u64) {
+    /// Learns that a hop has forwarded `sat`. `moved` says whether the cycle then settled, and
+    /// `witness` is `None` for our own HTLC.
+    fn learn_passage(
+        &mut self,
+        arc: u32,
+        sat: u64,
+        moved: bool,
+        witness: Option<Witness>,
+        now_s: u64,
+    ) {
         let ways = self.parallel(arc);
-        let surely = ways.len() == 1;
+        let is_only_channel = ways.len() == 1;
         for way in ways {
-            match by {
-                Some(member) if surely => {
+            match witness {
+                Some(member) if is_only_channel => {
                     self.beliefs.hear_bounds(way, (sat, u64::MAX), member, now_s)
                 }
-                None if surely => self.beliefs.passed(way, sat, now_s),
+                None if is_only_channel => self.beliefs.passed(way, sat, now_s),
                 _ => {}
             }
-            match by {
-                Some(member) if moved => self.beliefs.hear_move(way, sat, surely, member, now_s),
-                None if moved => self.beliefs.moved(way, sat, surely, now_s),
+            match witness {
+                Some(member) if moved => {
+                    self.beliefs.hear_move(way, sat, is_only_channel, member, now_s)
+                }
+                None if moved => self.beliefs.moved(way, sat, is_only_channel, now_s),
                 _ => {}
             }
-            self.mark_published(way.id, by);
+            self.mark_published(way.id, witness);
         }
     }
 
+    /// Learns from the hop at which a cycle failed. `witness` is `None` for our own HTLC.
     fn learn_failure(
         &mut self,
         cycle: &Cycle,
         arcs: &[u32],
         finding: Finding,
-        by: Option<Witness>,
+        witness: Option<Witness>,
         now_s: u64,
     ) {
         let Some(hop) = finding.hop() else {
             // A route through a single peer has no remote hop, so its last one is avoided.
             for arc in arcs.iter().skip(1).take(arcs.len().saturating_sub(2).max(1)) {
-                self.failures.limit(self.network.side(*arc), source(by), 0, now_s);
+                self.failures.limit(self.network.side(*arc), source(witness), 0, now_s);
             }
             return;
         };
@@ -195,10 +222,12 @@ impl CyclePlanner {
         let sat = htlc.amount_msat / 1_000;
         self.refute_lift(side);
         match finding {
-            Finding::AmountRefused { .. } => self.failures.limit(side, source(by), sat / 2, now_s),
+            Finding::AmountRefused { .. } => {
+                self.failures.limit(side, source(witness), sat / 2, now_s)
+            }
             Finding::Liquidity { .. } => {
                 for way in self.parallel(arc) {
-                    match by {
+                    match witness {
                         Some(member) => {
                             self.beliefs.hear_bounds(
                                 way,
@@ -209,15 +238,16 @@ impl CyclePlanner {
                         }
                         None => self.beliefs.refused(way, sat, now_s),
                     }
-                    self.mark_published(way.id, by);
+                    self.mark_published(way.id, witness);
                 }
                 // An offer would otherwise be tried again with the same amount, and so would a
                 // channel on which our own earlier result outweighs the report.
-                let outweighed = self.beliefs.bound(self.network.way(arc), now_s).low_sat >= sat;
+                let is_outweighed = self.beliefs.bound(self.network.way(arc), now_s).low_sat >= sat;
                 let ends = [hop, (hop + 1) % arcs.len()];
-                if outweighed || cycle.parties.iter().any(|party| ends.contains(&party.hop.into()))
+                if is_outweighed
+                    || cycle.parties.iter().any(|party| ends.contains(&party.hop.into()))
                 {
-                    self.failures.limit(side, source(by), sat / 2, now_s);
+                    self.failures.limit(side, source(witness), sat / 2, now_s);
                 }
             }
             Finding::Policy { policy, .. } => {
@@ -228,21 +258,21 @@ impl CyclePlanner {
                     ..policy
                 };
                 // A node that fails its own policy, or keeps changing it, is avoided.
-                if self.failures.correct(side, source(by), new, now_s) || new == old {
-                    self.failures.limit(side, source(by), 0, now_s);
+                if self.failures.correct(side, source(witness), new, now_s) || new == old {
+                    self.failures.limit(side, source(witness), 0, now_s);
                 }
-                if by.is_none() {
+                if witness.is_none() {
                     Arc::make_mut(&mut self.network).correct(side, new);
                     self.risks = Default::default();
                 }
             }
-            _ => self.failures.limit(side, source(by), 0, now_s),
+            _ => self.failures.limit(side, source(witness), 0, now_s),
         }
     }
 
     /// The group learns of our own cycles from their outcomes, so they are not published again.
-    fn mark_published(&mut self, id: u64, by: Option<Witness>) {
-        if let Some(found) = self.beliefs.own_finding(id).filter(|_| by.is_none()) {
+    fn mark_published(&mut self, id: u64, witness: Option<Witness>) {
+        if let Some(found) = self.beliefs.own_finding(id).filter(|_| witness.is_none()) {
             self.published.insert(id, (found.at_s, found.moved_sat));
         }
     }
@@ -253,15 +283,17 @@ impl CyclePlanner {
         let Self { published, beliefs, network, me, .. } = self;
         published.retain(|id, _| beliefs.own_finding(*id).is_some());
         let me = network.node(*me);
-        let mut news: Vec<_> = beliefs
+
+        let mut unpublished: Vec<_> = beliefs
             .own_findings(now_s)
             .filter(|found| !is_private_name(ChannelId(found.id)))
             .filter(|found| published.get(&found.id) != Some(&(found.at_s, found.moved_sat)))
             .filter_map(|found| Some((found, network.arc(network.number((found.id, false))?))))
             .filter(|(_, arc)| me != Some(arc.from) && me != Some(arc.to))
             .collect();
-        news.sort_by_key(|(found, _)| std::cmp::Reverse(found.at_s));
-        let observations = news.into_iter().filter_map(|(found, arc)| {
+        unpublished.sort_by_key(|(found, _)| std::cmp::Reverse(found.at_s));
+
+        let observations = unpublished.into_iter().filter_map(|(found, arc)| {
             let before = published.insert(found.id, (found.at_s, found.moved_sat));
             let moved = found.moved_sat.saturating_sub(before.unwrap_or_default().1);
             let size = i64::try_from(rounded(moved.unsigned_abs(), true)).unwrap_or(i64::MAX);
@@ -269,9 +301,10 @@ impl CyclePlanner {
             let max_sat = found.high_sat.map_or(arc.capacity_sat, |sat| rounded(sat, true));
             let age_s =
                 u32::try_from(now_s.saturating_sub(found.at_s).next_multiple_of(60)).ok()?;
-            let one = Observation::new(ChannelId(found.id), min_sat, max_sat, age_s);
-            let says = moved != 0 || min_sat > 0 || max_sat < arc.capacity_sat;
-            says.then(|| one.with_moved(size * moved.signum()))
+
+            let observation = Observation::new(ChannelId(found.id), min_sat, max_sat, age_s);
+            let is_informative = moved != 0 || min_sat > 0 || max_sat < arc.capacity_sat;
+            is_informative.then(|| observation.with_moved(size * moved.signum()))
         });
         observations.take(OBSERVATIONS).collect()
     }

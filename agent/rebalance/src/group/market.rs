@@ -14,14 +14,14 @@ use debal_protocol::cycles::{Cycle, CycleLimit, Scorer, Summary, Tiers, Urgency}
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A second cycle does not use a channel whose first is less likely than this to pass it: both
-/// would fail for the same reason.
-const SURE: f64 = 0.9;
+/// If a cycle is less likely than this to pass a channel, no further cycle of the plan uses that
+/// channel: both would fail for the same reason.
+const MIN_CHANCE_TO_REUSE: f64 = 0.9;
 
 pub(crate) struct Member<'a> {
     pub(crate) key: NodeKey,
     pub(crate) summary: &'a Summary,
-
+    /// The fees that the member may still pay in this plan.
     pub(crate) budget_msat: u64,
     /// The rebates that this plan's cycles owe the member.
     owed_msat: BTreeMap<NodeKey, u64>,
@@ -75,6 +75,8 @@ pub(crate) struct Offer {
     arcs: Vec<u32>,
 }
 
+/// The state of planning, which each added cycle changes. Nodes and arcs are indices into
+/// `network`, and `arc ^ 1` is the reverse direction of `arc`.
 pub(crate) struct Market<'a> {
     pub(crate) network: &'a Network,
     pub(crate) beliefs: &'a Beliefs,
@@ -89,13 +91,15 @@ pub(crate) struct Market<'a> {
     /// The arcs with a member at either end that cycles use: one per peer and direction.
     pub(crate) offered: BTreeSet<u32>,
     /// Whether searches value every bid of a member like its highest. A bid is capped by the cost
-    /// alone, so a low one may mark the need with the most to gain. Ranked by bids, dearer needs
-    /// would take the sources that it could use, with the group or alone.
+    /// of rebalancing without the group, so a low bid may belong to the need with the most to gain.
+    /// If needs were ranked by their bids, more expensive ones would take its sources.
     pub(crate) lifts_bids: bool,
     /// The smallest amount that any member accepts.
     pub(crate) least_sat: u64,
+    /// By arc: the limit that recent failures have set.
     pub(crate) limits_sat: BTreeMap<u32, u64>,
     ignores_limits: bool,
+    /// By arc: the amount that the cycles planned so far send over it.
     held_sat: BTreeMap<u32, u64>,
     /// Arcs that no further cycle of this plan uses.
     pub(crate) banned: BTreeSet<u32>,
@@ -125,7 +129,8 @@ impl<'a> Market<'a> {
         let limits = failures
             .limits_sat(now_s)
             .into_iter()
-            .filter_map(|(it, sat)| Some((network.number(it)?, sat)));
+            .filter_map(|(side, sat)| Some((network.number(side)?, sat)));
+
         let mut market = Self {
             network,
             beliefs,
@@ -154,8 +159,10 @@ impl<'a> Market<'a> {
             entropy,
             cycles: Vec::new(),
         };
+
         for (key, summary) in summaries {
-            let mut tiers = summary.channels.iter().flat_map(|it| [&it.receive, &it.send]);
+            let mut tiers =
+                summary.channels.iter().flat_map(|channel| [&channel.receive, &channel.send]);
             let takes_part = tiers.any(|tiers| tiers.total_sat() > 0);
             let Some(node) = network.node(*key) else { continue };
             if takes_part {
@@ -165,36 +172,35 @@ impl<'a> Market<'a> {
                 market.ban_node(node);
             }
         }
-        let least = market.members.values().map(|member| member.summary.min_amount_sat).min();
-        market.least_sat = least.unwrap_or(1).clamp(1, u64::from(u32::MAX));
+
+        let lowest_minimum =
+            market.members.values().map(|member| member.summary.min_amount_sat).min();
+        market.least_sat = lowest_minimum.unwrap_or(1).clamp(1, u64::from(u32::MAX));
         market.update_offered();
         market
     }
 
+    /// Adds a member and its offers.
     fn admit(&mut self, node: u32, summary: &'a Summary) {
         for channel in &summary.channels {
             let Some(arc) = self.network.leaving_by(channel.channel, node) else { continue };
             let offer = self.offers.entry((node, self.network.arc(arc).to)).or_default();
             offer.arcs.push(arc);
             if offer.receive.total_sat() == 0 && offer.send.total_sat() == 0 {
-                (offer.receive, offer.send) = (channel.receive.clone(), channel.send.clone());
+                offer.receive = channel.receive.clone();
+                offer.send = channel.send.clone();
             }
         }
+
         let key = self.network.map.key(node);
+        let bids = summary.channels.iter().flat_map(|channel| channel.receive.iter());
         let member = Member {
             key,
             summary,
-
             budget_msat: summary.budget_sat.saturating_mul(1_000),
             owed_msat: BTreeMap::new(),
             cycles_left: CycleLimit::DEFAULT,
-            top_bid_ppm: summary
-                .channels
-                .iter()
-                .flat_map(|it| it.receive.iter())
-                .map(|it| it.price_ppm)
-                .max()
-                .unwrap_or(0),
+            top_bid_ppm: bids.map(|bid| bid.price_ppm).max().unwrap_or(0),
             reliability: 0.3 + 0.7 * self.beliefs.credibility(Witness::of(&key), self.now_s),
         };
         self.is_member[node as usize] = true;
@@ -206,15 +212,15 @@ impl<'a> Market<'a> {
         self.banned.extend(arcs.flat_map(|arc| [*arc, arc ^ 1]));
     }
 
-    /// For explanations: only the offers limit the room of an arc from now on.
+    /// Lets only the offers limit the room of an arc from now on. This serves to explain a plan.
     pub(crate) fn ignore_limits(&mut self) {
         self.ignores_limits = true;
         self.least_sat = 1;
         self.update_offered();
     }
 
-    pub(crate) fn is_between_members(&self, number: u32) -> bool {
-        let arc = self.network.arc(number);
+    pub(crate) fn is_between_members(&self, arc_index: u32) -> bool {
+        let arc = self.network.arc(arc_index);
         self.is_member[arc.from as usize] && self.is_member[arc.to as usize]
     }
 
@@ -222,7 +228,7 @@ impl<'a> Market<'a> {
         self.cycles.len() >= self.max_cycles
     }
 
-    /// A member can mark only its own offers.
+    /// Marks the offers that `urgency` lists as urgent, if they are the member's own.
     pub(crate) fn mark_urgent(&mut self, member: NodeKey, urgency: &Urgency) {
         let network = self.network;
         let Some(node) = network.node(member) else { return };
@@ -259,16 +265,16 @@ impl<'a> Market<'a> {
     }
 
     /// The offers of an arc's sender and receiver, where they are members that have one.
-    pub(crate) fn offers(&self, number: u32) -> [Option<&Offer>; 2] {
-        let arc = self.network.arc(number);
+    pub(crate) fn offers(&self, arc_index: u32) -> [Option<&Offer>; 2] {
+        let arc = self.network.arc(arc_index);
         [(arc.from, arc.to), (arc.to, arc.from)]
             .map(|ends| self.is_member[ends.0 as usize].then(|| self.offers.get(&ends)).flatten())
     }
 
     /// The graph's capacity of an arc and of the parallel channels that either end has listed.
-    pub(crate) fn parallel_capacity_sat(&self, number: u32) -> u64 {
-        let listed = self.offers(number).into_iter().flatten().flat_map(|offer| &offer.arcs);
-        let channels: BTreeSet<u32> = listed.chain([&number]).map(|arc| arc & !1).collect();
+    pub(crate) fn parallel_capacity_sat(&self, arc_index: u32) -> u64 {
+        let listed = self.offers(arc_index).into_iter().flatten().flat_map(|offer| &offer.arcs);
+        let channels: BTreeSet<u32> = listed.chain([&arc_index]).map(|arc| arc & !1).collect();
         channels.iter().map(|arc| self.network.arc(*arc).capacity_sat).fold(0, u64::saturating_add)
     }
 
@@ -284,54 +290,60 @@ impl<'a> Market<'a> {
         limited.copied().chain(self.bystander_arcs())
     }
 
-    pub(crate) fn held_sat(&self, number: u32) -> u64 {
-        self.held_sat.get(&number).copied().unwrap_or(0)
+    pub(crate) fn held_sat(&self, arc_index: u32) -> u64 {
+        self.held_sat.get(&arc_index).copied().unwrap_or(0)
     }
 
     /// The most that one plan can send over an arc, by its policy and by failures.
-    fn usable_sat(&self, number: u32) -> u64 {
-        let arc = self.network.arc(number);
+    fn usable_sat(&self, arc_index: u32) -> u64 {
+        let arc = self.network.arc(arc_index);
         if self.ignores_limits {
             return arc.capacity_sat;
         }
         // A lender opens the cycles that leave it over a disabled direction (L8).
-        if arc.policy.disabled && self.loans(number)[0].is_none() {
+        if arc.policy.disabled && self.loans(arc_index)[0].is_none() {
             return 0;
         }
         // `max_htlc` also stands for the limit on the amount in flight, which no graph shows.
-        let limit_sat = self.limits_sat.get(&number).copied().unwrap_or(u64::MAX);
+        let limit_sat = self.limits_sat.get(&arc_index).copied().unwrap_or(u64::MAX);
         (arc.policy.max_msat / 1_000).min(arc.capacity_sat).min(limit_sat)
     }
 
     /// The most that further cycles can send over an arc, by HTLC limits, offers and failures.
-    pub(crate) fn room_sat(&self, number: u32) -> u64 {
-        let arc = self.network.arc(number);
-        let mut room_sat = self.usable_sat(number);
-        if room_sat == 0 || self.banned.contains(&number) {
+    pub(crate) fn room_sat(&self, arc_index: u32) -> u64 {
+        let arc = self.network.arc(arc_index);
+        let mut room_sat = self.usable_sat(arc_index);
+        if room_sat == 0 || self.banned.contains(&arc_index) {
             return 0;
         }
-        let offers @ [sender, receiver] = self.offers(number);
+
+        let offers @ [sender, receiver] = self.offers(arc_index);
         if offers.iter().flatten().any(|offer| offer.arcs.len() > 1) {
             // The offer covers all parallel channels, but an HTLC takes one.
-            let bound = self.beliefs.bound(self.network.way(number), self.now_s);
+            let bound = self.beliefs.bound(self.network.way(arc_index), self.now_s);
             room_sat =
                 room_sat.min(bound.low_sat + (bound.high_sat.saturating_sub(bound.low_sat)) / 4);
         }
+
         let offered_sat = |node: u32, tiers: Option<&Tiers>| {
             if self.is_member[node as usize] { tiers.map_or(0, Tiers::total_sat) } else { u64::MAX }
         };
         let sent_sat = offered_sat(arc.from, sender.map(|offer| &offer.send));
         let received_sat = offered_sat(arc.to, receiver.map(|offer| &offer.receive));
-        let free_sat = room_sat.saturating_sub(self.held_sat(number));
-        free_sat.min(sent_sat).min(received_sat).min(self.bystander_room_sat(number))
+        let free_sat = room_sat.saturating_sub(self.held_sat(arc_index));
+        free_sat.min(sent_sat).min(received_sat).min(self.bystander_room_sat(arc_index))
     }
 
     /// The probability that an arc carries `sat` besides the cycles planned so far.
-    pub(crate) fn chance(&self, number: u32, sat: u64) -> f64 {
-        let arc = self.network.arc(number);
-        let vouching = [arc.from, arc.to].into_iter().filter_map(|node| self.members.get(&node));
-        vouching.map(|member| member.reliability).reduce(f64::max).unwrap_or_else(|| {
-            self.beliefs.chance(self.network.way(number), sat + self.held_sat(number), self.now_s)
+    pub(crate) fn chance(&self, arc_index: u32, sat: u64) -> f64 {
+        let arc = self.network.arc(arc_index);
+        let member_ends = [arc.from, arc.to].into_iter().filter_map(|node| self.members.get(&node));
+        member_ends.map(|member| member.reliability).reduce(f64::max).unwrap_or_else(|| {
+            self.beliefs.chance(
+                self.network.way(arc_index),
+                sat + self.held_sat(arc_index),
+                self.now_s,
+            )
         })
     }
 
@@ -343,13 +355,13 @@ impl<'a> Market<'a> {
 
     /// Adds a cycle to the plan; `arcs` are its hops.
     pub(crate) fn add(&mut self, arcs: &[u32], cycle: Cycle) {
-        for (number, hop) in arcs.iter().zip(&cycle.hops) {
-            let arc = self.network.arc(*number);
+        for (arc_index, hop) in arcs.iter().zip(&cycle.hops) {
+            let arc = self.network.arc(*arc_index);
             let sat = hop.amount_msat.div_ceil(1_000);
-            if self.chance(*number, sat) < SURE {
-                self.banned.insert(*number);
+            if self.chance(*arc_index, sat) < MIN_CHANCE_TO_REUSE {
+                self.banned.insert(*arc_index);
             }
-            *self.held_sat.entry(*number).or_default() += sat;
+            *self.held_sat.entry(*arc_index).or_default() += sat;
             if let Some(offer) = self.offers.get_mut(&(arc.from, arc.to)) {
                 offer.send.take(hop.amount_msat);
             }
@@ -363,6 +375,7 @@ impl<'a> Market<'a> {
                 loan.received(hop.amount_msat);
             }
         }
+
         let network = self.network;
         let sender = |hop: u8| network.arc(arcs[usize::from(hop)]).from;
         for party in &cycle.parties {

@@ -108,7 +108,7 @@ pub struct CyclePlanner {
     /// Our channels and their balances, by our last summary.
     own: Vec<(Way, u64)>,
     /// The epoch, sequence and observations of each member's last summary.
-    heard: BTreeMap<NodeKey, ((u64, u64), Vec<Observation>)>,
+    last_summaries: BTreeMap<NodeKey, ((u64, u64), Vec<Observation>)>,
     /// The time and the moved amount of the last own finding that the group has, by channel.
     published: BTreeMap<u64, (u64, i64)>,
     synced: bool,
@@ -133,7 +133,7 @@ impl CyclePlanner {
             estimated: 0,
             risks: Risks::default(),
             own: Vec::new(),
-            heard: BTreeMap::new(),
+            last_summaries: BTreeMap::new(),
             published: BTreeMap::new(),
             synced: false,
             failures: FailureHistory::default(),

@@ -9,7 +9,8 @@ use std::collections::HashMap;
 /// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.
 const TYPICAL_SAT: f64 = 500_000.0;
 
-/// One direction of a channel, named so that it outlasts a graph: the id, and [`Way::back`].
+/// One direction of a channel: its id, and [`Way::back`]. Unlike an arc's index, it stays valid
+/// when the graph is read again.
 pub(crate) type Side = (u64, bool);
 
 /// An enabled direction, as seen from one of its ends.
@@ -56,14 +57,18 @@ impl Network {
     pub(crate) fn new(graph: &PublicGraph) -> Self {
         let edges: Vec<Edge> = graph.edges.iter().map(with_missing_policies).collect();
         let map = RoutingGraph::new(NodeKey([0; 33]), &edges);
-        let arcs =
-            (0u32..).zip(map.arcs()).step_by(2).map(|(number, arc)| (arc.id, number)).collect();
+        let arcs = (0u32..)
+            .zip(map.arcs())
+            .step_by(2)
+            .map(|(arc_index, arc)| (arc.id, arc_index))
+            .collect();
         let model = ModelGraph::new(&map).into();
+
         let mut network = Self { map, model, arcs, leaving: Vec::new(), entering: Vec::new() };
         network.leaving =
-            (0u32..).take(network.map.nodes()).map(|it| network.links(it, 1)).collect();
+            (0u32..).take(network.map.nodes()).map(|node| network.links(node, 1)).collect();
         network.entering =
-            (0u32..).take(network.map.nodes()).map(|it| network.links(it, 0)).collect();
+            (0u32..).take(network.map.nodes()).map(|node| network.links(node, 0)).collect();
         network
     }
 
@@ -80,29 +85,29 @@ impl Network {
         links
     }
 
-    /// An arc by a number that came from this network.
-    pub(crate) fn arc(&self, number: u32) -> &Arc {
-        &self.map.arcs()[number as usize]
+    /// The arc at an index, which must come from this network.
+    pub(crate) fn arc(&self, arc_index: u32) -> &Arc {
+        &self.map.arcs()[arc_index as usize]
     }
 
-    pub(crate) fn way(&self, number: u32) -> Way {
-        self.map.way(number, self.arc(number))
+    pub(crate) fn way(&self, arc_index: u32) -> Way {
+        self.map.way(arc_index, self.arc(arc_index))
     }
 
-    pub(crate) fn side(&self, number: u32) -> Side {
-        (self.arc(number).id, number % 2 == 1)
+    pub(crate) fn side(&self, arc_index: u32) -> Side {
+        (self.arc(arc_index).id, arc_index % 2 == 1)
     }
 
     pub(crate) fn number(&self, (id, back): Side) -> Option<u32> {
-        self.arcs.get(&id).map(|number| number ^ u32::from(back))
+        self.arcs.get(&id).map(|arc_index| arc_index ^ u32::from(back))
     }
 
     pub(crate) fn node(&self, key: NodeKey) -> Option<u32> {
         self.map.node(&key)
     }
 
-    pub(crate) fn sender(&self, number: u32) -> NodeKey {
-        self.map.key(self.arc(number).from)
+    pub(crate) fn sender(&self, arc_index: u32) -> NodeKey {
+        self.map.key(self.arc(arc_index).from)
     }
 
     /// The other end of one of a member's channels.
@@ -113,14 +118,14 @@ impl Network {
     /// The direction in which a channel leaves a node.
     pub(crate) fn leaving_by(&self, channel: ChannelId, node: u32) -> Option<u32> {
         let first = self.number((channel.0, false))?;
-        [first, first ^ 1].into_iter().find(|number| self.arc(*number).from == node)
+        [first, first ^ 1].into_iter().find(|arc_index| self.arc(*arc_index).from == node)
     }
 
-    /// Takes over a policy from a failure message.
+    /// Replaces a policy with the one from a failure message.
     pub(crate) fn correct(&mut self, side: Side, policy: Policy) {
-        let Some(number) = self.number(side) else { return };
-        self.map.correct(number, policy);
-        let Arc { from, to, .. } = *self.arc(number);
+        let Some(arc_index) = self.number(side) else { return };
+        self.map.correct(arc_index, policy);
+        let Arc { from, to, .. } = *self.arc(arc_index);
         self.leaving[from as usize] = self.links(from, 1);
         self.entering[to as usize] = self.links(to, 0);
     }

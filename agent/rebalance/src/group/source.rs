@@ -26,7 +26,7 @@ impl CyclePlanner {
         let bound = self.beliefs.bound(self.network.way(number), now_s);
 
         // A member publishes balances also when it offers nothing.
-        let publishes = |node: u32| self.heard.contains_key(&self.network.map.key(node));
+        let publishes = |node: u32| self.last_summaries.contains_key(&self.network.map.key(node));
         let bucket_sat = arc.capacity_sat / u64::from(BUCKETS);
         let is_narrow = bound.high_sat.saturating_sub(bound.low_sat) <= 2 * bucket_sat;
 

@@ -139,16 +139,17 @@ impl IndexedSnapshot {
             channel.htlcs.iter().map(|htlc| (channel.id, htlc.sat, htlc.expiry))
         });
         let seen = open.map(|(channel, sat, expiry)| {
-            let same = |one: &&Seen| (one.channel, one.sat, one.expiry) == (channel, sat, expiry);
-            let since_s = before.iter().find(same).map_or(now_s, |one| one.since_s.min(now_s));
+            let is_same =
+                |known: &&Seen| (known.channel, known.sat, known.expiry) == (channel, sat, expiry);
+            let since_s =
+                before.iter().find(is_same).map_or(now_s, |known| known.since_s.min(now_s));
             Seen { channel, sat, expiry, since_s }
         });
         let seen = seen.collect();
-        let balance = |it: &LocalChannel| {
-            (
-                Way { id: it.id, capacity_sat: it.capacity_sat, back: it.peer < info.key },
-                it.local_sat,
-            )
+
+        let balance = |channel: &LocalChannel| {
+            let back = channel.peer < info.key;
+            (Way { id: channel.id, capacity_sat: channel.capacity_sat, back }, channel.local_sat)
         };
         let own: Vec<(Way, u64)> = channels.iter().map(balance).collect();
         beliefs.estimate_both(model, &own, now_s);
@@ -156,6 +157,7 @@ impl IndexedSnapshot {
         Self { info, channels, map, names, beliefs, seen, now_s }
     }
 
+    /// The stuck HTLCs that exclude a channel from rebalancing, if any.
     pub(crate) fn held_htlcs(&self, channel: &LocalChannel) -> Option<HeldHtlcs> {
         let is_old = |seen: &&Seen| {
             seen.channel == channel.id && self.now_s.saturating_sub(seen.since_s) > HANGS_S
@@ -169,26 +171,28 @@ impl IndexedSnapshot {
     }
 
     fn absent(&self, channel: &LocalChannel, listed: bool) -> Option<Absent> {
-        let here = self.seen.iter().filter(|one| one.channel == channel.id);
-        let oldest = here.map(|one| self.now_s.saturating_sub(one.since_s)).max().unwrap_or(0);
+        let pending = self.seen.iter().filter(|htlc| htlc.channel == channel.id);
+        let oldest_s =
+            pending.map(|htlc| self.now_s.saturating_sub(htlc.since_s)).max().unwrap_or(0);
         if !channel.usable {
             Some(Absent::Away)
         } else if self.held_htlcs(channel).is_some() {
-            Some(Absent::Hangs(oldest / 60))
+            Some(Absent::Hangs(oldest_s / 60))
         } else {
             (!listed).then_some(Absent::Unlisted)
         }
     }
 
+    /// The arcs of the named channels, and all arcs of the named nodes.
     pub(crate) fn avoided(&self, named: &BTreeSet<Named>) -> BTreeSet<u32> {
         if named.is_empty() {
             return BTreeSet::new();
         }
-        let node = |node: u32| named.contains(&Named::Node(self.map.key(node)));
-        let meant = (0u32..).zip(self.map.arcs()).filter(|(_, arc)| {
-            named.contains(&Named::Channel(arc.id)) || node(arc.from) || node(arc.to)
+        let is_named = |node: u32| named.contains(&Named::Node(self.map.key(node)));
+        let matching = (0u32..).zip(self.map.arcs()).filter(|(_, arc)| {
+            named.contains(&Named::Channel(arc.id)) || is_named(arc.from) || is_named(arc.to)
         });
-        meant.map(|(number, _)| number).collect()
+        matching.map(|(index, _)| index).collect()
     }
 
     /// A channel's settings. A zero-conf channel may have been configured under its alias id.
@@ -212,6 +216,7 @@ impl IndexedSnapshot {
         if let Err(exclusion) = allowed {
             return Some(exclusion.to_string());
         }
+
         let limit = limit?;
         let policy = self.map.arc(self.map.leaving(channel.id, self.map.me())?)?.policy;
         let sat = options.min_payment_sat().unwrap_or(LEAST_SAT);
@@ -224,7 +229,7 @@ impl IndexedSnapshot {
     }
 
     /// Returns `selection` without the channels that the configuration forbids in `role`.
-    fn side(
+    fn without_forbidden(
         &self,
         selection: &Selection,
         role: Role,
@@ -247,10 +252,10 @@ impl IndexedSnapshot {
     ///
     /// # Errors
     /// A name is unknown or ambiguous, or a channel is both a source and a target.
-    pub fn places(&self, ask: &NamedRequest) -> Result<Vec<ChannelAssignment>, Failure> {
-        let request =
-            NamedRequest { avoid: Vec::new(), ..ask.clone() }.resolve(self, &mut |_| {})?;
-        self.places_with(&request, &Options::default(), &mut |_| {})
+    pub fn places(&self, request: &NamedRequest) -> Result<Vec<ChannelAssignment>, Failure> {
+        let resolved =
+            NamedRequest { avoid: Vec::new(), ..request.clone() }.resolve(self, &mut |_| {})?;
+        self.places_with(&resolved, &Options::default(), &mut |_| {})
     }
 
     pub(crate) fn places_with(
@@ -259,13 +264,14 @@ impl IndexedSnapshot {
         options: &Options,
         note: Note<'_>,
     ) -> Result<Vec<ChannelAssignment>, Failure> {
-        let from = self.side(&request.sources, Role::From, options, note)?;
-        let to = self.side(&request.targets, Role::To, options, note)?;
+        let from = self.without_forbidden(&request.sources, Role::From, options, note)?;
+        let to = self.without_forbidden(&request.targets, Role::To, options, note)?;
         if let Some(both) = from.named.intersection(&to.named).next() {
             let id = ChannelId(*both);
             return Err(Failure::usage(format!("{id} cannot be both a source and a target")));
         }
-        let place = |channel: &LocalChannel| {
+
+        let assign = |channel: &LocalChannel| {
             let (role, wish_sat) = match self.role(channel, (request, options), (&from, &to)) {
                 (Role::From, _) if from.excluded.contains(&channel.id) => (Role::Idle, 0),
                 (Role::To, _) if to.excluded.contains(&channel.id) => (Role::Idle, 0),
@@ -276,7 +282,7 @@ impl IndexedSnapshot {
             let absent = self.absent(channel, arc.is_some()).filter(|_| role != Role::Idle);
             ChannelAssignment { channel: channel.clone(), role, wish_sat, arc, absent }
         };
-        Ok(self.channels.iter().map(place).collect())
+        Ok(self.channels.iter().map(assign).collect())
     }
 
     fn levels(&self, channel: &LocalChannel, request: &Request, options: &Options) -> Levels {
@@ -355,23 +361,23 @@ impl IndexedSnapshot {
         let levels = self.levels(channel, request, options);
         let above = |sat: u64| channel.local_sat.saturating_sub(sat);
         let below = |sat: u64| sat.saturating_sub(channel.highest_local_sat());
-        let spare = levels.drain_to_sat.map_or(channel.can_send_sat, above);
-        let need = levels.fill_to_sat.map_or(channel.can_receive_sat, below);
+        let spare_sat = levels.drain_to_sat.map_or(channel.can_send_sat, above);
+        let need_sat = levels.fill_to_sat.map_or(channel.can_receive_sat, below);
 
         // A source channel must keep its minimum balance after also paying the routing fees.
         let above_floor =
             levels.floor_sat.map_or(u64::MAX, |sat| net_of_fee(above(sat), request.max_ppm));
         let below_ceiling = levels.ceiling_sat.map_or(u64::MAX, below);
-        let tolerance = channel.capacity_sat / 100 * TOLERANCE_PERCENT;
+        let tolerance_sat = channel.capacity_sat / 100 * TOLERANCE_PERCENT;
 
         if from.named.contains(&channel.id) {
-            (Role::From, above_floor.min(spare))
+            (Role::From, above_floor.min(spare_sat))
         } else if to.named.contains(&channel.id) {
-            (Role::To, below_ceiling.min(need))
-        } else if from.named.is_empty() && spare > tolerance && above_floor > 0 {
-            (Role::From, above_floor.min(spare))
-        } else if to.named.is_empty() && need > tolerance && below_ceiling > 0 {
-            (Role::To, below_ceiling.min(need))
+            (Role::To, below_ceiling.min(need_sat))
+        } else if from.named.is_empty() && spare_sat > tolerance_sat && above_floor > 0 {
+            (Role::From, above_floor.min(spare_sat))
+        } else if to.named.is_empty() && need_sat > tolerance_sat && below_ceiling > 0 {
+            (Role::To, below_ceiling.min(need_sat))
         } else {
             (Role::Idle, 0)
         }
@@ -379,8 +385,8 @@ impl IndexedSnapshot {
 
     /// Converts the channels' roles and amounts into the input of the search.
     #[must_use]
-    pub fn wish(&self, ask: &NamedRequest, places: &[ChannelAssignment]) -> SearchGoal {
-        self.wish_for(ask.goal(), ask.max_ppm, places, &[])
+    pub fn wish(&self, request: &NamedRequest, places: &[ChannelAssignment]) -> SearchGoal {
+        self.wish_for(request.goal(), request.max_ppm, places, &[])
     }
 
     pub(crate) fn wish_for(
@@ -391,24 +397,28 @@ impl IndexedSnapshot {
         substitutes: &[u64],
     ) -> SearchGoal {
         let present = |role: Role| {
-            places.iter().filter(move |place| place.role == role && place.absent.is_none())
+            places
+                .iter()
+                .filter(move |assignment| assignment.role == role && assignment.absent.is_none())
         };
+
         // A source must also send the routing fee.
         let fee = |sat: u64| (sat / 1_000_000 + 1).saturating_mul(max_ppm);
-        let from = present(Role::From).filter_map(|place| {
-            let can = place.channel.can_send_sat;
-            let most_sat = place.wish_sat.min(can.saturating_sub(fee(can)));
-            Some(EndChannel { arc: place.arc?, most_sat, least_sat: 0 })
+        let from = present(Role::From).filter_map(|assignment| {
+            let can_send_sat = assignment.channel.can_send_sat;
+            let most_sat = assignment.wish_sat.min(can_send_sat.saturating_sub(fee(can_send_sat)));
+            Some(EndChannel { arc: assignment.arc?, most_sat, least_sat: 0 })
         });
-        let to = present(Role::To).filter_map(|place| {
-            let most_sat = place.wish_sat.min(place.channel.can_receive_sat);
+        let to = present(Role::To).filter_map(|assignment| {
+            let most_sat = assignment.wish_sat.min(assignment.channel.can_receive_sat);
             Some(EndChannel {
-                arc: place.arc?,
+                arc: assignment.arc?,
                 most_sat,
-                least_sat: self.min_unambiguous_sat(place, places, substitutes),
+                least_sat: self.min_unambiguous_sat(assignment, places, substitutes),
             })
         });
-        let total = |role| present(role).map(|place| place.wish_sat).sum::<u64>();
+
+        let total = |role| present(role).map(|assignment| assignment.wish_sat).sum::<u64>();
         let most_sat = match goal {
             Goal::Amount(sat) => sat,
             Goal::Fill(_) => total(Role::To),
@@ -423,11 +433,11 @@ impl IndexedSnapshot {
     /// channel. The peer may forward over any channel that has the balance.
     fn min_unambiguous_sat(
         &self,
-        place: &ChannelAssignment,
+        assignment: &ChannelAssignment,
         places: &[ChannelAssignment],
         substitutes: &[u64],
     ) -> u64 {
-        let Some(arc) = place.arc else { return 0 };
+        let Some(arc) = assignment.arc else { return 0 };
         let alike: Vec<u64> =
             self.map.alike(arc).filter_map(|arc| self.map.arc(arc).map(|arc| arc.id)).collect();
         let others = places.iter().filter(|other| other.role != Role::To && other.channel.usable);

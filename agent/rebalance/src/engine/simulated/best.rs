@@ -22,29 +22,34 @@ pub struct Best {
     pub ppm: f64,
 }
 
-struct Listing<'a> {
+/// A depth-first search for all circular routes within the fee limit.
+struct RouteFinder<'a> {
     map: &'a RoutingGraph,
-    ends: &'a [u32],
+    targets: &'a [u32],
     max_ppm: i64,
+    /// The arcs of each route, with its fee rate in ppm.
     found: Vec<(Vec<u32>, i64)>,
 }
 
-impl Listing<'_> {
-    fn follow(&mut self, path: &mut Vec<u32>, last: &Arc, ppm: i64) {
-        for (number, arc) in (0u32..).zip(self.map.arcs()) {
+impl RouteFinder<'_> {
+    /// Tries every continuation of `path`, which ends with `last` and costs `ppm` so far.
+    fn extend(&mut self, path: &mut Vec<u32>, last: &Arc, ppm: i64) {
+        for (index, arc) in (0u32..).zip(self.map.arcs()) {
             let fee_ppm = i64::try_from(arc.policy.ppm).unwrap_or(i64::MAX);
             let ppm = ppm.saturating_add(fee_ppm.saturating_add(last.inbound.1).max(0));
             if arc.from != last.to || arc.id == last.id || ppm > self.max_ppm {
                 continue;
             }
-            let seen = |way: &u32| self.map.arc(*way).is_some_and(|way| way.to == arc.to);
-            path.push(number);
+
+            let is_visited =
+                |earlier: &u32| self.map.arc(*earlier).is_some_and(|earlier| earlier.to == arc.to);
+            path.push(index);
             if arc.to == self.map.me() {
-                if self.ends.contains(&number) {
+                if self.targets.contains(&index) {
                     self.found.push((path.clone(), ppm));
                 }
-            } else if path.len() < MAX_HOPS && !path.iter().rev().skip(1).any(seen) {
-                self.follow(path, arc, ppm);
+            } else if path.len() < MAX_HOPS && !path.iter().rev().skip(1).any(is_visited) {
+                self.extend(path, arc, ppm);
             }
             path.pop();
         }
@@ -56,29 +61,34 @@ impl Listing<'_> {
 #[must_use]
 pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: u64) -> Best {
     let map = network.map();
-    let ends: Vec<u32> = to.iter().map(|(arc, _)| *arc).collect();
+    let targets: Vec<u32> = to.iter().map(|(arc, _)| *arc).collect();
     let max_ppm = i64::try_from(max_ppm).unwrap_or(i64::MAX);
-    let mut listing = Listing { map, ends: &ends, max_ppm, found: Vec::new() };
+    let mut finder = RouteFinder { map, targets: &targets, max_ppm, found: Vec::new() };
     for (first, _) in from {
         if let Some(arc) = map.arc(*first) {
-            listing.follow(&mut vec![*first], arc, 0);
+            finder.extend(&mut vec![*first], arc, 0);
         }
     }
-    let found = listing.found;
+    let found = finder.found;
+
+    // The linear program has one constraint for each arc. A payment adds to the reverse arcs.
     let arcs: BTreeSet<u32> = found.iter().flat_map(|(ways, _)| ways).copied().collect();
     let arcs: Vec<u32> = arcs.into_iter().collect();
-    let row = |arc: u32| arcs.binary_search(&arc).ok().and_then(|at| u32::try_from(at).ok());
+    let row = |arc: u32| arcs.binary_search(&arc).ok().and_then(|row| u32::try_from(row).ok());
     let uses = |ways: &Vec<u32>| {
-        let there = ways.iter().filter_map(|way| row(*way)).map(|at| (at, 1.0));
-        there.chain(ways.iter().filter_map(|way| row(way ^ 1)).map(|at| (at, -1.0))).collect()
+        let forward = ways.iter().filter_map(|way| row(*way)).map(|row| (row, 1.0));
+        forward.chain(ways.iter().filter_map(|way| row(way ^ 1)).map(|row| (row, -1.0))).collect()
     };
+
     let sendable = network.sendable();
     let limit = |arc: &u32| {
-        let end = from.iter().chain(to).find(|(end, _)| end == arc).map(|(_, most)| *most);
-        let carries = sendable.get(*arc as usize).copied().unwrap_or(0) / 1_000;
-        end.unwrap_or(carries) as f64
+        let end_limit_sat =
+            from.iter().chain(to).find(|(end, _)| end == arc).map(|(_, max_sat)| *max_sat);
+        let balance_sat = sendable.get(*arc as usize).copied().unwrap_or(0) / 1_000;
+        end_limit_sat.unwrap_or(balance_sat) as f64
     };
     let limits: Vec<f64> = arcs.iter().map(limit).collect();
+
     let packing = Packing {
         values: found.iter().map(|(_, ppm)| VALUE_PPM - *ppm as f64).collect(),
         uses: found.iter().map(|(ways, _)| uses(ways)).collect(),

@@ -1,6 +1,6 @@
 //! Makes the simulated network busy: customers pay during a run, and other nodes misbehave.
 
-use super::{HEIGHT, Inner, Network, World, key};
+use super::{HEIGHT, Network, NetworkState, SharedNetwork, key};
 use crate::engine::node::{FailureReason, LocalChannel, OpenHtlc, Payment, SendResult};
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
@@ -79,26 +79,26 @@ impl Network {
     /// Starts the record of [`Self::sent_htlcs`].
     #[must_use]
     pub fn recording(self) -> Self {
-        self.0.world().activity.sent = Some(Vec::new());
+        self.shared.state().activity.sent = Some(Vec::new());
         self
     }
 
     /// Deducts a commitment fee for each pending HTLC from our reported balance, as lnd does.
     #[must_use]
     pub fn with_htlc_commit_fee(self, sat: u64) -> Self {
-        self.0.world().activity.htlc_commit_fee_sat = sat;
+        self.shared.state().activity.htlc_commit_fee_sat = sat;
         self
     }
 
     /// Our node's HTLCs, the oldest first.
     #[must_use]
     pub fn sent_htlcs(&self) -> Vec<SentHtlc> {
-        self.0.world().activity.sent.clone().unwrap_or_default()
+        self.shared.state().activity.sent.clone().unwrap_or_default()
     }
 
     /// Sets or removes the fault of the node with this alias.
     pub fn set_fault(&self, alias: &str, fault: Option<PeerFault>) {
-        self.0.world().activity.faults.send_modify(|faults| {
+        self.shared.state().activity.faults.send_modify(|faults| {
             faults.remove(&key(alias));
             faults.extend(fault.map(|fault| (key(alias), fault)));
         });
@@ -106,37 +106,39 @@ impl Network {
 
     /// Forwards a customer's payment, if both channels have the balance.
     pub async fn forward_customer(&self, payment: CustomerPayment) {
-        let map = &self.0.map;
+        let map = &self.shared.map;
         let msat = payment.sat.saturating_mul(1_000);
         let arcs = [
             map.leaving(payment.incoming, map.me()).map(|arc| arc ^ 1),
             map.leaving(payment.outgoing, map.me()),
         ];
 
-        let locked: Vec<_> =
-            arcs.iter().filter_map(|arc| Some((self.0.lock((*arc)?, msat).ok()?, msat))).collect();
+        let locked: Vec<_> = arcs
+            .iter()
+            .filter_map(|arc| Some((self.shared.lock((*arc)?, msat).ok()?, msat)))
+            .collect();
         let is_forwarded = locked.len() == arcs.len();
         if is_forwarded {
             tokio::time::sleep(payment.pending_for).await;
         }
-        self.0.release(&locked, is_forwarded && payment.settles);
+        self.shared.release(&locked, is_forwarded && payment.settles);
     }
 }
 
-impl Inner {
+impl SharedNetwork {
     /// The failure with which the node at `position` answers a payment, if its fault applies.
     pub(super) async fn misbehave(&self, payment: &Payment, position: usize) -> Option<SendResult> {
         let node_before = |hops: usize| Some(payment.hops.get(position.checked_sub(hops)?)?.to);
         let node = node_before(1)?;
         let sat = payment.hops.get(position)?.amount_msat / 1_000;
 
-        let mut faults = self.world().activity.faults.subscribe();
+        let mut faults = self.state().activity.faults.subscribe();
         let fault = faults.borrow().get(&node)?.clone();
         let refuses = match fault {
             PeerFault::RefusesAbove(limit_sat) => sat > limit_sat,
             PeerFault::RefusesFrom(alias) => node_before(2) == Some(key(&alias)),
             PeerFault::RefusesOnce => {
-                self.world().activity.faults.send_modify(|faults| _ = faults.remove(&node));
+                self.state().activity.faults.send_modify(|faults| _ = faults.remove(&node));
                 true
             }
             PeerFault::Holds => faults.wait_for(|faults| !faults.contains_key(&node)).await.is_ok(),
@@ -150,20 +152,20 @@ impl Inner {
 
     /// Waits until no node of the route withholds the recipient's failure.
     pub(super) async fn return_failure(&self, payment: &Payment) {
-        let mut faults = self.world().activity.faults.subscribe();
+        let mut faults = self.state().activity.faults.subscribe();
         let is_free = |faults: &BTreeMap<NodeKey, PeerFault>| {
             let mut on_route = payment.hops.iter().filter_map(|hop| faults.get(&hop.to));
             !on_route.any(|fault| matches!(fault, PeerFault::HoldsFailures))
         };
 
-        self.world().forwarding.insert(payment.hash);
+        self.state().forwarding.insert(payment.hash);
         let _ = faults.wait_for(is_free).await;
-        self.world().forwarding.remove(&payment.hash);
+        self.state().forwarding.remove(&payment.hash);
     }
 
     pub(super) fn record_sent(&self, payment: &Payment) {
         let exceeds_splice = self.exceeds_splice(payment);
-        let Some(sent) = &mut self.world().activity.sent else { return };
+        let Some(sent) = &mut self.state().activity.sent else { return };
 
         let others = payment.hops.iter().filter(|hop| hop.to != self.me);
         sent.push(SentHtlc {
@@ -177,7 +179,7 @@ impl Inner {
     }
 }
 
-impl World {
+impl NetworkState {
     pub(super) fn sent_htlc(&mut self, hash: [u8; 32]) -> Option<&mut SentHtlc> {
         self.activity.sent.as_mut()?.iter_mut().find(|htlc| htlc.payment.hash == hash)
     }

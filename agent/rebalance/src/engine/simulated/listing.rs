@@ -16,19 +16,19 @@ impl Network {
     /// A view of this network with an empty graph, for passes that should search for no route.
     #[must_use]
     pub fn without_graph(&self) -> Self {
-        Self(self.0.clone(), Gossip::Empty)
+        Self { shared: self.shared.clone(), gossip: Gossip::Empty }
     }
 
     /// Shows or hides the peer to which one of the node's arcs leads.
     pub fn set_listed(&self, arc: usize, is_listed: bool) {
-        let Some(arc) = self.0.map.arcs().get(arc) else { return };
-        let peer = self.0.map.key(arc.to);
+        let Some(arc) = self.shared.map.arcs().get(arc) else { return };
+        let peer = self.shared.map.key(arc.to);
 
-        let mut world = self.0.world();
+        let mut state = self.shared.state();
         if is_listed {
-            world.unlisted.remove(&peer);
+            state.unlisted.remove(&peer);
         } else {
-            world.unlisted.insert(peer);
+            state.unlisted.insert(peer);
         }
     }
 }

@@ -29,7 +29,7 @@ use debal_types::NodeKey;
 use listing::Gossip;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc as Shared, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -68,14 +68,18 @@ struct Invoice {
     state: watch::Sender<InvoiceState>,
 }
 
+/// The part of the network that payments change.
 #[derive(Debug, Default)]
-struct World {
+struct NetworkState {
     /// The spendable balance of each channel direction, in msat.
     sendable: Vec<u64>,
     invoices: BTreeMap<[u8; 32], Invoice>,
+    /// The number of HTLCs that our node has sent.
     attempts: usize,
-    picks: u64,
+    /// The state of the random generator that picks among parallel channels.
+    random_state: u64,
     skips_sleep: bool,
+    /// The simulated time during which at least one payment was in flight.
     busy: Duration,
     activity: busy::Activity,
     /// The hashes of the payments that have neither arrived nor failed.
@@ -84,17 +88,20 @@ struct World {
     unlisted: BTreeSet<NodeKey>,
 }
 
-/// The network, seen by its node `me`.
+/// A simulated network, used through its node with the alias `me`. Clones share their state.
 #[derive(Clone, Debug)]
-pub struct Network(Shared<Inner>, Gossip);
+pub struct Network {
+    shared: std::sync::Arc<SharedNetwork>,
+    gossip: Gossip,
+}
 
 #[derive(Debug)]
-struct Inner {
+struct SharedNetwork {
     edges: Vec<Edge>,
     names: BTreeMap<NodeKey, String>,
     map: RoutingGraph,
     me: NodeKey,
-    world: Mutex<World>,
+    state: Mutex<NetworkState>,
 }
 
 fn key(name: &str) -> NodeKey {
@@ -118,11 +125,12 @@ pub fn read(text: &str) -> Vec<(String, Vec<SimulatedChannel>)> {
             networks.push(((*name).to_owned(), Vec::new()));
             continue;
         }
-        let [a, b, figures @ ..] = words.as_slice() else { continue };
-        let figures: Vec<i64> = figures.iter().filter_map(|word| word.parse().ok()).collect();
-        let [capacity, local, base_a, ppm_a, in_a, base_b, ppm_b, in_b] = figures.as_slice() else {
+        let [a, b, numbers @ ..] = words.as_slice() else { continue };
+        let numbers: Vec<i64> = numbers.iter().filter_map(|word| word.parse().ok()).collect();
+        let [capacity, local, base_a, ppm_a, in_a, base_b, ppm_b, in_b] = numbers.as_slice() else {
             continue;
         };
+
         let policy = |base: &i64, ppm: &i64, inbound: &i64| Policy {
             base_msat: base.unsigned_abs(),
             ppm: ppm.unsigned_abs(),
@@ -132,13 +140,15 @@ pub fn read(text: &str) -> Vec<(String, Vec<SimulatedChannel>)> {
             inbound_ppm: *inbound,
             ..Policy::default()
         };
-        let line = SimulatedChannel {
+        let channel = SimulatedChannel {
             ends: [(*a).to_owned(), (*b).to_owned()],
             capacity_sat: capacity.unsigned_abs(),
             local_sat: local.unsigned_abs(),
             policies: [policy(base_a, ppm_a, in_a), policy(base_b, ppm_b, in_b)],
         };
-        networks.last_mut().into_iter().for_each(|(_, lines)| lines.push(line.clone()));
+        if let Some((_, channels)) = networks.last_mut() {
+            channels.push(channel);
+        }
     }
     networks
 }
@@ -146,80 +156,82 @@ pub fn read(text: &str) -> Vec<(String, Vec<SimulatedChannel>)> {
 impl Network {
     /// Sets the network up; the node `me` is ours.
     #[must_use]
-    pub fn new(lines: &[SimulatedChannel]) -> Self {
+    pub fn new(channels: &[SimulatedChannel]) -> Self {
         let mut edges = Vec::new();
         let mut sendable = BTreeMap::new();
         let mut names = BTreeMap::new();
-        for (number, line) in (1u64..).zip(lines) {
+        for (number, channel) in (1u64..).zip(channels) {
             let id = (100 + number) << 40 | 1 << 16;
-            let policies = line.policies.map(Some);
-            let [one, two] = line.ends.each_ref().map(|name| key(name));
-            let ends = [one, two];
-            names.extend(ends.into_iter().zip(line.ends.clone()));
-            edges.push(Edge { id, capacity_sat: line.capacity_sat, ends, policies });
+            let policies = channel.policies.map(Some);
+            let ends = channel.ends.each_ref().map(|name| key(name));
+            names.extend(ends.into_iter().zip(channel.ends.clone()));
+            edges.push(Edge { id, capacity_sat: channel.capacity_sat, ends, policies });
+
             // Each side keeps a 1 % reserve; the funder also pays the commitment fee.
-            let reserve = line.capacity_sat / 100;
-            let other = line.capacity_sat - line.local_sat;
-            let [a, b] = [line.local_sat.saturating_sub(3_000), other]
-                .map(|sat| sat.saturating_sub(reserve));
-            sendable.insert((id, one), a * 1_000);
-            sendable.insert((id, two), b * 1_000);
+            let reserve_sat = channel.capacity_sat / 100;
+            let balances_sat =
+                [channel.local_sat.saturating_sub(3_000), channel.capacity_sat - channel.local_sat];
+            for (end, balance_sat) in ends.into_iter().zip(balances_sat) {
+                sendable.insert((id, end), balance_sat.saturating_sub(reserve_sat) * 1_000);
+            }
         }
+
         let me = key("me");
         let map = RoutingGraph::new(me, &edges);
-        let of = |arc: &Arc| sendable.get(&(arc.id, map.key(arc.from))).copied();
-        let sendable = map.arcs().iter().map(|arc| of(arc).unwrap_or(0)).collect();
-        let world = Mutex::new(World { sendable, ..World::default() });
-        Self(Shared::new(Inner { edges, names, map, me, world }), Gossip::Whole)
+        let sendable_msat = |arc: &Arc| sendable.get(&(arc.id, map.key(arc.from))).copied();
+        let sendable = map.arcs().iter().map(|arc| sendable_msat(arc).unwrap_or(0)).collect();
+        let state = Mutex::new(NetworkState { sendable, ..NetworkState::default() });
+        let shared = SharedNetwork { edges, names, map, me, state }.into();
+        Self { shared, gossip: Gossip::Whole }
     }
 
     /// The number of HTLCs that our node has sent.
     #[must_use]
     pub fn attempts(&self) -> usize {
-        self.0.world().attempts
+        self.shared.state().attempts
     }
 
     /// The channel graph, as our node sees it.
     #[must_use]
     pub fn map(&self) -> &RoutingGraph {
-        &self.0.map
+        &self.shared.map
     }
 
     /// The spendable balance of each channel direction, in msat.
     #[must_use]
     pub fn sendable(&self) -> Vec<u64> {
-        self.0.world().sendable.clone()
+        self.shared.state().sendable.clone()
     }
 
     /// Reads or changes each direction's spendable balance in msat, to simulate other traffic.
     pub fn balances<T>(&self, change: impl FnOnce(&mut [u64]) -> T) -> T {
-        change(&mut self.0.world().sendable)
+        change(&mut self.shared.state().sendable)
     }
 
     /// Makes hops yield to the scheduler instead of sleeping, for programs whose clock cannot be
     /// paused.
     #[must_use]
     pub fn without_waiting(self) -> Self {
-        self.0.world().skips_sleep = true;
+        self.shared.state().skips_sleep = true;
         self
     }
 
     /// The total simulated time during which at least one payment was in flight.
     #[must_use]
     pub fn busy(&self) -> Duration {
-        self.0.world().busy
+        self.shared.state().busy
     }
 }
 
-impl Inner {
-    fn world(&self) -> MutexGuard<'_, World> {
+impl SharedNetwork {
+    fn state(&self) -> MutexGuard<'_, NetworkState> {
         // Every update leaves the state consistent, so a poisoned lock is safe to use.
-        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for the latency of `hops` hops, and advances the payment's `clock`.
     async fn wait(&self, clock: &mut Duration, hops: u32) {
-        if self.world().skips_sleep {
+        if self.state().skips_sleep {
             for _ in 0..hops * YIELDS_PER_HOP {
                 tokio::task::yield_now().await;
             }
@@ -227,36 +239,38 @@ impl Inner {
             tokio::time::sleep(HOP_LATENCY * hops).await;
         }
         *clock += HOP_LATENCY * hops;
-        let mut world = self.world();
-        world.busy = world.busy.max(*clock);
+        let mut state = self.state();
+        state.busy = state.busy.max(*clock);
     }
 
     /// Non-strict forwarding: picks any channel to the same peer that has the balance and charges
     /// no more than `named`, and locks the amount on it.
     fn lock(&self, named: u32, msat: u64) -> std::result::Result<u32, FailureReason> {
-        let mut world = self.world();
-        let able: Vec<u32> =
-            self.map.alike(named).filter(|arc| world.lowest_msat(*arc) >= msat).collect();
-        world.picks = world.picks.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
-        let pick = usize::try_from(world.picks >> 33).unwrap_or(0) % able.len().max(1);
-        let taken = able.get(pick).copied().ok_or(FailureReason::Balance)?;
-        if let Some(left) = world.sendable.get_mut(taken as usize) {
+        let mut state = self.state();
+        let usable: Vec<u32> =
+            self.map.alike(named).filter(|arc| state.lowest_msat(*arc) >= msat).collect();
+        state.random_state =
+            state.random_state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
+        let pick = usize::try_from(state.random_state >> 33).unwrap_or(0) % usable.len().max(1);
+        let taken = usable.get(pick).copied().ok_or(FailureReason::Balance)?;
+        if let Some(left) = state.sendable.get_mut(taken as usize) {
             *left -= msat;
         }
-        world.activity.locked.push(busy::Locked { arc: taken, msat });
+        state.activity.locked.push(busy::Locked { arc: taken, msat });
         Ok(taken)
     }
 
+    /// Unlocks the amounts of a payment. They go to the receiving ends if it is `paid`.
     fn release(&self, locked: &[(u32, u64)], paid: bool) {
-        let mut world = self.world();
+        let mut state = self.state();
         for (arc, msat) in locked {
             let ended = busy::Locked { arc: *arc, msat: *msat };
-            if let Some(index) = world.activity.locked.iter().position(|locked| *locked == ended) {
-                world.activity.locked.swap_remove(index);
+            if let Some(index) = state.activity.locked.iter().position(|locked| *locked == ended) {
+                state.activity.locked.swap_remove(index);
             }
 
             let to = if paid { arc ^ 1 } else { *arc };
-            if let Some(left) = world.sendable.get_mut(to as usize) {
+            if let Some(left) = state.sendable.get_mut(to as usize) {
                 *left += msat;
             }
         }
@@ -311,68 +325,90 @@ impl Inner {
 
     /// Simulates a payment from its first HTLC until it settles or fails.
     async fn pay(&self, payment: &Payment) -> SendResult {
-        self.world().attempts += 1;
-        let mut clock = self.world().busy;
+        self.state().attempts += 1;
+        let mut clock = self.state().busy;
 
-        self.world().forwarding.insert(payment.hash);
+        self.state().forwarding.insert(payment.hash);
         let forwarded = self.forward(payment, &mut clock).await;
-        self.world().forwarding.remove(&payment.hash);
+        self.state().forwarding.remove(&payment.hash);
         let locked = match forwarded {
             Ok(locked) => locked,
             Err(end) => return end,
         };
-        let refused = SendResult::Failed { at: payment.hops.len(), why: FailureReason::Ours };
-        let (channel, msat) = locked.last().copied().unwrap_or_default();
-        let channel = self.map.arc(channel).map_or(0, |arc| arc.id);
-        let state = {
-            let world = self.world();
-            let invoice = world.invoices.get(&payment.hash);
-            invoice.filter(|invoice| invoice.secret == payment.secret && msat >= invoice.msat).map(
-                |invoice| {
-                    invoice.state.send_if_modified(|state| {
-                        let waits = *state == InvoiceState::Waiting;
-                        if waits {
-                            *state = InvoiceState::Held { channel, msat };
-                        }
-                        waits
-                    });
-                    invoice.state.subscribe()
-                },
-            )
-        };
-        let paid = match state {
+
+        let (last_arc, msat) = locked.last().copied().unwrap_or_default();
+        let paid = match self.accept_htlc(payment, last_arc, msat) {
             Some(mut state) => state
                 .wait_for(|state| matches!(state, InvoiceState::Settled | InvoiceState::Cancelled))
                 .await
                 .is_ok_and(|state| *state == InvoiceState::Settled),
             None => false,
         };
+
         if !paid {
             self.return_failure(payment).await;
         }
         self.release(&locked, paid);
         self.wait(&mut clock, 1).await;
+        let refused = SendResult::Failed { at: payment.hops.len(), why: FailureReason::Ours };
         if paid { SendResult::Paid } else { refused }
+    }
+
+    /// Holds an HTLC that has arrived over `arc`, and returns its invoice's state to wait on.
+    /// `None` if the HTLC matches no invoice.
+    fn accept_htlc(
+        &self,
+        payment: &Payment,
+        arc: u32,
+        msat: u64,
+    ) -> Option<watch::Receiver<InvoiceState>> {
+        let channel = self.map.arc(arc).map_or(0, |arc| arc.id);
+        let state = self.state();
+        let invoice = state.invoices.get(&payment.hash)?;
+        if invoice.secret != payment.secret || msat < invoice.msat {
+            return None;
+        }
+
+        invoice.state.send_if_modified(|current| {
+            let is_waiting = *current == InvoiceState::Waiting;
+            if is_waiting {
+                *current = InvoiceState::Held { channel, msat };
+            }
+            is_waiting
+        });
+        Some(invoice.state.subscribe())
+    }
+
+    /// Settles or cancels an invoice, unless it has already ended.
+    fn end_invoice(&self, hash: [u8; 32], end: InvoiceState) -> Result<()> {
+        let state = self.state();
+        let invoice = state.invoices.get(&hash).ok_or(PayerError::NotHeld)?;
+        let has_ended =
+            matches!(&*invoice.state.borrow(), InvoiceState::Settled | InvoiceState::Cancelled);
+        if !has_ended {
+            invoice.state.send_replace(end);
+        }
+        Ok(())
     }
 }
 
 #[async_trait]
 impl Payer for Network {
     async fn info(&self) -> Result<Info> {
-        Ok(Info { key: self.0.me, name: "me".to_owned(), height: HEIGHT })
+        Ok(Info { key: self.shared.me, name: "me".to_owned(), height: HEIGHT })
     }
 
     async fn channels(&self) -> Result<Vec<LocalChannel>> {
-        let world = self.0.world();
-        let ours = self.0.map.entering(self.0.map.me()).iter();
-        let ours = ours.filter_map(|into| Some((into ^ 1, self.0.map.arc(into ^ 1)?)));
+        let state = self.shared.state();
+        let ours = self.shared.map.entering(self.shared.map.me()).iter();
+        let ours = ours.filter_map(|into| Some((into ^ 1, self.shared.map.arc(into ^ 1)?)));
         let channel = |(number, arc): (u32, &Arc)| {
-            let sat = |arc: u32| world.sendable.get(arc as usize).copied().unwrap_or(0) / 1_000;
-            let open = world.open_htlcs(number);
-            let commit_fee_sat = world.activity.htlc_commit_fee_sat * open.len() as u64;
+            let sat = |arc: u32| state.sendable.get(arc as usize).copied().unwrap_or(0) / 1_000;
+            let open = state.open_htlcs(number);
+            let commit_fee_sat = state.activity.htlc_commit_fee_sat * open.len() as u64;
             let current = LocalChannel {
                 id: arc.id,
-                peer: self.0.map.key(arc.to),
+                peer: self.shared.map.key(arc.to),
                 name: String::new(),
                 capacity_sat: arc.capacity_sat,
                 local_sat: (sat(number) + arc.capacity_sat / 100).saturating_sub(commit_fee_sat),
@@ -383,20 +419,20 @@ impl Payer for Network {
                 htlcs: open,
                 splice: None,
             };
-            current.with_splice(world.splice(number, arc.capacity_sat))
+            current.with_splice(state.splice(number, arc.capacity_sat))
         };
-        Ok(ours.map(channel).filter(|channel| !world.unlisted.contains(&channel.peer)).collect())
+        Ok(ours.map(channel).filter(|channel| !state.unlisted.contains(&channel.peer)).collect())
     }
 
     async fn graph(&self) -> Result<PublicGraph> {
-        if self.1 == Gossip::Empty {
+        if self.gossip == Gossip::Empty {
             return Ok(PublicGraph::default());
         }
 
-        let world = self.0.world();
-        let mut edges = self.0.edges.clone();
-        edges.retain(|edge| !edge.ends.iter().any(|end| world.unlisted.contains(end)));
-        Ok(PublicGraph { edges, names: self.0.names.clone().into_iter().collect() })
+        let state = self.shared.state();
+        let mut edges = self.shared.edges.clone();
+        edges.retain(|edge| !edge.ends.iter().any(|end| state.unlisted.contains(end)));
+        Ok(PublicGraph { edges, names: self.shared.names.clone().into_iter().collect() })
     }
 
     async fn ready(&self) -> Result<()> {
@@ -424,7 +460,7 @@ impl Payer for Network {
     }
 
     fn htlc_commit_fee_sat(&self, _: ChannelId) -> u64 {
-        self.0.world().activity.htlc_commit_fee_sat
+        self.shared.state().activity.htlc_commit_fee_sat
     }
 
     fn sees_inbound_fees(&self) -> bool {
@@ -435,17 +471,17 @@ impl Payer for Network {
         let HoldRequest { hash: PaymentHash(hash), amount_msat: msat, .. } = *request;
         let secret: [u8; 32] = Sha256::digest(hash).into();
         let invoice = Invoice { secret, msat, state: watch::Sender::new(InvoiceState::Waiting) };
-        let used = self.0.world().invoices.insert(hash, invoice).is_some();
-        if used { Err(PayerError::DuplicateHash) } else { Ok(PaymentSecret::new(secret)) }
+        let is_duplicate = self.shared.state().invoices.insert(hash, invoice).is_some();
+        if is_duplicate { Err(PayerError::DuplicateHash) } else { Ok(PaymentSecret::new(secret)) }
     }
 
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
-        let network = Shared::clone(&self.0);
+        let network = self.shared.clone();
         let payment = payment.clone();
         let task = tokio::spawn(async move {
             network.record_sent(&payment);
             let result = network.pay(&payment).await;
-            if let Some(htlc) = network.world().sent_htlc(payment.hash) {
+            if let Some(htlc) = network.state().sent_htlc(payment.hash) {
                 htlc.is_pending = false;
             }
             result
@@ -454,8 +490,12 @@ impl Payer for Network {
     }
 
     async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
-        let found =
-            self.0.world().invoices.get(&hash).map(|one| (one.secret, one.state.subscribe()));
+        let found = self
+            .shared
+            .state()
+            .invoices
+            .get(&hash)
+            .map(|invoice| (invoice.secret, invoice.state.subscribe()));
         let (secret, mut state) = found.ok_or(PayerError::NotHeld)?;
         let held = state.wait_for(|state| *state != InvoiceState::Waiting).await;
         let held = held.map_err(|_| PayerError::NotHeld)?.clone();
@@ -469,43 +509,29 @@ impl Payer for Network {
 
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
         let channels = self.channels().await?;
-        if let Some(htlc) = self.0.world().sent_htlc(preimage.hash()) {
+        if let Some(htlc) = self.shared.state().sent_htlc(preimage.hash()) {
             htlc.channels_at_settlement = Some(channels);
         }
 
-        self.0.end(preimage.hash(), InvoiceState::Settled)
+        self.shared.end_invoice(preimage.hash(), InvoiceState::Settled)
     }
 
     async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
-        self.0.end(hash, InvoiceState::Cancelled)
+        self.shared.end_invoice(hash, InvoiceState::Cancelled)
     }
 
     async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
-        let world = self.0.world();
-        let state = world.invoices.get(&hash).map(|invoice| invoice.state.borrow().clone());
-        Ok(match state {
+        let state = self.shared.state();
+        let invoice_state = state.invoices.get(&hash).map(|invoice| invoice.state.borrow().clone());
+        Ok(match invoice_state {
             Some(InvoiceState::Settled) => PaymentStatus::Paid,
             Some(InvoiceState::Waiting | InvoiceState::Held { .. }) => PaymentStatus::Open,
-            _ if world.forwarding.contains(&hash) => PaymentStatus::Open,
+            _ if state.forwarding.contains(&hash) => PaymentStatus::Open,
             Some(InvoiceState::Cancelled) | None => PaymentStatus::Over,
         })
     }
 
     async fn delete_failed(&self, _: PaymentHash) -> Result<()> {
-        Ok(())
-    }
-}
-
-impl Inner {
-    fn end(&self, hash: [u8; 32], end: InvoiceState) -> Result<()> {
-        let world = self.world();
-        let invoice = world.invoices.get(&hash);
-        let invoice = invoice.ok_or(PayerError::NotHeld)?;
-        let ended =
-            matches!(&*invoice.state.borrow(), InvoiceState::Settled | InvoiceState::Cancelled);
-        if !ended {
-            invoice.state.send_replace(end);
-        }
         Ok(())
     }
 }

@@ -252,22 +252,22 @@ impl<'a> Sender<'a> {
     /// Sends one HTLC over the route `ways`, and records each hop's result in mission control.
     /// Without `settle` it is a probe, which moves nothing.
     pub fn send(&mut self, ways: &[u32], sat: u64, settle: bool) -> Sent {
-        let inner = &self.network.0;
-        let Some(hops) = inner.map.price(ways, sat.saturating_mul(1_000), 0, false) else {
+        let shared = &self.network.shared;
+        let Some(hops) = shared.map.price(ways, sat.saturating_mul(1_000), 0, false) else {
             return Sent::Unfit;
         };
 
         let mut locked = Vec::new();
         for (way, hop) in ways.iter().zip(hops) {
-            let taken = inner.lock(*way, hop.amount_msat);
+            let taken = shared.lock(*way, hop.amount_msat);
             self.record_result(*way, hop.amount_msat, taken.is_ok());
             let Ok(taken) = taken else { break };
             locked.push((taken, hop.amount_msat));
         }
 
         let arrived = locked.len() == ways.len();
-        inner.world().attempts += usize::from(!locked.is_empty());
-        inner.release(&locked, arrived && settle);
+        shared.state().attempts += usize::from(!locked.is_empty());
+        shared.release(&locked, arrived && settle);
         match locked.len() {
             0 => Sent::Unfit,
             _ if arrived => Sent::Arrived,

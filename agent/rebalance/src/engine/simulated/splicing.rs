@@ -1,6 +1,6 @@
 //! Pending splices of our channels in the simulated network.
 
-use super::{Inner, Network, World};
+use super::{Network, NetworkState, SharedNetwork};
 use crate::engine::node::Payment;
 use debal_lightning::cln::payments::splice::{PendingFunding, SpliceEffect};
 
@@ -16,23 +16,25 @@ pub struct Splice {
 impl Network {
     /// Begins a splice of our channel, unless a side lacks the balance for it.
     pub fn begin_splice(&self, channel: u64, splice: Splice) -> bool {
-        let Some(outgoing) = self.0.map.leaving(channel, self.0.map.me()) else { return false };
-        let mut world = self.0.world();
+        let Some(outgoing) = self.shared.map.leaving(channel, self.shared.map.me()) else {
+            return false;
+        };
+        let mut state = self.shared.state();
         let changes = [(outgoing, splice.local_sat), (outgoing ^ 1, splice.remote_sat)];
 
         let has_balance = |(arc, sat): &(u32, i64)| {
-            let spendable_msat = world.sendable.get(*arc as usize).copied().unwrap_or(0);
+            let spendable_msat = state.sendable.get(*arc as usize).copied().unwrap_or(0);
             spendable_msat.checked_add_signed(sat.saturating_mul(1_000)).is_some()
         };
         let is_possible = changes.iter().all(has_balance);
         if is_possible {
-            world.activity.spliced_sat.extend(changes);
+            state.activity.spliced_sat.extend(changes);
         }
         is_possible
     }
 }
 
-impl World {
+impl NetworkState {
     /// The balance of a channel direction that its current and its pending funding both have.
     pub(super) fn lowest_msat(&self, arc: u32) -> u64 {
         let spliced_sat = self.activity.spliced_sat.get(&arc).map_or(0, |sat| (*sat).min(0));
@@ -52,18 +54,18 @@ impl World {
     }
 }
 
-impl Inner {
+impl SharedNetwork {
     /// Whether a payment's first or last HTLC fits the current funding, but not a pending one.
     pub(super) fn exceeds_splice(&self, payment: &Payment) -> bool {
-        let world = self.world();
+        let state = self.state();
         let ends = [(payment.hops.first(), 0), (payment.hops.last(), 1)];
 
         ends.into_iter().any(|(hop, direction)| {
             let Some(hop) = hop else { return false };
             let Some(outgoing) = self.map.leaving(hop.id, self.map.me()) else { return false };
             let arc = outgoing ^ direction;
-            let current_msat = world.sendable.get(arc as usize).copied().unwrap_or(0);
-            hop.amount_msat > world.lowest_msat(arc) && hop.amount_msat <= current_msat
+            let current_msat = state.sendable.get(arc as usize).copied().unwrap_or(0);
+            hop.amount_msat > state.lowest_msat(arc) && hop.amount_msat <= current_msat
         })
     }
 }

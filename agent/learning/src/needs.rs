@@ -271,7 +271,8 @@ mod tests {
         outgoing.iter().for_each(|sat| flow.add_outgoing(*sat, false));
         incoming.iter().for_each(|sat| flow.add_incoming(*sat));
         let mut recent = Flow::default();
-        (recent.out_sat, recent.in_sat) = (flow.out_sat * 2.0 / 7.0, flow.in_sat * 2.0 / 7.0);
+        recent.out_sat = flow.out_sat * 2.0 / 7.0;
+        recent.in_sat = flow.in_sat * 2.0 / 7.0;
         Observation {
             capacity_sat: 3_000_000,
             local_sat: 40_000,

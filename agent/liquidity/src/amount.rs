@@ -6,7 +6,7 @@ pub(crate) const WHOLE_PPM: u64 = 1_000_000;
 /// `amount * numerator / denominator`, rounded down; `u64::MAX` on overflow or division by zero.
 pub(crate) fn scale(amount: u64, numerator: u64, denominator: u64) -> u64 {
     let quotient = (u128::from(amount) * u128::from(numerator)).checked_div(denominator.into());
-    quotient.and_then(|it| u64::try_from(it).ok()).unwrap_or(u64::MAX)
+    quotient.and_then(|quotient| u64::try_from(quotient).ok()).unwrap_or(u64::MAX)
 }
 
 /// `ppm` parts per million of `amount`, rounded down.

@@ -192,7 +192,8 @@ impl Spending {
 
     fn sum(&self, now_s: u64, counts: impl Fn(&Entry) -> bool) -> Spent {
         let over = |span_s| {
-            let entries = self.entries.iter().filter(|it| it.within(span_s, now_s) && counts(it));
+            let entries =
+                self.entries.iter().filter(|entry| entry.within(span_s, now_s) && counts(entry));
             entries.map(|entry| entry.msat).fold(0, u64::saturating_add)
         };
         Spent::new(over(HOUR_S), over(DAY_S))
@@ -270,7 +271,9 @@ impl Spending {
 
     /// Corrects the cost of an entry.
     pub fn set_cost(&mut self, id: u64, msat: u64) {
-        self.entries.iter_mut().filter(|it| it.id == id).for_each(|it| it.msat = msat);
+        for entry in self.entries.iter_mut().filter(|entry| entry.id == id) {
+            entry.msat = msat;
+        }
         self.entries.retain(|entry| entry.msat > 0 || entry.open.is_some());
     }
 }
@@ -285,9 +288,12 @@ impl Spending {
     /// The reservation that serves a channel's need. A manual rebalance may serve any channel.
     #[must_use]
     pub fn serving(&self, channel: u64, now_s: u64) -> Option<Reservation> {
-        let current =
-            self.reservations().filter(|it| it.at_s.saturating_add(PROPOSAL_TTL_S) > now_s);
-        current.into_iter().find(|it| it.channel == channel || it.method == Method::Manual)
+        let current = self
+            .reservations()
+            .filter(|reservation| reservation.at_s.saturating_add(PROPOSAL_TTL_S) > now_s);
+        current.into_iter().find(|reservation| {
+            reservation.channel == channel || reservation.method == Method::Manual
+        })
     }
 
     /// Reserves the cost of a proposal. This consumes its approval, regardless of the outcome.
@@ -302,7 +308,8 @@ impl Spending {
         now_s: u64,
     ) -> Result<Reservation, Reason> {
         let Proposal { need, quote, .. } = proposal;
-        let approved = self.approved().any(|it| it.id == proposal.id && it.expires_s() > now_s);
+        let approved =
+            self.approved().any(|known| known.id == proposal.id && known.expires_s() > now_s);
         match policy.mode {
             Mode::Act => {}
             Mode::Suggest if approved => {}
@@ -343,7 +350,9 @@ impl Spending {
         limits: &Budget,
         now_s: u64,
     ) -> Result<Reservation, Reason> {
-        let paying = |it: &Reservation| matches!(it.method, Method::Circular | Method::Manual);
+        let paying = |reservation: &Reservation| {
+            matches!(reservation.method, Method::Circular | Method::Manual)
+        };
         if let Some(other) = self.reservations().find(paying) {
             return Err(Reason::InProgress(other.method));
         }
@@ -435,7 +444,7 @@ impl Spending {
     pub fn note_attempt(&mut self, method: Method, pair: (u64, u64), moved: bool, now_s: u64) {
         if moved {
             // They describe a balance that the channel no longer has.
-            self.proposals.retain(|it| it.approved || it.need.channel != pair.1);
+            self.proposals.retain(|proposal| proposal.approved || proposal.need.channel != pair.1);
         }
         // Cycles back off by themselves, and have no reverse direction to block.
         if method == Method::Circular {

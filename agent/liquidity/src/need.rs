@@ -202,7 +202,7 @@ impl Policy {
         let band_sat = own_target.map_or(band_sat, |target_sat| band_sat.min(target_sat / 2));
         if amount_sat < band_sat.max(self.min_payment_sat()).max(1) {
             let spare_sat =
-                Some(self.spare_sat(channel)).filter(|it| *it >= self.min_payment_sat());
+                Some(self.spare_sat(channel)).filter(|sat| *sat >= self.min_payment_sat());
             return Err(Reason::Balanced { local_percent: channel.local_percent(), spare_sat });
         }
         let enforced = own_target.is_some() || self.enforce_target;

@@ -110,7 +110,10 @@ fn deficits_follow_settings_and_count_pending_htlcs() {
     let mut policy = policy(Mode::Act);
     let mut channel = ChannelState::new(7, PEER, 20_000_000, 100_000);
     let deficit = |policy: &Policy, channel: &ChannelState| {
-        policy.deficit(channel).map(|it| (it.amount_sat, it.origin)).map_err(|it| it.code())
+        policy
+            .deficit(channel)
+            .map(|deficit| (deficit.amount_sat, deficit.origin))
+            .map_err(|reason| reason.code())
     };
     assert_eq!(deficit(&policy, &channel), Ok((9_900_000, Origin::Demand)));
     let own = ChannelSettings { target_sat: Some(600_000), ..ChannelSettings::default() };
@@ -169,7 +172,8 @@ fn every_paid_method_needs_its_approval_once() {
 fn a_proposal_is_replaced_when_the_need_has_shrunk_or_grown() {
     let policy = policy(Mode::Suggest);
     let mut book = Spending::default();
-    let ids = |book: &Spending| book.waiting().map(|it| it.id.clone()).collect::<Vec<_>>();
+    let ids =
+        |book: &Spending| book.waiting().map(|proposal| proposal.id.clone()).collect::<Vec<_>>();
     book.propose(&[proposal(circular(500_000, 81))], &policy, NOW);
     book.propose(&[proposal(circular(450_000, 81))], &policy, NOW);
     assert_eq!(ids(&book), ["r1"]);
@@ -204,7 +208,8 @@ let mut manual = Vec::new();
             now_s += wait_s;
             let quote = if kind == 0 { paid_cycle(cost_sat) } else { circular(500_000, cost_sat) };
             let mut new = proposal(quote);
-            (new.need.channel, new.need.peer) = (index, format!("{}", index % 4));
+            new.need.channel = index;
+            new.need.peer = format!("{}", index % 4);
             let _ = match kind {
                 2 => book.reserve_manual(cost_sat * 1_000, &policy.limits, now_s),
                 _ => book.reserve(&new, &policy, now_s),
@@ -221,7 +226,7 @@ let mut manual = Vec::new();
                 paid.push((now_s, held.method, held.max_cost_msat));
             }
             let sum = |span_s: u64| -> u64 {
-                paid.iter().filter(|it| it.0 + span_s > now_s).map(|it| it.2).sum()
+                paid.iter().filter(|payment| payment.0 + span_s > now_s).map(|payment| payment.2).sum()
             };
             let limits = policy.limits;
             prop_assert!(sum(3_600) <= limits.routing_hour_msat);

@@ -98,8 +98,10 @@ impl Spending {
 
     /// Approves or declines a proposal; `None` if no pending one has that id.
     pub fn decide(&mut self, id: &str, approve: bool, now_s: u64) -> Option<Proposal> {
-        let waits = |it: &&mut Proposal| it.id == id && !it.approved && it.expires_s() > now_s;
-        let proposal = self.proposals.iter_mut().find(waits)?;
+        let is_waiting = |proposal: &&mut Proposal| {
+            proposal.id == id && !proposal.approved && proposal.expires_s() > now_s
+        };
+        let proposal = self.proposals.iter_mut().find(is_waiting)?;
         proposal.approved = approve;
         let proposal = proposal.clone();
         if !approve {
@@ -119,18 +121,20 @@ impl Spending {
         state: FeeChangeState,
         now_s: u64,
     ) -> impl Iterator<Item = &FeeChange> {
-        self.fee_changes.iter().filter(move |it| it.state == state && now_s < it.until_s)
+        self.fee_changes
+            .iter()
+            .filter(move |change| change.state == state && now_s < change.until_s)
     }
 
     /// Removes the fee changes that have expired, and those that `stands` rejects.
     pub fn retain_fee_changes(&mut self, now_s: u64, stands: impl Fn(&FeeChange) -> bool) {
-        self.fee_changes.retain(|it| now_s < it.until_s && stands(it));
+        self.fee_changes.retain(|change| now_s < change.until_s && stands(change));
     }
 
     /// Whether the queue has a fee change for a channel, decided or not.
     #[must_use]
     pub fn has_fee_change(&self, channel: u64) -> bool {
-        self.fee_changes.iter().any(|it| it.channel == channel)
+        self.fee_changes.iter().any(|change| change.channel == channel)
     }
 
     /// Queues a fee change in place of its channel's earlier one, and returns its id.
@@ -146,7 +150,7 @@ impl Spending {
 
     /// Approves or declines a fee change; `None` if no pending one has that id.
     pub fn decide_fee_change(&mut self, id: &str, approve: bool, now_s: u64) -> Option<&FeeChange> {
-        let change = self.fee_changes.iter_mut().find(|it| it.id == id)?;
+        let change = self.fee_changes.iter_mut().find(|change| change.id == id)?;
         if change.state != FeeChangeState::Waiting || change.until_s <= now_s {
             return None;
         }
@@ -155,7 +159,8 @@ impl Spending {
         } else {
             (FeeChangeState::Declined, DAY_S)
         };
-        (change.state, change.until_s) = (state, now_s.saturating_add(span_s));
+        change.state = state;
+        change.until_s = now_s.saturating_add(span_s);
         Some(change)
     }
 
@@ -163,7 +168,8 @@ impl Spending {
     /// Importing it again changes nothing.
     pub fn import_fee_changes(&mut self, changes: Vec<FeeChange>, made: u64) {
         if made > self.fee_changes_made {
-            (self.fee_changes, self.fee_changes_made) = (changes, made);
+            self.fee_changes = changes;
+            self.fee_changes_made = made;
         }
     }
 }

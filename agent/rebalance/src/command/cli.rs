@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn how_far_and_at_what_fee_must_be_said_once() {
+    fn the_goal_and_the_fee_limit_are_each_required_once() {
         assert_eq!(ask(&parse("--max-ppm 300").unwrap()).unwrap_err().code, 2);
         for line in ["--to-half", "--to-half --until 0.5 --max-ppm 1", "--to-half --max-ppm x"] {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");

@@ -388,14 +388,14 @@ impl Payer for LndPayer {
             }
             // We sent one HTLC. If the invoice holds more or none, report an HTLC of zero on
             // channel 0, so that the caller rejects it.
-            let one = match invoice.htlcs.as_slice() {
-                [one] => *one,
+            let htlc = match invoice.htlcs.as_slice() {
+                [htlc] => *htlc,
                 _ => HeldHtlc { channel: 0, amount_msat: 0, expiry: 0 },
             };
-            let channel = self.ids().get(&one.channel).map_or(one.channel, |ids| ids.public);
+            let channel = self.ids().get(&htlc.channel).map_or(htlc.channel, |ids| ids.public);
             let secret = *invoice.payment_address.expose();
-            let expiry = one.expiry;
-            return Ok(Arrival { hash, secret, channel, msat: one.amount_msat, expiry });
+            let expiry = htlc.expiry;
+            return Ok(Arrival { hash, secret, channel, msat: htlc.amount_msat, expiry });
         }
         Err(PayerError::NotHeld)
     }

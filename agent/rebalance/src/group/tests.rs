@@ -59,16 +59,20 @@ impl World {
             let spare = local.saturating_sub(half);
             let receive = [Tier::new(lack, bid, true), Tier::new((half - spare) / 2, 0, false)];
             let send = [Tier::new(spare, 0, true), Tier::new((half - lack) / 2, ask, false)];
-            (channel.receive, channel.send) =
-                (receive.into_iter().collect(), send.into_iter().collect());
+            channel.receive = receive.into_iter().collect();
+            channel.send = send.into_iter().collect();
             Some(channel)
         });
         let mut credit = Credit::default();
-        (credit.total_sat, credit.per_member_sat) = (10_000, 2_000);
+        credit.total_sat = 10_000;
+        credit.per_member_sat = 2_000;
         let mut summary = Summary::default();
-        (summary.epoch, summary.channels) = (epoch, Bounded::first_of(channels));
-        (summary.min_amount_sat, summary.max_amount_sat) = (50_000, 10_000_000);
-        (summary.budget_sat, summary.credit) = (1_000, Some(credit));
+        summary.epoch = epoch;
+        summary.channels = Bounded::first_of(channels);
+        summary.min_amount_sat = 50_000;
+        summary.max_amount_sat = 10_000_000;
+        summary.budget_sat = 1_000;
+        summary.credit = Some(credit);
         summary.with_tag(AmountTag::draw(u64::from(node) * 389 + epoch))
     }
 
@@ -307,7 +311,9 @@ fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
     let failed = |failure| after(Outcome::RolledBack { hop: 3, failure }).remove(0);
     assert!(!channels(&failed(HopFailure::Offline)).contains(&1));
     let mut policy = FeePolicy::default();
-    (policy.ppm, policy.cltv_delta, policy.max_msat) = (30, 100, 1_000_000_000);
+    policy.ppm = 30;
+    policy.cltv_delta = 100;
+    policy.max_msat = 1_000_000_000;
     let repriced = failed(HopFailure::Policy(Some(policy)));
     let [into, out] = [2, 3].map(|hop| repriced.hops[hop]);
     assert_eq!(into.amount_msat - out.amount_msat, out.amount_msat * 30 / 1_000_000);
@@ -497,7 +503,7 @@ fn no_observation_names_a_private_channel_of_other_members() {
 }
 
 #[test]
-fn findings_pass_from_one_members_lone_path_to_anothers() {
+fn one_members_payment_results_reach_anothers_own_payments() {
     let world = apart(1);
     let state = tempfile::tempdir().unwrap();
     let place = |node: u8| moves::place(state.path(), &NodeKey([node; 33]));

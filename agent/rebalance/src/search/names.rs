@@ -131,7 +131,7 @@ impl Names {
         Ok(match self.resolve(word, &peers, &ids)? {
             Named::Channel(id) => vec![id],
             Named::Node(key) => {
-                own.iter().filter(|one| one.peer == key).map(|one| one.id).collect()
+                own.iter().filter(|channel| channel.peer == key).map(|channel| channel.id).collect()
             }
         })
     }
@@ -194,7 +194,7 @@ impl Names {
         }
         let listed = |keys: &[&NodeKey]| keys.iter().map(|key| self.of(key)).collect::<Vec<_>>();
         let (miss, message) = match found.as_slice() {
-            [one] => return Ok(**one),
+            [only] => return Ok(**only),
             [] => {
                 let near = matching(&|key| name(key).is_some_and(|name| name.contains(lower)));
                 let hint = if near.is_empty() {

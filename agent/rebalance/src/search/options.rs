@@ -77,7 +77,8 @@ impl Options {
 
     /// The highest local balance that a target channel may reach, if one is configured.
     pub(crate) fn ceiling(&self, capacity_sat: u64) -> Option<u64> {
-        let by_share = self.ceiling_percent.map(|it| (capacity_sat / 100).saturating_mul(it));
+        let by_share =
+            self.ceiling_percent.map(|percent| (capacity_sat / 100).saturating_mul(percent));
         // Reserve and commitment fee are not usable inbound liquidity.
         let usable_sat = capacity_sat - capacity_sat / 50;
         let by_inbound = self.min_inbound_sat.map(|sat| usable_sat.saturating_sub(sat));
@@ -86,7 +87,8 @@ impl Options {
 
     /// The local balance that a source channel must keep, if one is configured.
     pub(crate) fn floor(&self, capacity_sat: u64) -> Option<u64> {
-        let by_share = self.floor_percent.map(|it| capacity_sat.div_ceil(100).saturating_mul(it));
+        let by_share =
+            self.floor_percent.map(|percent| capacity_sat.div_ceil(100).saturating_mul(percent));
         by_share.max(self.floor_sat)
     }
 

@@ -251,7 +251,8 @@ impl<'a> Tableau<'a> {
                 *amount = basic.amount;
             }
         }
-        let reduced_cost = |column: &Option<usize>| column.map_or(0.0, |it| -at(&self.gains, it));
+        let reduced_cost =
+            |column: &Option<usize>| column.map_or(0.0, |index| -at(&self.gains, index));
         let reduced_costs =
             self.columns.iter().map(|column| reduced_cost(column).max(0.0)).collect();
         Allocation { value: self.value, amounts, reduced_costs }

@@ -286,7 +286,9 @@ impl<'a> Candidates<'a> {
         }
         prospects.sort_by(|a, b| b.rough_gain.total_cmp(&a.rough_gain));
 
-        let sized = prospects.into_iter().filter_map(|it| Some((it.route, self.size_payment(it)?)));
+        let sized = prospects
+            .into_iter()
+            .filter_map(|prospect| Some((prospect.route, self.size_payment(prospect)?)));
         let mut shortlist: Vec<(usize, FirstAmount)> = sized.take(SHORTLIST).collect();
         shortlist.sort_by(|a, b| b.1.gain.total_cmp(&a.1.gain));
         shortlist

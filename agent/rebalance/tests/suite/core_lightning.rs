@@ -56,7 +56,8 @@ impl Lab {
 
     /// Our balance in each channel, in sat.
     pub(crate) fn balances(&self) -> Vec<u64> {
-        self.fake.with(|node| node.channels.iter().map(|one| one.to_us_msat / 1_000).collect())
+        self.fake
+            .with(|node| node.channels.iter().map(|channel| channel.to_us_msat / 1_000).collect())
     }
 
     pub(crate) async fn half(&self, terms: &Terms) -> Result<Report, String> {
@@ -74,7 +75,7 @@ impl Lab {
 }
 
 #[tokio::test]
-async fn a_payment_goes_around_over_explicit_channels_and_is_taken() {
+async fn a_circular_payment_uses_explicit_channels_and_settles() {
     let lab = Lab::start(true);
     let state = tempfile::tempdir().unwrap();
     let terms = Terms { state: Some(state.path().to_owned()), ..Terms::default() };
@@ -85,7 +86,7 @@ async fn a_payment_goes_around_over_explicit_channels_and_is_taken() {
 }
 
 #[tokio::test]
-async fn what_comes_back_changed_is_never_taken() {
+async fn an_altered_htlc_is_never_settled() {
     let changes: [fn(&mut Value); 5] = [
         |params| params["htlc"]["payment_hash"] = "11".repeat(32).into(),
         |params| params["onion"]["payment_secret"] = "22".repeat(32).into(),
@@ -104,13 +105,13 @@ async fn what_comes_back_changed_is_never_taken() {
 }
 
 #[tokio::test]
-async fn a_thin_channel_on_the_way_teaches_a_smaller_amount() {
+async fn a_failure_at_a_low_balance_leads_to_a_smaller_amount() {
     let lab = Lab::start(true);
     lab.fake.with(|node| node.thin.insert(BETWEEN.to_owned(), 400_000_000));
     let done = lab.half(&Terms::default()).await.unwrap();
     assert_eq!(done.payments[0].outcome, "insufficient liquidity from SHOP to HUB");
     assert!(done.moved_sat > 400_000, "in several payments: {done:?}");
-    let failed = done.payments.iter().filter(|one| one.outcome != "paid").count();
+    let failed = done.payments.iter().filter(|payment| payment.outcome != "paid").count();
     assert_eq!(lab.fake.calls().iter().filter(|call| *call == "delpay").count(), failed);
 }
 

@@ -1,4 +1,4 @@
-//! A plan's worth, worked out by hand.
+//! Compares the expected gain of a planned payment with a figure calculated by hand.
 
 use debal_fees::state::Forward;
 use debal_fees::{NodeState, Options, Rules};
@@ -14,8 +14,8 @@ fn id(index: u64) -> u64 {
     800_000 << 40 | index << 16
 }
 
-/// Two channels of a million sat. `wanted_sat` a day went out of the drained one.
-fn state(wanted_sat: i64) -> NodeState {
+/// A node with two channels of a million sat. The drained one has forwarded `daily_sat` each day.
+fn state(daily_sat: i64) -> NodeState {
     let policy = "{\"base_fee_msat\":0,\"fee_ppm\":500,\"time_lock_delta\":80,\
                    \"min_htlc_msat\":1000,\"max_htlc_msat\":990000000}";
     let limits =
@@ -38,7 +38,7 @@ fn state(wanted_sat: i64) -> NodeState {
         channel(2, 50_000)
     );
     let mut state = NodeState::from_json(&text).unwrap();
-    state.node.forwards = (0..8).map(|day| forward(day, wanted_sat)).collect();
+    state.node.forwards = (0..8).map(|day| forward(day, daily_sat)).collect();
     state
 }
 
@@ -54,10 +54,10 @@ fn forward(day: i64, sat: i64) -> Forward {
 }
 
 #[test]
-fn a_refill_that_sells_pays_and_one_that_nobody_wants_does_not() {
-    let mut none = |name: &str| Err(format!("no file {name}"));
+fn a_rebalance_is_profitable_only_with_demand() {
+    let mut no_files = |name: &str| Err(format!("no file {name}"));
     let text = "[default]\nstrategy = static\nfee_ppm = 500\n";
-    let rules = Rules::compile(text, "rules", &mut none, Options::default()).unwrap();
+    let rules = Rules::compile(text, "rules", &mut no_files, Options::default()).unwrap();
     let payment = Payment {
         sat: 400_000,
         fee_msat: 40_000,
@@ -68,25 +68,31 @@ fn a_refill_that_sells_pays_and_one_that_nobody_wants_does_not() {
         at_ms: 0,
     };
     let plan = Report { payments: vec![payment], ..Report::default() };
+
     // Eight days at 50,000 sat: all 400,000 sat are sold at 500 ppm.
-    let found = suggest(&plan, &rules, &state(50_000), 8);
-    assert_eq!((found[0].gain_msat, found[0].pays), (175_000, true), "{found:?}");
-    let ask = found[0].ask();
+    let suggestions = suggest(&plan, &rules, &state(50_000), 8);
+    assert_eq!((suggestions[0].gain_msat, suggestions[0].pays), (175_000, true), "{suggestions:?}");
+    let request = suggestions[0].ask();
     assert_eq!(
-        (ask.aim, ask.max_ppm, ask.to),
+        (request.aim, request.max_ppm, request.to),
         (Aim::Amount(400_000), 101, vec![DRAINED.to_owned()])
     );
+
     let idle = suggest(&plan, &rules, &state(0), 8);
     assert_eq!((idle[0].gain_msat, idle[0].pays), (0, false), "{idle:?}");
 }
 
-/// The type of this field had no public name in `1dc3b08`, so the API check does not see into it.
-/// This only has to compile.
+/// Checks at compile time that the fields of `Args::access` stay public. The API check cannot see
+/// them, because their type had no public name in its baseline, `1dc3b08`.
 const _: fn(&mut debal_rebalance::cli::Args) -> String = |args| {
     let access = &mut args.access;
     let path = || Some(std::path::PathBuf::new());
-    (access.lnddir, access.cert_path) = (path(), path());
-    (access.macaroon_path, access.cln_rpc) = (path(), path());
-    (access.grpc, access.rest, access.network) = (Some(String::new()), None, String::new());
+    access.lnddir = path();
+    access.cert_path = path();
+    access.macaroon_path = path();
+    access.cln_rpc = path();
+    access.grpc = Some(String::new());
+    access.rest = None;
+    access.network = String::new();
     access.words()
 };

@@ -124,7 +124,9 @@ impl Group {
     ) -> Result<Invitation, GroupError> {
         let invitation = self.invite(secret, INVITATION_MS, addresses, now)?;
         let issued = &self.invitations;
-        self.list.invited.retain(|known, _| issued.iter().any(|one| one.secret == *known));
+        self.list
+            .invited
+            .retain(|known, _| issued.iter().any(|invitation| invitation.secret == *known));
         self.list.invited.insert(checksum(&secret), node);
         Ok(invitation)
     }

@@ -81,12 +81,19 @@ mod tests {
 
     #[test]
     fn quantiles_invert_probabilities_and_the_other_end_holds_the_rest() {
-        let one = Distribution::from_cdf(f64::sqrt);
+        let distribution = Distribution::from_cdf(f64::sqrt);
         for step in 0..=100 {
             let share = f64::from(step) / 100.0;
-            assert!((one.quantile(one.below(share)) - share).abs() < 1e-9, "{share}");
-            assert!((one.mirrored().below(1.0 - share) + one.below(share) - 1.0).abs() < 1e-9);
-            assert!((one.below(share) - share.sqrt()).abs() < 0.02, "{share}");
+            assert!(
+                (distribution.quantile(distribution.below(share)) - share).abs() < 1e-9,
+                "{share}"
+            );
+            assert!(
+                (distribution.mirrored().below(1.0 - share) + distribution.below(share) - 1.0)
+                    .abs()
+                    < 1e-9
+            );
+            assert!((distribution.below(share) - share.sqrt()).abs() < 0.02, "{share}");
         }
         let broken = Distribution::from_weights([f32::NAN; BINS]);
         assert!((broken.below(0.5) - 0.5).abs() < 1e-3);

@@ -102,7 +102,7 @@ mod tests {
         let model = BalanceModel::shipped().unwrap();
         let below_half = |low, high| {
             let known: Vec<KnownBounds> =
-                (0..40).map(|it| KnownBounds::new(it * 5, low, high)).collect();
+                (0..40).map(|index| KnownBounds::new(index * 5, low, high)).collect();
             model.predict(&topology(), &known)[399].below(0.5)
         };
         let empty = below_half(0.0, 0.05);

@@ -129,7 +129,8 @@ fn igniter(ring: &mut RingFile, text: &str) -> Result<PastedList, Failure> {
                     if name == "pub_keys" {
                         members = PastedList::default();
                     }
-                    (inside, statement) = (true, value.trim_start_matches('('));
+                    inside = true;
+                    statement = value.trim_start_matches('(');
                 }
                 Some((name, value)) => setting(ring, line, name, value)?,
                 None => {}
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_a_member_is_refused_with_its_line() {
+    fn an_invalid_member_is_refused_with_its_line() {
         let said = |text: &str| read(text).unwrap_err().message;
         let short = &hex("02")[1..];
         assert!(said(&format!("ada\n{short}")).contains("line 2: this key has 65 digits"));

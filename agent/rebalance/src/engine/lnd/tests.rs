@@ -95,8 +95,10 @@ async fn private_and_zero_conf_channels_are_entered_by_the_alias_of_the_peer() {
         let listed_id = if zero_conf.is_some() { alias } else { chan_id(1) };
         fake.with(|node| {
             let channel = &mut node.channel(chan_id(1)).channel;
-            (channel.chan_id, channel.private) = (listed_id, private);
-            (channel.alias_scids, channel.peer_scid_alias) = (vec![alias], alias + 9);
+            channel.chan_id = listed_id;
+            channel.private = private;
+            channel.alias_scids = vec![alias];
+            channel.peer_scid_alias = alias + 9;
             channel.zero_conf = zero_conf.is_some();
             channel.zero_conf_confirmed_scid = zero_conf.unwrap_or(0);
         });

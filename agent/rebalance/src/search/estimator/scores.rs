@@ -107,7 +107,8 @@ impl Record {
         let kept = if confirmed { 1.0 } else { 0.8 };
         let stored = |count: f64| (count * UNIT as f64) as u64;
         self.right = stored(right * kept + f64::from(confirmed));
-        (self.wrong, self.at_s) = (stored(wrong + f64::from(!confirmed)), now_s);
+        self.wrong = stored(wrong + f64::from(!confirmed));
+        self.at_s = now_s;
     }
 
     pub(super) fn is_forgotten(&self, now_s: u64) -> bool {

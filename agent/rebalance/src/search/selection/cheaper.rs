@@ -49,14 +49,14 @@ impl Candidates<'_> {
             .filter_map(|route| self.attempt_instead(route, chosen, choice.sat, costs))
             .filter(|attempt| attempt.saving > min_saving)
             .collect();
-        attempts.sort_by(|one, other| other.saving.total_cmp(&one.saving));
+        attempts.sort_by(|a, b| b.saving.total_cmp(&a.saving));
         attempts.truncate(FINALISTS);
 
         for attempt in &mut attempts {
             attempt.saving -= LOSS_WEIGHT * self.expected_loss(attempt, solver, allocations);
         }
         attempts.retain(|attempt| attempt.saving > min_saving);
-        let best = attempts.iter().max_by(|one, other| one.saving.total_cmp(&other.saving))?;
+        let best = attempts.iter().max_by(|a, b| a.saving.total_cmp(&b.saving))?;
 
         Some(Choice {
             ways: self.routes.get(best.route)?.ways.clone(),
@@ -92,7 +92,7 @@ impl Candidates<'_> {
             (sat >= range.min_sat && !strands_remainder).then_some(attempt)
         };
         let attempts = self.liquidity_quantiles(route).into_iter().enumerate().filter_map(attempt);
-        attempts.max_by(|one, other| one.saving.total_cmp(&other.saving))
+        attempts.max_by(|a, b| a.saving.total_cmp(&b.saving))
     }
 
     fn expected_loss(

@@ -1,6 +1,6 @@
 //! The fee decision of a pass, as the valuation sees it.
 
-use super::{Mode, NOW, Past, StateSource, World, keeper, terms, why};
+use super::{ForwardHistory, Mode, NOW, StateSource, World, keeper, terms, why};
 use async_trait::async_trait;
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::RefillCosts;
@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 /// A learner that once tried 40 ppm on every channel, and may now choose another rate.
 struct Learner<'a> {
-    past: Past<'a>,
+    history: ForwardHistory<'a>,
     new_ppm: Option<i64>,
 }
 
 #[async_trait(?Send)]
 impl StateSource for Learner<'_> {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
-        let (_, mut state) = self.past.state(now_s).await?;
+        let (_, mut state) = self.history.state(now_s).await?;
         for channel in &mut state.channels {
             channel.fee_trials = vec![FeeTrial {
                 fee_ppm: 40,
@@ -34,7 +34,7 @@ impl StateSource for Learner<'_> {
     }
 
     fn demand(&mut self) -> Option<Arc<NodeDemand>> {
-        self.past.demand()
+        self.history.demand()
     }
 
     fn decide_fees(&mut self, _: &Rules, state: &NodeState, _: &RefillCosts) -> Fees {
@@ -51,8 +51,8 @@ async fn a_channel_is_valued_at_the_learned_rate_that_will_be_in_force() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     for (new_ppm, expected_ppm) in [(None, 1_500), (Some(900), 900)] {
-        let past = Past { world: &world };
-        keeper.plan(&mut Learner { past, new_ppm }, NOW).await.unwrap();
+        let history = ForwardHistory { world: &world };
+        keeper.plan(&mut Learner { history, new_ppm }, NOW).await.unwrap();
         assert_eq!(why(&keeper, &world, "cyd").await["value_ppm"], expected_ppm);
     }
 }

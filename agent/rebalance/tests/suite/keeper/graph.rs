@@ -50,7 +50,7 @@ async fn a_member_with_ten_rebalances_a_day_reads_the_whole_graph_hourly() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     keeper.graph_s = 3_600;
-    let members = vec![world.with("cyd").await.peer];
+    let members = vec![world.channel_with("cyd").await.peer];
     keeper.last.graph.set_group(Some(PlanningGroup { members, epoch_s: 600 }));
     for epoch in 0..144 {
         let now_s = NOW + epoch * 600;
@@ -88,7 +88,7 @@ async fn failures_and_single_reads_correct_the_cached_graph() {
     keeper.graph_s = 3_600;
     pass(&mut keeper, &world, NOW).await;
     let cache = &keeper.last.graph;
-    let known = [world.info().await.unwrap().key, world.with("cyd").await.peer];
+    let known = [world.info().await.unwrap().key, world.channel_with("cyd").await.peer];
     let is_known = |edge: &Edge| edge.ends.iter().any(|end| known.contains(end));
     let edges = async || cache.graph(&world, NOW).await.unwrap().edges;
     let index = edges().await.iter().position(|edge| !is_known(edge)).unwrap();
@@ -127,7 +127,7 @@ async fn a_failed_refresh_is_retried_after_growing_pauses_until_the_graph_is_too
 async fn a_channel_that_the_graph_lacks_does_not_have_it_read_in_every_pass() {
     let world = World::new(&[("cyd", 100_000)]);
     let directory = tempfile::tempdir().unwrap();
-    world.unlisted.store(world.with("cyd").await.id, Ordering::Relaxed);
+    world.unlisted.store(world.channel_with("cyd").await.id, Ordering::Relaxed);
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     keeper.graph_s = 100;
     for (after_s, reads) in [(0, 1), (50, 1), (99, 1), (100, 2)] {
@@ -179,7 +179,7 @@ async fn a_members_lifted_limit_is_noticed_between_passes() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     keeper.graph_s = 3_600;
-    let members = vec![world.with("cyd").await.peer];
+    let members = vec![world.channel_with("cyd").await.peer];
     keeper.last.graph.set_group(Some(PlanningGroup { members, epoch_s: 600 }));
     pass(&mut keeper, &world, NOW).await;
     world.gossip.lock().unwrap().new_max_msat = Some(80_000_000);

@@ -4,7 +4,9 @@
 mod balance;
 
 use super::payback::{LIMIT_MSAT, limit};
-use super::{LiquidityManager, Mode, NOW, NodeDemand, Past, StateSource, World, keeper, terms};
+use super::{
+    ForwardHistory, LiquidityManager, Mode, NOW, NodeDemand, StateSource, World, keeper, terms,
+};
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::payback::Scope;
@@ -18,7 +20,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 struct Member<'a> {
-    past: Past<'a>,
+    history: ForwardHistory<'a>,
     terms: GroupTerms,
     offers: GroupOffers,
     /// The mode that it would have in a group, if it is in none yet.
@@ -30,10 +32,10 @@ struct Member<'a> {
 #[async_trait(?Send)]
 impl StateSource for Member<'_> {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
-        self.past.state(now_s).await
+        self.history.state(now_s).await
     }
     fn demand(&mut self) -> Option<Arc<NodeDemand>> {
-        self.past.demand()
+        self.history.demand()
     }
     async fn group(&mut self) -> Option<GroupTerms> {
         if let Some(queue) = self.reloading.take() {
@@ -51,14 +53,17 @@ impl StateSource for Member<'_> {
 
 impl<'a> Member<'a> {
     async fn new(world: &'a World) -> Self {
-        let mut terms = GroupTerms {
-            public: world.locals().await.into_keys().collect(),
+        let terms = GroupTerms {
+            public: world.local_balances().await.into_keys().collect(),
+            has_partners: true,
+            lend_band_ppm: 200_000,
+            exposure_sat: u64::MAX,
             ..GroupTerms::default()
         };
-        (terms.has_partners, terms.lend_band_ppm, terms.exposure_sat) = (true, 200_000, u64::MAX);
-        let past = Past { world };
+
+        let history = ForwardHistory { world };
         Self {
-            past,
+            history,
             terms,
             offers: GroupOffers::default(),
             prospective_mode: None,
@@ -66,7 +71,7 @@ impl<'a> Member<'a> {
         }
     }
 
-    /// One pass; after an epoch's plans if `planned`.
+    /// Runs a pass. With `planned`, the leader's plans have just left every bid unserved.
     async fn pass(&mut self, keeper: &mut LiquidityManager<'_>, planned: bool) -> Vec<Proposal> {
         self.terms.planned = if planned { self.offers.bidding.clone() } else { BTreeSet::new() };
         keeper.plan(self, NOW).await.unwrap()
@@ -77,12 +82,12 @@ impl<'a> Member<'a> {
     }
 }
 
-fn whole_msat(tiers: &Tiers) -> u64 {
+fn total_price_msat(tiers: &Tiers) -> u64 {
     tiers.price_msat(tiers.total_sat() * 1_000).unwrap()
 }
 
 fn methods(proposals: &[Proposal]) -> BTreeSet<Method> {
-    proposals.iter().map(|it| it.quote.method).collect()
+    proposals.iter().map(|proposal| proposal.quote.method).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,17 +96,18 @@ async fn the_group_goes_first_at_no_more_than_the_cost_alone_and_for_one_epoch()
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::new(&world).await;
-    let cyd = world.with("cyd").await;
+    let cyd = world.channel_with("cyd").await;
     assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
     let bids = member.offer_for(&cyd).unwrap().receive.clone();
 
     let alone = member.pass(&mut keeper, true).await;
     assert_eq!(methods(&alone), [Method::Circular].into());
     let sum = |of: fn(&Proposal) -> u64| alone.iter().map(of).sum::<u64>();
-    let unrouted_sat = alone[0].need.amount_sat - sum(|it| it.quote.amount_sat);
-    // What has no route is bid at the fee limit of 1,000 ppm. Rates are rounded up.
-    let most_msat = sum(|it| it.quote.cost_msat + it.quote.amount_sat / 1_000) + unrouted_sat;
-    assert!((1..=most_msat).contains(&whole_msat(&bids)), "{bids:?} {alone:?}");
+    let unrouted_sat = alone[0].need.amount_sat - sum(|proposal| proposal.quote.amount_sat);
+    // The amount without a route is bid at the fee limit of 1,000 ppm. Rates are rounded up.
+    let most_msat =
+        sum(|proposal| proposal.quote.cost_msat + proposal.quote.amount_sat / 1_000) + unrouted_sat;
+    assert!((1..=most_msat).contains(&total_price_msat(&bids)), "{bids:?} {alone:?}");
 
     assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
     member.terms.has_partners = false;
@@ -114,10 +120,10 @@ async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_obser
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Suggest), directory.path());
     let mut member = Member::new(&world).await;
-    let cyd = world.with("cyd").await;
+    let cyd = world.channel_with("cyd").await;
     member.pass(&mut keeper, false).await;
     let free = &member.offer_for(&cyd).unwrap().receive;
-    assert!(free.total_sat() > 0 && whole_msat(free) == 0, "{free:?}");
+    assert!(free.total_sat() > 0 && total_price_msat(free) == 0, "{free:?}");
 
     let approvals = Arc::clone(&keeper.approvals);
     let policy = keeper.approvals.policy();
@@ -128,18 +134,18 @@ async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_obser
     let price_msat = approved.quote.max_cost_msat;
     member.terms.costs = vec![(cyd.peer, NOW, price_msat / 2)];
     assert_eq!(member.pass(&mut keeper, false).await, []);
-    let bid_msat = whole_msat(&member.offer_for(&cyd).unwrap().receive);
+    let bid_msat = total_price_msat(&member.offer_for(&cyd).unwrap().receive);
     assert!((1..=price_msat - price_msat / 2).contains(&bid_msat), "{bid_msat} of {price_msat}");
 
     // The epoch did not serve it, so the node's own route is proposed instead.
     assert_eq!(methods(&member.pass(&mut keeper, true).await), [Method::Circular].into());
     member.pass(&mut keeper, false).await;
-    assert_eq!(whole_msat(&member.offer_for(&cyd).unwrap().receive), 0);
+    assert_eq!(total_price_msat(&member.offer_for(&cyd).unwrap().receive), 0);
 
     approvals.set_policy(Policy::from(&terms(Mode::Observe)));
     member.pass(&mut keeper, false).await;
     let mut offers = member.offers.peers.values();
-    assert!(offers.all(|it| it.receive.total_sat() + it.send.total_sat() == 0));
+    assert!(offers.all(|offer| offer.receive.total_sat() + offer.send.total_sat() == 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -148,12 +154,13 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::new(&world).await;
-    let cyd = world.with("cyd").await;
+    let cyd = world.channel_with("cyd").await;
     let mut policy = Policy::clone(&keeper.approvals.policy());
     policy.enforce_target = true;
     keeper.approvals.set_policy(policy.clone());
     member.pass(&mut keeper, false).await;
-    let (source, offer) = member.offers.peers.iter().find(|it| it.1.send.total_sat() > 0).unwrap();
+    let (source, offer) =
+        member.offers.peers.iter().find(|(_, offer)| offer.send.total_sat() > 0).unwrap();
     assert_eq!(offer.send.iter().map(|tier| tier.price_ppm).collect::<Vec<_>>(), [0, 1_000]);
 
     let source = *source;
@@ -173,12 +180,12 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
+async fn a_need_beside_an_excluded_parallel_channel_is_left_to_own_payments() {
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::new(&world).await;
-    let peer = world.with("ada").await.peer;
+    let peer = world.channel_with("ada").await.peer;
     let mut parallel = debal_rebalance::engine::Payer::channels(&world).await.unwrap();
     parallel.retain(|channel| channel.peer == peer);
     parallel.sort_by_key(|channel| channel.local_sat);
@@ -205,7 +212,7 @@ async fn a_peer_with_a_private_parallel_channel_is_not_offered() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::new(&world).await;
-    let ada = world.with("ada").await;
+    let ada = world.channel_with("ada").await;
     member.pass(&mut keeper, false).await;
     assert_eq!(member.offer_for(&ada).unwrap().channels.len(), 2);
 
@@ -220,13 +227,13 @@ async fn bids_stay_within_the_payback_limit_and_end_at_it() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::new(&world).await;
-    let cyd = world.with("cyd").await;
+    let cyd = world.channel_with("cyd").await;
     member.pass(&mut keeper, false).await;
-    assert!(whole_msat(&member.offer_for(&cyd).unwrap().receive) > LIMIT_MSAT);
+    assert!(total_price_msat(&member.offer_for(&cyd).unwrap().receive) > LIMIT_MSAT);
 
     limit(&keeper, Scope::All);
     assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
-    assert!((1..=LIMIT_MSAT).contains(&whole_msat(&member.offer_for(&cyd).unwrap().receive)));
+    assert!((1..=LIMIT_MSAT).contains(&total_price_msat(&member.offer_for(&cyd).unwrap().receive)));
 
     // The node's own payment uses the limit up while the bid is still published.
     let published = member.offers.clone();
@@ -237,7 +244,7 @@ async fn bids_stay_within_the_payback_limit_and_end_at_it() {
     });
     assert_eq!(room, [(cyd.peer, LIMIT_MSAT - paid_msat)].into());
     assert_eq!(member.pass(&mut keeper, false).await, []);
-    assert_eq!(whole_msat(&member.offer_for(&cyd).unwrap().receive), 0);
+    assert_eq!(total_price_msat(&member.offer_for(&cyd).unwrap().receive), 0);
     assert_eq!(super::why(&keeper, &world, "cyd").await["reason"], "payback_peer");
 }
 

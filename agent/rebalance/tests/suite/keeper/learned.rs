@@ -5,7 +5,7 @@ use debal_learn::needs::{INPUTS, NeedModel, OUTPUTS};
 use debal_learn::net::Net;
 use debal_rebalance::keeper::Advisor;
 
-/// A model whose outputs are both `output`, whatever it sees.
+/// A model whose outputs are both `output`, for any input.
 fn constant(output: f32) -> NeedModel {
     let mut values = vec![0.0; INPUTS * OUTPUTS];
     values.extend([output; OUTPUTS]);
@@ -30,19 +30,21 @@ async fn a_model_that_only_advises_changes_no_proposal() {
 #[tokio::test(start_paused = true)]
 async fn the_greediest_model_stays_within_targets_settings_and_budgets() {
     let world = World::new(&[("cyd", 200_000), ("eve", 200_000)]);
-    let cyd = world.with("cyd").await;
-    let eve = world.with("eve").await;
+    let cyd = world.channel_with("cyd").await;
+    let eve = world.channel_with("eve").await;
     let directory = tempfile::tempdir().unwrap();
     let terms = Terms { day_msat: 60_000, fee_max_ppm: 700, ..terms(Mode::Act) };
     let (mut keeper, _) = keeper(&world, terms, directory.path());
     keeper.approvals.set_advisor(Advisor::deciding(constant(f32::MAX)));
-    set(&keeper, eve.id, |it| it.never_target = Some(true));
-    let fortune = async || world.locals().await.values().sum::<u64>();
-    let had = fortune().await;
+    set(&keeper, eve.id, |settings| settings.never_target = Some(true));
+    let total_local_sat = async || world.local_balances().await.values().sum::<u64>();
+    let before_sat = total_local_sat().await;
     for now_s in (NOW..).step_by(600).take(4) {
         let found = pass(&mut keeper, &world, now_s).await;
         assert!(
-            found.iter().all(|it| it.need.channel == cyd.id && it.quote.max_ppm() <= 700),
+            found
+                .iter()
+                .all(|proposal| proposal.need.channel == cyd.id && proposal.quote.max_ppm() <= 700),
             "{found:?}"
         );
         if let Some(best) = found.first() {
@@ -52,5 +54,5 @@ async fn the_greediest_model_stays_within_targets_settings_and_budgets() {
         assert!(asked["amount_msat"].as_u64().unwrap() <= cyd.capacity_sat * 500, "{asked}");
         assert!(asked["value_ppm"].as_u64().unwrap() <= world.fee_ppm, "{asked}");
     }
-    assert!((1..=60).contains(&(had - fortune().await)));
+    assert!((1..=60).contains(&(before_sat - total_local_sat().await)));
 }

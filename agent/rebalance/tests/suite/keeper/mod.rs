@@ -1,5 +1,5 @@
-//! The keeper on simulated networks, in virtual time: what it does for a node, and what it never
-//! does.
+//! The liquidity manager on simulated networks, in virtual time: its proposals, its payments and
+//! its limits. This file also has the simulated node that the submodules share.
 
 mod busy;
 mod fees;
@@ -66,18 +66,20 @@ enum Rival {
     Pending,
 }
 
-/// A node of the simulated network whose peers are paid so much a day through it.
+/// Our node in a simulated network, with a forwarding history and injected faults.
 struct World {
     network: Network,
-    /// Sat a day out of the channels of a peer, by name.
+    /// By peer alias: the sat forwarded to that peer each day.
     daily: BTreeMap<&'static str, u64>,
     /// The node's fee rate on all its channels.
     fee_ppm: u64,
     /// Added to the rate of the first channel.
     surcharge_ppm: i64,
     is_core_lightning: bool,
-    hangs: Option<OpenHtlc>,
-    dies: bool,
+    /// An HTLC that every channel lists as pending.
+    stuck_htlc: Option<OpenHtlc>,
+    /// Whether `settle` never returns, so that a test can abort a payment there as a crash would.
+    blocks_settlement: bool,
     rival: std::sync::Mutex<Rival>,
     /// A channel that the graph lacks.
     unlisted: AtomicU64,
@@ -91,30 +93,30 @@ impl World {
         let text = include_str!("../../networks.txt");
         let network = Network::new(&read(text).swap_remove(0).1);
         let daily = daily.iter().copied().collect();
-        let (unlisted, graph_reads, last_state) = Default::default();
+
         Self {
             network,
             daily,
             fee_ppm: 1_500,
             surcharge_ppm: 0,
             is_core_lightning: false,
-            hangs: None,
-            dies: false,
+            stuck_htlc: None,
+            blocks_settlement: false,
             rival: Rival::Absent.into(),
-            unlisted,
-            graph_reads,
+            unlisted: AtomicU64::default(),
+            graph_reads: AtomicU64::default(),
             gossip: std::sync::Mutex::default(),
-            last_state,
+            last_state: std::sync::Mutex::default(),
         }
     }
 
-    async fn locals(&self) -> BTreeMap<u64, u64> {
+    async fn local_balances(&self) -> BTreeMap<u64, u64> {
         let channels = self.network.channels().await.unwrap();
         channels.iter().map(|channel| (channel.id, channel.local_sat)).collect()
     }
 
     /// The only channel with a peer.
-    async fn with(&self, name: &str) -> LocalChannel {
+    async fn channel_with(&self, name: &str) -> LocalChannel {
         let names = self.network.graph().await.unwrap().names;
         let (key, _) = names.into_iter().find(|(_, known)| known == name).unwrap();
         let channels = self.network.channels().await.unwrap();
@@ -129,7 +131,7 @@ impl Payer for World {
     }
     async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let mut channels = self.network.channels().await?;
-        channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.hangs));
+        channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.stuck_htlc));
         if *self.rival.lock().unwrap() == Rival::Pending {
             for channel in &mut channels {
                 let sat = channel.can_receive_sat;
@@ -194,7 +196,7 @@ impl Payer for World {
         self.network.arrival(hash).await
     }
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
-        if self.dies {
+        if self.blocks_settlement {
             std::future::pending::<()>().await;
         }
         self.network.settle(preimage).await
@@ -211,13 +213,13 @@ impl Payer for World {
     }
 }
 
-/// The node's forwards of the week before.
-struct Past<'a> {
+/// Supplies the node's state, with its forwards of the last week.
+struct ForwardHistory<'a> {
     world: &'a World,
 }
 
 #[async_trait(?Send)]
-impl StateSource for Past<'_> {
+impl StateSource for ForwardHistory<'_> {
     async fn state(&mut self, now_s: u64) -> std::result::Result<(Arc<Rules>, NodeState), String> {
         let mut files = |name: &str| Err(format!("no file {name}"));
         let text = "[default]\nstrategy = ignore\n";
@@ -253,8 +255,8 @@ impl StateSource for Past<'_> {
         Ok((Arc::new(rules), state))
     }
 
-    /// By the history, customers pay the announced rate. The forwards of the state pay no fee, so
-    /// they never recover a cost.
+    /// The demand estimate assumes that forwards pay the announced rate. Those in the state pay no
+    /// fee, so that they never recover a rebalance's cost.
     fn demand(&mut self) -> Option<Arc<NodeDemand>> {
         let mut state = self.world.last_state.lock().unwrap().take()?;
         for forward in &mut state.node.forwards {
@@ -264,30 +266,30 @@ impl StateSource for Past<'_> {
     }
 }
 
-type Heard = Rc<RefCell<Vec<Event>>>;
+type Events = Rc<RefCell<Vec<Event>>>;
 
-/// A keeper over a directory, and what it says.
-fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (LiquidityManager<'a>, Heard) {
+/// A liquidity manager that stores its state in `directory`, and the events that it reports.
+fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (LiquidityManager<'a>, Events) {
     let approvals = Arc::new(ApprovalQueue::new(terms, SpendingFile::open(directory).unwrap()));
-    let heard = Heard::default();
-    let hears = Rc::clone(&heard);
-    let tell = Box::new(move |news| hears.borrow_mut().push(news));
+    let events = Events::default();
+    let sink = Rc::clone(&events);
+    let tell = Box::new(move |event| sink.borrow_mut().push(event));
     let state = Some(directory.to_owned());
     (
         LiquidityManager { approvals, node: world, state, tell, graph_s: 0, last: Last::default() },
-        heard,
+        events,
     )
 }
 
 async fn pass(keeper: &mut LiquidityManager<'_>, world: &World, now_s: u64) -> Vec<Proposal> {
-    let mut source = Past { world };
+    let mut source = ForwardHistory { world };
     let mut proposals = keeper.plan(&mut source, now_s).await.unwrap();
     proposals.retain(|proposal| proposal.quote.method == Method::Circular);
     proposals
 }
 
 async fn why(keeper: &LiquidityManager<'_>, world: &World, peer: &str) -> Value {
-    json!(keeper.approvals.explain(ChannelId(world.with(peer).await.id)).unwrap())
+    json!(keeper.approvals.explain(ChannelId(world.channel_with(peer).await.id)).unwrap())
 }
 
 /// The fees that count in the hour and in the day before `now_s`.
@@ -304,24 +306,29 @@ fn reverse_cooldown_s(keeper: &LiquidityManager<'_>, proposal: &Proposal, now_s:
 }
 
 #[tokio::test(start_paused = true)]
-async fn observing_says_what_it_would_do_and_pays_nothing() {
+async fn observe_mode_lists_proposals_and_pays_nothing() {
     let world = World::new(&[("cyd", 100_000)]);
     let directory = tempfile::tempdir().unwrap();
-    let before = world.locals().await;
+    let before = world.local_balances().await;
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     let found = pass(&mut keeper, &world, NOW).await;
     assert!(!found.is_empty());
-    assert!(found.iter().all(|one| one.gain_msat > one.quote.max_cost_msat), "{found:?}");
+    assert!(
+        found.iter().all(|proposal| proposal.gain_msat > proposal.quote.max_cost_msat),
+        "{found:?}"
+    );
     let refused = keeper.pay_circular(&found[0], NOW).await.unwrap_err();
     assert!(refused.to_string().contains("no payments are made in observe mode"), "{refused}");
-    assert_eq!((world.network.attempts(), world.locals().await), (0, before));
-    let told = serde_json::json!(keeper.approvals.proposals());
+    assert_eq!((world.network.attempts(), world.local_balances().await), (0, before));
+
+    let listed = serde_json::json!(keeper.approvals.proposals());
     assert_eq!(
-        (&told["mode"], told["approvals"].as_array().unwrap().len()),
+        (&listed["mode"], listed["approvals"].as_array().unwrap().len()),
         (&json!("observe"), 0)
     );
-    let would = &told["would"][0];
+    let would = &listed["would"][0];
     assert!(would["what"].as_str().unwrap().ends_with("to cyd"), "{would}");
+
     let why = why(&keeper, &world, "cyd").await;
     assert_eq!((&why["blocked_by"], &why["want"]), (&json!("observe"), &json!("receive")));
     assert!(why["next"].as_str().unwrap().contains("rebalancing.mode"), "{why}");
@@ -331,10 +338,10 @@ async fn observing_says_what_it_would_do_and_pays_nothing() {
 async fn a_suggestion_is_paid_once_it_is_approved_and_not_before() {
     let world = World::new(&[("cyd", 100_000)]);
     let directory = tempfile::tempdir().unwrap();
-    let (mut keeper, heard) = keeper(&world, terms(Mode::Suggest), directory.path());
+    let (mut keeper, events) = keeper(&world, terms(Mode::Suggest), directory.path());
     pass(&mut keeper, &world, NOW).await;
-    let told = serde_json::json!(keeper.approvals.proposals());
-    let id = told["approvals"][0]["id"].as_str().unwrap().to_owned();
+    let listed = serde_json::json!(keeper.approvals.proposals());
+    let id = listed["approvals"][0]["id"].as_str().unwrap().to_owned();
     assert_eq!(
         (world.network.attempts(), keeper.approvals.book(|book| book.read().approved().count())),
         (0, 0)
@@ -345,18 +352,22 @@ async fn a_suggestion_is_paid_once_it_is_approved_and_not_before() {
     let done = keeper.pay_circular(&refill, NOW).await.unwrap();
     assert!(done.moved_msat > 0 && done.fee_msat <= refill.quote.max_cost_msat, "{done:?}");
     assert_eq!(spent(&keeper, NOW), Spent::new(done.fee_msat, done.fee_msat));
-    assert!(heard.borrow().iter().any(|news| news.kind == "refill"), "{heard:?}");
-    // The way back is closed for a day.
-    let rests = reverse_cooldown_s(&keeper, &refill, NOW + 60);
-    assert!((DAY_S - 60..DAY_S).contains(&rests), "counted from the payment's end: {rests}");
+    assert!(events.borrow().iter().any(|event| event.kind == "refill"), "{events:?}");
+
+    // The reverse rebalance is blocked for a day.
+    let cooldown_s = reverse_cooldown_s(&keeper, &refill, NOW + 60);
+    assert!(
+        (DAY_S - 60..DAY_S).contains(&cooldown_s),
+        "counted from the payment's end: {cooldown_s}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn acting_refills_what_sells_and_takes_nobody_below_its_floor() {
+async fn act_mode_refills_channels_with_demand_and_keeps_the_floors() {
     let world = World::new(&[("fay", 150_000), ("cyd", 100_000)]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let before = world.locals().await;
+    let before = world.local_balances().await;
     let mut moved = 0;
     let mut spent = 0;
     let mut now_s = NOW;
@@ -364,31 +375,37 @@ async fn acting_refills_what_sells_and_takes_nobody_below_its_floor() {
         let found = pass(&mut keeper, &world, now_s).await;
         let Some(best) = found.first() else { break };
         let done = keeper.pay_circular(best, now_s).await.unwrap();
-        (moved, spent) = (moved + done.moved_msat / 1_000, spent + done.fee_msat);
+        moved += done.moved_msat / 1_000;
+        spent += done.fee_msat;
         now_s += 600;
     }
     assert!(moved > 500_000, "{moved}");
     assert!(spent <= terms(Mode::Act).day_msat && spent > 0);
-    let after = world.locals().await;
+    let after = world.local_balances().await;
     for channel in world.network.channels().await.unwrap() {
-        let was = before[&channel.id];
-        let is = after[&channel.id];
+        let before_sat = before[&channel.id];
+        let after_sat = after[&channel.id];
         let half = channel.capacity_sat / 2;
-        // What leaves carries the fee as well.
-        assert!(is >= was || is + 2_000 >= half, "{was} {is} of {}", channel.capacity_sat);
+        // A source also pays the fee.
+        assert!(
+            after_sat >= before_sat || after_sat + 2_000 >= half,
+            "{before_sat} {after_sat} of {}",
+            channel.capacity_sat
+        );
     }
-    // A channel that nobody asks for stays as it was.
-    let idle = world.with("ada").await;
+
+    // A channel without demand receives nothing.
+    let idle = world.channel_with("ada").await;
     assert!(after[&idle.id] <= before[&idle.id]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_that_sells_its_own_balance_does_not_hide_an_idle_one() {
+async fn an_idle_source_is_used_if_the_cheapest_one_needs_its_balance() {
     let sources = async |daily: &[(&'static str, u64)]| {
         let world = World::new(daily);
         let directory = tempfile::tempdir().unwrap();
         let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
-        let target = world.with("cyd").await.id;
+        let target = world.channel_with("cyd").await.id;
         let refills = pass(&mut keeper, &world, NOW).await;
         let wanted = refills.iter().filter(|refill| refill.need.channel == target);
         wanted.map(|refill| refill.quote.source_id()).collect::<BTreeSet<_>>()
@@ -399,7 +416,7 @@ async fn a_source_that_sells_its_own_balance_does_not_hide_an_idle_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_nobody_pays_through_is_left_alone() {
+async fn a_node_without_forwards_is_not_rebalanced() {
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
@@ -412,52 +429,55 @@ async fn every_refusal_names_the_limit_and_the_change_that_helps() {
     let directory = tempfile::tempdir().unwrap();
     let world = World { fee_ppm: 90_000, ..World::new(&[("cyd", 100_000)]) };
     let low = Terms { fee_max_ppm: 1, ..terms(Mode::Act) };
-    let (mut one, _) = keeper(&world, low, directory.path());
-    assert_eq!(pass(&mut one, &world, NOW).await, []);
-    let fee = why(&one, &world, "cyd").await;
+    let (mut low_limit, _) = keeper(&world, low, directory.path());
+    assert_eq!(pass(&mut low_limit, &world, NOW).await, []);
+    let fee = why(&low_limit, &world, "cyd").await;
     assert_eq!(fee["blocked_by"], "fee");
     let text = fee["explanation"].as_str().unwrap();
     assert!(text.starts_with("needs ") && text.ends_with(" ppm, you allow 1"), "{text}");
     let needs: u32 = text.split(' ').nth(1).unwrap().parse().unwrap();
     assert!(fee["next"].as_str().unwrap().contains(&format!("fee_max_ppm = {needs}")), "{fee}");
-    // The change that was named is enough.
+
+    // The suggested limit is enough.
     let enough = Terms { fee_max_ppm: needs, ..low };
-    let (mut two, _) = keeper(&world, enough, directory.path());
-    assert_ne!(pass(&mut two, &world, NOW).await, []);
+    let (mut raised_limit, _) = keeper(&world, enough, directory.path());
+    assert_ne!(pass(&mut raised_limit, &world, NOW).await, []);
 
     let cheap = World { fee_ppm: 2, ..World::new(&[("cyd", 100_000)]) };
-    assert_eq!(pass(&mut two, &cheap, NOW).await.len(), 0);
-    let worth = why(&two, &cheap, "cyd").await;
+    assert_eq!(pass(&mut raised_limit, &cheap, NOW).await.len(), 0);
+    let worth = why(&raised_limit, &cheap, "cyd").await;
     assert_eq!(worth["blocked_by"], "not_worth", "{worth}");
+
     let full = Terms { floor_ppm: 990_000, ..terms(Mode::Act) };
-    let (mut three, _) = keeper(&world, full, directory.path());
-    assert_eq!(pass(&mut three, &world, NOW).await, []);
-    let source = why(&three, &world, "cyd").await;
+    let (mut high_floor, _) = keeper(&world, full, directory.path());
+    assert_eq!(pass(&mut high_floor, &world, NOW).await, []);
+    let source = why(&high_floor, &world, "cyd").await;
     assert_eq!(source["blocked_by"], "no_source");
     assert!(source["next"].as_str().unwrap().starts_with("rebalancing.floor = 0."), "{source}");
+
     let poor = Terms { hour_msat: 0, ..terms(Mode::Act) };
-    let (mut four, _) = keeper(&world, poor, directory.path());
-    assert_eq!(pass(&mut four, &world, NOW).await, []);
-    assert_eq!(why(&four, &world, "cyd").await["blocked_by"], "budget_hour");
+    let (mut no_budget, _) = keeper(&world, poor, directory.path());
+    assert_eq!(pass(&mut no_budget, &world, NOW).await, []);
+    assert_eq!(why(&no_budget, &world, "cyd").await["blocked_by"], "budget_hour");
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_refill_joins_an_htlc_that_hangs_and_it_is_said_once() {
+async fn a_stuck_htlc_blocks_its_channel_and_is_reported_once() {
     let open = OpenHtlc { incoming: false, sat: 7_000, expiry: 820 };
-    let world = World { hangs: Some(open), ..World::new(&[("cyd", 100_000)]) };
+    let world = World { stuck_htlc: Some(open), ..World::new(&[("cyd", 100_000)]) };
     let directory = tempfile::tempdir().unwrap();
-    let (mut keeper, heard) = keeper(&world, terms(Mode::Act), directory.path());
-    assert_ne!(pass(&mut keeper, &world, NOW).await, [], "it may just have come");
+    let (mut keeper, events) = keeper(&world, terms(Mode::Act), directory.path());
+    assert_ne!(pass(&mut keeper, &world, NOW).await, [], "a new HTLC is not stuck yet");
     assert_eq!(pass(&mut keeper, &world, NOW + 700).await, []);
-    let said = heard.borrow().iter().filter(|news| news.kind == "htlc_hangs").count();
+    let reported = events.borrow().iter().filter(|event| event.kind == "htlc_hangs").count();
     pass(&mut keeper, &world, NOW + 800).await;
-    assert_eq!(heard.borrow().iter().filter(|news| news.kind == "htlc_hangs").count(), said);
-    assert_eq!(said, world.channels().await.unwrap().len());
+    assert_eq!(events.borrow().iter().filter(|event| event.kind == "htlc_hangs").count(), reported);
+    assert_eq!(reported, world.channels().await.unwrap().len());
     assert_eq!(why(&keeper, &world, "cyd").await["blocked_by"], "hangs");
 }
 
 #[tokio::test(start_paused = true)]
-async fn channels_that_no_way_leads_to_do_not_keep_another_from_being_priced() {
+async fn unreachable_channels_do_not_keep_another_from_being_quoted() {
     let cut_off = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let mut text = "network n\nme hub 9000000 8000000 0 0 0 0 0 0\n".to_owned();
     text += "hub z 9000000 8000000 0 0 0 0 0 0\n";
@@ -491,34 +511,40 @@ async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let cyd = world.with("cyd").await;
+    let cyd = world.channel_with("cyd").await;
     let target_sat = Some(cyd.local_sat + 300_000);
-    set(&keeper, cyd.id, |it| it.target_sat = target_sat);
+    set(&keeper, cyd.id, |settings| settings.target_sat = target_sat);
     let found = pass(&mut keeper, &world, NOW).await;
     assert_eq!(
         found
             .iter()
-            .map(|it| (it.need.channel == cyd.id).then_some(it.quote.amount_sat))
+            .map(|proposal| (proposal.need.channel == cyd.id).then_some(proposal.quote.amount_sat))
             .sum::<Option<u64>>(),
         Some(300_000)
     );
 
-    // A setting also stops what was planned before it.
-    set(&keeper, found[0].quote.source_id(), |it| it.never_source = Some(true));
+    // A new setting also stops a payment that was proposed before it.
+    set(&keeper, found[0].quote.source_id(), |settings| settings.never_source = Some(true));
     assert_eq!(keeper.pay_circular(&found[0], NOW).await.unwrap().moved_msat, 0);
     assert!(
         pass(&mut keeper, &world, NOW)
             .await
             .iter()
-            .all(|it| it.quote.source_id() != found[0].quote.source_id())
+            .all(|proposal| proposal.quote.source_id() != found[0].quote.source_id())
     );
     set(&keeper, found[0].quote.source_id(), |_| {});
 
-    set(&keeper, cyd.id, |it| (it.target_sat, it.fee_ratio_ppm) = (target_sat, Some(2_000)));
+    set(&keeper, cyd.id, |settings| {
+        settings.target_sat = target_sat;
+        settings.fee_ratio_ppm = Some(2_000);
+    });
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
     let text = why(&keeper, &world, "cyd").await["explanation"].to_string();
     assert!(text.ends_with("you allow 3\""), "0.002 of 1,500 ppm: {text}");
-    set(&keeper, cyd.id, |it| (it.target_sat, it.never_target) = (target_sat, Some(true)));
+    set(&keeper, cyd.id, |settings| {
+        settings.target_sat = target_sat;
+        settings.never_target = Some(true);
+    });
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
     assert_eq!(why(&keeper, &world, "cyd").await["reason"], "never_target");
 }

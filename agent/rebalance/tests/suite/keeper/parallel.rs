@@ -46,7 +46,7 @@ async fn a_peer_has_one_need_and_is_not_its_source() {
         let targets: BTreeSet<u64> = found.iter().map(|refill| refill.need.channel).collect();
         let sources: BTreeSet<u64> = found.iter().map(|refill| refill.quote.source_id()).collect();
         assert_eq!(targets.len(), 1, "{found:?}");
-        assert_eq!(sources, [world.with("bea").await.id].into());
+        assert_eq!(sources, [world.channel_with("bea").await.id].into());
     }
 }
 

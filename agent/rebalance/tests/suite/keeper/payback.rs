@@ -1,6 +1,6 @@
 //! The payback limit in whole passes, and the words for a rebalance that loses money.
 
-use super::{DAY_S, Heard, LiquidityManager, Mode, NOW, Terms, World};
+use super::{DAY_S, Events, LiquidityManager, Mode, NOW, Terms, World};
 use super::{change_policy, keeper, pass, set, terms, why};
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use serde_json::json;
@@ -15,7 +15,7 @@ pub(super) fn limit(keeper: &LiquidityManager<'_>, scope: Scope) {
     });
 }
 
-fn limited<'a>(world: &'a World, scope: Scope, directory: &Path) -> (LiquidityManager<'a>, Heard) {
+fn limited<'a>(world: &'a World, scope: Scope, directory: &Path) -> (LiquidityManager<'a>, Events) {
     let (keeper, events) = keeper(world, terms(Mode::Act), directory);
     limit(&keeper, scope);
     (keeper, events)
@@ -23,14 +23,14 @@ fn limited<'a>(world: &'a World, scope: Scope, directory: &Path) -> (LiquidityMa
 
 /// Runs a pass and its best payment, and returns the fee.
 async fn rebalance(keeper: &mut LiquidityManager<'_>, world: &World, now_s: u64) -> u64 {
-    let mut source = super::Past { world };
+    let mut source = super::ForwardHistory { world };
     match keeper.plan(&mut source, now_s).await.unwrap().first() {
         Some(best) => keeper.pay_circular(best, now_s).await.unwrap().fee_msat,
         None => 0,
     }
 }
 
-fn texts(events: &Heard, kind: &str) -> Vec<String> {
+fn texts(events: &Events, kind: &str) -> Vec<String> {
     let events = events.borrow();
     events.iter().filter(|event| event.kind == kind).map(|event| event.text.clone()).collect()
 }
@@ -66,7 +66,9 @@ async fn a_target_passes_the_limit_only_if_that_is_off_and_then_its_loss_is_repo
         let world = World::new(&[]);
         let directory = tempfile::tempdir().unwrap();
         let (mut keeper, events) = limited(&world, scope, directory.path());
-        set(&keeper, world.with("cyd").await.id, |channel| channel.target_ppm = Some(500_000));
+        set(&keeper, world.channel_with("cyd").await.id, |channel| {
+            channel.target_ppm = Some(500_000)
+        });
         let mut spent_msat = 0;
         for hour in 0..8 {
             spent_msat += rebalance(&mut keeper, &world, NOW + hour * 3_600).await;
@@ -81,14 +83,14 @@ async fn a_target_passes_the_limit_only_if_that_is_off_and_then_its_loss_is_repo
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_costs_the_limit_only_what_was_paid() {
-    let mut world = World { dies: true, ..World::new(&[("cyd", 100_000)]) };
+    let mut world = World { blocks_settlement: true, ..World::new(&[("cyd", 100_000)]) };
     let directory = tempfile::tempdir().unwrap();
     {
         let (mut keeper, _) = limited(&world, Scope::All, directory.path());
         let payment = rebalance(&mut keeper, &world, NOW);
         assert!(tokio::time::timeout(Duration::from_secs(3), payment).await.is_err());
     }
-    world.dies = false;
+    world.blocks_settlement = false;
     let (mut keeper, _) = limited(&world, Scope::All, directory.path());
     let status = json!(keeper.approvals.status(NOW + 60));
     assert_eq!(status["payback"]["reserved_msat"], LIMIT_MSAT);
@@ -124,7 +126,9 @@ async fn advice_to_raise_a_limit_says_when_that_would_lose_money() {
         (Terms { hour_msat: 0, ..usual }, "but the rebalance loses money: it costs"),
     ] {
         let (mut keeper, _) = keeper(&world, terms, directory.path());
-        set(&keeper, world.with("cyd").await.id, |channel| channel.target_ppm = Some(500_000));
+        set(&keeper, world.channel_with("cyd").await.id, |channel| {
+            channel.target_ppm = Some(500_000)
+        });
         pass(&mut keeper, &world, NOW).await;
         let why = why(&keeper, &world, "cyd").await;
         assert!(why["next"].as_str().unwrap().contains(advice), "{why}");

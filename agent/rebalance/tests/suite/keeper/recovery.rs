@@ -6,24 +6,24 @@ use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_while_paying_leaves_the_budget_spent_and_the_payment_ended() {
-    let mut world = World { dies: true, ..World::new(&[("cyd", 100_000)]) };
+    let mut world = World { blocks_settlement: true, ..World::new(&[("cyd", 100_000)]) };
     let directory = tempfile::tempdir().unwrap();
-    let before = world.locals().await;
+    let before = world.local_balances().await;
     let cost = {
         let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
         let best = pass(&mut keeper, &world, NOW).await.swap_remove(0);
-        let cut = Duration::from_secs(3);
-        assert!(tokio::time::timeout(cut, keeper.pay_circular(&best, NOW)).await.is_err());
+        let timeout = Duration::from_secs(3);
+        assert!(tokio::time::timeout(timeout, keeper.pay_circular(&best, NOW)).await.is_err());
         best.quote.max_cost_msat
     };
-    assert_ne!(world.locals().await, before, "an HTLC is held");
-    world.dies = false;
-    let (mut keeper, heard) = keeper(&world, terms(Mode::Act), directory.path());
+    assert_ne!(world.local_balances().await, before, "an HTLC is held");
+    world.blocks_settlement = false;
+    let (mut keeper, events) = keeper(&world, terms(Mode::Act), directory.path());
     assert_eq!(spent(&keeper, NOW + 1), Spent::new(cost, cost));
     keeper.end_open().await.unwrap();
-    assert_eq!(heard.borrow()[0].kind, "refill_ended");
+    assert_eq!(events.borrow()[0].kind, "refill_ended");
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(world.locals().await, before);
+    assert_eq!(world.local_balances().await, before);
 }
 
 #[tokio::test(start_paused = true)]
@@ -34,35 +34,39 @@ async fn no_budget_is_exceeded_at_whatever_moment_the_keeper_is_killed() {
         Terms { day_msat: 60_000, ..usual },
         Terms { peer_msat: 60_000, ..usual },
     ];
-    let mut paid_unseen = 0;
-    // A hop takes 150 ms: each budget meets a kill in every step of a payment.
+    let mut unrecorded_payments = 0;
+    // A hop takes 150 ms, so under each budget the manager is killed in every step of a payment.
     for (after_ms, terms) in (10..1_200).step_by(50).zip(tight.into_iter().cycle()) {
         let world = World::new(&[("cyd", 300_000)]);
         let directory = tempfile::tempdir().unwrap();
-        let fortune = async || world.locals().await.values().sum::<u64>();
-        let had = fortune().await;
-        for life in 0..3 {
+        let total_local_sat = async || world.local_balances().await.values().sum::<u64>();
+        let before_sat = total_local_sat().await;
+        for start in 0..3 {
             let (mut keeper, _) = keeper(&world, terms, directory.path());
             keeper.end_open().await.unwrap();
             tokio::time::sleep(Duration::from_secs(5)).await;
-            let now_s = NOW + life * 60;
+            let now_s = NOW + start * 60;
             let found = pass(&mut keeper, &world, now_s).await;
             let Some(best) = found.first() else { continue };
-            let lives = Duration::from_millis(if life == 0 { after_ms } else { 60_000 });
-            let before = world.with("cyd").await.local_sat;
+            let lifetime = Duration::from_millis(if start == 0 { after_ms } else { 60_000 });
+            let before = world.channel_with("cyd").await.local_sat;
             let killed =
-                tokio::time::timeout(lives, keeper.pay_circular(best, now_s)).await.is_err();
-            paid_unseen += usize::from(killed && world.with("cyd").await.local_sat > before);
+                tokio::time::timeout(lifetime, keeper.pay_circular(best, now_s)).await.is_err();
+            unrecorded_payments +=
+                usize::from(killed && world.channel_with("cyd").await.local_sat > before);
         }
-        let spent_sat = had - fortune().await;
+        let spent_sat = before_sat - total_local_sat().await;
         assert!(spent_sat <= 60, "{spent_sat} sat after a kill at {after_ms} ms");
     }
-    assert!(paid_unseen >= 3, "{paid_unseen} kills fell between a payment and its booking");
+    assert!(
+        unrecorded_payments >= 3,
+        "{unrecorded_payments} kills fell between a payment and its booking"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refill_that_a_crash_cut_off_counts_as_made_at_the_next_start() {
-    let world = World { dies: true, ..World::new(&[("cyd", 100_000)]) };
+    let world = World { blocks_settlement: true, ..World::new(&[("cyd", 100_000)]) };
     let directory = tempfile::tempdir().unwrap();
     let (mut first, _) = keeper(&world, terms(Mode::Suggest), directory.path());
     pass(&mut first, &world, NOW).await;

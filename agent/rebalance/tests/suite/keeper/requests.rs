@@ -24,7 +24,7 @@ async fn a_request_without_demand_is_answered_and_not_paid_for() {
     set_thresholds(&keeper, 1_000_000, false);
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
 
-    let empty = Request::Outbound(ChannelId(world.with("cyd").await.id));
+    let empty = Request::Outbound(ChannelId(world.channel_with("cyd").await.id));
     let text = answer(&keeper, empty).unwrap();
     assert!(text.starts_with("The channel with cyd is nearly empty: "), "{text}");
     assert!(text.contains("no outgoing forwards"), "{text}");

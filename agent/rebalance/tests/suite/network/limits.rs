@@ -1,6 +1,6 @@
 //! Exclusions, floors, targets and fee limits of single channels.
 
-use super::{channel_id, half, moved_to, run, run_with, star, words};
+use super::{channel_id, moved_to, run, run_with, star, to_half, words};
 use crate::{rebalance, rebalance_at};
 use debal_liquidity::ChannelSettings;
 use debal_rebalance::Options;
@@ -11,27 +11,31 @@ use debal_rebalance::search::targets::{Aim, NamedRequest};
 /// Options in which the channel on this line of the network has settings of its own.
 fn with_channel(line: u64, change: fn(&mut ChannelSettings)) -> Options {
     let mut options = Options::default();
-    let mut own = ChannelSettings::default();
-    change(&mut own);
-    options.settings.insert_channel(channel_id(line), own);
+    let mut settings = ChannelSettings::default();
+    change(&mut settings);
+    options.settings.insert_channel(channel_id(line), settings);
     options
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_closed_channel_is_skipped_but_never_widens_the_run() {
-    let gone = format!("400x1x0 {}", "02".repeat(33));
-    let not_gone = words(&format!("!{}", gone.replace(' ', " !")));
-    let ask =
-        NamedRequest { avoid: words(&gone), from: not_gone, to: words("400x1x0 p1"), ..half(300) };
-    let done = run(&Network::new(&star(2, 0)), &ask, &Terms::default()).await;
-    assert!(moved_to(&done, "p0") == 0 && moved_to(&done, "p1") > 330_000, "{done:?}");
+    let closed = format!("400x1x0 {}", "02".repeat(33));
+    let without_closed = words(&format!("!{}", closed.replace(' ', " !")));
+    let request = NamedRequest {
+        avoid: words(&closed),
+        from: without_closed,
+        to: words("400x1x0 p1"),
+        ..to_half(300)
+    };
+    let report = run(&Network::new(&star(2, 0)), &request, &Terms::default()).await;
+    assert!(moved_to(&report, "p0") == 0 && moved_to(&report, "p1") > 330_000, "{report:?}");
     // An unknown name may be a typo, or a peer that has renamed itself.
-    for ask in [
-        NamedRequest { to: words(&gone), ..half(300) },
-        NamedRequest { avoid: words("hubb"), ..half(300) },
+    for request in [
+        NamedRequest { to: words(&closed), ..to_half(300) },
+        NamedRequest { avoid: words("hubb"), ..to_half(300) },
     ] {
         let network = Network::new(&star(2, 0));
-        let refused = rebalance(&network, &ask, &Terms::default(), &mut |_, _, _| {}).await;
+        let refused = rebalance(&network, &request, &Terms::default(), &mut |_, _, _| {}).await;
         assert_eq!((refused.unwrap_err().code, network.attempts()), (3, 0));
     }
 }
@@ -39,22 +43,22 @@ async fn a_closed_channel_is_skipped_but_never_widens_the_run() {
 #[tokio::test(start_paused = true)]
 async fn settings_keep_channels_out_even_when_they_are_named() {
     let changes: [fn(&mut ChannelSettings); 3] = [
-        |own| own.never_target = Some(true),
-        |own| own.managed = Some(false),
-        |own| own.min_age_blocks = Some(4_320),
+        |settings| settings.never_target = Some(true),
+        |settings| settings.managed = Some(false),
+        |settings| settings.min_age_blocks = Some(4_320),
     ];
     for change in changes {
         let network = Network::new(&star(2, 0));
         let options = with_channel(2, change);
-        let done = run_with(&network, &half(300), &options).await;
-        assert!(moved_to(&done, "p0") == 0 && moved_to(&done, "p1") > 330_000, "{done:?}");
-        let ask = NamedRequest { to: words("p0"), ..half(300) };
+        let report = run_with(&network, &to_half(300), &options).await;
+        assert!(moved_to(&report, "p0") == 0 && moved_to(&report, "p1") > 330_000, "{report:?}");
+        let request = NamedRequest { to: words("p0"), ..to_half(300) };
         let terms = Terms::default();
-        let named = rebalance_at(&network, &ask, &terms, &options, 1, &mut |_, _, _| {}).await;
+        let named = rebalance_at(&network, &request, &terms, &options, 1, &mut |_, _, _| {}).await;
         assert_eq!(named.unwrap_err().code, 3);
     }
-    let options = with_channel(0, |own| own.never_source = Some(true));
-    assert_eq!(run_with(&Network::new(&star(2, 0)), &half(300), &options).await.htlcs, 0);
+    let options = with_channel(0, |settings| settings.never_source = Some(true));
+    assert_eq!(run_with(&Network::new(&star(2, 0)), &to_half(300), &options).await.htlcs, 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,20 +70,24 @@ async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
         max_ppm: 300,
         avoid: vec![],
     };
-    let mut ceiling = Options::default();
-    let mut floor = Options::default();
-    (ceiling.ceiling_percent, floor.floor_percent) = (Some(25), Some(50));
-    let mut lines = star(1, 0);
-    for (ask, options, source_sat, most_sat) in [
-        (half(300), with_channel(2, |own| own.target_sat = Some(200_000)), 89_000_000, 183_000),
+    let ceiling = Options { ceiling_percent: Some(25), ..Options::default() };
+    let floor = Options { floor_percent: Some(50), ..Options::default() };
+    let mut channels = star(1, 0);
+    for (request, options, source_sat, most_sat) in [
+        (
+            to_half(300),
+            with_channel(2, |settings| settings.target_sat = Some(200_000)),
+            89_000_000,
+            183_000,
+        ),
         (fixed.clone(), ceiling, 89_000_000, 183_000),
         (fixed, floor, 45_203_000, 199_980),
     ] {
-        lines[0].local_sat = source_sat;
-        let network = Network::new(&lines);
+        channels[0].local_sat = source_sat;
+        let network = Network::new(&channels);
         let mut moved = 0;
         for _ in 0..4 {
-            moved += run_with(&network, &ask, &options).await.moved_sat;
+            moved += run_with(&network, &request, &options).await.moved_sat;
         }
         assert!((most_sat - 25_000..=most_sat).contains(&moved), "{moved} of {most_sat} sat");
     }
@@ -88,30 +96,33 @@ async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
 #[tokio::test(start_paused = true)]
 async fn the_fee_limit_follows_the_rates_of_target_and_source() {
     // Routes cost 100 ppm to p0 and 101 ppm to p1; we charge 150 and 400 ppm there.
-    let mut lines = star(2, 0);
-    (lines[2].policies[0].ppm, lines[4].policies[0].ppm) = (150, 400);
-    lines[0].policies[0].ppm = 120;
-    let mut ratio = Options::default();
-    let mut lost = Options::default();
-    ratio.fee_ratio_ppm = Some(500_000);
-    (lost.fee_ratio_ppm, lost.lost_profit) = (Some(500_000), true);
+    let mut channels = star(2, 0);
+    channels[2].policies[0].ppm = 150;
+    channels[4].policies[0].ppm = 400;
+    channels[0].policies[0].ppm = 120;
+    let ratio = Options { fee_ratio_ppm: Some(500_000), ..Options::default() };
+    let lost = Options { fee_ratio_ppm: Some(500_000), lost_profit: true, ..Options::default() };
     for (options, refilled) in [
         (ratio, [false, true]),
         (lost, [false, false]),
-        (with_channel(2, |own| own.fee_ratio_ppm = Some(500_000)), [false, true]),
-        (with_channel(4, |own| own.fee_max_ppm = Some(100)), [true, false]),
+        (with_channel(2, |settings| settings.fee_ratio_ppm = Some(500_000)), [false, true]),
+        (with_channel(4, |settings| settings.fee_max_ppm = Some(100)), [true, false]),
     ] {
-        let done = run_with(&Network::new(&lines), &half(300), &options).await;
-        assert_eq!(["p0", "p1"].map(|name| moved_to(&done, name) > 0), refilled, "{done:?}");
-        let mut reasons = done.channels.iter().filter_map(|row| row.reason.as_ref());
-        assert!(reasons.all(|it| it.code != "fee" || it.text.contains("fee ratio")), "{done:?}");
+        let report = run_with(&Network::new(&channels), &to_half(300), &options).await;
+        assert_eq!(["p0", "p1"].map(|name| moved_to(&report, name) > 0), refilled, "{report:?}");
+        let mut reasons = report.channels.iter().filter_map(|row| row.reason.as_ref());
+        assert!(
+            reasons.all(|reason| reason.code != "fee" || reason.text.contains("fee ratio")),
+            "{report:?}"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn fee_rates_hops_and_inbound_liquidity_narrow_a_run() {
-    let mut lines = star(2, 0);
-    (lines[0].policies[0].ppm, lines[4].policies[0].ppm) = (10, 400);
+    let mut channels = star(2, 0);
+    channels[0].policies[0].ppm = 10;
+    channels[4].policies[0].ppm = 400;
     type Change = fn(&mut Options);
     let cases: [(Change, [u64; 2]); 5] = [
         (|options| options.min_target_rate = Some(400), [0, 383_000]),
@@ -123,9 +134,12 @@ async fn fee_rates_hops_and_inbound_liquidity_narrow_a_run() {
     for (change, most_sat) in cases {
         let mut options = Options::default();
         change(&mut options);
-        let done = run_with(&Network::new(&lines), &half(300), &options).await;
-        for (name, most) in ["p0", "p1"].into_iter().zip(most_sat) {
-            assert!((most / 2..=most).contains(&moved_to(&done, name)), "{options:?}: {done:?}");
+        let report = run_with(&Network::new(&channels), &to_half(300), &options).await;
+        for (name, limit_sat) in ["p0", "p1"].into_iter().zip(most_sat) {
+            assert!(
+                (limit_sat / 2..=limit_sat).contains(&moved_to(&report, name)),
+                "{options:?}: {report:?}"
+            );
         }
     }
 }

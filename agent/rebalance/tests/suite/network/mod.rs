@@ -1,5 +1,5 @@
-//! Whole runs on simulated networks, in virtual time: what they reach beside the optimum, and that
-//! neither thieves nor crashes cost anything.
+//! Whole rebalances on simulated networks, in virtual time. The tests compare the result with the
+//! optimum, and check that altered HTLCs, stuck payments and crashes lose no funds.
 
 mod limits;
 mod prices;
@@ -30,30 +30,30 @@ use std::time::Duration;
 
 fn networks() -> Vec<(String, Network)> {
     let text = include_str!("../../networks.txt");
-    read(text).into_iter().map(|(name, lines)| (name, Network::new(&lines))).collect()
+    read(text).into_iter().map(|(name, channels)| (name, Network::new(&channels))).collect()
 }
 
-fn first() -> Network {
+fn first_network() -> Network {
     networks().swap_remove(0).1
 }
 
-fn half(max_ppm: u64) -> NamedRequest {
+fn to_half(max_ppm: u64) -> NamedRequest {
     NamedRequest { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm }
 }
 
-async fn run(node: &dyn Payer, ask: &NamedRequest, terms: &Terms) -> Report {
-    rebalance(node, ask, terms, &mut |_, _, _| {}).await.unwrap()
+async fn run(node: &dyn Payer, request: &NamedRequest, terms: &Terms) -> Report {
+    rebalance(node, request, terms, &mut |_, _, _| {}).await.unwrap()
 }
 
-async fn run_with(node: &dyn Payer, ask: &NamedRequest, options: &Options) -> Report {
-    rebalance_at(node, ask, &Terms::default(), options, 1, &mut |_, _, _| {}).await.unwrap()
+async fn run_with(node: &dyn Payer, request: &NamedRequest, options: &Options) -> Report {
+    rebalance_at(node, request, &Terms::default(), options, 1, &mut |_, _, _| {}).await.unwrap()
 }
 
 fn words(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-/// The id of the network's channel on this line, from 0.
+/// The id of the channel on this line of the network's description, counted from 0.
 fn channel_id(line: u64) -> u64 {
     (101 + line) << 40 | 1 << 16
 }
@@ -62,7 +62,7 @@ fn moved_to(report: &Report, name: &str) -> u64 {
     report.channels.iter().find(|row| row.name == name).map_or(0, |row| row.moved_sat)
 }
 
-fn at(state: &Path) -> Terms {
+fn with_state_directory(state: &Path) -> Terms {
     Terms { state: Some(state.to_owned()), ..Terms::default() }
 }
 
@@ -71,69 +71,78 @@ async fn balances(network: &Network) -> Vec<u64> {
     network.channels().await.unwrap().iter().map(|channel| channel.local_sat).collect()
 }
 
-/// The optimum of [`half`].
+/// The best possible result of a request to bring every channel to half.
 async fn optimum(network: &Network, max_ppm: u64) -> Best {
     let channels = network.channels().await.unwrap();
     let map = network.map();
-    let ends = |pays: bool| -> Vec<(u32, u64)> {
-        let of = channels.iter().filter(|one| pays == (one.local_sat * 2 > one.capacity_sat));
-        let end = |one: &LocalChannel| {
-            let out = map.leaving(one.id, map.me()).unwrap();
-            (if pays { out } else { out ^ 1 }, (one.capacity_sat / 2).abs_diff(one.local_sat))
+    let ends = |is_source: bool| -> Vec<(u32, u64)> {
+        let selected = channels
+            .iter()
+            .filter(|channel| is_source == (channel.local_sat * 2 > channel.capacity_sat));
+        let end = |channel: &LocalChannel| {
+            let outgoing = map.leaving(channel.id, map.me()).unwrap();
+            let arc = if is_source { outgoing } else { outgoing ^ 1 };
+            (arc, (channel.capacity_sat / 2).abs_diff(channel.local_sat))
         };
-        of.map(end).collect()
+        selected.map(end).collect()
     };
     best(network, &ends(true), &ends(false), max_ppm)
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_command_comes_near_the_optimum_that_knows_every_balance() {
-    let mut reached = 0.0;
-    let mut possible = 0.0;
+async fn one_run_comes_close_to_the_optimum_for_known_balances() {
+    let mut moved_sat = 0.0;
+    let mut possible_sat = 0.0;
     let mut htlcs = 0;
     for (name, network) in networks() {
-        let most = optimum(&network, 1_000).await;
-        let done = run(&network, &half(1_000), &Terms::default()).await;
-        assert!(done.ppm <= 1_000 && done.took_ms < 15_000, "{name}: {done:?}");
-        for one in done.payments.iter().filter(|one| one.outcome == "paid" && one.sat < 50_000) {
-            let row = done.channels.iter().find(|row| Some(&row.channel) == one.channels.last());
-            assert_eq!(row.unwrap().moved_sat, row.unwrap().wished_sat, "{name}: {one:?}");
+        let best_possible = optimum(&network, 1_000).await;
+        let report = run(&network, &to_half(1_000), &Terms::default()).await;
+        assert!(report.ppm <= 1_000 && report.took_ms < 15_000, "{name}: {report:?}");
+        for payment in report
+            .payments
+            .iter()
+            .filter(|payment| payment.outcome == "paid" && payment.sat < 50_000)
+        {
+            let row =
+                report.channels.iter().find(|row| Some(&row.channel) == payment.channels.last());
+            assert_eq!(row.unwrap().moved_sat, row.unwrap().wished_sat, "{name}: {payment:?}");
         }
-        let shown = debal_rebalance::output::report(&done);
+        let shown = debal_rebalance::output::report(&report);
         assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
-        reached += done.moved_sat as f64;
-        possible += most.sat;
-        htlcs += done.htlcs;
+        moved_sat += report.moved_sat as f64;
+        possible_sat += best_possible.sat;
+        htlcs += report.htlcs;
     }
-    // Measured: see docs/dev/benchmarks/b7.md. The figures here are what no change may fall below.
-    assert!(reached > 0.93 * possible, "{reached} of {possible} sat");
-    assert!(htlcs as f64 * 1e6 < 6.5 * reached, "{htlcs} HTLCs for {reached} sat");
+    // These are bounds against regressions. docs/dev/benchmarks/b7.md has the measured figures.
+    assert!(moved_sat > 0.93 * possible_sat, "{moved_sat} of {possible_sat} sat");
+    assert!(htlcs as f64 * 1e6 < 6.5 * moved_sat, "{htlcs} HTLCs for {moved_sat} sat");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dry_run_sends_nothing_and_says_what_would_be_done() {
-    let network = first();
+async fn a_dry_run_sends_nothing_and_reports_its_plan() {
+    let network = first_network();
     let before = balances(&network).await;
-    let plan = run(&network, &half(300), &Terms { dry_run: true, ..Terms::default() }).await;
+    let plan = run(&network, &to_half(300), &Terms { dry_run: true, ..Terms::default() }).await;
     assert!(plan.dry_run && plan.moved_sat > 1_000_000, "{plan:?}");
     assert_eq!((network.attempts(), balances(&network).await), (0, before));
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_excepted_on_one_side_still_serves_on_the_other() {
-    let network = first();
+async fn a_channel_excluded_as_a_source_can_still_be_a_target() {
+    let network = first_network();
     let terms = Terms { dry_run: true, ..Terms::default() };
-    let all = run(&network, &half(300), &terms).await;
+    let all = run(&network, &to_half(300), &terms).await;
     let ends = |plan: &Report, role: &str| -> Vec<String> {
         let rows = plan.channels.iter().filter(|row| row.role == role);
         rows.map(|row| row.channel.clone()).collect()
     };
-    let pays = ends(&all, "pays")[0].clone();
-    let paid = ends(&all, "is paid")[0].clone();
-    let ask = NamedRequest { from: vec![format!("!{pays}"), format!("!{paid}")], ..half(300) };
-    let less = run(&network, &ask, &terms).await;
-    assert!(!ends(&less, "pays").contains(&pays), "{less:?}");
-    assert_eq!(ends(&less, "is paid"), ends(&all, "is paid"));
+    let source = ends(&all, "pays")[0].clone();
+    let target = ends(&all, "is paid")[0].clone();
+    let request =
+        NamedRequest { from: vec![format!("!{source}"), format!("!{target}")], ..to_half(300) };
+    let excluding = run(&network, &request, &terms).await;
+    assert!(!ends(&excluding, "pays").contains(&source), "{excluding:?}");
+    assert_eq!(ends(&excluding, "is paid"), ends(&all, "is paid"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,58 +150,66 @@ async fn a_budget_is_never_exceeded_and_the_reason_says_so() {
     let state = tempfile::tempdir().unwrap();
     let budget = |run_msat, day_msat| Terms {
         budget: FeeAllowance { run_msat, day_msat },
-        ..at(state.path())
+        ..with_state_directory(state.path())
     };
-    let network = first();
-    let done = run(&network, &half(1_000), &budget(Some(500_000), None)).await;
-    assert!((1..=500_000).contains(&done.fee_msat), "{}", done.fee_msat);
-    let codes: Vec<_> = done.channels.iter().filter_map(|row| row.reason.as_ref()).collect();
-    assert!(codes.iter().any(|reason| reason.code == "budget"), "{codes:?}");
-    // The day's budget counts what the run before has paid.
+    let network = first_network();
+    let report = run(&network, &to_half(1_000), &budget(Some(500_000), None)).await;
+    assert!((1..=500_000).contains(&report.fee_msat), "{}", report.fee_msat);
+    let reasons: Vec<_> = report.channels.iter().filter_map(|row| row.reason.as_ref()).collect();
+    assert!(reasons.iter().any(|reason| reason.code == "budget"), "{reasons:?}");
+
+    // The day's budget counts the fees of the previous run.
     let planned = Terms { dry_run: true, ..budget(None, Some(600_000)) };
-    let plan = run(&network, &half(1_000), &planned).await;
-    assert!(done.fee_msat + plan.fee_msat <= 600_000, "{} {}", done.fee_msat, plan.fee_msat);
-    let more = run(&network, &half(1_000), &budget(None, Some(600_000))).await;
-    assert!(done.fee_msat + more.fee_msat <= 600_000, "{} {}", done.fee_msat, more.fee_msat);
+    let plan = run(&network, &to_half(1_000), &planned).await;
+    assert!(report.fee_msat + plan.fee_msat <= 600_000, "{} {}", report.fee_msat, plan.fee_msat);
+    let second = run(&network, &to_half(1_000), &budget(None, Some(600_000))).await;
+    assert!(
+        report.fee_msat + second.fee_msat <= 600_000,
+        "{} {}",
+        report.fee_msat,
+        second.fee_msat
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn named_peers_only_pay_and_are_paid_and_avoided_ones_are_not_on_the_way() {
-    let network = first();
+async fn routes_use_the_named_source_and_target_and_no_avoided_node() {
+    let network = first_network();
     let aim = Aim::Amount(400_000);
-    let ask = NamedRequest {
+    let request = NamedRequest {
         from: words("gus"),
         to: words("fay"),
         avoid: words("kim"),
         aim,
         max_ppm: 2_000,
     };
-    let done = run(&network, &ask, &Terms::default()).await;
-    assert_eq!((done.wished_sat, done.moved_sat), (400_000, 400_000), "{done:?}");
-    for one in &done.payments {
-        assert_eq!(one.via.first().unwrap(), "gus");
-        assert_eq!(one.via.last().unwrap(), "fay");
-        assert!(!one.via.contains(&"kim".to_owned()));
+    let report = run(&network, &request, &Terms::default()).await;
+    assert_eq!((report.wished_sat, report.moved_sat), (400_000, 400_000), "{report:?}");
+    for payment in &report.payments {
+        assert_eq!(payment.via.first().unwrap(), "gus");
+        assert_eq!(payment.via.last().unwrap(), "fay");
+        assert!(!payment.via.contains(&"kim".to_owned()));
     }
-    let nobody = NamedRequest { from: words("bob"), ..half(300) };
-    let refused = rebalance(&network, &nobody, &Terms::default(), &mut |_, _, _| {}).await;
+
+    let unknown_peer = NamedRequest { from: words("bob"), ..to_half(300) };
+    let refused = rebalance(&network, &unknown_peer, &Terms::default(), &mut |_, _, _| {}).await;
     assert_eq!(refused.unwrap_err().code, 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_limit_that_is_too_low_is_answered_with_the_one_that_is_needed() {
-    let network = first();
-    let ask = NamedRequest { to: vec!["eve".to_owned()], ..half(10) };
-    let done = run(&network, &ask, &Terms::default()).await;
-    let reason = done.channels.iter().find_map(|row| row.reason.clone()).unwrap();
+    let network = first_network();
+    let request = NamedRequest { to: vec!["eve".to_owned()], ..to_half(10) };
+    let report = run(&network, &request, &Terms::default()).await;
+    let reason = report.channels.iter().find_map(|row| row.reason.clone()).unwrap();
     let needs = reason.needs_ppm.unwrap();
     assert!(reason.text.contains(&format!("needs {needs} ppm, you allow 10")), "{reason:?}");
-    let ask = NamedRequest { to: vec!["eve".to_owned()], ..half(needs) };
-    let done = run(&network, &ask, &Terms::default()).await;
-    assert!(done.htlcs > 0, "{done:?}");
+    let request = NamedRequest { to: vec!["eve".to_owned()], ..to_half(needs) };
+    let report = run(&network, &request, &Terms::default()).await;
+    assert!(report.htlcs > 0, "{report:?}");
 }
 
-/// From a large, full channel with `hub` back by so many empty ones; the hub asks a fixed fee.
+/// A network in which our node has a large, full channel with `hub`, and empty channels with
+/// `peers` of the hub's peers. The hub charges a base fee of `base_msat`.
 fn star(peers: usize, base_msat: u64) -> Vec<SimulatedChannel> {
     let mut text = "network star\nme hub 90000000 89000000 0 0 0 0 0 0\n".to_owned();
     for peer in 0..peers {
@@ -203,56 +220,62 @@ fn star(peers: usize, base_msat: u64) -> Vec<SimulatedChannel> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_one_of_many_drained_channels_has_its_turn() {
-    let done = run(&Network::new(&star(20, 0)), &half(300), &Terms::default()).await;
-    assert!(done.channels.iter().all(|row| row.moved_sat > 330_000), "{:?}", done.channels);
+async fn each_of_many_drained_channels_is_refilled() {
+    let report = run(&Network::new(&star(20, 0)), &to_half(300), &Terms::default()).await;
+    assert!(report.channels.iter().all(|row| row.moved_sat > 330_000), "{:?}", report.channels);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_way_with_a_fixed_fee_is_used_at_amounts_that_pay_for_it() {
-    let done = run(&Network::new(&star(1, 60_000)), &half(300), &Terms::default()).await;
-    assert!(done.moved_sat >= 300_000 && done.ppm <= 300, "{done:?}");
+async fn a_route_with_a_base_fee_is_used_with_amounts_that_meet_the_fee_limit() {
+    let report = run(&Network::new(&star(1, 60_000)), &to_half(300), &Terms::default()).await;
+    assert!(report.moved_sat >= 300_000 && report.ppm <= 300, "{report:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_small_amount_that_is_asked_for_is_moved() {
-    let ask = NamedRequest { aim: Aim::Amount(500), ..half(300) };
-    assert_eq!(run(&Network::new(&star(1, 0)), &ask, &Terms::default()).await.moved_sat, 500);
+    let request = NamedRequest { aim: Aim::Amount(500), ..to_half(300) };
+    assert_eq!(run(&Network::new(&star(1, 0)), &request, &Terms::default()).await.moved_sat, 500);
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_htlc_is_locked_for_much_more_than_a_week() {
     for (delta, sent) in [(968, true), (969, false)] {
-        let mut lines = star(1, 0);
-        lines[1].policies[0].delta = delta;
-        let done = run(&Network::new(&lines), &half(300), &Terms::default()).await;
-        assert_eq!(done.htlcs > 0, sent, "{delta} blocks and the last peer's 40");
+        let mut channels = star(1, 0);
+        channels[1].policies[0].delta = delta;
+        let report = run(&Network::new(&channels), &to_half(300), &Terms::default()).await;
+        assert_eq!(report.htlcs > 0, sent, "{delta} blocks and the last peer's 40");
     }
 }
 
 /// A change that a hop, or our own node, makes to an arriving HTLC.
-type Change = fn(&mut Arrival);
+type ArrivalChange = fn(&mut Arrival);
 
-/// A network in which something goes wrong.
-struct Wrong {
+/// A simulated node with injected faults.
+struct FaultyNode {
     network: Network,
-    arrives: Change,
-    /// Never answers when a payment is to be taken: the moment of a crash.
-    dies: bool,
-    /// An HTLC that is in every channel of ours.
-    hangs: Option<OpenHtlc>,
-    /// HTLCs that end in this channel are delayed on the way for this long.
-    slow: Option<(u64, Duration)>,
+    change_arrival: ArrivalChange,
+    /// Whether `settle` never returns, so that a test can abort the run there as a crash would.
+    blocks_settlement: bool,
+    /// An HTLC that every one of our channels lists as pending.
+    stuck_htlc: Option<OpenHtlc>,
+    /// A target channel, and the delay of every payment to it.
+    delay: Option<(u64, Duration)>,
 }
 
-impl Wrong {
-    fn new(arrives: Change) -> Self {
-        Self { network: first(), arrives, dies: false, hangs: None, slow: None }
+impl FaultyNode {
+    fn new(change_arrival: ArrivalChange) -> Self {
+        Self {
+            network: first_network(),
+            change_arrival,
+            blocks_settlement: false,
+            stuck_htlc: None,
+            delay: None,
+        }
     }
 }
 
 #[async_trait]
-impl Payer for Wrong {
+impl Payer for FaultyNode {
     async fn ready(&self) -> Result<()> {
         Ok(())
     }
@@ -285,7 +308,7 @@ impl Payer for Wrong {
     }
     async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let mut channels = self.network.channels().await?;
-        channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.hangs));
+        channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.stuck_htlc));
         Ok(channels)
     }
     async fn graph(&self) -> Result<PublicGraph> {
@@ -296,7 +319,7 @@ impl Payer for Wrong {
     }
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let last = payment.hops.last().unwrap().id;
-        let delay = self.slow.filter(|(channel, _)| *channel == last).unwrap_or_default().1;
+        let delay = self.delay.filter(|(channel, _)| *channel == last).unwrap_or_default().1;
         let network = self.network.clone();
         let payment = payment.clone();
         let sent = tokio::spawn(async move {
@@ -307,11 +330,11 @@ impl Payer for Wrong {
     }
     async fn arrival(&self, hash: PaymentHash) -> Result<Arrival> {
         let mut arrival = self.network.arrival(hash).await?;
-        (self.arrives)(&mut arrival);
+        (self.change_arrival)(&mut arrival);
         Ok(arrival)
     }
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
-        if self.dies {
+        if self.blocks_settlement {
             std::future::pending::<()>().await;
         }
         self.network.settle(preimage).await
@@ -325,8 +348,8 @@ impl Payer for Wrong {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_taken_that_differs_from_what_was_sent() {
-    let changes: [Change; 5] = [
+async fn an_altered_htlc_is_never_settled() {
+    let changes: [ArrivalChange; 5] = [
         |arrival| arrival.hash[0] ^= 1,
         |arrival| arrival.secret[0] ^= 1,
         |arrival| arrival.msat -= 1,
@@ -334,39 +357,46 @@ async fn nothing_is_taken_that_differs_from_what_was_sent() {
         |arrival| arrival.expiry -= 30,
     ];
     for change in changes {
-        let node = Wrong::new(change);
+        let node = FaultyNode::new(change);
         let before = balances(&node.network).await;
-        let done = run(&node, &half(300), &Terms::default()).await;
-        assert!(done.moved_sat == 0 && (1..=4).contains(&done.htlcs), "one for each: {done:?}");
+        let report = run(&node, &to_half(300), &Terms::default()).await;
+        assert!(
+            report.moved_sat == 0 && (1..=4).contains(&report.htlcs),
+            "one HTLC for each target: {report:?}"
+        );
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(balances(&node.network).await, before);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_crash_leaves_open_is_ended_by_the_next_run() {
+async fn the_next_run_resolves_a_payment_that_a_crash_left_open() {
     let state = tempfile::tempdir().unwrap();
-    let mut node = Wrong { dies: true, ..Wrong::new(|_| {}) };
+    let mut node = FaultyNode { blocks_settlement: true, ..FaultyNode::new(|_| {}) };
     let before = balances(&node.network).await;
-    let terms = at(state.path());
-    let cut = tokio::time::timeout(Duration::from_secs(3), run(&node, &half(300), &terms)).await;
-    assert!(cut.is_err());
+    let terms = with_state_directory(state.path());
+    let interrupted =
+        tokio::time::timeout(Duration::from_secs(3), run(&node, &to_half(300), &terms)).await;
+    assert!(interrupted.is_err());
     assert_ne!(balances(&node.network).await, before, "an HTLC is held");
-    node.dies = false;
-    let nothing = NamedRequest { avoid: vec!["me".to_owned()], ..half(300) };
-    let done = run(&node, &nothing, &terms).await;
-    assert_eq!((done.ended_before, done.htlcs), (1, 0), "{done:?}");
+
+    node.blocks_settlement = false;
+    let no_routes = NamedRequest { avoid: vec!["me".to_owned()], ..to_half(300) };
+    let report = run(&node, &no_routes, &terms).await;
+    assert_eq!((report.ended_before, report.htlcs), (1, 0), "{report:?}");
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(balances(&node.network).await, before);
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_htlc_joins_one_that_hangs() {
+async fn a_channel_with_a_stuck_htlc_is_not_used() {
     let state = tempfile::tempdir().unwrap();
     let open = OpenHtlc { incoming: false, sat: 7, expiry: 820 };
-    let node = Wrong { hangs: Some(open), ..Wrong::new(|_| {}) };
-    let plan = Terms { dry_run: true, ..at(state.path()) };
-    assert!(run(&node, &half(300), &plan).await.moved_sat > 0, "it may just have come");
+    let node = FaultyNode { stuck_htlc: Some(open), ..FaultyNode::new(|_| {}) };
+    let plan = Terms { dry_run: true, ..with_state_directory(state.path()) };
+    assert!(run(&node, &to_half(300), &plan).await.moved_sat > 0, "a new HTLC is not stuck yet");
+
+    // Record the HTLC as first seen long ago.
     let learned = "{\"bounds\":[],\"seen\":[CHANNELS]}";
     let since_s = 1;
     let seen = node.network.channels().await.unwrap();
@@ -377,48 +407,53 @@ async fn no_htlc_joins_one_that_hangs() {
     let text = learned.replace("CHANNELS", &seen.collect::<Vec<_>>().join(","));
     let key = node.info().await.unwrap().key;
     let short = format!("{:.16}", key.to_string());
-    let place = state.path().join("rebalance").join(short);
-    std::fs::create_dir_all(&place).unwrap();
-    std::fs::write(place.join("learned.json"), text).unwrap();
-    let done = run(&node, &half(300), &at(state.path())).await;
-    assert_eq!((done.htlcs, done.moved_sat), (0, 0));
-    let reason = done.channels.iter().find_map(|row| row.reason.clone()).unwrap();
+    let directory = state.path().join("rebalance").join(short);
+    std::fs::create_dir_all(&directory).unwrap();
+    std::fs::write(directory.join("learned.json"), text).unwrap();
+
+    let report = run(&node, &to_half(300), &with_state_directory(state.path())).await;
+    assert_eq!((report.htlcs, report.moved_sat), (0, 0));
+    let reason = report.channels.iter().find_map(|row| row.reason.clone()).unwrap();
     assert_eq!(reason.code, "hangs");
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_stuck_hop_does_not_end_the_run() {
-    let slow = Some((channel_id(2), Duration::from_secs(3_600)));
-    let node = Wrong { network: Network::new(&star(3, 0)), slow, ..Wrong::new(|_| {}) };
-    let done = run(&node, &half(300), &Terms::default()).await;
-    assert!(moved_to(&done, "p1") > 330_000 && moved_to(&done, "p2") > 330_000, "{done:?}");
-    let stuck = done.channels.iter().find(|row| row.name == "p0").unwrap();
+    let delay = Some((channel_id(2), Duration::from_secs(3_600)));
+    let node = FaultyNode { network: Network::new(&star(3, 0)), delay, ..FaultyNode::new(|_| {}) };
+    let report = run(&node, &to_half(300), &Terms::default()).await;
+    assert!(moved_to(&report, "p1") > 330_000 && moved_to(&report, "p2") > 330_000, "{report:?}");
+    let stuck = report.channels.iter().find(|row| row.name == "p0").unwrap();
     assert_eq!(stuck.reason.as_ref().unwrap().code, "hangs");
-    assert_eq!(done.payments.iter().filter(|one| one.outcome.starts_with("stuck")).count(), 1);
+    assert_eq!(
+        report.payments.iter().filter(|payment| payment.outcome.starts_with("stuck")).count(),
+        1
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stopped_run_ends_within_seconds_and_leaves_nothing_held() {
     // The HTLC arrives just after the stop, or long after the run has ended.
-    for (delay_s, paid) in [(2, true), (30, false)] {
-        let slow = Some((channel_id(2), Duration::from_secs(delay_s)));
-        let node = Wrong { network: Network::new(&star(1, 0)), slow, ..Wrong::new(|_| {}) };
+    for (delay_s, is_paid) in [(2, true), (30, false)] {
+        let delay = Some((channel_id(2), Duration::from_secs(delay_s)));
+        let node =
+            FaultyNode { network: Network::new(&star(1, 0)), delay, ..FaultyNode::new(|_| {}) };
         let before: u64 = balances(&node.network).await.iter().sum();
         let stop = Stop::new();
         let options = Options { stop: Some(stop.clone()), ..Options::default() };
-        let request = async {
+        let request_stop = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             stop.request();
         };
-        let ask = half(300);
-        let (done, ()) = tokio::join!(run_with(&node, &ask, &options), request);
+        let request = to_half(300);
+        let (report, ()) = tokio::join!(run_with(&node, &request, &options), request_stop);
         assert!(
-            done.htlcs == 1 && done.took_ms < 6_000 && (done.moved_sat > 0) == paid,
-            "{done:?}"
+            report.htlcs == 1 && report.took_ms < 6_000 && (report.moved_sat > 0) == is_paid,
+            "{report:?}"
         );
         tokio::time::sleep(Duration::from_secs(60)).await;
         let after: u64 = balances(&node.network).await.iter().sum();
-        assert!(before - after <= done.fee_msat.div_ceil(1_000), "{before} {after}");
+        assert!(before - after <= report.fee_msat.div_ceil(1_000), "{before} {after}");
     }
 }
 
@@ -439,7 +474,7 @@ impl search::GraphSource for CountingSource {
 
 #[tokio::test(start_paused = true)]
 async fn the_source_of_the_graph_learns_the_result_of_every_payment() {
-    let network = first();
+    let network = first_network();
     let channels = network.channels().await.unwrap();
     let target = channels.iter().min_by_key(|channel| channel.local_sat).unwrap().id;
     let sources = channels.iter().map(|channel| channel.id).filter(|id| *id != target).collect();

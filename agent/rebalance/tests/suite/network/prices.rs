@@ -1,6 +1,6 @@
 //! A run uses up cheap routes before it pays for expensive ones.
 
-use super::{half, optimum, run};
+use super::{optimum, run, to_half};
 use debal_rebalance::engine::simulated::{Network, read};
 use debal_rebalance::search::run::Terms;
 
@@ -15,7 +15,7 @@ async fn failures_on_cheap_routes_do_not_divert_the_amount_to_expensive_ones() {
     }
     let network = Network::new(&lines);
     let best = optimum(&network, 1_000).await;
-    let report = run(&network, &half(1_000), &Terms::default()).await;
+    let report = run(&network, &to_half(1_000), &Terms::default()).await;
 
     let first_paid = report.payments.iter().find(|payment| payment.outcome == "paid");
     assert_eq!(first_paid.map(|payment| payment.ppm), Some(25), "{report:?}");

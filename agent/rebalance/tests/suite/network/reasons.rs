@@ -1,6 +1,6 @@
 //! Each reason names the real cause, and its advice works when it is followed.
 
-use super::{half, run, run_with, star, words};
+use super::{run, run_with, star, to_half, words};
 use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{Network, SimulatedChannel, read};
 use debal_rebalance::search::report::{Reason, Report};
@@ -32,11 +32,11 @@ fn reason(report: &Report) -> &Reason {
 
 #[tokio::test(start_paused = true)]
 async fn the_needed_limit_is_the_smallest_that_moves_the_amount() {
-    assert_eq!(reason(&plan(&triangle(0, 50), &half(20)).await).needs_ppm, Some(101));
+    assert_eq!(reason(&plan(&triangle(0, 50), &to_half(20)).await).needs_ppm, Some(101));
     for (base_msat, ppm) in [(0, 50), (0, 777), (1_000, 50), (1_000, 499), (25_000, 15)] {
         for aim in [Aim::Share(50), Aim::Amount(300_000), Aim::Amount(7_000)] {
             let lines = triangle(base_msat, ppm);
-            let ask = |max_ppm| NamedRequest { aim, ..half(max_ppm) };
+            let ask = |max_ppm| NamedRequest { aim, ..to_half(max_ppm) };
             let needs = reason(&plan(&lines, &ask(20)).await).needs_ppm.unwrap();
             let done = run(&Network::new(&lines), &ask(needs), &Terms::default()).await;
             assert_eq!(done.moved_sat, done.wished_sat, "{base_msat} {ppm} {aim:?}: {done:?}");
@@ -49,10 +49,10 @@ async fn the_needed_limit_is_the_smallest_that_moves_the_amount() {
 async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
     let mut lines = triangle(0, 50);
     lines[2].policies[0].max_msat = 40_000_000;
-    let done = run(&Network::new(&lines), &half(300), &Terms::default()).await;
+    let done = run(&Network::new(&lines), &to_half(300), &Terms::default()).await;
     assert_eq!(done.moved_sat, 900_000, "{done:?}");
     lines[2].policies[0].max_msat = 5_000_000;
-    let ask = NamedRequest { aim: Aim::Amount(60_000), ..half(300) };
+    let ask = NamedRequest { aim: Aim::Amount(60_000), ..to_half(300) };
     let in_dashboard = plan(&lines, &ask).await;
     let text = &reason(&in_dashboard).text;
     assert!(text.ends_with("rebalancing.min_payment_sat would have to be at most 4950"), "{text}");
@@ -70,15 +70,17 @@ async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
 #[tokio::test(start_paused = true)]
 async fn a_policy_or_an_option_that_rules_a_channel_out_is_named() {
     let mut lines = triangle(0, 50);
-    let avoided = run_command(&lines, &NamedRequest { avoid: words("bob"), ..half(300) }).await;
+    let avoided = run_command(&lines, &NamedRequest { avoid: words("bob"), ..to_half(300) }).await;
     assert!(reason(&avoided).text.contains("--avoid"), "{avoided:?}");
     let no_source =
-        run_command(&lines, &NamedRequest { avoid: words("101x1x0"), ..half(300) }).await;
+        run_command(&lines, &NamedRequest { avoid: words("101x1x0"), ..to_half(300) }).await;
     assert!(reason(&no_source).text.contains("--avoid"), "{no_source:?}");
     lines[2].policies[0].min_msat = 1_000_000_000;
-    assert!(reason(&plan(&lines, &half(300)).await).text.contains("minimum HTLC of 1,000,000 sat"));
+    assert!(
+        reason(&plan(&lines, &to_half(300)).await).text.contains("minimum HTLC of 1,000,000 sat")
+    );
     lines[2].policies[0].disabled = true;
-    assert_eq!(reason(&plan(&lines, &half(300)).await).code, "disabled");
+    assert_eq!(reason(&plan(&lines, &to_half(300)).await).code, "disabled");
 }
 
 #[tokio::test(start_paused = true)]
@@ -86,13 +88,14 @@ async fn draining_a_channel_that_nothing_takes_from_is_not_a_success() {
     let mut lines = triangle(0, 50);
     lines[2].local_sat = 1_000_000;
     let done =
-        plan(&lines, &NamedRequest { from: words("ada"), aim: Aim::Share(20), ..half(300) }).await;
+        plan(&lines, &NamedRequest { from: words("ada"), aim: Aim::Share(20), ..to_half(300) })
+            .await;
     assert_eq!((done.wished_sat, done.moved_sat, reason(&done).code), (2_997_000, 0, "no_target"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_dry_run_that_is_cut_says_so_and_advises_no_higher_fee() {
-    let done = plan(&star(40, 0), &half(300)).await;
+    let done = plan(&star(40, 0), &to_half(300)).await;
     assert_eq!(done.payments.len(), 30);
     let untouched = done.channels.iter().filter(|row| row.moved_sat == 0);
     let codes: Vec<&str> = untouched.map(|row| row.reason.as_ref().unwrap().code).collect();

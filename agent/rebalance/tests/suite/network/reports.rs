@@ -1,6 +1,6 @@
 //! Other members' reports save HTLCs, but cannot steer a payment to an expensive route.
 
-use super::{at, channel_id, half};
+use super::{channel_id, to_half, with_state_directory};
 use crate::rebalance_at;
 use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{Network, read};
@@ -59,8 +59,8 @@ impl Fork {
     }
 
     async fn rebalance(&self, max_ppm: u64, dry_run: bool) -> Report {
-        let ask = NamedRequest { aim: Aim::Amount(1_000_000), ..half(max_ppm) };
-        let terms = Terms { dry_run, ..at(self.state.path()) };
+        let ask = NamedRequest { aim: Aim::Amount(1_000_000), ..to_half(max_ppm) };
+        let terms = Terms { dry_run, ..with_state_directory(self.state.path()) };
         rebalance_at(&self.network, &ask, &terms, &Options::default(), NOW_S, &mut |_, _, _| {})
             .await
             .unwrap()

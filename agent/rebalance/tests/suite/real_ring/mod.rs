@@ -1,4 +1,4 @@
-//! A ring of real lnd nodes on a private chain: checked, balanced by one command, checked again.
+//! Checks and balances a ring of real lnd nodes on a private chain, and pays rebates over it.
 
 mod mission_control;
 mod rebate;
@@ -22,27 +22,27 @@ fn wait(what: &str, done: impl FnMut() -> bool) {
     wait_for(what, Duration::from_secs(120), done);
 }
 
-/// Sets what a node asks on all its channels, and waits until our node has heard of it.
-fn ask(lab: &Lab, node: usize, key: &str, ppm: u32) {
+/// Sets a node's fee rate on all its channels, and waits until our node's graph has it.
+fn set_fee_rate(lab: &Lab, node: usize, key: &str, ppm: u32) {
     let rate = format!("--fee_rate_ppm={ppm}");
-    let words = ["updatechanpolicy", "--base_fee_msat=0", &rate, "--time_lock_delta=40"];
-    lab.try_cli(node, &words).expect("lnd sets the fee");
+    let args = ["updatechanpolicy", "--base_fee_msat=0", &rate, "--time_lock_delta=40"];
+    lab.try_cli(node, &args).expect("lnd sets the fee");
     wait("the new fee", || {
         let graph = lab.try_cli(0, &["describegraph"]).unwrap();
         let edges = graph["edges"].as_array().unwrap();
         let side = |edge: &Value| if edge["node1_pub"] == key { 1 } else { 2 };
         let own = edges.iter().filter(|edge| edge["node1_pub"] == key || edge["node2_pub"] == key);
-        let asks = |edge: &Value| {
+        let has_new_rate = |edge: &Value| {
             let policy = &edge[format!("node{}_policy", side(edge))];
             policy["fee_rate_milli_msat"] == ppm.to_string().as_str()
         };
-        own.filter(|edge| asks(edge)).count() == 2
+        own.filter(|edge| has_new_rate(edge)).count() == 2
     });
 }
 
 #[needs(lnd)]
 #[test]
-fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
+fn one_command_balances_a_ring_of_real_nodes() {
     let _network = NETWORK.lock().unwrap_or_else(PoisonError::into_inner);
     let programs = programs().unwrap();
     let mut lab = Lab::ring(&programs, NODES);
@@ -52,37 +52,43 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
             info["identity_pubkey"].as_str().unwrap().to_owned()
         })
         .collect();
-    let listed = tempfile::tempdir().unwrap();
-    let file = listed.path().join("igniter.conf");
+
+    let scratch = tempfile::tempdir().unwrap();
+    let file = scratch.path().join("igniter.conf");
     let [me, one, two, three] = keys.as_slice() else { panic!("{NODES} nodes") };
     let text = format!("declare pub_keys=(\n  {one} # 1\n  {two}\n  {three}\n  {me} # yours\n)\n");
     std::fs::write(&file, text).unwrap();
+
     let (directory, port) = lab.place(0);
     let ring = |command: &str, more: &[&str]| {
         let grpc = format!("127.0.0.1:{port}");
-        let state = listed.path().display().to_string();
+        let state = scratch.path().display().to_string();
         let file = file.display().to_string();
         let directory = directory.display().to_string();
         let node = ["--lnddir", &directory, "--network", "regtest", "--grpc", &grpc];
         let state = if command == "balance" { vec!["--state-dir", &state] } else { vec![] };
-        let words = [command, &file].into_iter().chain(node).chain(state);
-        let words: Vec<String> = words.chain(more.iter().copied()).map(str::to_owned).collect();
-        let (code, text) = crate::run_command(true, &words);
+        let args = [command, &file].into_iter().chain(node).chain(state);
+        let args: Vec<String> = args.chain(more.iter().copied()).map(str::to_owned).collect();
+        let (code, text) = crate::run_command(true, &args);
         eprintln!("debal ring {command}: {code}\n{text}");
         (code, text)
     };
-    ask(&lab, 1, one, 20);
-    ask(&lab, 3, three, 0);
-    ask(&lab, 2, two, 1_000_000);
+
+    set_fee_rate(&lab, 1, one, 20);
+    set_fee_rate(&lab, 3, three, 0);
+    set_fee_rate(&lab, 2, two, 1_000_000);
     let (code, text) = ring("check", &[]);
     assert!(code == 4 && text.contains("set 0 ppm during"), "{text}");
-    ask(&lab, 2, two, 0);
+
+    set_fee_rate(&lab, 2, two, 0);
     let (code, text) = ring("check", &[]);
     assert!(code == 0 && text.contains("every channel can carry it"), "{text}");
+
     let (code, text) = ring("balance", &[]);
     assert!(code == 1 && text.replace("\n ", "").contains("--max-ppm 20"), "{text}");
     let (code, text) = ring("balance", &["--max-ppm", "20"]);
     assert_eq!(code, 0, "{text}");
+
     for node in 0..NODES {
         wait("the new balances", || {
             let channels = lab.try_cli(node, &["listchannels"]).unwrap();
@@ -93,8 +99,9 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
             })
         });
     }
-    rebalance_and_find_no_failed_attempts(&lab, one, listed.path());
-    // Below the CLTV limit that a rebate is first sent with.
+    rebalance_and_find_no_failed_attempts(&lab, one, scratch.path());
+
+    // Set lnd's CLTV limit below the one that a rebate is first sent with.
     std::fs::write(directory.join("lnd.conf"), "max-cltv-expiry=1000\n").unwrap();
     lab.restart(0);
     tokio::runtime::Runtime::new().unwrap().block_on(rebates_on_lnd(&lab, &keys));
@@ -106,7 +113,7 @@ async fn rebates_on_lnd(lab: &Lab, keys: &[String]) {
     let grants: Vec<String> = methods.map(|(name, _)| format!("uri:{name}")).collect();
     let grants: Vec<&str> = grants.iter().map(String::as_str).collect();
     // Both routes now charge a fee.
-    ask(lab, 3, &keys[3], 20);
+    set_fee_rate(lab, 3, &keys[3], 20);
     for (seed, prefer) in [(10, Prefer::Grpc), (20, Prefer::Rest)] {
         let config = |node| Config { prefer, ..lab.config(node, &grants) };
         let [payer, one, payee, three] =
@@ -138,21 +145,21 @@ async fn a_rebate_is_paid_once_on_core_lightning() {
     rebate::is_paid_once(payer, [forwarder], payee, 30).await;
 }
 
-/// `debal rebalance` over the same ring. The node then has neither the probe of `ring check` nor
-/// any other failed payment.
+/// Runs `debal rebalance` over the same ring, and checks that lnd lists no failed payment
+/// afterwards, not even the probe of `ring check`.
 fn rebalance_and_find_no_failed_attempts(lab: &Lab, source: &str, state: &std::path::Path) {
     let (directory, port) = lab.place(0);
     let channels = lab.try_cli(0, &["listchannels"]).unwrap();
     let mut channels = channels["channels"].as_array().unwrap().iter();
     let target = channels.find(|channel| channel["remote_pubkey"] != source).unwrap();
-    let words = format!(
+    let args = format!(
         "--from {source}@127.0.0.1 --to {} --amount 60k --max-ppm 30 --network regtest \
          --grpc 127.0.0.1:{port}",
         target["channel_point"].as_str().unwrap()
     );
-    let places = ["--lnddir", directory.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
-    let words: Vec<String> = words.split(' ').chain(places).map(str::to_owned).collect();
-    let (code, text) = crate::run_command(false, &words);
+    let paths = ["--lnddir", directory.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+    let args: Vec<String> = args.split(' ').chain(paths).map(str::to_owned).collect();
+    let (code, text) = crate::run_command(false, &args);
     assert_eq!(code, 0, "{text}");
     let payments = lab.try_cli(0, &["listpayments", "--include_incomplete"]).unwrap();
     let payments = payments["payments"].as_array().unwrap();

@@ -161,7 +161,7 @@ async fn an_only_hub_that_forwards_serves_the_other_targets() {
 #[tokio::test(start_paused = true)]
 async fn a_channel_near_a_force_close_is_not_used() {
     let mut node = BusyNode::new(Shape::SIMPLE);
-    node.world.hangs = Some(OpenHtlc { incoming: false, sat: 1_000, expiry: 801 });
+    node.world.stuck_htlc = Some(OpenHtlc { incoming: false, sat: 1_000, expiry: 801 });
 
     let report = node.command(50).await;
     assert_eq!(["source0", "target0"].map(|peer| reason_of(&report, peer)), [Some("hangs"); 2]);
@@ -172,7 +172,7 @@ async fn a_channel_near_a_force_close_is_not_used() {
 #[tokio::test(start_paused = true)]
 async fn a_small_held_htlc_is_reported_and_stops_nothing() {
     let mut node = BusyNode::new(Shape::SIMPLE);
-    node.world.hangs = Some(OpenHtlc { incoming: false, sat: 1_000, expiry: 900 });
+    node.world.stuck_htlc = Some(OpenHtlc { incoming: false, sat: 1_000, expiry: 900 });
     let mut agent = node.agent(50);
     crate::keeper::pass(&mut agent, &node.world, NOW).await;
 
@@ -185,7 +185,7 @@ async fn a_small_held_htlc_is_reported_and_stops_nothing() {
 async fn a_funder_below_its_reserve_is_named_and_gets_no_htlc() {
     let node = BusyNode::new(Shape::SIMPLE);
     let map = node.world.network.map();
-    let arc = map.leaving(node.world.with("target0").await.id, map.me()).unwrap() as usize;
+    let arc = map.leaving(node.world.channel_with("target0").await.id, map.me()).unwrap() as usize;
     node.world.network.balances(|sendable| [sendable[arc], sendable[arc ^ 1]] = [0, 0]);
 
     assert_eq!(reason_of(&node.command(50).await, "target0"), Some("reserve"));
@@ -203,7 +203,7 @@ async fn the_goal_balance_spends_expected_sales_only_within_its_scope() {
 
         let mut agent = node.agent(50);
         for member in members {
-            let peer = node.world.with(member).await.peer;
+            let peer = node.world.channel_with(member).await.peer;
             agent.approvals.update_policy(|policy| _ = policy.members.insert(peer));
         }
         agent.approvals.update_policy(|policy| {

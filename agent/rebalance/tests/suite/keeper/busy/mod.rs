@@ -4,7 +4,7 @@ mod cases;
 mod elsewhere;
 mod seeded;
 
-use crate::keeper::{NOW, Past, World, keeper, terms};
+use crate::keeper::{ForwardHistory, NOW, World, keeper, terms};
 use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{
     CustomerPayment, Network, PeerFault, SentHtlc, SimulatedChannel, Splice, read,
@@ -83,15 +83,15 @@ impl BusyNode {
     }
 
     async fn percent(&self, peer: &str) -> u64 {
-        let channel = self.world.with(peer).await;
+        let channel = self.world.channel_with(peer).await;
         (channel.local_sat + channel.splice_in_sat()) * 100 / channel.capacity_sat
     }
 
     /// A customer's payment that settles at once.
     async fn customer(&self, from: &str, to: &str, sat: u64) -> CustomerPayment {
         CustomerPayment {
-            incoming: self.world.with(from).await.id,
-            outgoing: self.world.with(to).await.id,
+            incoming: self.world.channel_with(from).await.id,
+            outgoing: self.world.channel_with(to).await.id,
             sat,
             pending_for: Duration::ZERO,
             settles: true,
@@ -141,8 +141,8 @@ impl BusyNode {
         agent.end_open().await.unwrap();
 
         for _ in 0..50 {
-            let mut past = Past { world: &self.world };
-            let proposals = agent.plan(&mut past, now_s).await.unwrap();
+            let mut history = ForwardHistory { world: &self.world };
+            let proposals = agent.plan(&mut history, now_s).await.unwrap();
             let Some(best) = proposals.first() else { return };
             agent.pay_circular(best, now_s).await.unwrap();
         }

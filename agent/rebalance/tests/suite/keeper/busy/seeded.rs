@@ -89,7 +89,7 @@ impl Scenario {
     /// Has either end splice in or out, before the first run or during it.
     async fn add_splice(&mut self, node: &BusyNode, random: &mut ChaCha8Rng) {
         let peer = if random.random() { "source0" } else { "target0" };
-        let channel = node.world.with(peer).await;
+        let channel = node.world.channel_with(peer).await;
         let is_ours: bool = random.random();
 
         let spendable_sat = if is_ours { channel.can_send_sat } else { channel.can_receive_sat };

@@ -131,7 +131,7 @@ async fn a_routers_expected_sales_are_not_lent_above_the_target_under_any_policy
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::with_partner(&world).await;
-    let selling = world.with("cyd").await;
+    let selling = world.channel_with("cyd").await;
     choose_goal(&keeper, 200_000);
     member.pass(&mut keeper, false).await;
     assert!(member.band(&selling).unwrap().floor_sat <= selling.capacity_sat / 2);
@@ -183,7 +183,7 @@ async fn nothing_is_free_in_the_summary_and_bids_stay_within_the_payback_limit()
     let offers = member.offers.peers.values();
     let asks = offers.clone().flat_map(|offer| offer.send.iter());
     assert_eq!(asks.map(|tier| tier.price_ppm).min(), Some(225), "15 % of the fee rate");
-    let highest_msat = offers.map(|offer| whole_msat(&offer.receive)).max().unwrap();
+    let highest_msat = offers.map(|offer| total_price_msat(&offer.receive)).max().unwrap();
     assert!((1..=LIMIT_MSAT).contains(&highest_msat), "{highest_msat}");
 }
 
@@ -283,15 +283,15 @@ async fn a_payment_that_meets_another_nodes_correction_is_failed_back_and_tried_
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let mut past = Past { world: &world };
+    let mut history = ForwardHistory { world: &world };
     choose_goal(&keeper, 200_000);
-    let proposal = keeper.plan(&mut past, NOW).await.unwrap().remove(0);
-    let before = world.locals().await;
+    let proposal = keeper.plan(&mut history, NOW).await.unwrap().remove(0);
+    let before = world.local_balances().await;
 
     *world.rival.lock().unwrap() = crate::keeper::Rival::AfterNextSend;
     let done = keeper.pay_circular(&proposal, NOW).await.unwrap();
     assert_eq!(done.why.unwrap(), "other payments were filling the channel at the same time");
-    assert_eq!(world.locals().await, before);
+    assert_eq!(world.local_balances().await, before);
 
     *world.rival.lock().unwrap() = crate::keeper::Rival::Absent;
     assert!(keeper.pay_circular(&proposal, NOW).await.unwrap().moved_msat > 0);
@@ -302,17 +302,17 @@ async fn a_request_stays_open_for_ten_minutes_after_a_partial_payment() {
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let mut past = Past { world: &world };
+    let mut history = ForwardHistory { world: &world };
     choose_goal(&keeper, 200_000);
-    let mut partial = keeper.plan(&mut past, NOW).await.unwrap().remove(0);
+    let mut partial = keeper.plan(&mut history, NOW).await.unwrap().remove(0);
     partial.quote.amount_sat /= 4;
     partial.quote.max_cost_msat /= 4;
     assert!(keeper.pay_circular(&partial, NOW).await.unwrap().moved_msat > 0);
 
     // No channel is below this threshold.
     choose_goal(&keeper, 0);
-    let proposals = keeper.plan(&mut past, NOW + 599).await.unwrap();
+    let proposals = keeper.plan(&mut history, NOW + 599).await.unwrap();
     let targets: Vec<u64> = proposals.iter().map(|proposal| proposal.need.channel).collect();
     assert_eq!(targets, [partial.need.channel]);
-    assert!(keeper.plan(&mut past, NOW + 600).await.unwrap().is_empty());
+    assert!(keeper.plan(&mut history, NOW + 600).await.unwrap().is_empty());
 }

@@ -149,8 +149,10 @@ fn fraction(text: &str) -> Option<f64> {
 /// Parses a share such as `0.5` or `50%` into a percentage from 1 to 99.
 fn share(text: &str) -> Result<u64, String> {
     let hundredths = fraction(text).map(|share| (share * 100.0).round());
-    let inside = hundredths.filter(|share| (1.0..=99.0).contains(share));
-    inside.map(|share| share as u64).ok_or_else(|| "expected a share such as 0.5 or 50%".to_owned())
+    let in_range = hundredths.filter(|share| (1.0..=99.0).contains(share));
+    in_range
+        .map(|share| share as u64)
+        .ok_or_else(|| "expected a share such as 0.5 or 50%".to_owned())
 }
 
 /// A balance, as a percentage of the channel's capacity or in sat.
@@ -179,8 +181,8 @@ fn level(text: &str) -> Result<Level, String> {
 
 /// Parses a factor between 0 and 10 into ppm.
 fn ratio(text: &str) -> Result<u64, String> {
-    let inside = fraction(text).filter(|ratio| (0.0..=10.0).contains(ratio));
-    let ppm = inside.map(|ratio| (ratio * 1e6).round() as u64);
+    let in_range = fraction(text).filter(|ratio| (0.0..=10.0).contains(ratio));
+    let ppm = in_range.map(|ratio| (ratio * 1e6).round() as u64);
     ppm.ok_or_else(|| "expected a ratio between 0 and 10, such as 0.5".to_owned())
 }
 
@@ -193,7 +195,7 @@ pub fn run_on(
     err: &mut dyn Write,
 ) -> u8 {
     let args = &line.args;
-    match work(args, selection, line.options(settings), err) {
+    match rebalance(args, selection, line.options(settings), err) {
         Ok(ended) => {
             let text = if args.json {
                 format!("{}\n", serde_json::to_string(&ended).unwrap_or_default())
@@ -202,7 +204,7 @@ pub fn run_on(
             };
             // A closed pipe, as with `| head`, is not an error.
             let _ = out.write_all(text.as_bytes());
-            code(&ended.report, args.amount.is_none())
+            exit_code(&ended.report, args.amount.is_none())
         }
         Err(failure) => {
             if args.json {
@@ -241,7 +243,7 @@ impl CommandLine {
 
 /// The exit code of a run. If it aimed for a share of the capacity (`to_share`), a small shortfall
 /// counts as success, because commitment and routing fees cause one.
-fn code(report: &Report, to_share: bool) -> u8 {
+fn exit_code(report: &Report, to_share: bool) -> u8 {
     match (report.moved_sat, report.wished_sat) {
         (moved, wished) if moved >= wished => 0,
         (0, _) => 5,
@@ -250,7 +252,7 @@ fn code(report: &Report, to_share: bool) -> u8 {
     }
 }
 
-fn ask(args: &Args) -> Result<NamedRequest, Failure> {
+fn request(args: &Args) -> Result<NamedRequest, Failure> {
     let aim = match (args.amount, args.until, args.to_half) {
         (Some(sat), ..) => Aim::Amount(sat),
         (_, Some(share), _) => Aim::Share(share),
@@ -276,13 +278,13 @@ fn ask(args: &Args) -> Result<NamedRequest, Failure> {
     Ok(NamedRequest { from, to, avoid: args.avoid.clone(), aim, max_ppm: args.max_ppm })
 }
 
-fn work(
+fn rebalance(
     args: &Args,
     selection: &Selection,
     mut options: Options,
     err: &mut dyn Write,
 ) -> Result<FinalReport, Failure> {
-    let ask = ask(args)?;
+    let named_request = request(args)?;
     let msat = |sat: Option<u64>| sat.map(|sat| sat.saturating_mul(1_000));
     let terms = Terms {
         budget: FeeAllowance { run_msat: msat(args.max_fee), day_msat: msat(args.max_fee_day) },
@@ -304,30 +306,35 @@ fn work(
             options.stop =
                 Some(stop.map_err(|error| Failure::failed("failed", error.to_string()))?);
         }
-        let place = terms.state.as_ref().filter(|_| !args.dry_run);
-        let place = place.map(|state| moves::place(state, &info.key));
-        let mut tell = |map: &RoutingGraph, names: &Names, one: &PaymentAttempt| {
+
+        let directory = terms.state.as_ref().filter(|_| !args.dry_run);
+        let directory = directory.map(|state| moves::place(state, &info.key));
+        let mut on_payment = |map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt| {
             let mut err = err.borrow_mut();
             if !args.json {
-                let mut shown = payment(map, names, one);
+                let mut shown = payment(map, names, attempt);
                 if args.dry_run {
                     shown.outcome = "would be tried".to_owned();
                 }
                 let _ = err.write_all(output::payment(&shown).as_bytes());
             }
-            let (Some(place), Some(paid)) = (&place, moves::of(map, one)) else { return };
-            if let Err(error) = moves::write(place, &paid) {
-                let place = place.display();
-                let _ = writeln!(err, "not recorded for `debal profit`: {place}: {error}");
+            let (Some(directory), Some(paid)) = (&directory, moves::of(map, attempt)) else {
+                return;
+            };
+            if let Err(error) = moves::write(directory, &paid) {
+                let directory = directory.display();
+                let _ = writeln!(err, "not recorded for `debal profit`: {directory}: {error}");
             }
         };
         let mut note = |text: &str| {
             let _ =
                 err.borrow_mut().write_all(output::wrapped(&format!("skipped: {text}")).as_bytes());
         };
-        let request = (&ask, &terms, &options);
+
+        let inputs = (&named_request, &terms, &options);
         let run_node = crate::search::RunNode::new(&*node);
-        let (result, read) = execute_ask(run_node, request, unix_s(), &mut tell, &mut note).await?;
+        let (result, read) =
+            execute_ask(run_node, inputs, unix_s(), &mut on_payment, &mut note).await?;
 
         let stop = options.stop.clone().unwrap_or_default();
         Ok(FinalReport::read(&*node, result, &read, &stop).await)
@@ -368,24 +375,27 @@ mod tests {
 
     #[test]
     fn the_goal_and_the_fee_limit_are_each_required_once() {
-        assert_eq!(ask(&parse("--max-ppm 300").unwrap()).unwrap_err().code, 2);
+        assert_eq!(request(&parse("--max-ppm 300").unwrap()).unwrap_err().code, 2);
         for line in ["--to-half", "--to-half --until 0.5 --max-ppm 1", "--to-half --max-ppm x"] {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }
-        assert_eq!(ask(&parse("--to-half --max-ppm 300").unwrap()).unwrap().aim, Aim::Share(50));
+        assert_eq!(
+            request(&parse("--to-half --max-ppm 300").unwrap()).unwrap().aim,
+            Aim::Share(50)
+        );
     }
 
     #[test]
     fn a_share_that_is_missed_by_the_fees_is_reached_but_an_amount_is_not() {
         let report = |moved_sat| Report { moved_sat, wished_sat: 3_050_000, ..Report::default() };
-        assert_eq!([true, false].map(|to_share| code(&report(3_048_778), to_share)), [0, 4]);
-        assert_eq!([3_000_000, 0].map(|sat| code(&report(sat), true)), [4, 5]);
+        assert_eq!([true, false].map(|to_share| exit_code(&report(3_048_778), to_share)), [0, 4]);
+        assert_eq!([3_000_000, 0].map(|sat| exit_code(&report(sat), true)), [4, 5]);
     }
 
     #[test]
     fn an_alias_with_an_exclamation_mark_is_named_and_not_excluded() {
         command().debug_assert();
-        let drain = ask(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap();
+        let drain = request(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap();
         assert_eq!(drain.goal(), crate::search::request::Goal::Drain(50));
     }
 }

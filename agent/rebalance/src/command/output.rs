@@ -2,6 +2,7 @@
 //!
 //! Every figure is shown with its unit.
 
+use crate::keeper::survey::percent;
 use crate::search::report::{FinalBalance, FinalReport, Payment, Report, Row, SplicingChannel};
 use debal_liquidity::thousands;
 use debal_text::visible;
@@ -38,7 +39,7 @@ pub fn payment(payment: &Payment) -> String {
 }
 
 fn row(row: &Row, balances: Option<&[FinalBalance]>) -> String {
-    let share = |sat: u64| sat.saturating_mul(100).checked_div(row.capacity_sat).unwrap_or(0);
+    let share = |sat: u64| percent(sat, row.capacity_sat);
     let after_sat = match balances {
         Some(balances) => {
             let balance = balances.iter().find(|balance| balance.channel == row.channel);

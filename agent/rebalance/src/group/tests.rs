@@ -18,7 +18,8 @@ fn key(node: u8) -> NodeKey {
     NodeKey([node; 33])
 }
 
-/// Channel `i` is the `i`th edge; `local_sat` is the balance of its first end.
+/// A network with its true balances. A channel's id is its index in `edges`, and in `local_sat`,
+/// which has the balance of its first end.
 #[derive(Clone, Default)]
 struct World {
     edges: Vec<Edge>,
@@ -28,7 +29,8 @@ struct World {
 }
 
 impl World {
-    /// Each channel: both ends, the first end's percentage, and both fee rates.
+    /// A channel is given as its two ends, the first end's share of the balance in percent, and the
+    /// fee rate of each end.
     fn new(channels: &[(u8, u8, u64, u64, u64)], members: &[(u8, u32, u32)]) -> Self {
         let mut world = Self { members: members.to_vec(), ..Self::default() };
         for (id, (one, other, percent, ppm, back_ppm)) in (0..).zip(channels.iter().copied()) {
@@ -55,10 +57,10 @@ impl World {
             let end = edge.ends.iter().position(|end| *end == NodeKey([node; 33]))?;
             let local = if end == 0 { *first } else { CAPACITY_SAT - first };
             let mut channel = ChannelSummary::new(ChannelId(edge.id), local, CAPACITY_SAT);
-            let lack = half.saturating_sub(local);
+            let deficit = half.saturating_sub(local);
             let spare = local.saturating_sub(half);
-            let receive = [Tier::new(lack, bid, true), Tier::new((half - spare) / 2, 0, false)];
-            let send = [Tier::new(spare, 0, true), Tier::new((half - lack) / 2, ask, false)];
+            let receive = [Tier::new(deficit, bid, true), Tier::new((half - spare) / 2, 0, false)];
+            let send = [Tier::new(spare, 0, true), Tier::new((half - deficit) / 2, ask, false)];
             channel.receive = receive.into_iter().collect();
             channel.send = send.into_iter().collect();
             Some(channel)
@@ -80,15 +82,15 @@ impl World {
         self.members.iter().map(|member| (key(member.0), self.summary(*member, epoch))).collect()
     }
 
-    /// One plan, checked against every rule that members enforce.
+    /// Makes one plan, and checks it against every rule that members enforce.
     fn plan(&self, planner: &mut CyclePlanner, offers: &BTreeMap<NodeKey, Summary>) -> Vec<Cycle> {
-        offers.iter().for_each(|(member, it)| planner.learn_summary(*member, it, NOW_S));
+        offers.iter().for_each(|(member, summary)| planner.learn_summary(*member, summary, NOW_S));
         let cycles = planner.plan(offers, &BTreeSet::new(), 7, NOW_S);
-        self.consent(planner, offers.clone(), &cycles);
+        self.assert_members_accept(planner, offers.clone(), &cycles);
         cycles
     }
 
-    fn consent(
+    fn assert_members_accept(
         &self,
         planner: &CyclePlanner,
         mut offers: BTreeMap<NodeKey, Summary>,
@@ -105,9 +107,10 @@ impl World {
                 let (into, out) = cycle.hops_of(party).unwrap();
                 let summary = offers.get_mut(&party.node).unwrap();
                 let mut channels = summary.channels.to_vec();
-                let at = |id| channels.iter().position(|it| it.channel == id).unwrap();
-                let from = at(into.channel);
-                let to = at(out.channel);
+                let index_of =
+                    |id| channels.iter().position(|listed| listed.channel == id).unwrap();
+                let from = index_of(into.channel);
+                let to = index_of(out.channel);
                 assert!(
                     party.share_msat
                         <= channels[from].receive.price_msat(into.amount_msat).unwrap()
@@ -159,21 +162,21 @@ impl World {
     }
 
     /// Plans and pays until a plan is empty.
-    fn run(&mut self, planner: &mut CyclePlanner, most: u64) -> Vec<(Cycle, Outcome)> {
+    fn run(&mut self, planner: &mut CyclePlanner, max_plans: u64) -> Vec<(Cycle, Outcome)> {
         let mut all = Vec::new();
-        for round in 0..=most {
+        for round in 0..=max_plans {
             let cycles = self.plan(planner, &self.offers(round));
             if cycles.is_empty() {
                 return all;
             }
             all.extend(cycles.into_iter().map(|cycle| (cycle.clone(), self.pay(planner, &cycle))));
         }
-        panic!("not at rest after {most} plans: {:?}", self.local_sat);
+        panic!("not at rest after {max_plans} plans: {:?}", self.local_sat);
     }
 }
 
-/// Members 1 and 2 share no channel. Between them are 3 and 4 one way, and 5 the other way. A
-/// dearer route by 6 passes around the channel from 3 to 4.
+/// Members 1 and 2 share no channel. Nodes 3 and 4 connect them in one direction, and node 5 in the
+/// other. Node 3 holds `percent` of its channel to 4, which a costlier route over node 6 avoids.
 fn apart(percent: u64) -> World {
     let channels = [
         (1, 3, 90, 700, 700),
@@ -205,10 +208,10 @@ fn an_empty_plan_names_the_condition_that_the_offers_miss() {
     assert_eq!(reason(&ring(50, 50), &bidder), EmptyPlan::NoBids);
     assert_eq!(reason(&ring(0, 0), &bidder), EmptyPlan::NoSource);
     assert_eq!(reason(&[(1, 2, 100, 0, 0), (1, 3, 0, 0, 0)], &bidder), EmptyPlan::NoRoute);
-    let dear = reason(&ring(100, 0), &bidder);
+    let too_expensive = reason(&ring(100, 0), &bidder);
     assert!(
-        matches!(dear, EmptyPlan::TooExpensive { bid_ppm: 100, needed_ppm: 600..650 }),
-        "{dear}"
+        matches!(too_expensive, EmptyPlan::TooExpensive { bid_ppm: 100, needed_ppm: 600..650 }),
+        "{too_expensive}"
     );
 }
 
@@ -235,7 +238,7 @@ fn a_ring_of_members_is_balanced_for_nothing_within_their_credit() {
     for (cycle, outcome) in done {
         assert_eq!((outcome, cycle.probability_ppm), (Outcome::Committed, 1_000_000));
         assert_eq!(cycle.scorer, Scorer::Bounds, "the GNN has estimated no hop");
-        assert!(cycle.parties.iter().all(|it| it.share_msat == 0 && it.price_msat == 0));
+        assert!(cycle.parties.iter().all(|party| party.share_msat == 0 && party.price_msat == 0));
     }
     assert!(
         world.local_sat.iter().all(|sat| sat.abs_diff(2_000_000) < 60_000),
@@ -291,7 +294,8 @@ fn a_failure_is_planned_around() {
     let done = world.run(&mut world.planner(7, None), 8);
     assert_eq!(done[0].1, Outcome::RolledBack { hop: 3, failure: HopFailure::Liquidity });
     assert!(
-        done.iter().any(|(cycle, it)| *it == Outcome::Committed && channels(cycle).contains(&5))
+        done.iter()
+            .any(|(cycle, outcome)| *outcome == Outcome::Committed && channels(cycle).contains(&5))
     );
     assert!(world.local_sat[0] < 2_100_000, "{:?}", world.local_sat);
 }
@@ -319,7 +323,7 @@ fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
     assert_eq!(into.amount_msat - out.amount_msat, out.amount_msat * 30 / 1_000_000);
     assert!(into.cltv_delta - out.cltv_delta == 100 && out.amount_msat <= policy.max_msat);
     let around = first.plan(&offers, &BTreeSet::from([ChannelId(1)]), 0, NOW_S);
-    assert!(!around.is_empty() && around.iter().all(|it| !channels(it).contains(&1)));
+    assert!(!around.is_empty() && around.iter().all(|cycle| !channels(cycle).contains(&1)));
 }
 
 #[test]
@@ -508,26 +512,26 @@ fn one_members_payment_results_reach_anothers_own_payments() {
     let state = tempfile::tempdir().unwrap();
     let place = |node: u8| moves::place(state.path(), &NodeKey([node; 33]));
     let way = |id| Way { id, capacity_sat: CAPACITY_SAT, back: false };
-    let [mut one, mut two] = [1, 2].map(|node| world.planner(node, Some(state.path())));
-    one.sync(NOW_S).unwrap();
+    let [mut reporter, mut listener] = [1, 2].map(|node| world.planner(node, Some(state.path())));
+    reporter.sync(NOW_S).unwrap();
     let mut found = Beliefs::default();
     found.passed(way(0), 123_456, NOW_S);
     found.refused(way(1), 123_456, NOW_S);
     found.passed(way(5), 654_321, NOW_S);
     found.moved(way(5), 200_000, true, NOW_S);
     journal::PaymentJournal::open(&place(1), NOW_S).unwrap().learn(&found, &[], NOW_S).unwrap();
-    one.sync(NOW_S).unwrap();
+    reporter.sync(NOW_S).unwrap();
     let mut summary = world.summary((1, 0, 0), 1);
-    summary.observations = Bounded::first_of(one.observations(NOW_S));
+    summary.observations = Bounded::first_of(reporter.observations(NOW_S));
     let expected = [
         Observation::new(ChannelId(1), 0, 130_000, 0),
         Observation::new(ChannelId(5), 450_000, 3_800_000, 0).with_moved(200_000),
     ];
-    assert_eq!((&summary.observations[..], one.observations(NOW_S)), (&expected[..], vec![]));
-    two.learn_summary(key(1), &summary, NOW_S);
+    assert_eq!((&summary.observations[..], reporter.observations(NOW_S)), (&expected[..], vec![]));
+    listener.learn_summary(key(1), &summary, NOW_S);
     summary.sequence += 1;
-    two.learn_summary(key(1), &summary, NOW_S);
-    two.sync(NOW_S).unwrap();
+    listener.learn_summary(key(1), &summary, NOW_S);
+    listener.sync(NOW_S).unwrap();
     let bound = |id| journal::learned(&place(2)).0.bound(way(id), NOW_S);
     assert_eq!(
         (bound(1).high_sat, bound(5).low_sat, bound(0).low_sat),
@@ -608,7 +612,7 @@ fn urgency_decides_between_equal_bids_and_loses_to_a_higher_one() {
         let mut planner = world.planner(1, None).with_prior(Prior::Fixed);
         planner.set_graph(&PublicGraph { edges: world.edges.clone(), names: Vec::new() }, NOW_S);
         let cycles = planner.plan_with_urgency(&offers, &urgent, &BTreeSet::new(), 7, NOW_S);
-        world.consent(&planner, offers, &cycles);
+        world.assert_members_accept(&planner, offers, &cycles);
         cycles.iter().map(|cycle| cycle.hops.last().unwrap().channel.0).collect::<BTreeSet<_>>()
     };
     assert_eq!(served(3, 300), [3].into());

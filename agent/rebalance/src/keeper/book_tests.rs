@@ -98,7 +98,8 @@ fn a_proposal_is_decided_once_and_keeps_its_id() {
     propose(&mut book, &[costlier, rebalance(3, 4)], Mode::Suggest, NOW + 60);
 
     let waiting = book.read().waiting();
-    let shown: Vec<_> = waiting.map(|one| (one.id.as_str(), one.quote.max_ppm())).collect();
+    let shown: Vec<_> =
+        waiting.map(|proposal| (proposal.id.as_str(), proposal.quote.max_ppm())).collect();
     assert_eq!(shown, [("r1", 250), ("r2", 250)]);
     assert!(decide(&mut book, "r1", true, NOW + 70));
     assert!(!decide(&mut book, "r1", true, NOW + 70), "twice");

@@ -31,13 +31,13 @@ const RESOLUTION_DIVISOR: u64 = 64;
 
 /// The result of a probe or a payment around the ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum RingOutcome {
     /// The payment settled, or the probe returned to our node.
-    Through,
+    Completed,
     /// The link at this index lacks liquidity; 0 is our outgoing channel.
-    Balance(usize),
+    NoLiquidity(usize),
     /// Any other failure: the link's index and a description.
-    Stopped(usize, String),
+    Failed(usize, String),
 }
 
 /// The hop amounts and the fee of a payment around the ring.
@@ -81,15 +81,15 @@ pub fn price(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Result<Price,
 fn classify_failure(
     read: &mut IndexedSnapshot,
     circle: &Circle,
-    at: usize,
+    index: usize,
     why: &FailureReason,
-) -> Option<Found> {
+) -> Option<RingOutcome> {
     let count = circle.links.len();
-    let arc = circle.links.get(at).and_then(|link| link.arc);
+    let arc = circle.links.get(index).and_then(|link| link.arc);
     let text = match why {
-        FailureReason::Balance => return Some(Found::Balance(at)),
+        FailureReason::Balance => return Some(RingOutcome::NoLiquidity(index)),
         // Only the recipient, our own node, reports an unknown hash, so every hop forwarded.
-        FailureReason::Ours if at >= count => return Some(Found::Through),
+        FailureReason::Ours if index >= count => return Some(RingOutcome::Completed),
         FailureReason::Policy(Some(policy))
             if arc.is_some_and(|arc| read.map.correct(arc, *policy)) =>
         {
@@ -103,12 +103,12 @@ fn classify_failure(
         }
         FailureReason::Other(code) => format!("reports {code}"),
     };
-    Some(Found::Stopped(at, text))
+    Some(RingOutcome::Failed(index, text))
 }
 
 /// Returns the route and fee for sending `sat`, or fails if they exceed the fee or CLTV limit.
 /// Called before every attempt, because members can change their policies.
-fn permitted(
+fn price_within_limits(
     read: &IndexedSnapshot,
     circle: &Circle,
     sat: u64,
@@ -122,29 +122,31 @@ fn permitted(
     Ok(price)
 }
 
-pub(crate) async fn probe_within(
+/// Sends a probe of `sat` around the ring, again after each channel update that it causes.
+pub(crate) async fn probe(
     node: &dyn Payer,
     (read, circle): (&mut IndexedSnapshot, &Circle),
     sat: u64,
     limits: RingLimits,
-) -> Result<Found, Failure> {
+) -> Result<RingOutcome, Failure> {
     for _ in 0..MAX_POLICY_UPDATES {
-        let price = permitted(read, circle, sat, limits)?;
+        let price = price_within_limits(read, circle, sat, limits)?;
         let mut random = [[0; 32]; 2];
         for bytes in &mut random {
-            let drawn = getrandom::fill(bytes);
-            drawn.map_err(|error| Failure::failed("failed", error.to_string()))?;
+            let filled = getrandom::fill(bytes);
+            filled.map_err(|error| Failure::failed("failed", error.to_string()))?;
         }
         let [hash, secret] = random;
         let payment = Payment { hash, secret, hops: price.hops, height: read.info.height };
-        let end = tokio::time::timeout(STUCK_AFTER, node.send(&payment)).await;
-        let found = match end {
+
+        let sent = tokio::time::timeout(STUCK_AFTER, node.send(&payment)).await;
+        let result = match sent {
             Ok(Ok(SendResult::Failed { at, why })) => {
                 delete_failed(node, PaymentHash(hash)).await;
                 classify_failure(read, circle, at, &why)
             }
             // Unreachable in practice, as nobody has the preimage.
-            Ok(Ok(SendResult::Paid)) => Some(Found::Through),
+            Ok(Ok(SendResult::Paid)) => Some(RingOutcome::Completed),
             Ok(Err(error)) => {
                 let text = format!(
                     "cannot send a probe: {error}. `debal ring check --no-probe` needs only read \
@@ -157,15 +159,15 @@ pub(crate) async fn probe_within(
                 return Err(Failure::failed("hangs", text));
             }
         };
-        if let Some(found) = found {
-            return Ok(found);
+        if let Some(result) = result {
+            return Ok(result);
         }
     }
     Err(Failure::failed("fee", "the members' fees changed repeatedly; try again later"))
 }
 
 /// Probes for the largest amount below `sat` that the ring carries; 0 if none is worth a payment.
-pub(crate) async fn widest_within(
+pub(crate) async fn probe_largest_amount(
     node: &dyn Payer,
     (read, circle): (&mut IndexedSnapshot, &Circle),
     sat: u64,
@@ -182,8 +184,8 @@ pub(crate) async fn widest_within(
             // The amount is below a member's minimum HTLC.
             break;
         }
-        match probe_within(node, (read, circle), middle, limits).await? {
-            Found::Through => low = middle,
+        match probe(node, (read, circle), middle, limits).await? {
+            RingOutcome::Completed => low = middle,
             _ => high = middle,
         }
     }
@@ -205,6 +207,7 @@ fn pay_options(options: &Options) -> PayOptions {
     }
 }
 
+/// Fails if the ring uses a channel on which an earlier payment may be stuck.
 fn check_stuck_payments(
     journal: &PaymentJournal,
     read: &IndexedSnapshot,
@@ -219,34 +222,37 @@ fn check_stuck_payments(
 }
 
 /// Journals and sends the payment around the ring. Returns its result and its fee in msat.
-pub(crate) async fn move_within(
+pub(crate) async fn pay_around(
     node: &dyn Payer,
     journal: &mut PaymentJournal,
     (read, circle): (&mut IndexedSnapshot, &Circle),
     (sat, limits): (u64, RingLimits),
     options: &Options,
-) -> Result<(Found, u64), Failure> {
+) -> Result<(RingOutcome, u64), Failure> {
     check_stuck_payments(journal, read, circle)?;
 
-    let terms = pay_options(options);
+    let payment_options = pay_options(options);
     let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));
     for _ in 0..MAX_POLICY_UPDATES {
-        let Price { hops, fee_msat, .. } = permitted(read, circle, sat, limits)?;
+        let Price { hops, fee_msat, .. } = price_within_limits(read, circle, sat, limits)?;
         let preimage = Preimage::draw();
         let preimage = preimage.map_err(|error| Failure::failed("failed", error.to_string()))?;
         let hash = debal_liquidity::hex(&preimage.hash());
+
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: read.now_s, fee_msat };
-        let moves = ends.filter(|_| options.records_moves);
-        let moves = moves.map(|ends| moves::paid(ends, sat, fee_msat));
+        let record = ends.filter(|_| options.records_moves);
+        let record = record.map(|ends| moves::paid(ends, sat, fee_msat));
         journal
-            .begin(entry(Mark::Open), PendingRoute::of_hops(&hops), moves)
+            .begin(entry(Mark::Open), PendingRoute::of_hops(&hops), record)
             .map_err(journal_failed)?;
+
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
-        let resolution = pay(node, &order, &terms).await;
+        let resolution = pay(node, &order, &payment_options).await;
         let is_superseded = matches!(resolution, Resolution::Superseded { .. });
         let may_be_held = matches!(resolution, Resolution::Stuck { may_be_held: true, .. });
+
         let outcome = Outcome::from(resolution);
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
@@ -257,19 +263,20 @@ pub(crate) async fn move_within(
         if mark == Mark::Over {
             delete_failed(node, PaymentHash(order.preimage.hash())).await;
         }
-        if mark != Mark::Paid && terms.stop.is_requested() {
+        if mark != Mark::Paid && payment_options.stop.is_requested() {
             return Err(interrupted());
         }
         if may_be_held {
             return Err(Failure::failed("hangs", crate::command::output::RUN_AGAIN));
         }
+
         let last = circle.links.len().saturating_sub(1);
-        let found = match outcome {
-            Outcome::Paid(_) => Some(Found::Through),
+        let result = match outcome {
+            Outcome::Paid(_) => Some(RingOutcome::Completed),
             Outcome::Failed { at, why } => classify_failure(read, circle, at, &why),
             Outcome::Refused(refusal) => {
                 let text = format!("changed the payment, so it was failed back: {refusal}");
-                Some(Found::Stopped(last, text))
+                Some(RingOutcome::Failed(last, text))
             }
             Outcome::Hangs => {
                 let text = "the payment is stuck in the ring; the next run checks its status first";
@@ -281,8 +288,8 @@ pub(crate) async fn move_within(
             }
             Outcome::NotSent(why) => return Err(Failure::failed("node", why)),
         };
-        if let Some(found) = found {
-            return Ok((found, fee_msat));
+        if let Some(result) = result {
+            return Ok((result, fee_msat));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -302,12 +309,12 @@ pub(super) fn node_failed(error: &PayerError) -> Failure {
 ///
 /// # Errors
 /// The journal cannot be read or written, or another run holds its lock.
-pub(super) async fn opened(
+pub(super) async fn open_journal(
     node: &dyn Payer,
-    place: &std::path::Path,
+    directory: &std::path::Path,
     now_s: u64,
 ) -> Result<PaymentJournal, Failure> {
-    let mut journal = PaymentJournal::open(place, now_s).map_err(journal_failed)?;
+    let mut journal = PaymentJournal::open(directory, now_s).map_err(journal_failed)?;
     recover(node, &mut journal, false).await.map_err(journal_failed)?;
     Ok(journal)
 }

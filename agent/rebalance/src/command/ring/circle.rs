@@ -43,33 +43,37 @@ fn keys(read: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool),
     let nodes: BTreeSet<NodeKey> =
         read.map.arcs().iter().map(|arc| read.map.key(arc.from)).chain([read.info.key]).collect();
     let mut keys = Vec::new();
-    for one in &ring.members {
-        let word = debal_text::visible(&one.word);
-        let key = match read.names.resolve(&one.word, &nodes, &[]) {
+    for member in &ring.members {
+        let word = debal_text::visible(&member.word);
+        let key = match read.names.resolve(&member.word, &nodes, &[]) {
             Ok(Named::Node(key)) => key,
             Err(unresolved) if unresolved.miss == Miss::Ambiguous => {
-                return Err(Failure::invalid(format!("line {}: {}", one.line, unresolved.message)));
+                return Err(Failure::invalid(format!(
+                    "line {}: {}",
+                    member.line, unresolved.message
+                )));
             }
             _ => {
-                let text = match one.word.len() {
+                let text = match member.word.len() {
                     66 => "no node with a public channel has this key".to_owned(),
                     _ => format!("no node with a public channel is named {word}; use its key"),
                 };
-                return Err(Failure::invalid(format!("line {}: {text}", one.line)));
+                return Err(Failure::invalid(format!("line {}: {text}", member.line)));
             }
         };
         if keys.contains(&key) {
             let name = read.names.of(&key);
             return Err(Failure::invalid(format!(
                 "line {}: {name} is in the ring twice",
-                one.line
+                member.line
             )));
         }
         keys.push(key);
     }
+
     let own = keys.iter().position(|key| *key == read.info.key);
     match own {
-        Some(at) => keys.rotate_left(at),
+        Some(position) => keys.rotate_left(position),
         None => keys.insert(0, read.info.key),
     }
     if keys.len() < 3 {
@@ -79,39 +83,41 @@ fn keys(read: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool),
 }
 
 /// Picks among parallel channels: enabled ones first, then the largest, then the newest.
-fn best(read: &IndexedSnapshot, arcs: &[u32]) -> Option<u32> {
-    let usable = |arc: &Arc| (!arc.policy.disabled, arc.capacity_sat, arc.id);
-    arcs.iter().copied().max_by_key(|arc| read.map.arc(*arc).map(usable))
+fn best_parallel_arc(read: &IndexedSnapshot, arcs: &[u32]) -> Option<u32> {
+    let rank = |arc: &Arc| (!arc.policy.disabled, arc.capacity_sat, arc.id);
+    arcs.iter().copied().max_by_key(|arc| read.map.arc(*arc).map(rank))
 }
 
+/// The link from each member to the next. `channel` is preferred to its parallel channels.
 fn links(read: &IndexedSnapshot, keys: &[NodeKey], channel: Option<u64>) -> Vec<Link> {
     let mut between: BTreeMap<(NodeKey, NodeKey), Vec<u32>> = BTreeMap::new();
-    for (number, arc) in (0u32..).zip(read.map.arcs()) {
+    for (index, arc) in (0u32..).zip(read.map.arcs()) {
         let ends = (read.map.key(arc.from), read.map.key(arc.to));
         // The graph keeps a channel of ours while it closes, and for a while after a splice.
         let is_own = [ends.0, ends.1].contains(&read.info.key);
         let is_gone = || is_own && read.channels.iter().all(|channel| channel.id != arc.id);
         if keys.contains(&ends.0) && keys.contains(&ends.1) && !is_gone() {
-            between.entry(ends).or_default().push(number);
+            between.entry(ends).or_default().push(index);
         }
     }
+
     let next = keys.iter().cycle().skip(1);
     keys.iter()
         .zip(next)
         .map(|(from, to)| {
             let arcs = between.get(&(*from, *to)).map_or(&[][..], Vec::as_slice);
-            let is = |arc: &&u32| read.map.arc(**arc).map(|arc| arc.id) == channel;
-            let named = arcs.iter().find(is).copied();
-            Link { from: *from, to: *to, arc: named.or_else(|| best(read, arcs)) }
+            let is_named = |arc: &&u32| read.map.arc(**arc).map(|arc| arc.id) == channel;
+            let named = arcs.iter().find(is_named).copied();
+            Link { from: *from, to: *to, arc: named.or_else(|| best_parallel_arc(read, arcs)) }
         })
         .collect()
 }
 
 /// Reverses the order and the direction of the links.
 fn reverse_links(links: &[Link]) -> Vec<Link> {
-    let turn =
+    let reverse =
         |link: &Link| Link { from: link.to, to: link.from, arc: link.arc.map(|arc| arc ^ 1) };
-    links.iter().rev().map(turn).collect()
+    links.iter().rev().map(reverse).collect()
 }
 
 impl Circle {
@@ -130,9 +136,10 @@ impl Circle {
         });
         let links = links(read, &keys, channel);
         let mut circle = Self { links, middle_sat: 0, limited: false, added };
+
         let first = circle.links.first();
-        let leaves = first.and_then(|link| read.map.arc(link.arc?)).map(|arc| arc.id);
-        if let (Some(id), Some(link)) = (channel.filter(|id| Some(*id) != leaves), first) {
+        let first_id = first.and_then(|link| read.map.arc(link.arc?)).map(|arc| arc.id);
+        if let (Some(id), Some(link)) = (channel.filter(|id| Some(*id) != first_id), first) {
             let text = format!(
                 "OUTGOING_CHAN_ID: {} is not a channel with the first member, {}; correct or \
                  remove the line",
@@ -141,28 +148,33 @@ impl Circle {
             );
             return Err(Failure::invalid(text));
         }
-        let Some((out, back)) = circle.ends(read) else { return Ok(circle) };
-        let over =
+
+        let Some((outgoing, incoming)) = circle.ends(read) else { return Ok(circle) };
+        let surplus_sat =
             |channel: &LocalChannel| channel.local_sat.saturating_sub(channel.capacity_sat / 2);
         let expected_sat = |channel: &LocalChannel| channel.local_sat + channel.splice_in_sat();
-        let under = |channel: &LocalChannel| {
+        let deficit_sat = |channel: &LocalChannel| {
             (channel.capacity_sat / 2).saturating_sub(expected_sat(channel))
         };
-        let turn = !fixed && over(back).min(under(out)) > 0;
-        let (out, back) = if turn { (back, out) } else { (out, back) };
-        if turn {
+
+        let reverses = !fixed && surplus_sat(incoming).min(deficit_sat(outgoing)) > 0;
+        let (outgoing, incoming) =
+            if reverses { (incoming, outgoing) } else { (outgoing, incoming) };
+        if reverses {
             circle.links = reverse_links(&circle.links);
         }
+
         // Estimate the amount already moved around the ring from our own two channels, assuming
         // that each channel began with all its balance on one side.
-        let moved = out.capacity_sat.saturating_sub(expected_sat(out)).min(back.local_sat);
-        let smallest = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
-        let most =
-            smallest.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0).saturating_sub(moved);
+        let moved_sat =
+            outgoing.capacity_sat.saturating_sub(expected_sat(outgoing)).min(incoming.local_sat);
+        let arcs = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
+        let max_sat =
+            arcs.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0).saturating_sub(moved_sat);
         circle.limited = !fixed
-            && most < over(out).max(under(back))
-            && most + moved < out.capacity_sat.max(back.capacity_sat) / 2;
-        circle.middle_sat = over(out).min(under(back)).min(most);
+            && max_sat < surplus_sat(outgoing).max(deficit_sat(incoming))
+            && max_sat + moved_sat < outgoing.capacity_sat.max(incoming.capacity_sat) / 2;
+        circle.middle_sat = surplus_sat(outgoing).min(deficit_sat(incoming)).min(max_sat);
         Ok(circle)
     }
 

@@ -3,7 +3,7 @@
 //! Exit codes: 0 done or ready, 1 failed, 2 wrong usage, 3 invalid input, 4 members have something
 //! to do first, 5 nothing moved.
 
-use super::commands::{balance, check, kept, read_node};
+use super::commands::{balance, check, keep_instructions, read_node};
 use super::limits::RingLimits;
 use super::listed::{ListedMember, MemberList};
 use super::pasted::Form;
@@ -193,7 +193,7 @@ pub(super) struct Ring {
 
 /// The output and exit code of a command.
 #[derive(Debug)]
-pub(super) struct Shown {
+pub(super) struct CommandOutput {
     pub(super) code: u8,
     pub(super) text: String,
     pub(super) json: Value,
@@ -201,16 +201,16 @@ pub(super) struct Shown {
 
 /// The options of the payment around the ring.
 #[derive(Debug, Default)]
-pub(super) struct Paying {
-    /// SIGINT and SIGTERM end the payment cleanly instead of ending the process.
+pub(super) struct PaymentOptions {
+    /// Whether SIGINT and SIGTERM end the payment cleanly instead of ending the process.
     pub(super) handles_signals: bool,
-    /// Ends it otherwise.
+    /// Ends the payment if `handles_signals` is not set.
     pub(super) stop: Stop,
     pub(super) dry_run: bool,
     pub(super) state: Option<PathBuf>,
 }
 
-fn text_of(path: &Path) -> Result<String, Failure> {
+fn read_text(path: &Path) -> Result<String, Failure> {
     let named =
         |error: debal_text::TextError| Failure::invalid(format!("{}: {error}", path.display()));
     if path != Path::new("-") {
@@ -235,13 +235,17 @@ fn needs_agent() -> Failure {
     Failure::usage("only the program `debal` has `keep --write` and `end`")
 }
 
-fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Shown, Failure> {
+fn run(
+    mut args: Args,
+    selection: &Selection,
+    err: &mut dyn Write,
+) -> Result<CommandOutput, Failure> {
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
         &mut args.command
     else {
         return Err(needs_agent());
     };
-    let mut document = file::Document::read(&text_of(&ring.file)?)?;
+    let mut document = file::Document::read(&read_text(&ring.file)?)?;
     let needs_graph = document.list.may_have_skipped_alias();
     if !needs_graph {
         // An invalid list is reported even while the node is down.
@@ -271,20 +275,26 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
             Command::Balance { ring, dry_run, max_amount, state_dir } => {
                 let ring =
                     Ring { max_amount_sat: max_amount, state_dir: state_dir.clone(), ..ring };
-                let paying =
-                    Paying { handles_signals: true, dry_run, state: state_dir, stop: Stop::new() };
+                let paying = PaymentOptions {
+                    handles_signals: true,
+                    dry_run,
+                    state: state_dir,
+                    stop: Stop::new(),
+                };
                 balance(node, (&ring, &listed), paying).await
             }
             Command::Keep { setup, .. } if setup.write || setup.dry_run => Err(needs_agent()),
             Command::End(_) => Err(needs_agent()),
-            Command::Keep { ring, name, .. } => kept(node, (&ring, &listed), name).await,
+            Command::Keep { ring, name, .. } => {
+                keep_instructions(node, (&ring, &listed), name).await
+            }
         }
     })
 }
 
 /// Reads the ring file's members. The node is queried only about lines that may be aliases.
 fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<MemberList, Failure> {
-    let mut document = file::Document::read(&text_of(&ring.file)?)?;
+    let mut document = file::Document::read(&read_text(&ring.file)?)?;
     document.ring()?;
 
     let graph = async {
@@ -367,8 +377,8 @@ pub fn read_ring(selection: &Selection, nodes: BTreeSet<NodeKey>) -> Option<Ring
 /// Runs a parsed command line on the selected node.
 pub fn run_on(args: Args, selection: &Selection, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let as_json = args.json;
-    match work(args, selection, err) {
-        Ok(Shown { code, text, json }) => {
+    match run(args, selection, err) {
+        Ok(CommandOutput { code, text, json }) => {
             let text = if as_json { format!("{json}\n") } else { text };
             // A closed pipe, as with `| head`, is not an error.
             let _ = out.write_all(text.as_bytes());

@@ -2,9 +2,9 @@
 //!
 //! Every command that is printed as a next step carries the amount and the limits it needs.
 
-use super::around::{self, Found, move_within, price, probe_within, widest_within};
+use super::around::{self, RingOutcome, pay_around, price, probe, probe_largest_amount};
 use super::circle::Circle;
-use super::cli::{Paying, Ring, Shown};
+use super::cli::{CommandOutput, PaymentOptions, Ring};
 use super::file::RingFile;
 use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::step::{Member, Step, lower_fees, members, timelock};
@@ -15,6 +15,7 @@ use crate::engine::moves;
 use crate::engine::node::LocalChannel;
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
+use crate::keeper::survey::percent;
 use crate::search::RunNode;
 use crate::search::options::Options;
 use crate::search::run::{self, unix_s, usual_state};
@@ -40,7 +41,7 @@ struct RingState {
     read: IndexedSnapshot,
     circle: Circle,
     sat: u64,
-    /// The operator chose the amount.
+    /// Whether the operator chose the amount.
     has_explicit_amount: bool,
     limits: RingLimits,
     members: Vec<Member>,
@@ -56,24 +57,25 @@ impl RingState {
         let sat = amount.unwrap_or(circle.middle_sat).min(ring.max_amount_sat.unwrap_or(u64::MAX));
         let has_explicit_amount = amount.is_some();
         let limits = ring.limits.or_file(listed);
-        let remark = String::new();
+
         let mut members = members(&read, &circle, sat);
-        let long = timelock(&read, &circle, limits.cltv());
-        if let Some(member) = long.as_ref().and_then(|(at, _)| members.get_mut(*at)) {
+        let excess_timelock = timelock(&read, &circle, limits.cltv());
+        if let Some(member) = excess_timelock.as_ref().and_then(|(at, _)| members.get_mut(*at)) {
             let text = "lower the CLTV delta".to_owned();
             member.step.get_or_insert(Step { code: "timelock", text });
         }
-        let remark = long.map_or(remark, |(_, text)| show::wrapped(&text));
+        let remark = excess_timelock.map(|(_, text)| show::wrapped(&text)).unwrap_or_default();
         Ok(Self { read, circle, sat, has_explicit_amount, limits, members, remark })
     }
 
     /// Asks members to lower their fees if moving `sat` would exceed the fee limit.
     fn check_fees(&mut self, sat: u64) {
         let limit = self.limits.fee_msat(sat);
-        let most = limit.unwrap_or(sat.saturating_mul(UNUSUAL_PPM) / 1_000);
+        let max_fee_msat = limit.unwrap_or(sat.saturating_mul(UNUSUAL_PPM) / 1_000);
         let price = price(&self.read, &self.circle, sat).ok();
-        let Some(price) = price.filter(|price| price.fee_msat > most) else { return };
-        lower_fees(&self.read, &self.circle, &mut self.members, (sat, most));
+        let Some(price) = price.filter(|price| price.fee_msat > max_fee_msat) else { return };
+
+        lower_fees(&self.read, &self.circle, &mut self.members, sat, max_fee_msat);
         let why = match limit {
             Some(msat) => format!("your limit is {} sat", thousands(msat / 1_000)),
             None => "that is unusually high".to_owned(),
@@ -83,13 +85,14 @@ impl RingState {
 
     /// Returns the "Nothing to move" message if the amount that balances the ring is negligible,
     /// and the operator has not chosen another.
-    fn done(&self) -> Option<String> {
+    fn nothing_to_move(&self) -> Option<String> {
         let (out, back) = self.circle.ends(&self.read)?;
-        let near = self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
+        let is_negligible =
+            self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
         let out = show::share(out);
         let back = show::share(back);
         let pending = if self.has_large_htlcs() { " Pending HTLCs may change that." } else { "" };
-        (near && !self.has_explicit_amount).then(|| {
+        (is_negligible && !self.has_explicit_amount).then(|| {
             show::wrapped(&format!(
                 "Nothing to move: your local balances are {out} % and {back} %, and a payment \
                  would take a channel of the ring past 50 %.{pending}"
@@ -128,31 +131,32 @@ impl RingState {
     }
 
     fn unready_members(&self) -> usize {
-        self.members.iter().filter(|one| one.step.is_some()).count()
+        self.members.iter().filter(|member| member.step.is_some()).count()
     }
 
-    fn head(&self) -> String {
+    fn members_text(&self) -> String {
         let notes = show::notes(&self.read, &self.circle, &self.members);
         format!("{}\n{notes}{}", show::members(&self.members), self.remark)
     }
 
     /// The output of `debal ring check` if members must act first; `None` if all are ready.
-    fn not_ready(&self, ring: &Ring) -> Option<Shown> {
+    fn not_ready(&self, ring: &Ring) -> Option<CommandOutput> {
         let count = match self.unready_members() {
             0 => return None,
             1 => "One member needs",
             _ => "Some members need",
         };
-        let then = next(&format!("{count} to act first. Then run:"), "check", ring, None);
+        let next_step =
+            with_command(&format!("{count} to act first. Then run:"), "check", ring, None);
         let json = json!({"amount_sat": self.sat, "members": self.members, "ready": false});
-        Some(Shown { code: 4, text: self.head() + &then, json })
+        Some(CommandOutput { code: 4, text: self.members_text() + &next_step, json })
     }
 
     /// Formats the cost of moving `sat`, and the command for it. If the operator has set no fee
     /// limit, the command uses the current fee rate as its limit.
-    fn offer(&self, text: &str, ring: &Ring, sat: u64) -> Result<String, Failure> {
+    fn price_and_command(&self, text: &str, ring: &Ring, sat: u64) -> Result<String, Failure> {
         let price = price(&self.read, &self.circle, sat)?;
-        let mut command = next(text, "balance", ring, (sat != self.sat).then_some(sat));
+        let mut command = with_command(text, "balance", ring, (sat != self.sat).then_some(sat));
         if !self.limits.has_fee_limit() {
             command = format!("{} --max-ppm {}\n", command.trim_end(), price.ppm);
         }
@@ -164,33 +168,37 @@ impl RingState {
         RingLimits { max_ppm: Some(u64::MAX), max_fee: None, ..self.limits }
     }
 
-    /// If `found` is a liquidity failure, probes for a smaller amount that the ring can carry.
+    /// If `outcome` is a liquidity failure, probes for a smaller amount that the ring can carry.
     /// Returns that amount in sat (0 if none), and instructions for the operator.
-    async fn smaller(
+    async fn suggest_smaller_amount(
         &mut self,
         node: &dyn Payer,
-        found: &Found,
+        outcome: &RingOutcome,
         ring: &Ring,
     ) -> Result<(u64, String), Failure> {
-        if !matches!(found, Found::Balance(_)) {
-            return Ok((0, next("Then:", "check", ring, None)));
+        if !matches!(outcome, RingOutcome::NoLiquidity(_)) {
+            return Ok((0, with_command("Then:", "check", ring, None)));
         }
         let limits = self.probe_limits();
-        let less = widest_within(node, (&mut self.read, &self.circle), self.sat, limits).await?;
-        if less == 0 {
+        let smaller_sat =
+            probe_largest_amount(node, (&mut self.read, &self.circle), self.sat, limits).await?;
+        if smaller_sat == 0 {
             return Ok((0, "The ring cannot carry a useful amount at the moment.\n".to_owned()));
         }
-        self.check_fees(less);
+        self.check_fees(smaller_sat);
         if self.unready_members() > 0 {
-            return Ok((less, self.remark.clone() + &next("Then:", "check", ring, Some(less))));
+            return Ok((
+                smaller_sat,
+                self.remark.clone() + &with_command("Then:", "check", ring, Some(smaller_sat)),
+            ));
         }
-        let text = format!("The ring can carry {} sat now:", thousands(less));
-        Ok((less, self.offer(&text, ring, less)?))
+        let text = format!("The ring can carry {} sat now:", thousands(smaller_sat));
+        Ok((smaller_sat, self.price_and_command(&text, ring, smaller_sat)?))
     }
 }
 
 /// Appends a suggested `debal ring` command to `text`, with this run's file, limits and node.
-fn next(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> String {
+fn with_command(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> String {
     let amount = match amount.or(ring.amount) {
         Some(sat) => format!(" --amount {sat}"),
         None if ring.to_middle => " --to-middle".to_owned(),
@@ -208,136 +216,157 @@ fn file_and_node(ring: &Ring, locate: &dyn Fn(&Path) -> PathBuf) -> String {
     format!("{}{}", shell_word(&file), ring.access.quoted(locate))
 }
 
+/// `debal ring check`: lists each member's next step, and probes the ring if all are ready.
 pub(super) async fn check(
     node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
     no_probe: bool,
-) -> Result<Shown, Failure> {
-    let mut seen = RingState::new(node, (ring, listed)).await?;
-    let sat = seen.sat;
-    if seen.unready_members() == 0 && seen.done().is_none() {
-        seen.check_fees(sat);
+) -> Result<CommandOutput, Failure> {
+    let mut state = RingState::new(node, (ring, listed)).await?;
+    let sat = state.sat;
+    if state.unready_members() == 0 && state.nothing_to_move().is_none() {
+        state.check_fees(sat);
     }
-    if let Some(shown) = seen.not_ready(ring) {
+    if let Some(shown) = state.not_ready(ring) {
         return Ok(shown);
     }
-    let mut json = json!({"amount_sat": sat, "members": seen.members, "ready": true});
-    if let Some(done) = seen.done() {
-        return Ok(Shown { code: 0, text: seen.head() + &done, json });
+
+    let mut json = json!({"amount_sat": sat, "members": state.members, "ready": true});
+    if let Some(message) = state.nothing_to_move() {
+        return Ok(CommandOutput { code: 0, text: state.members_text() + &message, json });
     }
-    let mut carried = "The members' balances were not probed (--no-probe).\n".to_owned();
+
+    let mut probe_text = "The members' balances were not probed (--no-probe).\n".to_owned();
     if !no_probe {
-        let limits = seen.probe_limits();
-        let found = probe_within(node, (&mut seen.read, &seen.circle), sat, limits).await?;
+        let limits = state.probe_limits();
+        let outcome = probe(node, (&mut state.read, &state.circle), sat, limits).await?;
         // The probe may have learned newer policies than the graph had.
-        seen.members = members(&seen.read, &seen.circle, sat);
-        seen.check_fees(sat);
-        if let Some(shown) = seen.not_ready(ring) {
+        state.members = members(&state.read, &state.circle, sat);
+        state.check_fees(sat);
+        if let Some(shown) = state.not_ready(ring) {
             return Ok(shown);
         }
-        json["members"] = json!(seen.members);
-        if found != Found::Through {
-            let text = seen.head() + &show::stopped(&seen.read, &seen.circle, &found, sat);
-            let (less, then) = seen.smaller(node, &found, ring).await?;
+
+        json["members"] = json!(state.members);
+        if outcome != RingOutcome::Completed {
+            let text = state.members_text()
+                + &show::describe_failure(&state.read, &state.circle, &outcome, sat);
+            let (smaller_sat, next_step) =
+                state.suggest_smaller_amount(node, &outcome, ring).await?;
             json["ready"] = json!(false);
-            json["carries_sat"] = json!(less);
-            return Ok(Shown { code: 4, text: text + &then, json });
+            json["carries_sat"] = json!(smaller_sat);
+            return Ok(CommandOutput { code: 4, text: text + &next_step, json });
         }
-        carried =
+        probe_text =
             format!("A probe of {} sat succeeded: every channel can carry it.\n", thousands(sat));
     }
-    let price = price(&seen.read, &seen.circle, sat)?;
+
+    let price = price(&state.read, &state.circle, sat)?;
     json["needs_ppm"] = json!(price.ppm);
     json["fee_msat"] = json!(price.fee_msat);
-    Ok(Shown { code: 0, text: seen.head() + &carried + &seen.offer("Next:", ring, sat)?, json })
+    Ok(CommandOutput {
+        code: 0,
+        text: state.members_text() + &probe_text + &state.price_and_command("Next:", ring, sat)?,
+        json,
+    })
 }
 
+/// `debal ring balance`: sends one payment around the ring.
 pub(super) async fn balance(
     node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
-    paying: Paying,
-) -> Result<Shown, Failure> {
+    paying: PaymentOptions,
+) -> Result<CommandOutput, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
-    let place = moves::place(&paying.state.unwrap_or_else(usual_state), &info.key);
+    let directory = moves::place(&paying.state.unwrap_or_else(usual_state), &info.key);
     // Lock the journal before reading balances, so that two runs cannot correct the same imbalance.
     let journal = match paying.dry_run {
         true => None,
-        false => Some(around::opened(node, &place, unix_s()).await?),
+        false => Some(around::open_journal(node, &directory, unix_s()).await?),
     };
-    let mut seen = RingState::new(node, (ring, listed)).await?;
-    let sat = seen.sat;
-    let limits = seen.limits;
-    if seen.unready_members() > 0 {
-        let then = next("Nothing moved. Once that is done:", "check", ring, None);
-        let json = json!({"moved_sat": 0, "members": seen.members});
-        return Ok(Shown { code: 4, text: seen.head() + &then, json });
+
+    let mut state = RingState::new(node, (ring, listed)).await?;
+    let sat = state.sat;
+    let limits = state.limits;
+    if state.unready_members() > 0 {
+        let next_step = with_command("Nothing moved. Once that is done:", "check", ring, None);
+        let json = json!({"moved_sat": 0, "members": state.members});
+        return Ok(CommandOutput { code: 4, text: state.members_text() + &next_step, json });
     }
-    if let Some(mut text) = seen.done() {
+    if let Some(mut text) = state.nothing_to_move() {
         let has_open = journal.as_ref().is_some_and(|journal| !journal.open_payments().is_empty());
-        if has_open && seen.has_large_htlcs() {
+        if has_open && state.has_large_htlcs() {
             let text = "an earlier payment is still pending; try again when it has failed back";
             return Err(Failure::failed("hangs", text));
         }
-        text += &show::splices(&seen.read, &seen.circle);
-        return Ok(Shown { code: 0, text, json: json!({"moved_sat": 0}) });
+        text += &show::splices(&state.read, &state.circle);
+        return Ok(CommandOutput { code: 0, text, json: json!({"moved_sat": 0}) });
     }
+
     let Some(mut journal) = journal else {
-        let price = price(&seen.read, &seen.circle, sat)?;
+        let price = price(&state.read, &state.circle, sat)?;
         limits.check_fee(&price, sat)?;
         let fee = debal_liquidity::fee_text(price.fee_msat);
         let text = format!("would move {} sat around the ring for {fee}\n", thousands(sat));
         let json = json!({"dry_run": true, "would_move_sat": sat, "fee_msat": price.fee_msat});
-        return Ok(Shown { code: 0, text: seen.head() + &text, json });
+        return Ok(CommandOutput { code: 0, text: state.members_text() + &text, json });
     };
+
     let stop = if paying.handles_signals { Stop::on_signals() } else { Ok(paying.stop) };
     let stop = stop.map_err(|error| Failure::failed("failed", error.to_string()))?;
     let options = Options {
         stop: Some(stop.clone()),
         records_moves: true,
-        limits: seen.balance_limits(),
+        limits: state.balance_limits(),
         ..Options::default()
     };
-    let around = (&mut seen.read, &seen.circle);
-    let (found, fee_msat) =
-        move_within(node, &mut journal, around, (sat, limits), &options).await?;
-    if found == Found::Through {
-        let mut shown = moved_text(&seen, fee_msat);
-        if let Some((out, back)) = seen.circle.ends(&seen.read)
-            && let Err(error) = moves::write(&place, &moves::paid((out.id, back.id), sat, fee_msat))
+    let around = (&mut state.read, &state.circle);
+    let (outcome, fee_msat) =
+        pay_around(node, &mut journal, around, (sat, limits), &options).await?;
+    if outcome == RingOutcome::Completed {
+        let mut shown = moved_text(&state, fee_msat);
+        if let Some((out, back)) = state.circle.ends(&state.read)
+            && let Err(error) =
+                moves::write(&directory, &moves::paid((out.id, back.id), sat, fee_msat))
         {
-            let place = place.display();
-            shown.text += &format!("not recorded for `debal profit`: {place}: {error}\n");
+            let directory = directory.display();
+            shown.text += &format!("not recorded for `debal profit`: {directory}: {error}\n");
         }
         return Ok(shown);
     }
-    let text = show::stopped(&seen.read, &seen.circle, &found, sat) + "Nothing moved.\n";
-    let (less, then) = tokio::select! {
-        smaller = seen.smaller(node, &found, ring) => smaller?,
+
+    let text =
+        show::describe_failure(&state.read, &state.circle, &outcome, sat) + "Nothing moved.\n";
+    let (smaller_sat, next_step) = tokio::select! {
+        result = state.suggest_smaller_amount(node, &outcome, ring) => result?,
         () = stop.after(Duration::ZERO) => return Err(around::interrupted()),
     };
-    Ok(Shown { code: 5, text: text + &then, json: json!({"moved_sat": 0, "carries_sat": less}) })
+    Ok(CommandOutput {
+        code: 5,
+        text: text + &next_step,
+        json: json!({"moved_sat": 0, "carries_sat": smaller_sat}),
+    })
 }
 
-fn moved_text(seen: &RingState, fee_msat: u64) -> Shown {
-    let sat = seen.sat;
+fn moved_text(state: &RingState, fee_msat: u64) -> CommandOutput {
+    let sat = state.sat;
     let mut text = format!(
         "moved {} sat on all {} channels of the ring for {}\n",
         thousands(sat),
-        seen.circle.links.len(),
+        state.circle.links.len(),
         debal_liquidity::fee_text(fee_msat)
     );
-    if let Some((out, back)) = seen.circle.ends(&seen.read) {
-        let part = |sat: u64, of: u64| sat.saturating_mul(100).checked_div(of).unwrap_or(0);
+    if let Some((out, back)) = state.circle.ends(&state.read) {
         text += &format!(
             "your local balances are {} % and {} %, previously {} % and {} %\n",
-            part(out.local_sat.saturating_sub(sat), out.capacity_sat),
-            part(back.local_sat.saturating_add(sat), back.capacity_sat),
+            percent(out.local_sat.saturating_sub(sat), out.capacity_sat),
+            percent(back.local_sat.saturating_add(sat), back.capacity_sat),
             show::share(out),
             show::share(back),
         );
     }
-    text += &show::notes(&seen.read, &seen.circle, &seen.members);
-    Shown { code: 0, text, json: json!({"moved_sat": sat, "fee_msat": fee_msat}) }
+    text += &show::notes(&state.read, &state.circle, &state.members);
+    CommandOutput { code: 0, text, json: json!({"moved_sat": sat, "fee_msat": fee_msat}) }
 }
 
 /// Fee limits `(ppm, sat)` for a recurring `debal ring balance`. They cover the current fees for
@@ -347,13 +376,16 @@ fn recurring_limits(read: &IndexedSnapshot, circle: &Circle) -> Option<(u64, u64
     let largest = capacities.map(|arc| arc.capacity_sat / 2).min()?;
     let (out, back) = circle.ends(read)?;
     let smallest = out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
-    let each = [circle.clone(), circle.reversed()].into_iter().filter_map(|circle| {
-        let large = price(read, &circle, largest).ok().filter(|it| it.ppm <= UNUSUAL_PPM)?;
-        let small = price(read, &circle, smallest).map_or(0, |price| price.ppm);
-        // One extra ppm covers fee rounding at amounts between `smallest` and `largest`.
-        Some((large.ppm.max(small) + 1, large.fee_msat.div_ceil(1_000)))
-    });
-    each.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))
+
+    let limits_by_direction =
+        [circle.clone(), circle.reversed()].into_iter().filter_map(|circle| {
+            let large =
+                price(read, &circle, largest).ok().filter(|price| price.ppm <= UNUSUAL_PPM)?;
+            let small = price(read, &circle, smallest).map_or(0, |price| price.ppm);
+            // One extra ppm covers fee rounding at amounts between `smallest` and `largest`.
+            Some((large.ppm.max(small) + 1, large.fee_msat.div_ceil(1_000)))
+        });
+    limits_by_direction.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))
 }
 
 /// Formats `debal ring balance` for a crontab: with absolute paths, and with `%` escaped.
@@ -368,6 +400,7 @@ fn cron_command(
         Some("-") => "FILE".into(),
         _ => std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
     });
+
     let mut command = format!("{} ring balance {words}", shell_word(&program));
     if listed.amount_sat.is_some() {
         command += " --to-middle";
@@ -382,15 +415,16 @@ fn cron_command(
     command.replace('%', "\\%")
 }
 
-pub(super) async fn kept(
+/// `debal ring keep` without `--write`: explains how to keep the ring balanced.
+pub(super) async fn keep_instructions(
     node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
     name: Option<String>,
-) -> Result<Shown, Failure> {
+) -> Result<CommandOutput, Failure> {
     let read = read_node(node).await?;
     let circle = Circle::new(&read, listed, true)?;
     let plan = keep::plan(&read, &circle, name);
     let cron = cron_command(&read, &circle, (ring, listed));
     let text = keep::group_text(&plan, &read.info.key.to_string(), &ring.file, &cron);
-    Ok(Shown { code: 0, text, json: json!(plan) })
+    Ok(CommandOutput { code: 0, text, json: json!(plan) })
 }

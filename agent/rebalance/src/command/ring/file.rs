@@ -9,11 +9,11 @@ use debal_text::amount;
 use debal_types::ChannelId;
 
 /// The largest ring, because a route has at most 20 hops.
-pub(super) const MOST: usize = 20;
+pub(super) const MAX_MEMBERS: usize = 20;
 
 /// A ring member, as written in the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Listed {
+pub struct MemberLine {
     /// The member's node key or alias.
     pub word: String,
     /// The member's line number in the ring file, starting at 1.
@@ -24,7 +24,7 @@ pub struct Listed {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RingFile {
     /// The members, in ring order.
-    pub members: Vec<Listed>,
+    pub members: Vec<MemberLine>,
     /// The amount to move: igniter's `AMOUNT`.
     pub amount_sat: Option<u64>,
     /// The first channel of the payment: igniter's `OUTGOING_CHAN_ID`.
@@ -38,9 +38,9 @@ fn assignment(statement: &str) -> Option<(&str, &str)> {
     let (head, value) = statement.split_once('=')?;
     let mut words = head.split_whitespace().rev();
     let name = words.next()?;
-    let declares = ["export", "declare", "readonly", "typeset", "local"];
-    let plain = words.all(|word| declares.contains(&word) || word.starts_with('-'));
-    plain.then(|| (name, value.trim().trim_matches(['"', '\''])))
+    let keywords = ["export", "declare", "readonly", "typeset", "local"];
+    let is_assignment = words.all(|word| keywords.contains(&word) || word.starts_with('-'));
+    is_assignment.then(|| (name, value.trim().trim_matches(['"', '\''])))
 }
 
 /// The statements of a line of shell.
@@ -49,19 +49,25 @@ fn statements(row: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Reads one of igniter's settings.
-fn setting(ring: &mut RingFile, line: usize, name: &str, text: &str) -> Result<(), Failure> {
-    let wrong = |error: &dyn std::fmt::Display| invalid(line, format!("{name}: {error}"));
+fn read_setting(ring: &mut RingFile, line: usize, name: &str, text: &str) -> Result<(), Failure> {
+    let invalid_value = |error: &dyn std::fmt::Display| invalid(line, format!("{name}: {error}"));
     let text = Some(text).filter(|text| !text.is_empty());
     match name {
         "AMOUNT" => {
-            ring.amount_sat =
-                text.map(crate::command::cli::sat).transpose().map_err(|it| wrong(&it))?;
+            ring.amount_sat = text
+                .map(crate::command::cli::sat)
+                .transpose()
+                .map_err(|error| invalid_value(&error))?;
         }
         "MAX_FEE" => {
-            ring.max_fee_sat = text.map(amount::sat).transpose().map_err(|it| wrong(&it))?
+            ring.max_fee_sat =
+                text.map(amount::sat).transpose().map_err(|error| invalid_value(&error))?
         }
         "OUTGOING_CHAN_ID" => {
-            let id = text.map(str::parse::<ChannelId>).transpose().map_err(|it| wrong(&it))?;
+            let id = text
+                .map(str::parse::<ChannelId>)
+                .transpose()
+                .map_err(|error| invalid_value(&error))?;
             ring.channel = id.map(|id| id.0);
         }
         _ => {}
@@ -92,7 +98,7 @@ impl Document {
 
         let mut settings = RingFile::default();
         let list = if text.lines().flat_map(statements).any(lists_keys) {
-            igniter(&mut settings, &text)?
+            read_igniter_conf(&mut settings, &text)?
         } else {
             PastedList::read(&text)?
         };
@@ -102,8 +108,9 @@ impl Document {
     /// Returns the ring; fails if it has too few or too many members for one circular payment.
     pub(super) fn ring(&self) -> Result<RingFile, Failure> {
         let entries = &self.list.entries;
-        if let Some(excess) = entries.get(MOST) {
-            let text = format!("more than {MOST} members do not fit in one route; split the ring");
+        if let Some(excess) = entries.get(MAX_MEMBERS) {
+            let text =
+                format!("more than {MAX_MEMBERS} members do not fit in one route; split the ring");
             return Err(invalid(excess.line, text));
         }
         if entries.len() < 2 {
@@ -112,32 +119,32 @@ impl Document {
             ));
         }
 
-        let listed = |entry: &Entry| Listed { word: entry.word.clone(), line: entry.line };
+        let listed = |entry: &Entry| MemberLine { word: entry.word.clone(), line: entry.line };
         Ok(RingFile { members: entries.iter().map(listed).collect(), ..self.settings })
     }
 }
 
 /// Parses `igniter.conf`: returns the members in `pub_keys=(...)`, and stores the settings in
 /// `ring`. Other shell code is ignored.
-fn igniter(ring: &mut RingFile, text: &str) -> Result<PastedList, Failure> {
+fn read_igniter_conf(ring: &mut RingFile, text: &str) -> Result<PastedList, Failure> {
     let mut members = PastedList::default();
-    let mut inside = false;
+    let mut is_in_list = false;
     for (line, row) in (1..).zip(text.lines()) {
         for mut statement in statements(row) {
-            match assignment(statement).filter(|_| !inside) {
+            match assignment(statement).filter(|_| !is_in_list) {
                 Some((name @ ("pub_keys" | "pub_keys+"), value)) => {
                     if name == "pub_keys" {
                         members = PastedList::default();
                     }
-                    inside = true;
+                    is_in_list = true;
                     statement = value.trim_start_matches('(');
                 }
-                Some((name, value)) => setting(ring, line, name, value)?,
+                Some((name, value)) => read_setting(ring, line, name, value)?,
                 None => {}
             }
-            if inside {
+            if is_in_list {
                 let (list, rest) = statement.split_once(')').unzip();
-                inside = rest.is_none();
+                is_in_list = rest.is_none();
                 for word in list.unwrap_or(statement).split_whitespace() {
                     let row = Row::new(line, word.trim_matches(['\'', '\\', '(']));
                     members.entries.extend(row.entries(&mut members.doubts)?);
@@ -155,7 +162,7 @@ mod tests {
     use super::*;
 
     fn words(ring: &RingFile) -> Vec<&str> {
-        ring.members.iter().map(|one| one.word.as_str()).collect()
+        ring.members.iter().map(|member| member.word.as_str()).collect()
     }
 
     fn hex(start: &str) -> String {
@@ -164,20 +171,20 @@ mod tests {
 
     #[test]
     fn igniters_file_is_read_as_it_is() {
-        let one = hex("02");
-        let two = hex("03");
+        let first = hex("02");
+        let second = hex("03");
         let me = "03".repeat(33);
         let text = format!(
-            "declare pub_keys=(\n    {one} # first hop\n    {two} # next\n    {me} # yours (last)\n)\n\n\
+            "declare pub_keys=(\n    {first} # first hop\n    {second} # next\n    {me} # yours (last)\n)\n\n\
              AMOUNT=500000                        # value in satoshis\n\
              OUTGOING_CHAN_ID=749457911902765057  # initial channel\nMAX_FEE=100\n"
         );
         let ring = read(&text).unwrap();
-        assert_eq!(words(&ring), [&one, &two, &me]);
+        assert_eq!(words(&ring), [&first, &second, &me]);
         assert_eq!((ring.amount_sat, ring.max_fee_sat), (Some(500_000), Some(100)));
         assert_eq!(ring.channel, Some(749_457_911_902_765_057));
-        let short = format!("pub_keys=({one} {two} \"{me}\")\nAMOUNT=\n");
-        assert_eq!(words(&read(&short).unwrap()), [&one, &two, &me]);
+        let short = format!("pub_keys=({first} {second} \"{me}\")\nAMOUNT=\n");
+        assert_eq!(words(&read(&short).unwrap()), [&first, &second, &me]);
     }
 
     #[test]
@@ -191,9 +198,9 @@ mod tests {
             assert_eq!(words(&ring), ["a", "b", "c"], "{text}");
             assert_eq!((ring.amount_sat, ring.max_fee_sat), (Some(500_000), Some(100)), "{text}");
         }
-        let one = hex("02");
-        let two = hex("03");
-        assert_eq!(words(&read(&format!("{one}, {two}")).unwrap()), [&one, &two]);
+        let first = hex("02");
+        let second = hex("03");
+        assert_eq!(words(&read(&format!("{first}, {second}")).unwrap()), [&first, &second]);
     }
 
     #[test]
@@ -219,16 +226,18 @@ mod tests {
 
     #[test]
     fn an_invalid_member_is_refused_with_its_line() {
-        let said = |text: &str| read(text).unwrap_err().message;
+        let error_of = |text: &str| read(text).unwrap_err().message;
         let short = &hex("02")[1..];
-        assert!(said(&format!("ada\n{short}")).contains("line 2: this key has 65 digits"));
-        assert!(said(&format!("a\n{}", hex("3a"))).contains("starts with 02 or 03"));
-        assert!(said("pub_keys=(\n _EDIT_ME_\n x\n)").contains("line 2: this is still the sample"));
-        assert!(said("ada\nbob\nAda").contains("line 3: Ada is already on line 1"));
-        assert!(said("ada").contains("at least 3"));
-        assert!(said("pub_keys=(\na\nb\n)\nAMOUNT=half").contains("line 5: AMOUNT"));
-        assert!(said("pub_keys=(a b)\nMAX_FEE=2,50").contains("ambiguous"));
+        assert!(error_of(&format!("ada\n{short}")).contains("line 2: this key has 65 digits"));
+        assert!(error_of(&format!("a\n{}", hex("3a"))).contains("starts with 02 or 03"));
+        assert!(
+            error_of("pub_keys=(\n _EDIT_ME_\n x\n)").contains("line 2: this is still the sample")
+        );
+        assert!(error_of("ada\nbob\nAda").contains("line 3: Ada is already on line 1"));
+        assert!(error_of("ada").contains("at least 3"));
+        assert!(error_of("pub_keys=(\na\nb\n)\nAMOUNT=half").contains("line 5: AMOUNT"));
+        assert!(error_of("pub_keys=(a b)\nMAX_FEE=2,50").contains("ambiguous"));
         let many: String = (0..130_000).map(|number| format!("n{number}\n")).collect();
-        assert!(said(&many).starts_with("line 21: more than 20 members"));
+        assert!(error_of(&many).starts_with("line 21: more than 20 members"));
     }
 }

@@ -25,8 +25,8 @@ pub struct Founder {
 
 /// Derives the default name of the group from our node's alias.
 fn default_network_name(read: &IndexedSnapshot) -> String {
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    let name: String = read.info.name.chars().map(plain).take(20).collect();
+    let sanitize = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let name: String = read.info.name.chars().map(sanitize).take(20).collect();
     let name = name.trim_matches('-');
     if name.is_empty() { "ring".to_owned() } else { format!("ring-{name}") }
 }
@@ -51,7 +51,7 @@ pub(super) fn group_text(plan: &Plan, own: &str, file: &Path, cron: &str) -> Str
         format!("     debal group invite     # for {name}\n")
     };
     let invitations: String =
-        plan.members.iter().filter(|it| it.key != own).map(invitation).collect();
+        plan.members.iter().filter(|member| member.key != own).map(invitation).collect();
     let file = debal_text::shell_word(&file.to_string_lossy()).to_string();
     format!(
         "If the members run DEBAL in a group, their agents keep the ring balanced.\n\n\

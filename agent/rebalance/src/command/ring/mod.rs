@@ -1,7 +1,7 @@
-//! `debal ring`: groups whose channels form a circle, checked and balanced from one of its nodes.
+//! `debal ring`: checks and balances a ring, a set of nodes whose channels form a circle.
 //!
-//! One payment leaves this node, passes every member and comes back: it moves the same amount on
-//! all channels of the circle or on none. No other member needs to run anything of ours.
+//! One payment leaves this node, passes every member and comes back, so it moves the same amount on
+//! all channels of the ring or on none. The other members need not run DEBAL.
 //!
 //! | module | job |
 //! | --- | --- |

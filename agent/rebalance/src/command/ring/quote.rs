@@ -1,9 +1,9 @@
 //! The payment of `debal ring balance` for an agent's list, which is in no particular order.
 
 use super::circle::Circle;
-use super::cli::{Paying, Ring};
+use super::cli::{PaymentOptions, Ring};
 use super::commands::balance;
-use super::file::{Listed, MOST, RingFile};
+use super::file::{MAX_MEMBERS, MemberLine, RingFile};
 use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::{around, step};
 use crate::engine::Payer;
@@ -65,7 +65,7 @@ pub struct RingPaid {
 }
 
 fn ring_file(route: impl Iterator<Item = String>) -> RingFile {
-    let members = route.zip(1..).map(|(word, line)| Listed { word, line }).collect();
+    let members = route.zip(1..).map(|(word, line)| MemberLine { word, line }).collect();
     RingFile { members, ..RingFile::default() }
 }
 
@@ -89,7 +89,7 @@ impl RingSnapshot {
         let peers_of = |node| self.nodes.iter().filter(move |peer| hops.contains(&[node, **peer]));
 
         let mut routes = BTreeMap::new();
-        for first in peers_of(me).filter(|_| self.nodes.len() <= MOST) {
+        for first in peers_of(me).filter(|_| self.nodes.len() <= MAX_MEMBERS) {
             let mut partial = vec![vec![me, *first]];
             for _ in 0..ROUTES_PER_PEER {
                 let Some(route) = partial.pop() else { break };
@@ -138,7 +138,7 @@ impl RingQuote {
         let limits = RingLimits { max_fee: Some(accepted.max_fee_sat), ..RingLimits::default() };
         let ring =
             Ring { limits, max_amount_sat: Some(accepted.max_amount_sat), ..Ring::default() };
-        let paying = Paying { stop, state: Some(state), ..Paying::default() };
+        let paying = PaymentOptions { stop, state: Some(state), ..PaymentOptions::default() };
         let shown = balance(node, (&ring, &ring_file(self.route.iter().cloned())), paying).await?;
         if shown.code != 0 {
             let text =

@@ -1,43 +1,43 @@
 //! Formats a ring for the terminal: one line per member, then the next step.
-//!
-//! The output must always end with a next step.
 
-use super::around::Found;
+use super::around::RingOutcome;
 use super::circle::Circle;
 use super::step::{DEFENSIVE_PPM, Member};
 use crate::command::output::splice;
 pub(super) use crate::command::output::wrapped;
 use crate::engine::node::LocalChannel;
+use crate::keeper::survey::percent;
 use crate::search::report::SplicingChannel;
 use crate::search::targets::IndexedSnapshot;
 use debal_liquidity::thousands;
 
 /// The width of the alias column, in characters.
-const NAME: usize = 14;
+const NAME_WIDTH: usize = 14;
 
 /// Truncates an alias to the width of its column.
-pub(super) fn short(name: &str) -> String {
-    name.chars().take(NAME).collect::<String>().trim().to_owned()
+pub(super) fn short_name(name: &str) -> String {
+    name.chars().take(NAME_WIDTH).collect::<String>().trim().to_owned()
 }
 
 /// Formats the table of members.
 pub(super) fn members(members: &[Member]) -> String {
     let mut text = format!(
-        "{:<NAME$} {:<15} {:>9}  {}\n",
+        "{:<NAME_WIDTH$} {:<15} {:>9}  {}\n",
         "member", "channel to next", "fee ppm", "next step"
     );
-    for one in members {
-        let channel = one.channel.as_deref().unwrap_or("-");
-        let step = one.step.as_ref().map_or("ready", |step| &step.text);
-        let ppm = if one.channel.is_some() { thousands(one.ppm) } else { "-".to_owned() };
-        text += &format!("{:<NAME$} {channel:<15} {ppm:>9}  {step}\n", short(&one.name));
+    for member in members {
+        let channel = member.channel.as_deref().unwrap_or("-");
+        let step = member.step.as_ref().map_or("ready", |step| &step.text);
+        let ppm = if member.channel.is_some() { thousands(member.ppm) } else { "-".to_owned() };
+        text +=
+            &format!("{:<NAME_WIDTH$} {channel:<15} {ppm:>9}  {step}\n", short_name(&member.name));
     }
     text
 }
 
 /// The local balance as a percentage of the capacity, rounded down.
 pub(super) fn share(channel: &LocalChannel) -> u64 {
-    channel.local_sat.saturating_mul(100).checked_div(channel.capacity_sat).unwrap_or(0)
+    percent(channel.local_sat, channel.capacity_sat)
 }
 
 /// Names the pending splices of our two channels.
@@ -60,8 +60,8 @@ pub(super) fn notes(read: &IndexedSnapshot, circle: &Circle, members: &[Member])
             let to = Circle::name(read, &link.to);
             text += &format!(
                 "The smallest channel limits the amount: {} to {}, {} sat.\n",
-                short(&from),
-                short(&to),
+                short_name(&from),
+                short_name(&to),
                 thousands(arc.capacity_sat)
             );
         }
@@ -77,19 +77,25 @@ pub(super) fn notes(read: &IndexedSnapshot, circle: &Circle, members: &[Member])
 }
 
 /// Describes where and why an HTLC of `sat` failed in the ring.
-pub(super) fn stopped(read: &IndexedSnapshot, circle: &Circle, found: &Found, sat: u64) -> String {
-    let at = match found {
-        Found::Through => return String::new(),
-        Found::Balance(at) | Found::Stopped(at, _) => *at,
+pub(super) fn describe_failure(
+    read: &IndexedSnapshot,
+    circle: &Circle,
+    outcome: &RingOutcome,
+    sat: u64,
+) -> String {
+    let index = match outcome {
+        RingOutcome::Completed => return String::new(),
+        RingOutcome::NoLiquidity(index) | RingOutcome::Failed(index, _) => *index,
     };
-    let link = circle.links.get(at).or(circle.links.last());
-    let name = |key| short(&Circle::name(read, key));
-    let ends = link.map(|link| (name(&link.from), name(&link.to))).unwrap_or_default();
-    match found {
-        Found::Stopped(_, text) => format!("{} {text}.\n", ends.0),
+    let link = circle.links.get(index).or(circle.links.last());
+    let name = |key| short_name(&Circle::name(read, key));
+    let (sender, receiver) =
+        link.map(|link| (name(&link.from), name(&link.to))).unwrap_or_default();
+    match outcome {
+        RingOutcome::Failed(_, text) => format!("{sender} {text}.\n"),
         _ => {
-            let verb = if ends.0 == "you" { "have" } else { "has" };
-            format!("{} {verb} less than {} sat towards {}.\n", ends.0, thousands(sat), ends.1)
+            let verb = if sender == "you" { "have" } else { "has" };
+            format!("{sender} {verb} less than {} sat towards {receiver}.\n", thousands(sat))
         }
     }
 }

@@ -45,18 +45,23 @@ fn step(code: &'static str, text: impl Into<String>) -> Option<Step> {
     Some(Step { code, text: text.into() })
 }
 
-/// The action required before one of our channels can send (if `pays`) or receive `sat`.
-fn own_channel_step(read: &IndexedSnapshot, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
+/// The action required before one of our channels can send (if `is_outgoing`) or receive `sat`.
+fn own_channel_step(
+    read: &IndexedSnapshot,
+    arc: &Arc,
+    is_outgoing: bool,
+    sat: u64,
+) -> Option<Step> {
     let channel = read.channels.iter().find(|channel| channel.id == arc.id)?;
-    let can = if pays { channel.can_send_sat } else { channel.can_receive_sat };
+    let available_sat = if is_outgoing { channel.can_send_sat } else { channel.can_receive_sat };
     if !channel.usable {
         return step("away", format!("reconnect to {}", Circle::name(read, &channel.peer)));
     }
-    if can < sat {
-        let verb = if pays { "send" } else { "receive" };
-        return step("balance", format!("can only {verb} {} sat on it", thousands(can)));
+    if available_sat < sat {
+        let verb = if is_outgoing { "send" } else { "receive" };
+        return step("balance", format!("can only {verb} {} sat on it", thousands(available_sat)));
     }
-    if pays && arc.policy.max_msat / 1_000 < sat {
+    if is_outgoing && arc.policy.max_msat / 1_000 < sat {
         let largest = thousands(arc.policy.max_msat / 1_000);
         return step("largest", format!("can send {largest} sat in one HTLC"));
     }
@@ -82,13 +87,14 @@ fn htlc_amounts(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<u64> {
     amounts
 }
 
+/// The action required before a member's policy accepts an HTLC of `msat`.
 fn policy_step(read: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
     let policy = &arc.policy;
     let next = Circle::name(read, &link.to);
     if policy.disabled {
         let back = link.arc.and_then(|arc| read.map.arc(arc ^ 1));
-        let both = back.is_some_and(|back| back.policy.disabled);
-        let text = if both {
+        let are_both_disabled = back.is_some_and(|back| back.policy.disabled);
+        let text = if are_both_disabled {
             format!("come online, and {next} too")
         } else {
             format!("enable the channel to {next}")
@@ -101,6 +107,7 @@ fn policy_step(read: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Opt
     if msat == 0 {
         return None;
     }
+
     let sat = msat.div_ceil(1_000);
     if sat > arc.capacity_sat {
         return step("largest", "channel too small: lower the amount");
@@ -109,8 +116,8 @@ fn policy_step(read: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Opt
         return step("largest", format!("allow HTLCs of {} sat", thousands(sat)));
     }
     if policy.min_msat > msat {
-        let least = thousands(policy.min_msat.div_ceil(1_000));
-        return step("smallest", format!("lower the minimum HTLC ({least} sat)"));
+        let min_sat = thousands(policy.min_msat.div_ceil(1_000));
+        return step("smallest", format!("lower the minimum HTLC ({min_sat} sat)"));
     }
     None
 }
@@ -119,16 +126,16 @@ fn policy_step(read: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Opt
 #[must_use]
 pub fn members(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Member> {
     let last = circle.links.len().saturating_sub(1);
-    let one = |(at, (link, msat)): (usize, (&Link, u64))| {
+    let member = |(index, (link, msat)): (usize, (&Link, u64))| {
         let arc = link.arc.and_then(|arc| read.map.arc(arc));
         let next = Circle::name(read, &link.to);
         let step = match arc {
             None => step("channel", format!("open a channel to {next}")),
-            Some(arc) if at == 0 => own_channel_step(read, arc, true, msat.div_ceil(1_000)),
+            Some(arc) if index == 0 => own_channel_step(read, arc, true, msat.div_ceil(1_000)),
             Some(arc) => {
-                let back =
-                    || if at == last { own_channel_step(read, arc, false, sat) } else { None };
-                policy_step(read, link, arc, msat).or_else(back)
+                let own_step =
+                    || if index == last { own_channel_step(read, arc, false, sat) } else { None };
+                policy_step(read, link, arc, msat).or_else(own_step)
             }
         };
         let policy = arc.map(|arc| arc.policy).unwrap_or_default();
@@ -142,7 +149,7 @@ pub fn members(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Member>
             step,
         }
     };
-    circle.links.iter().zip(htlc_amounts(read, circle, sat)).enumerate().map(one).collect()
+    circle.links.iter().zip(htlc_amounts(read, circle, sat)).enumerate().map(member).collect()
 }
 
 /// Asks the members with the highest fees to lower them, so that moving `sat` costs at most
@@ -151,22 +158,27 @@ pub(super) fn lower_fees(
     read: &IndexedSnapshot,
     circle: &Circle,
     members: &mut [Member],
-    terms: (u64, u64),
+    sat: u64,
+    limit_msat: u64,
 ) {
-    let (sat, limit_msat) = terms;
     let amounts = htlc_amounts(read, circle, sat);
-    let fees = (1..).zip(amounts.windows(2)).filter_map(|(at, pair)| match pair {
-        [came, goes] => Some((came.saturating_sub(*goes), *goes, at)),
+    let fees = (1..).zip(amounts.windows(2)).filter_map(|(index, pair)| match pair {
+        [incoming_msat, outgoing_msat] => {
+            Some((incoming_msat.saturating_sub(*outgoing_msat), *outgoing_msat, index))
+        }
         _ => None,
     });
     let mut fees: Vec<(u64, u64, usize)> = fees.collect();
     fees.sort_unstable();
+
     // From the cheapest up, each member may charge an equal share of the remaining fee budget.
     let mut left_msat = limit_msat;
-    for (count, (fee_msat, msat, at)) in (1..=fees.len() as u64).rev().zip(fees) {
+    for (count, (fee_msat, msat, index)) in (1..=fees.len() as u64).rev().zip(fees) {
         let share_msat = left_msat / count;
         left_msat -= fee_msat.min(share_msat);
-        let Some(member) = members.get_mut(at).filter(|_| fee_msat > share_msat) else { continue };
+        let Some(member) = members.get_mut(index).filter(|_| fee_msat > share_msat) else {
+            continue;
+        };
         let ppm = u128::from(share_msat) * 1_000_000 / u128::from(msat.max(1));
         let base = if member.base_msat > 0 { ", no base fee" } else { "" };
         member.step = step("fee", format!("charge at most {ppm} ppm{base}"));
@@ -181,10 +193,12 @@ pub(super) fn timelock(
     limit: u32,
 ) -> Option<(usize, String)> {
     let deltas = circle.links.iter().enumerate().skip(1);
-    let deltas = deltas.filter_map(|(at, link)| Some((read.map.arc(link.arc?)?.policy.delta, at)));
+    let deltas =
+        deltas.filter_map(|(index, link)| Some((read.map.arc(link.arc?)?.policy.delta, index)));
     let blocks = deltas.clone().map(|(delta, _)| delta).fold(0, u32::saturating_add);
-    let (delta, at) = deltas.max().filter(|_| blocks > limit)?;
-    let name = Circle::name(read, &circle.links.get(at)?.from);
+    let (delta, index) = deltas.max().filter(|_| blocks > limit)?;
+
+    let name = Circle::name(read, &circle.links.get(index)?.from);
     let accept = RingLimits::cltv_for(blocks)
         .map(|blocks| format!(" To accept it, add --max-cltv {blocks}."));
     let text = format!(
@@ -192,7 +206,7 @@ pub(super) fn timelock(
          payment would be locked that long. {name} requires {delta}; 40 to 144 are usual.{}",
         accept.unwrap_or_default()
     );
-    Some((at, text))
+    Some((index, text))
 }
 
 /// Returns advice for the operator if the ring's CLTV deltas exceed the default limit in total.

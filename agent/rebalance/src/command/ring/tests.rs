@@ -1,7 +1,7 @@
 //! Rings on the simulated network, in virtual time.
 
-use super::cli::{Paying, Ring, Shown};
-use super::commands::{balance, check, kept, read_node};
+use super::cli::{CommandOutput, PaymentOptions, Ring};
+use super::commands::{balance, check, keep_instructions, read_node};
 use super::file;
 use crate::engine::Payer;
 use crate::engine::simulated::CustomerPayment;
@@ -36,7 +36,11 @@ fn options(amount: Option<u64>) -> Ring {
     Ring { file: "ring.txt".into(), amount, ..Ring::default() }
 }
 
-async fn checked(network: &Network, words: &str, amount: Option<u64>) -> Result<Shown, Failure> {
+async fn checked(
+    network: &Network,
+    words: &str,
+    amount: Option<u64>,
+) -> Result<CommandOutput, Failure> {
     let shown = check(network, (&options(amount), &members(words)), false).await;
     if let Ok(shown) = &shown {
         let wide = shown.text.lines().find(|line| line.chars().count() > 80);
@@ -47,7 +51,7 @@ async fn checked(network: &Network, words: &str, amount: Option<u64>) -> Result<
 
 async fn shares(network: &Network) -> Vec<u64> {
     let channels = network.channels().await.unwrap();
-    channels.iter().map(|one| one.local_sat * 100 / one.capacity_sat).collect()
+    channels.iter().map(|channel| channel.local_sat * 100 / channel.capacity_sat).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -57,7 +61,8 @@ async fn one_payment_balances_the_whole_ring() {
     let ready = checked(&network, all, None).await.unwrap();
     assert!(ready.code == 0 && ready.text.contains("succeeded"), "{}", ready.text);
     let state = tempfile::tempdir().unwrap();
-    let paying = || Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let paying =
+        || PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
     let done = balance(&network, (&options(None), &members(all)), paying()).await.unwrap();
     assert_eq!(done.code, 0, "{}", done.text);
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -119,7 +124,8 @@ async fn each_member_gets_its_next_step() {
 async fn the_fee_limit_is_enforced_and_the_error_names_the_required_rate() {
     let network = ring([0, 100, 0, 50]);
     let state = tempfile::tempdir().unwrap();
-    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let paying =
+        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
     let ring = (&options(None), &members("ada bob cyd me"));
     let refused = balance(&network, ring, paying).await.unwrap_err();
     assert!(refused.message.contains("(151 ppm)"), "{}", refused.message);
@@ -137,7 +143,8 @@ async fn probes_find_a_smaller_amount_when_liquidity_is_short() {
     let carries = less.json["carries_sat"].as_u64().unwrap();
     assert!((200_000..=280_000).contains(&carries), "{carries}");
     let state = tempfile::tempdir().unwrap();
-    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let paying =
+        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
     let ring = (&options(Some(carries)), &members("ada bob me"));
     assert_eq!(balance(&network, ring, paying).await.unwrap().code, 0);
 }
@@ -146,7 +153,7 @@ async fn probes_find_a_smaller_amount_when_liquidity_is_short() {
 async fn the_setup_is_explained() {
     let network = ring([0; 4]);
     let ring = (&options(None), &members("ada bob cyd me"));
-    let plan = kept(&network, ring, None).await.unwrap();
+    let plan = keep_instructions(&network, ring, None).await.unwrap();
     for words in ["debal group create ring-me\n", "# for cyd\n", "debal ring balance /"] {
         assert!(plan.text.contains(words), "{words}: {}", plan.text);
     }
@@ -158,7 +165,7 @@ fn igniter(settings: &str) -> file::RingFile {
 }
 
 /// Runs the last `debal ring balance` command that appears in `text`.
-async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Shown {
+async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> CommandOutput {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
@@ -167,15 +174,18 @@ async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Shown
     let (_, words) = text.rsplit_once("debal ring balance ").expect(text);
     let line = Line::parse_from(std::iter::once("balance").chain(words.split_whitespace()));
     let state = tempfile::tempdir().unwrap();
-    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let paying =
+        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
     let done = balance(network, (&line.ring, listed), paying).await.expect(text);
     tokio::time::sleep(Duration::from_secs(5)).await;
     done
 }
 
-fn step_of<'a>(shown: &'a Shown, name: &str) -> &'a str {
+fn step_of<'a>(shown: &'a CommandOutput, name: &str) -> &'a str {
     let mut members = shown.json["members"].as_array().unwrap().iter();
-    members.find(|one| one["name"] == name).unwrap()["step"]["text"].as_str().unwrap_or("ready")
+    members.find(|member| member["name"] == name).unwrap()["step"]["text"]
+        .as_str()
+        .unwrap_or("ready")
 }
 
 #[tokio::test(start_paused = true)]
@@ -202,7 +212,7 @@ async fn max_fee_is_compared_in_sat() {
     // The payment costs 150.003 sat.
     for (max_fee, paid) in [(151, true), (150, false)] {
         let listed = igniter(&format!("AMOUNT=1500000\nMAX_FEE={max_fee}"));
-        let paying = Paying { dry_run: true, ..Paying::default() };
+        let paying = PaymentOptions { dry_run: true, ..PaymentOptions::default() };
         let done = balance(&ring([0, 50, 50, 0]), (&options(None), &listed), paying).await;
         assert_eq!(done.is_ok(), paid, "{done:?}");
     }
@@ -259,7 +269,7 @@ async fn every_suggested_command_pays() {
     for settings in ["", "AMOUNT=1500000"] {
         let network = Network::new(&lines);
         let listed = igniter(settings);
-        let plan = kept(&network, (&options(None), &listed), None).await.unwrap();
+        let plan = keep_instructions(&network, (&options(None), &listed), None).await.unwrap();
         let cron = follow(&network, &listed, &plan.text).await;
         assert!((970_000..1_000_000).contains(&cron.json["moved_sat"].as_u64().unwrap()));
         assert_eq!(follow(&network, &listed, &plan.text).await.json["moved_sat"], 0);
@@ -306,7 +316,8 @@ async fn a_ring_that_has_drained_further_gets_the_accepted_amount() {
     accepted.max_amount_sat = Some(500_000);
 
     let state = tempfile::tempdir().unwrap();
-    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let paying =
+        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
     let done = balance(&network, (&accepted, &members("ada bob cyd me")), paying).await.unwrap();
     assert_eq!(done.json["moved_sat"], 500_000, "{}", done.text);
 }
@@ -328,7 +339,8 @@ async fn the_payment_is_given_up_if_the_ring_is_corrected_meanwhile() {
     };
 
     let state = tempfile::tempdir().unwrap();
-    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let paying =
+        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
     let ring = (&options(None), &members("ada bob cyd me"));
     let (result, ()) = tokio::join!(balance(&network, ring, paying), partner);
 

@@ -123,7 +123,7 @@ async fn a_limit_on_the_amount_in_flight_splits_the_amount() {
         });
         let done = run(&fake, &ask(1_700_000)).await;
         assert_eq!(done.moved_sat, 1_700_000, "{done:?}");
-        assert!(done.payments.iter().all(|one| one.sat < 200_000), "{done:?}");
+        assert!(done.payments.iter().all(|payment| payment.sat < 200_000), "{done:?}");
     }
 }
 

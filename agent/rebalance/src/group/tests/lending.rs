@@ -189,7 +189,7 @@ fn a_guest_that_claims_the_goal_pays_the_ordinary_ask() {
 
     assert!(cycles.iter().all(|cycle| cycle.party(key(3)).unwrap().share_msat > 0));
     assert!(!cycles.is_empty());
-    world.consent(&world.planner(1, None), request.offers, &cycles);
+    world.assert_members_accept(&world.planner(1, None), request.offers, &cycles);
 }
 
 #[test]

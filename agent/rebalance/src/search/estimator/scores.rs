@@ -136,7 +136,9 @@ impl Beliefs {
     /// The trust in a member's liquidity reports, from 0 to 1.
     #[must_use]
     pub fn credibility(&self, member: Witness, now_s: u64) -> f64 {
-        let Some(record) = self.records.get(&member).filter(|it| it.wrong > 0) else { return 1.0 };
+        let Some(record) = self.records.get(&member).filter(|record| record.wrong > 0) else {
+            return 1.0;
+        };
         let [right, wrong] = record.counts(now_s);
         let share = (right + INITIAL_CONFIRMED) / (right + INITIAL_CONFIRMED + wrong);
         ((share - ACCURACY_RANGE.0) / (ACCURACY_RANGE.1 - ACCURACY_RANGE.0)).clamp(0.0, 1.0)
@@ -241,7 +243,7 @@ mod tests {
             beliefs.passed(way(100 + id), 100_000, NOW_S);
         }
         beliefs.refused(way(106), 100_000, NOW_S);
-        assert_eq!([liar, honest].map(|it| beliefs.credibility(it, NOW_S)), [0.0, 1.0]);
+        assert_eq!([liar, honest].map(|member| beliefs.credibility(member, NOW_S)), [0.0, 1.0]);
         assert_eq!(range(&beliefs, way(9), NOW_S), (0, 980_000));
         beliefs.hear_balance(way(109), (0, 50_000), liar, NOW_S + 1);
         assert_eq!(range(&beliefs, way(109), NOW_S), (890_000, 940_000));

@@ -79,16 +79,13 @@ fn member(entry: Entry) -> ListedMember {
 
 /// Names the address that is kept, if a member has several.
 fn address_note(entry: &Entry) -> Option<String> {
-    let (keep_instructions, others) = entry.addresses.split_first()?;
+    let (kept, others) = entry.addresses.split_first()?;
     let dropped: BTreeSet<&str> =
-        others.iter().filter(|other| *other != keep_instructions).map(String::as_str).collect();
+        others.iter().filter(|other| *other != kept).map(String::as_str).collect();
     let dropped = Vec::from_iter(dropped).join(" or ");
 
     (!dropped.is_empty()).then(|| {
-        format!(
-            "line {}: only the first address is saved: {keep_instructions}, not {dropped}",
-            entry.line
-        )
+        format!("line {}: only the first address is saved: {kept}, not {dropped}", entry.line)
     })
 }
 

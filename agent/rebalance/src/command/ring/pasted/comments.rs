@@ -110,7 +110,7 @@ impl Comments {
     ) -> Result<&'a str, Failure> {
         let line = row.line;
         let text = before_comment(&row.text);
-        let keep_instructions = match keys(text).next() {
+        let kept = match keys(text).next() {
             None if is_table_row || (self.has_hash_numbers && has_hash_number(text)) => text,
             None => strip_after_alias(line, text)?,
             Some(key) if self.is_commented_out(line, &key)? => before_hash(text),
@@ -125,25 +125,24 @@ impl Comments {
         };
 
         // If a line has several members, the # may concern only one, as in `KEY,#KEY,KEY`.
-        let comment = &text[keep_instructions.len()..];
+        let comment = &text[kept.len()..];
         let may_be_alias = has_key(comment) && has_several_keys(text) && !self.shapes.is_empty();
         if (may_be_alias || has_several_keys(comment)) && !self.has_one_member_per_line {
             list.doubts.push(ambiguous(line, REMEDY));
         }
 
-        if keys(&row.text).last().is_some_and(|key| !keep_instructions.contains(key.text)) {
+        if keys(&row.text).last().is_some_and(|key| !kept.contains(key.text)) {
             list.comment_notes.push(format!("line {line}: a key in a comment was skipped"));
-        } else if has_key(keep_instructions)
-            && address::standalone(&comment.replace('@', " ")).next().is_some()
+        } else if has_key(kept) && address::standalone(&comment.replace('@', " ")).next().is_some()
         {
             list.comment_notes.push(format!("line {line}: an address in a comment was skipped"));
-        } else if let Some(address) = address_after_hash(keep_instructions) {
+        } else if let Some(address) = address_after_hash(kept) {
             list.comment_notes.push(format!(
                 "line {line}: the # was read as part of the alias, and {address} as the member's \
                  address; a space before the # would start a comment"
             ));
         }
-        Ok(keep_instructions)
+        Ok(kept)
     }
 
     /// Whether a comment starts before the first key of a line.
@@ -183,8 +182,8 @@ fn strip_after_alias(line: usize, text: &str) -> Result<&str, Failure> {
 }
 
 /// The address in `KEY C# node ADDRESS`, where `# ` could also have been meant as a comment.
-fn address_after_hash(keep_instructions: &str) -> Option<&str> {
-    let (alias, rest) = keys(keep_instructions).next()?.after.split_once("# ")?;
+fn address_after_hash(kept: &str) -> Option<&str> {
+    let (alias, rest) = keys(kept).next()?.after.split_once("# ")?;
     let is_in_cell = alias.contains(SEPARATORS) && rest.contains(SEPARATORS);
     address::standalone(rest).next().filter(|_| !is_in_cell)
 }

@@ -92,9 +92,8 @@ impl PastedList {
     pub(super) fn merge_repetitions(&mut self) -> Result<(), Failure> {
         // A member may appear twice in a row: by node key, then by node URI or web link. It may
         // also have one URI for clearnet and one for Tor.
-        self.entries.dedup_by(|next, keep_instructions| {
-            (next.form != keep_instructions.form || keep_instructions.lacks_network_of(next))
-                && keep_instructions.absorb(next)
+        self.entries.dedup_by(|next, kept| {
+            (next.form != kept.form || kept.lacks_network_of(next)) && kept.absorb(next)
         });
 
         // The first member may be repeated at the end, to close the ring.

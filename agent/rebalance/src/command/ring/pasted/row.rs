@@ -148,7 +148,7 @@ impl Row {
             let addresses = Vec::from_iter(written.and_then(&mut normalize));
             entries.push(Entry { line, word: key.text.to_lowercase(), form, addresses });
         }
-        entries.dedup_by(|next, keep_instructions| keep_instructions.absorb(next));
+        entries.dedup_by(|next, kept| kept.absorb(next));
 
         let column = self.address.as_deref().unwrap_or_default();
         let elsewhere = address::standalone(&self.text).filter(|word| !column.contains(*word));

@@ -3,8 +3,8 @@
 //! A member can sign anything, so the code behind the signature checks must be reached too.
 
 use debal_crypto::{
-    Digest, Domain, Identity, NodeId, RealSuite, Signature, SignatureError, Suite,
-    VrfError, VrfKey, VrfOutput, VrfPreout, VrfProof,
+    Digest, Domain, Identity, NodeId, RealSuite, Signature, SignatureError, Suite, VrfError,
+    VrfKey, VrfOutput, VrfPreout, VrfProof,
 };
 use debal_protocol::group::{Charter, Crypto, Effect, Group, Invitation, Profile};
 use debal_types::{NodeKey, Now};

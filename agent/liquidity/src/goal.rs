@@ -31,11 +31,13 @@ impl GoalScope {
 /// The properties that follow from the goal. Decisions read these, and never the goal itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GoalEffects {
-    /// Requests make needs in place of demand, at any price within the limits.
+    /// Needs follow from requests instead of demand, and are served at any price within the limits.
     pub serves_requests: bool,
-    /// A request stays open above theta until it is met, and waits for the loans of the group.
+    /// A request stays open until it is met, even once the balance is back above the threshold
+    /// theta, and it waits for the group's loans.
     pub finishes_requests: bool,
-    /// The node's own payments cause requests too, and only a declared role reserves for them.
+    /// The node's own payments cause requests too. Liquidity is reserved for them only if the
+    /// operator has declared a role.
     pub serves_own_payments: bool,
     /// Parallel channels have one balance, as they do in a loan.
     pub pools_parallel_channels: bool,

@@ -1,5 +1,10 @@
 //! The leader's bookkeeping in one epoch: the remaining offers and the time of the next plan
 //! (F8, L11).
+//!
+//! The leader plans in *rounds*. Each round uses the members' summaries, less the cycles of earlier
+//! rounds, and begins when those cycles have been reported or count as stuck. After the ordinary
+//! rounds, lenders may publish newer balances, called *refreshes*. A *turn* is the series of rounds
+//! that is planned from one set of refreshes.
 
 use crate::cycles::lending::Lending;
 use crate::cycles::limits::{REDUCED_CREDITS, ROUNDS, START_WITHIN_MS};
@@ -44,7 +49,7 @@ pub struct Leader {
     exhausted: bool,
     /// Whether loans have arrived since the last round was begun.
     has_new_loans: bool,
-    // The rest follows from the summaries and the outcomes.
+    // `replay` derives the remaining fields from the summaries and the outcomes.
     offers: BTreeMap<NodeKey, Summary>,
     stuck: BTreeSet<ChannelId>,
     failed_rounds: BTreeMap<NodeKey, BTreeSet<u8>>,
@@ -53,12 +58,13 @@ pub struct Leader {
 }
 
 impl Leader {
-    /// A leader that skips the numbers of its first turns, because members accept a round once.
+    /// Creates a leader that skips the round numbers of `earlier_turns` turns, which it may have
+    /// used before a restart. Members accept each round number only once.
     pub(crate) fn after_turns(earlier_turns: u8) -> Self {
         Self { earlier_first_round: earlier_turns.saturating_mul(ROUNDS), ..Self::default() }
     }
 
-    /// Takes a member's summary. Once a plan is out, a newer one could count a cycle twice.
+    /// Stores a member's summary. After the first plan, a newer summary could count a cycle twice.
     pub fn add(&mut self, member: NodeKey, summary: Summary) {
         let is_new = self.rounds == 0 || !self.published.contains_key(&member);
         if is_new && !self.is_refreshing() {
@@ -106,8 +112,8 @@ impl Leader {
         lending
     }
 
-    /// Allows another round for new loans. They travel apart from their summary, and may follow an
-    /// empty plan (L1).
+    /// Allows another round when new loans arrive. Loans are sent separately from the summary, so
+    /// they may arrive after a plan that was empty without them (L1).
     pub(crate) const fn note_new_loans(&mut self) {
         if !self.is_refreshing() {
             self.has_new_loans = true;
@@ -138,7 +144,8 @@ impl Leader {
         self.rounds < self.first_round.saturating_add(ROUNDS)
     }
 
-    /// Whether a round could follow refreshes now. It begins a turn if the last one is old enough.
+    /// Begins a new turn if the last one is old enough. Returns whether a round can be planned from
+    /// refreshes now.
     pub(crate) fn make_room_for_refreshes(&mut self, spacing_ms: u64, now_ms: u64) -> bool {
         let has_ordinary_round = !self.is_refreshing() && !self.exhausted && self.has_rounds_left();
         if has_ordinary_round || self.waiting().next().is_some() {
@@ -278,7 +285,7 @@ impl Leader {
         self.replay();
     }
 
-    /// Derives the offers anew from the summaries and all outcomes.
+    /// Recomputes the offers from the summaries and all outcomes.
     fn replay(&mut self) {
         self.exhausted = false;
         self.offers = self.published.clone();
@@ -333,6 +340,7 @@ impl Leader {
         }
     }
 
+    /// Deducts a cycle from its parties' offers and from its opener's credit.
     fn use_up(&mut self, planned: &Planned) {
         let cycle = &planned.cycle;
         for party in &cycle.parties {

@@ -1,4 +1,9 @@
-//! Private channels between members: their names, and the agreement of both ends (U1, U2, U3, U4).
+//! Shares the private channels between members with their group (U1, U2, U3, U4).
+//!
+//! The group knows a private channel by a *name* that is derived from its funding outpoint. A
+//! member that trusts all others publishes an *agreement* to share its private channels, which
+//! holds only for the current set of members, the *roster*. Once both ends have agreed, each
+//! publishes a *description* of the channel, and plans can use it when the two match.
 
 use crate::cycles::extension::{Capability, Extension};
 use crate::cycles::report::FeePolicy;
@@ -7,13 +12,13 @@ use debal_types::{Bounded, ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The private channels that one member can share.
+/// The maximum number of private channels that one member can share.
 pub const PRIVATE_CHANNELS: usize = 64;
 
 /// The first byte of every private channel's name. As a channel id, it gives a block above lnd's
 /// aliases, three centuries away.
 const NAME_PREFIX: u8 = 0xff;
-/// A member's messages for one roster in one epoch, apart from withdrawals.
+/// The maximum number of a member's messages for one roster in one epoch, apart from withdrawals.
 const MESSAGES_PER_EPOCH: u8 = 16;
 /// The most messages accepted from a member in an epoch: enough for a withdrawal after each, and a
 /// restart.
@@ -240,7 +245,8 @@ impl PrivateChannelBook {
             return;
         }
 
-        // Each change costs us our offers and a new graph, so one that keeps changing is withdrawn.
+        // Each change invalidates our offers and our graph, so a member that sends too many counts
+        // as having withdrawn.
         let count = self.received.entry(from).or_default();
         *count = count.saturating_add(1);
         if *count > RECEIVED_PER_EPOCH {

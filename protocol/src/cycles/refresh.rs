@@ -1,4 +1,9 @@
-//! The extension by which a lender asks for a plan within an epoch, and its timing (L9 to L11).
+//! Refreshes, by which a lender gets a new plan without waiting for the next epoch (L9 to L11).
+//!
+//! A *refresh* is a message with a lender's current channels, loans and credit. It may ask the
+//! lender's *circle*, the members that it trusts, to send theirs too. The leader waits briefly for
+//! those, and then plans a *turn*: a further series of rounds. This file defines the message, and
+//! decides when a member sends one and when the leader plans.
 
 use crate::cycles::epoch::EpochView;
 use crate::cycles::extension::{Capability, Extension};
@@ -10,7 +15,7 @@ use debal_types::{Bounded, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most refreshes of one member, and turns of the leader on them, in an epoch.
+/// The maximum number of one member's refreshes, and of the leader's turns, in an epoch.
 pub(crate) const REFRESHES: u8 = 10;
 /// The rounds of an epoch, including those that follow refreshes.
 pub(crate) const ALL_ROUNDS: u8 = ROUNDS * (REFRESHES + 1);
@@ -28,7 +33,7 @@ const ANSWER_WAIT_MS: u64 = 10_000;
 /// The time without a new refresh that the leader also waits for, as operators change their goals
 /// together.
 const QUIET_MS: u64 = 2_000;
-/// The further times that a member asks for a plan that does not come, as gossip can be lost.
+/// How often a member repeats a refresh that no plan has answered, as gossip can be lost.
 const REPEATS: u8 = 2;
 
 /// The least time between two refreshes of a member, and between two turns of the leader.
@@ -147,7 +152,7 @@ pub(crate) struct Refreshes {
     asked_by: BTreeSet<NodeKey>,
     /// The arrival of the oldest refresh that no round has used.
     unplanned_ms: Option<u64>,
-    /// The time of our last refresh, which outlasts the epoch.
+    /// The time of our last refresh. It is kept when a new epoch begins.
     own_ms: Option<u64>,
     own_bytes: usize,
     awaits_plan: bool,

@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeChangeState {
-    /// There is none yet.
+    /// The operator has not decided yet.
     #[default]
     Waiting,
-    /// The next pass of the fee rules may apply it.
+    /// The next pass of the fee rules may apply the change.
     Approved,
-    /// Nothing is proposed for its channel until it expires.
+    /// Nothing more is proposed for the channel until the change expires.
     Declined,
 }
 
@@ -37,12 +37,12 @@ pub struct FeeChange {
     pub digest: String,
     /// The operator's decision.
     pub state: FeeChangeState,
-    /// When it expires, in Unix seconds.
+    /// When the change expires, in Unix seconds.
     pub until_s: u64,
 }
 
 impl Proposal {
-    /// When it leaves the approval queue, in Unix seconds.
+    /// When the proposal leaves the approval queue, in Unix seconds.
     #[must_use]
     pub const fn expires_s(&self) -> u64 {
         self.made_s.saturating_add(PROPOSAL_TTL_S)
@@ -126,9 +126,9 @@ impl Spending {
             .filter(move |change| change.state == state && now_s < change.until_s)
     }
 
-    /// Removes the fee changes that have expired, and those that `stands` rejects.
-    pub fn retain_fee_changes(&mut self, now_s: u64, stands: impl Fn(&FeeChange) -> bool) {
-        self.fee_changes.retain(|change| now_s < change.until_s && stands(change));
+    /// Removes the fee changes that have expired, and those that `keep` rejects.
+    pub fn retain_fee_changes(&mut self, now_s: u64, keep: impl Fn(&FeeChange) -> bool) {
+        self.fee_changes.retain(|change| now_s < change.until_s && keep(change));
     }
 
     /// Whether the queue has a fee change for a channel, decided or not.

@@ -1,14 +1,17 @@
-//! The amounts at which a warning begins and ends.
+//! Computes the amounts at which a capacity warning begins and ends.
+//!
+//! A direction has a target: a share of the node's total that grows with its use. A warning begins
+//! at a threshold below the target, and ends at a higher level. The operator may set the threshold.
 
 use super::supply::Supply;
 use super::{CapacityWarning, Direction, Reading};
 use crate::amount::scale;
 use serde::{Deserialize, Serialize};
 
-/// A direction's target is this percentage of the total, plus [`LEAN_PERCENT`] times its share of
+/// A direction's target is this percentage of the total, plus [`USAGE_PERCENT`] times its share of
 /// the node's own payments: between 15 and 85 %. The warning begins at half of that.
-const LEAST_TARGET_PERCENT: u64 = 15;
-const LEAN_PERCENT: u64 = 70;
+const MIN_TARGET_PERCENT: u64 = 15;
+const USAGE_PERCENT: u64 = 70;
 /// A total that lasts for this many days is not low, whatever its share.
 const ENOUGH_DAYS: u64 = 45;
 /// A warning ends at this percentage of its threshold, so that one payment cannot repeat it.
@@ -18,9 +21,13 @@ const ALL_CLEAR_PERCENT: u64 = 120;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::struct_field_names, reason = "amounts carry their unit")]
 pub(super) struct Levels {
+    /// Below this, the direction counts as exhausted.
     pub(super) exhausted_sat: u64,
+    /// Below this, a warning begins.
     pub(super) threshold_sat: u64,
+    /// A warning ends once this is reached.
     pub(super) all_clear_sat: u64,
+    /// The amount that a remedy aims at.
     pub(super) target_sat: u64,
 }
 
@@ -42,27 +49,28 @@ impl Levels {
             return None;
         }
 
-        let most_sat = supply.total_sat.saturating_sub(opposite_least_sat(reading, direction));
+        let max_sat = supply.total_sat.saturating_sub(opposite_least_sat(reading, direction));
         if let Some(least_sat) = reading.least_sat.get(direction) {
             let mut target_sat = least_sat.saturating_mul(2);
-            if most_sat > least_sat {
-                target_sat = target_sat.min(least_sat.midpoint(most_sat));
+            if max_sat > least_sat {
+                target_sat = target_sat.min(least_sat.midpoint(max_sat));
             }
             return Some(Self::between(least_sat, target_sat, usage.payment_sat));
         }
 
-        // A declared direction has its share before its first payment.
+        // A direction that the operator has declared gets a share even before its first payment.
         let weight = |side: Direction| {
             reading.usage.get(side).volume_sat.max(u64::from(reading.declares(side) == Some(true)))
         };
-        let both = weight(direction).saturating_add(weight(direction.opposite()));
-        let percent = LEAST_TARGET_PERCENT + scale(LEAN_PERCENT, weight(direction), both.max(1));
+        let total_weight = weight(direction).saturating_add(weight(direction.opposite()));
+        let percent =
+            MIN_TARGET_PERCENT + scale(USAGE_PERCENT, weight(direction), total_weight.max(1));
         let share_sat = match supply.total_sat {
             // Nothing is known to be usable until the graph is complete.
             0 if reading.is_graph_syncing => 0,
             // No channel is usable, so the volume sizes a new one.
             0 => usage.volume_sat.max(usage.usual_payment_sat()),
-            total_sat => scale(total_sat, percent, 100).min(most_sat),
+            total_sat => scale(total_sat, percent, 100).min(max_sat),
         };
 
         let enough_sat =

@@ -1,4 +1,7 @@
-//! The capacity that the node's own payments can use in one direction.
+//! Sums the capacity that the node's own payments can use in one direction.
+//!
+//! A channel's balance counts only if its peer's policy lets a usual payment through, and only up
+//! to what the peer's other channels can carry onward. The result is a [`Supply`].
 
 use super::role::DUST_SAT;
 use super::{Access, Direction, Reading, UnusableCause};
@@ -36,7 +39,7 @@ impl Access {
         let base_ppm = scale(terms.base_fee_msat, 1_000, payment_sat.max(SMALL_PAYMENT_SAT));
         let fee_ppm = terms.fee_ppm.saturating_add(base_ppm);
 
-        // Peers disable a channel because it is offline, and that has a grace period.
+        // Peers also disable a channel that is offline. That case has its own grace period.
         if terms.is_disabled && self.channel.online {
             Some(UnusableCause::Disabled)
         } else if fee_ppm >= PROHIBITIVE_PPM {
@@ -87,6 +90,7 @@ impl Share<'_> {
     }
 }
 
+/// Each channel's part in the total of a direction, in the order of the reading.
 pub(super) fn shares(reading: &Reading, direction: Direction) -> Vec<Share<'_>> {
     let Reading { channels, is_graph_syncing, .. } = reading;
     let payment_sat = reading.usage.get(direction).usual_payment_sat();
@@ -138,7 +142,7 @@ pub(super) struct Supply<'a> {
     pub(super) expected_sat: u64,
     /// The largest amount to which swaps could raise the total.
     pub(super) total_sat: u64,
-    /// The amount that a long outage has taken away.
+    /// The balance of the channels that have been offline for long.
     pub(super) offline_sat: u64,
     /// The amount that cycles could add, by moving balance that does not count to where it would.
     pub(super) borrowable_sat: u64,

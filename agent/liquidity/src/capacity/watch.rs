@@ -34,8 +34,9 @@ pub struct CapacityWatch {
     episodes: BTreeMap<Direction, Episode>,
     /// The filters for the operator's responses, by the id of their warning. The ids sort by time.
     answers: BTreeMap<String, Answer>,
-    /// The amount to which a swap for the opposite direction has lowered a total, if that is below its
-    /// threshold. It warns only at half of this, or two scripts could undo each other's swaps forever.
+    /// The amount to which a swap for the opposite direction has lowered a total, if that is below
+    /// its threshold. It warns only at half of this, or two scripts could undo each other's swaps
+    /// forever.
     overshot_sat: BTreeMap<Direction, u64>,
     /// The threshold of the last warning, kept until the total also exceeds the present all-clear
     /// level. A new channel raises the levels, which must not cause the next warning.

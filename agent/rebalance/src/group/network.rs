@@ -54,8 +54,8 @@ fn with_missing_policies(edge: &Edge) -> Edge {
 }
 
 impl Network {
-    pub(crate) fn new(graph: &PublicGraph) -> Self {
-        let edges: Vec<Edge> = graph.edges.iter().map(with_missing_policies).collect();
+    pub(crate) fn new(public: &PublicGraph) -> Self {
+        let edges: Vec<Edge> = public.edges.iter().map(with_missing_policies).collect();
         let map = RoutingGraph::new(NodeKey([0; 33]), &edges);
         let arcs = (0u32..)
             .zip(map.arcs())

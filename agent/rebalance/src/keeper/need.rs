@@ -133,8 +133,8 @@ impl Survey<'_> {
         Ok(TRIAL_SAT.max(self.policy.min_payment_sat()))
     }
 
-    /// Sizes a rebalance to the demand expected in the forecast period, up to `max_sat`. `full_forecast`
-    /// is the forecast for moving all of `max_sat`.
+    /// Sizes a rebalance to the demand expected in the forecast period, up to `max_sat`.
+    /// `full_forecast` is the forecast for moving all of `max_sat`.
     fn size_by_fixed_rule(
         &self,
         channel: &ChannelState,

@@ -223,8 +223,8 @@ impl Bidding {
     }
 
     /// The quotes to choose from for a need: a group cycle while the need is offered to the group,
-    /// otherwise the other methods' quotes in `solo_quotes`. `None` if the operator has already approved a
-    /// price for cycles.
+    /// otherwise the other methods' quotes in `solo_quotes`. `None` if the operator has already
+    /// approved a price for cycles.
     pub(crate) fn quotes_to_choose_from(
         &self,
         (survey, terms): (&Survey<'_>, &GroupTerms),

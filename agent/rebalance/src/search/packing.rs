@@ -209,16 +209,16 @@ impl<'a> Tableau<'a> {
 
     /// Extracts the simplex tableau's row for a variable that leaves the basis.
     fn take_row(&mut self, variable: usize) -> Option<Vec<f64>> {
-        let place = |route: usize| self.basic.iter().position(|basic| basic.route == route);
+        let position = |route: usize| self.basic.iter().position(|basic| basic.route == route);
         let Some(row) = variable.checked_sub(self.nonbasic.len()) else {
-            let place = place(variable)?;
-            return Some(self.basic.swap_remove(place).cells);
+            let position = position(variable)?;
+            return Some(self.basic.swap_remove(position).cells);
         };
         let mut cells = vec![0.0; self.nonbasic.len()];
         for (route, part) in self.solver.by_row.get(row)? {
             match self.columns.get(*route)? {
                 Some(column) => *cells.get_mut(*column)? += part,
-                None => subtract(&mut cells, *part, &self.basic.get(place(*route)?)?.cells),
+                None => subtract(&mut cells, *part, &self.basic.get(position(*route)?)?.cells),
             }
         }
         Some(cells)
@@ -234,11 +234,11 @@ impl<'a> Tableau<'a> {
             subtract(row, factor, &cells);
         }
         let route = std::mem::replace(self.nonbasic.get_mut(column)?, variable);
-        if let Some(place) = self.columns.get_mut(variable) {
-            *place = Some(column);
+        if let Some(position) = self.columns.get_mut(variable) {
+            *position = Some(column);
         }
-        if let Some(place) = self.columns.get_mut(route) {
-            *place = None;
+        if let Some(position) = self.columns.get_mut(route) {
+            *position = None;
             self.basic.push(BasicRoute { route, amount, cells });
         }
         Some(())

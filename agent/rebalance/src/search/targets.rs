@@ -131,7 +131,7 @@ impl IndexedSnapshot {
     /// Builds the node's snapshot from a graph that is already indexed.
     pub(crate) fn indexed(
         (map, model): (RoutingGraph, &ModelGraph),
-        (info, channels, graph): (Info, Vec<LocalChannel>, &PublicGraph),
+        (info, channels, public): (Info, Vec<LocalChannel>, &PublicGraph),
         (mut beliefs, before): (Beliefs, &[Seen]),
         now_s: u64,
     ) -> Self {
@@ -153,7 +153,7 @@ impl IndexedSnapshot {
         };
         let own: Vec<(Way, u64)> = channels.iter().map(balance).collect();
         beliefs.estimate_both(model, &own, now_s);
-        let names = Names::new(&graph.names, &channels);
+        let names = Names::new(&public.names, &channels);
         Self { info, channels, map, names, beliefs, seen, now_s }
     }
 

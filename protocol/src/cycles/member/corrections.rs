@@ -1,4 +1,8 @@
-//! A member's open requests, and the progress that cycles make with them (L2, L6).
+//! Tracks a member's open requests, and the progress that cycles make with them (L2, L6).
+//!
+//! A *request* arises when the balance with a peer crosses a threshold or misses the operator's
+//! target. A *correction* is the series of cycles that serves it. The balance is sampled once in an
+//! epoch, and a request stays open for a few epochs, or for as long as the samples show progress.
 
 use super::Member;
 use crate::cycles::lending::{
@@ -18,7 +22,7 @@ struct Sample {
     cycled_sat: u64,
 }
 
-/// The work on one peer's request.
+/// The state of one peer's open request.
 ///
 /// Time is counted in our own summaries, so that it passes only while the need is offered.
 #[derive(Clone, Debug)]
@@ -84,7 +88,8 @@ fn moved_sat<'a>(attempts: impl Iterator<Item = &'a Attempt>, peer: NodeKey) -> 
 }
 
 impl Member {
-    /// Begins the work on new requests. A threshold that is crossed anew gets its own wait.
+    /// Opens a correction for each new request. The wait starts again if a threshold is crossed
+    /// again.
     pub(super) fn open_corrections(
         &mut self,
         requests: &BTreeMap<NodeKey, RequestTarget>,
@@ -133,7 +138,7 @@ impl Member {
         self.group.corrections.iter().map(|(peer, correction)| (*peer, correction.target.local_sat))
     }
 
-    /// One point of the capacity with a peer: the least that counts as progress.
+    /// One percent of the capacity with a peer: the smallest change that counts as progress.
     pub(super) fn point_sat(&self, peer: NodeKey) -> u64 {
         (self.sum_with(peer, |channel| channel.capacity_sat) / LOAN_STEPS).max(1)
     }
@@ -179,7 +184,7 @@ impl Member {
         self.group.corrections = corrections;
     }
 
-    /// The extension to publish with the loans of [`Self::lend`], if it says anything.
+    /// The extension to publish with the loans of [`Self::lend`]; `None` if it would be empty.
     #[must_use]
     pub fn participation(&self, epoch: u64) -> Option<Participation> {
         let request = |(peer, correction): (&NodeKey, &Correction)| {

@@ -1,4 +1,8 @@
 //! The loans that a member has published, and its check of a cycle against them (L1, L2, L5).
+//!
+//! A *loan* lets cycles among trusted members move the balance with one peer free of charge, within
+//! a band around its target. Loans are made once in an epoch, and renewed by a refresh. A cycle is
+//! checked against what remains of a loan after earlier cycles and at the current balance.
 
 use super::Member;
 use crate::cycles::demand::{ForwardCount, ForwardCounts, RoughCount};
@@ -12,7 +16,7 @@ use crate::cycles::state::Attempt;
 use debal_types::{Bounded, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The change of a balance that justifies a refresh, in points of the capacity.
+/// The change of a balance that justifies a refresh, in percent of the capacity.
 const REFRESH_POINTS: u64 = 5;
 
 /// The loans of one epoch.
@@ -103,8 +107,8 @@ impl Member {
         has_counts.then_some(ForwardCounts { epoch, counts })
     }
 
-    /// Takes the place of [`Self::lend`] in an epoch without loans. A need that is offered again
-    /// later has not waited.
+    /// Call this instead of [`Self::lend`] in an epoch without loans. If a need is offered again
+    /// later, its wait starts again.
     pub(crate) fn stop_lending(&mut self) {
         self.group.corrections.clear();
     }
@@ -174,7 +178,7 @@ impl Member {
         self.point_sat(peer).saturating_mul(REFRESH_POINTS)
     }
 
-    /// Names the author of the plans that follow.
+    /// Sets the leader whose plans follow.
     pub const fn set_leader(&mut self, leader: Option<NodeKey>) {
         self.group.leader = leader;
     }

@@ -72,12 +72,12 @@ pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: 
     let found = finder.found;
 
     // The linear program has one constraint for each arc. A payment adds to the reverse arcs.
-    let arcs: BTreeSet<u32> = found.iter().flat_map(|(ways, _)| ways).copied().collect();
+    let arcs: BTreeSet<u32> = found.iter().flat_map(|(route, _)| route).copied().collect();
     let arcs: Vec<u32> = arcs.into_iter().collect();
     let row = |arc: u32| arcs.binary_search(&arc).ok().and_then(|row| u32::try_from(row).ok());
-    let uses = |ways: &Vec<u32>| {
-        let forward = ways.iter().filter_map(|way| row(*way)).map(|row| (row, 1.0));
-        forward.chain(ways.iter().filter_map(|way| row(way ^ 1)).map(|row| (row, -1.0))).collect()
+    let uses = |route: &Vec<u32>| {
+        let forward = route.iter().filter_map(|way| row(*way)).map(|row| (row, 1.0));
+        forward.chain(route.iter().filter_map(|way| row(way ^ 1)).map(|row| (row, -1.0))).collect()
     };
 
     let sendable = network.sendable();
@@ -91,7 +91,7 @@ pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: 
 
     let packing = Packing {
         values: found.iter().map(|(_, ppm)| VALUE_PPM - *ppm as f64).collect(),
-        uses: found.iter().map(|(ways, _)| uses(ways)).collect(),
+        uses: found.iter().map(|(route, _)| uses(route)).collect(),
     };
     let amounts = packing.solve(&limits).amounts;
     let sat: f64 = amounts.iter().sum();

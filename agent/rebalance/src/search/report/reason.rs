@@ -339,8 +339,8 @@ impl<'a> Reasons<'a> {
         route.ways.iter().any(|way| self.ending.stuck.avoids(*way))
     }
 
-    /// The fee limit needed to move `left_sat` sat over a route. Base fees weigh most on small amounts,
-    /// so the rate is that of the smallest payment expected.
+    /// The fee limit needed to move `left_sat` sat over a route. Base fees weigh most on small
+    /// amounts, so the rate is that of the smallest payment expected.
     fn needed_ppm(&self, route: &Route, left_sat: u64) -> Option<u64> {
         let RunState { map, beliefs, wish, now_s, .. } = self.state;
         let [source, between @ .., _] = route.ways.as_slice() else { return None };

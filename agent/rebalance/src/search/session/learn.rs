@@ -29,7 +29,7 @@ impl Session<'_> {
         for way in choice.ways.iter().take(passed) {
             let alike: Vec<_> = map
                 .alike(*way)
-                .filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)))
+                .filter_map(|index| map.arc(index).map(|arc| map.way(index, arc)))
                 .collect();
             for other in &alike {
                 if alike.len() == 1 {
@@ -115,7 +115,8 @@ impl Session<'_> {
         let now_s = self.now_s();
 
         let RunState { map, beliefs, .. } = &mut self.state;
-        let alike = map.alike(way).filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)));
+        let alike =
+            map.alike(way).filter_map(|index| map.arc(index).map(|arc| map.way(index, arc)));
         alike.for_each(|other| beliefs.refused(other, sat, now_s));
     }
 

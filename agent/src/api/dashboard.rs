@@ -56,7 +56,7 @@ pub(super) async fn timeline(
 pub(super) fn held_back(manager: &LiquidityService) -> Value {
     let ids: Option<Vec<u64>> = manager.approvals().picture(|picture| {
         let wanted = picture.channels.iter().filter(|(_, verdict)| {
-            verdict.wish.is_some()
+            verdict.wanted.is_some()
                 || ["payback", "budget"].iter().any(|limit| verdict.code.starts_with(limit))
         });
         wanted.map(|(channel, _)| channel.id).take(MAX_ROWS).collect()

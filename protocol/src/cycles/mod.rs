@@ -61,7 +61,7 @@ pub use leader::Leader;
 pub use member::{
     Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, Member, OwnCycle, Step, Task,
 };
-pub use member::{GroupId, PaybackRoom, RebatePayment};
+pub use member::{PaybackRoom, RebatePayment};
 pub use message::{Consent, Message, Statement};
 pub use node::{ChannelState, Forward, NodeState};
 pub use observation::Observation;

@@ -3,8 +3,8 @@
 use crate::cycles::PaymentHash;
 use crate::cycles::account::{Account, Bill, Item, Payment};
 use crate::cycles::limits::{ACCOUNT_ITEMS, DUE_AFTER_MS};
-use crate::cycles::member::GroupId;
 use crate::cycles::plan::{Cycle, CycleId, Party};
+use debal_crypto::Digest;
 use debal_types::codec;
 use debal_types::{ChannelId, NodeKey, Reject};
 use serde::{Deserialize, Serialize};
@@ -128,7 +128,7 @@ pub(crate) struct State {
     pub(crate) additions: Additions,
     /// The groups of the open cycles, and of those that have just ended, for their reports.
     #[serde(skip)]
-    pub(crate) groups: BTreeMap<CycleId, GroupId>,
+    pub(crate) groups: BTreeMap<CycleId, Digest>,
 }
 
 /// A change of the persistent state. Variants are only ever added at the end: journals store their
@@ -150,8 +150,8 @@ pub(crate) enum Change {
     Forwarded { id: CycleId, at_ms: u64, settled_ms: u64 },
     Expired { member: NodeKey },
     ClockCorrected { now_ms: u64 },
-    OpenedIn { group: GroupId, attempt: Attempt },
-    GroupedSnapshot { state: State, additions: Additions, groups: BTreeMap<CycleId, GroupId> },
+    OpenedIn { group: Digest, attempt: Attempt },
+    GroupedSnapshot { state: State, additions: Additions, groups: BTreeMap<CycleId, Digest> },
 }
 
 /// An entry of a member's journal.

@@ -14,7 +14,7 @@ use crate::search::options::Options;
 use crate::search::report::{FinalReport, Report, payment};
 use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
 use crate::search::session::{FeeAllowance, PaymentAttempt};
-use crate::search::targets::{Aim, LEAST_SAT, NamedRequest};
+use crate::search::targets::{Aim, DEFAULT_MIN_PAYMENT_SAT, NamedRequest};
 use clap::{CommandFactory, Parser};
 use debal_lightning::access::selection::Selection;
 use debal_liquidity::Settings;
@@ -247,7 +247,11 @@ fn exit_code(report: &Report, to_share: bool) -> u8 {
     match (report.moved_sat, report.wished_sat) {
         (moved, wished) if moved >= wished => 0,
         (0, _) => 5,
-        (moved, wished) if to_share && wished - moved < LEAST_SAT.min(wished / 100) => 0,
+        (moved, wished)
+            if to_share && wished - moved < DEFAULT_MIN_PAYMENT_SAT.min(wished / 100) =>
+        {
+            0
+        }
         _ => 4,
     }
 }
@@ -309,16 +313,16 @@ fn rebalance(
 
         let directory = terms.state.as_ref().filter(|_| !args.dry_run);
         let directory = directory.map(|state| moves::place(state, &info.key));
-        let mut on_payment = |map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt| {
+        let mut on_payment = |graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt| {
             let mut err = err.borrow_mut();
             if !args.json {
-                let mut shown = payment(map, names, attempt);
+                let mut shown = payment(graph, names, attempt);
                 if args.dry_run {
                     shown.outcome = "would be tried".to_owned();
                 }
                 let _ = err.write_all(output::payment(&shown).as_bytes());
             }
-            let (Some(directory), Some(paid)) = (&directory, moves::of(map, attempt)) else {
+            let (Some(directory), Some(paid)) = (&directory, moves::of(graph, attempt)) else {
                 return;
             };
             if let Err(error) = moves::write(directory, &paid) {
@@ -333,11 +337,11 @@ fn rebalance(
 
         let inputs = (&named_request, &terms, &options);
         let run_node = crate::search::RunNode::new(&*node);
-        let (result, read) =
+        let (result, snapshot) =
             execute_ask(run_node, inputs, unix_s(), &mut on_payment, &mut note).await?;
 
         let stop = options.stop.clone().unwrap_or_default();
-        Ok(FinalReport::read(&*node, result, &read, &stop).await)
+        Ok(FinalReport::read(&*node, result, &snapshot, &stop).await)
     })
 }
 

@@ -359,7 +359,7 @@ fn read(path: &Path) -> Result<BTreeMap<String, Line>, JournalError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::estimator::Way;
+    use crate::search::estimator::ChannelDirection;
     use debal_types::NodeKey;
 
     fn entry(hash: &str, mark: Mark, at_s: u64) -> Entry {
@@ -390,7 +390,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let journal = PaymentJournal::open(directory.path(), 100_000).unwrap();
         let mut beliefs = Beliefs::default();
-        beliefs.refused(Way { id: 7, capacity_sat: 1_000_000, back: true }, 300_000, 100_000);
+        beliefs.refused(
+            ChannelDirection { id: 7, capacity_sat: 1_000_000, back: true },
+            300_000,
+            100_000,
+        );
         let seen = [Seen { channel: 7, sat: 5, expiry: 900, since_s: 99_000 }];
         journal.learn(&beliefs, &seen, 100_000).unwrap();
         assert_eq!(learned(directory.path()), (beliefs, seen.to_vec()));
@@ -403,8 +407,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let text = r#"{"bounds":[{"id":7,"usable_sat":980000,"low_sat":5,"high_sat":600000,"low_at_s":9,"high_at_s":9,"moved_sat":-3,"moved_at_s":9}],"seen":[]}"#;
         std::fs::write(directory.path().join("learned.json"), text).unwrap();
-        let way = Way { id: 7, capacity_sat: 1_000_000, back: false };
-        let bound = learned(directory.path()).0.bound(way, 9);
+        let direction = ChannelDirection { id: 7, capacity_sat: 1_000_000, back: false };
+        let bound = learned(directory.path()).0.bound(direction, 9);
         assert_eq!((bound.low_sat, bound.high_sat, bound.moved_sat), (5, 600_000, -3));
     }
 

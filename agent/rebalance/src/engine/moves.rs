@@ -41,9 +41,9 @@ pub fn place(state: &Path, node: &NodeKey) -> PathBuf {
 
 /// Returns the record of a payment attempt, or `None` unless it settled.
 #[must_use]
-pub fn of(map: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
+pub fn of(graph: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
     let Outcome::Paid(to) = attempt.outcome else { return None };
-    let from = map.arc(*attempt.ways.first()?)?.id;
+    let from = graph.arc(*attempt.arcs.first()?)?.id;
     Some(paid((from, to), attempt.sat, attempt.fee_msat))
 }
 

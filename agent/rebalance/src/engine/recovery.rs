@@ -111,11 +111,11 @@ mod tests {
                     ada bob 2000000 1900000 0 0 0 0 0 0\n\
                     bob me 2000000 1900000 0 0 0 0 0 0\n";
         let network = Network::new(&read(text).swap_remove(0).1);
-        let map = network.map();
-        let mut node = map.me();
+        let graph = network.map();
+        let mut node = graph.me();
         let route = [101, 102, 103].map(|block: u64| {
-            let arc = map.leaving(block << 40 | 1 << 16, node).unwrap();
-            node = map.arc(arc).unwrap().to;
+            let arc = graph.leaving(block << 40 | 1 << 16, node).unwrap();
+            node = graph.arc(arc).unwrap().to;
             arc
         });
 
@@ -126,7 +126,7 @@ mod tests {
         let request =
             HoldRequest { hash, amount_msat, last_hop, channels: vec![], expiry: 0, label: None };
         let secret = *network.hold(&request).await.unwrap().expose();
-        let hops = map.price(&route, amount_msat, 40, false).unwrap();
+        let hops = graph.price(&route, amount_msat, 40, false).unwrap();
         let payment = Payment { hash: hash.0, secret, hops, height: 800 };
         assert!(timeout(Duration::from_secs(1), network.send(&payment)).await.is_err());
 

@@ -109,7 +109,7 @@ impl CyclePlanner {
     /// The sender of each hop, the opener first; `None` if the graph has no such cycle.
     #[must_use]
     pub fn nodes(&self, cycle: &Cycle) -> Option<Vec<NodeKey>> {
-        let sender = |arc: u32| self.network.map.key(self.network.arc(arc).from);
+        let sender = |arc: u32| self.network.graph.key(self.network.arc(arc).from);
         Some(self.arcs(cycle).ok()?.into_iter().map(sender).collect())
     }
 
@@ -119,10 +119,10 @@ impl CyclePlanner {
     /// The first disagreement.
     pub fn route(&self, cycle: &Cycle) -> Result<Vec<Hop>, RouteError> {
         cycle.check()?;
-        let map = &self.network.map;
+        let graph = &self.network.graph;
         let arcs: Vec<_> = self.arcs(cycle)?.into_iter().map(|arc| self.network.arc(arc)).collect();
         for party in &cycle.parties {
-            if map.key(arcs[usize::from(party.hop)].from) != party.node {
+            if graph.key(arcs[usize::from(party.hop)].from) != party.node {
                 return Err(RouteError::Misplaced(party.node));
             }
         }
@@ -136,7 +136,8 @@ impl CyclePlanner {
             }
 
             let paid_msat = into.amount_msat - out.amount_msat;
-            let due_msat = |inbound| RoutingGraph::toll_msat(inbound, arcs[index], out.amount_msat);
+            let due_msat =
+                |inbound| RoutingGraph::forwarding_fee_msat(inbound, arcs[index], out.amount_msat);
             let blocks = into.cltv_delta - out.cltv_delta;
             // A discount that we cannot see may waive the whole fee. If it does not, the HTLC fails
             // at no cost, and the failure gives the leader the hop and its policy.
@@ -158,7 +159,7 @@ impl CyclePlanner {
 
         let hops = cycle.hops.iter().zip(arcs).map(|(hop, arc)| Hop {
             id: arc.id,
-            to: map.key(arc.to),
+            to: graph.key(arc.to),
             amount_msat: hop.amount_msat,
             delta: hop.cltv_delta,
         });

@@ -79,7 +79,7 @@ impl Circulation {
         for (edge, flow) in edge_by_segment.into_iter().zip(flows) {
             edges[edge].sat += flow.unsigned_abs();
         }
-        edges.retain(|edge| edge.sat >= market.least_sat);
+        edges.retain(|edge| edge.sat >= market.min_sat);
         edges.sort_by(|a, b| (a.cost * a.sat as f64).total_cmp(&(b.cost * b.sat as f64)));
 
         let mut leaving = vec![Vec::new(); node_numbers.len()];
@@ -100,9 +100,9 @@ impl Circulation {
     }
 
     /// A unit that keeps the widest flow in one piece, and leaves the smallest cycle room for fees.
-    pub(crate) fn unsplit_unit_sat(&self, least_sat: u64) -> u64 {
+    pub(crate) fn unsplit_unit_sat(&self, min_sat: u64) -> u64 {
         let widest_sat = self.edges.iter().map(|edge| edge.sat).max().unwrap_or(0);
-        widest_sat.clamp(least_sat + least_sat / 50, 2 * least_sat)
+        widest_sat.clamp(min_sat + min_sat / 50, 2 * min_sat)
     }
 
     /// The edges of the shortest cycle that begins with the edge `first`, and has at least three.

@@ -22,12 +22,12 @@ pub(crate) struct CycleFlow {
 
 impl Circulation {
     /// The cycles through the edges that gain, beginning with the most valuable edge.
-    pub(crate) fn into_cycles(mut self, least_sat: u64) -> impl Iterator<Item = CycleFlow> {
+    pub(crate) fn into_cycles(mut self, min_sat: u64) -> impl Iterator<Item = CycleFlow> {
         let gaining = self.gaining_edges();
         let mut first = 0;
         std::iter::from_fn(move || {
             while first < gaining {
-                if let Some(cycle) = self.cut(first, least_sat) {
+                if let Some(cycle) = self.cut(first, min_sat) {
                     return Some(cycle);
                 }
                 first += 1;
@@ -38,10 +38,10 @@ impl Circulation {
 
     /// Removes the shortest cycle that carries half of the flow of the edge `first`, or else a
     /// quarter of it, and so on.
-    fn cut(&mut self, first: usize, least_sat: u64) -> Option<CycleFlow> {
-        let halved = |sat: u64| least_sat.max(sat / 2);
-        let flow_sat = Some(self.edges[first].sat).filter(|sat| *sat >= least_sat);
-        let narrower = |sat: &u64| (*sat > least_sat).then(|| halved(*sat));
+    fn cut(&mut self, first: usize, min_sat: u64) -> Option<CycleFlow> {
+        let halved = |sat: u64| min_sat.max(sat / 2);
+        let flow_sat = Some(self.edges[first].sat).filter(|sat| *sat >= min_sat);
+        let narrower = |sat: &u64| (*sat > min_sat).then(|| halved(*sat));
         let edges =
             std::iter::successors(flow_sat.map(halved), narrower).find_map(|width_sat| {
                 self.shortest_cycle(first, HOPS, |edge| self.edges[edge].sat >= width_sat)
@@ -78,6 +78,6 @@ impl Circulation {
         };
 
         let firsts = 0..self.edges.len().min(PRICING_ATTEMPTS);
-        firsts.filter_map(|first| self.cut(first, market.least_sat)).filter(is_worthwhile).collect()
+        firsts.filter_map(|first| self.cut(first, market.min_sat)).filter(is_worthwhile).collect()
     }
 }

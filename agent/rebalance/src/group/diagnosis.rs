@@ -100,7 +100,7 @@ impl<'a> Diagnosis<'a> {
         let is_ours = |arc: &u32| Some(self.planner.network.arc(*arc).from) == me;
         let mut cycles = circulation.worthwhile_cycles(&market);
         cycles.sort_by_cached_key(|cycle| {
-            (price::least_sat(&market, cycle).is_none(), !cycle.arcs.iter().any(is_ours))
+            (price::min_sat(&market, cycle).is_none(), !cycle.arcs.iter().any(is_ours))
         });
         cycles.truncate(EXAMINED);
         Ok(cycles)
@@ -117,12 +117,12 @@ impl<'a> Diagnosis<'a> {
         let market = self.market(circle, &offers);
         let cycles: Vec<_> = cycles
             .iter()
-            .filter_map(|cycle| Some((cycle, price::least_sat(&market, cycle)?)))
+            .filter_map(|cycle| Some((cycle, price::min_sat(&market, cycle)?)))
             .collect();
 
-        let limits = cycles.iter().find_map(|(cycle, least_sat)| {
+        let limits = cycles.iter().find_map(|(cycle, min_sat)| {
             let relaxation = Relaxation::new(self.planner, self.request, circle, cycle, self.now_s);
-            relaxation.binding_limits(*least_sat).filter(|limits| !limits.is_empty())
+            relaxation.binding_limits(*min_sat).filter(|limits| !limits.is_empty())
         });
         limits.map(EmptyPlan::Blocked).or((!cycles.is_empty()).then_some(EmptyPlan::Missed))
     }
@@ -132,10 +132,10 @@ impl<'a> Diagnosis<'a> {
         let circle = self.circles.first()?;
         let cycle = self.ideal_cycles(circle).ok()?.into_iter().next()?;
         let summaries = circle.members.keys().filter_map(|member| self.request.offers.get(member));
-        let most_sat = summaries.map(|summary| summary.max_amount_sat).fold(cycle.sat, u64::min);
+        let max_sat = summaries.map(|summary| summary.max_amount_sat).fold(cycle.sat, u64::min);
 
         let relaxation = Relaxation::new(self.planner, self.request, circle, &cycle, self.now_s);
-        relaxation.binding_limits(most_sat / u64::from(ROUNDS))
+        relaxation.binding_limits(max_sat / u64::from(ROUNDS))
     }
 
     /// The trust that is missing for a cycle between the lenders.
@@ -224,7 +224,7 @@ impl<'a> Diagnosis<'a> {
         let network = &self.planner.network;
         let peers = circle::peers(circle.members.iter().map(|(key, own)| (*key, *own)), network);
         circle.members.keys().find_map(|member| {
-            let mut entering = network.map.entering(network.node(*member)?).iter();
+            let mut entering = network.graph.entering(network.node(*member)?).iter();
             let unlent = entering.find(|arc| {
                 let peer = network.sender(**arc);
                 circle.members.contains_key(&peer) && !peers.contains(&(*member, peer))
@@ -236,7 +236,8 @@ impl<'a> Diagnosis<'a> {
     /// A public channel that our graph lacks, although two members of a circle lend on it.
     fn unknown_channel(&self, circle: &Circle<'_>) -> Option<ChannelId> {
         let is_unknown = |channel: &ChannelId| {
-            !is_private_name(*channel) && self.planner.network.number((channel.0, false)).is_none()
+            !is_private_name(*channel)
+                && self.planner.network.arc_index((channel.0, false)).is_none()
         };
         let loans = circle.members.values().flat_map(|lending| lending.loans());
 
@@ -302,7 +303,7 @@ fn unpaid_request(market: &Market<'_>, member: NodeKey) -> Option<EmptyPlan> {
 
     let request = market.request(arc)?;
     if let Some(bystander) = route.bystander.filter(|_| !request.is_overdue) {
-        let member = network.map.key(bystander);
+        let member = network.graph.key(bystander);
         return Some(EmptyPlan::Blocked(vec![Limit { member, kind: LimitKind::Bystander }]));
     }
 

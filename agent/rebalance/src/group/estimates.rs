@@ -19,13 +19,13 @@ impl CyclePlanner {
         members: &BTreeSet<NodeKey>,
         now_s: u64,
     ) -> BTreeMap<ChannelId, BalanceEstimate> {
-        let map = &self.network.map;
-        let channels = map.arcs().iter().step_by(2);
+        let graph = &self.network.graph;
+        let channels = graph.arcs().iter().step_by(2);
         if channels.len() > MAX_CHANNELS {
             return BTreeMap::new();
         }
 
-        let is_member = |node: u32| members.contains(&map.key(node));
+        let is_member = |node: u32| members.contains(&graph.key(node));
         channels
             .filter(|arc| !is_member(arc.from) && !is_member(arc.to))
             .filter_map(|arc| {

@@ -37,19 +37,19 @@ fn first_price_ppm(tiers: &Tiers) -> f64 {
 }
 
 /// The ask or the fee of an arc; `None` if no plan would use it.
-fn cost_ppm(market: &Market<'_>, number: u32) -> Option<f64> {
-    let arc = market.network.arc(number);
+fn cost_ppm(market: &Market<'_>, index: u32) -> Option<f64> {
+    let arc = market.network.arc(index);
     let is_usable = if market.is_member[arc.from as usize] || market.is_member[arc.to as usize] {
-        market.offered.contains(&number)
+        market.offered.contains(&index)
     } else {
-        risk_steps(market, number).next().is_some()
+        risk_steps(market, index).next().is_some()
     };
-    let [sender, _] = market.offers(number);
+    let [sender, _] = market.offers(index);
     is_usable.then(|| sender.map_or_else(|| fee_ppm(arc), |offer| first_price_ppm(&offer.send)))
 }
 
 fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
-    let mut reached = vec![None::<Reached>; market.network.map.nodes()];
+    let mut reached = vec![None::<Reached>; market.network.graph.nodes()];
     reached[start as usize] = Some(Reached::default());
     // Costs are not negative, so their bits have their order.
     let mut queue = BinaryHeap::from([Reverse((0_u64, start))]);
@@ -80,12 +80,12 @@ fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
 /// The bid that each arc into `member` needs for its cheapest cycle.
 pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, NeededBid> {
     let reached = cheapest_routes(market, member);
-    let needed = |number: &u32| {
-        let arc = market.network.arc(*number);
+    let needed = |index: &u32| {
+        let arc = market.network.arc(*index);
         let route = reached[arc.from as usize].filter(|_| arc.to == member)?;
-        let ppm = route.cost_ppm + cost_ppm(market, *number)? - route.bids_ppm;
+        let ppm = route.cost_ppm + cost_ppm(market, *index)? - route.bids_ppm;
         let Reached { passes_others, bystander, .. } = route;
-        Some((*number, NeededBid { ppm: ppm.max(0.0).ceil() as u32, passes_others, bystander }))
+        Some((*index, NeededBid { ppm: ppm.max(0.0).ceil() as u32, passes_others, bystander }))
     };
     market.offered.iter().filter_map(needed).collect()
 }
@@ -124,14 +124,14 @@ impl CyclePlanner {
     /// needs none. Empty if our graph lacks the route.
     #[must_use]
     pub fn hop_probabilities_ppm(&self, cycle: &Cycle, now_s: u64) -> Vec<Option<u32>> {
-        let is_party = |node: u32| cycle.party(self.network.map.key(node)).is_some();
-        let estimate = |(number, hop): (u32, &debal_protocol::cycles::Hop)| {
-            let arc = self.network.arc(number);
+        let is_party = |node: u32| cycle.party(self.network.graph.key(node)).is_some();
+        let estimate = |(index, hop): (u32, &debal_protocol::cycles::Hop)| {
+            let arc = self.network.arc(index);
             if is_party(arc.from) || is_party(arc.to) {
                 return None;
             }
             let sat = hop.amount_msat.div_ceil(1_000);
-            Some((self.beliefs.chance(self.network.way(number), sat, now_s) * 1e6) as u32)
+            Some((self.beliefs.chance(self.network.direction(index), sat, now_s) * 1e6) as u32)
         };
         self.arcs(cycle).unwrap_or_default().into_iter().zip(&cycle.hops).map(estimate).collect()
     }

@@ -41,7 +41,7 @@ impl Forecast {
 fn members_graph(network: &Network, members: &[u32]) -> Option<Graph> {
     let mut capacities_sat = BTreeMap::<[u32; 2], u64>::new();
     for (position, member) in members.iter().enumerate() {
-        for arc in network.map.entering(*member).iter().map(|arc| network.arc(*arc)) {
+        for arc in network.graph.entering(*member).iter().map(|arc| network.arc(*arc)) {
             if let Ok(peer) = members[..position].binary_search(&arc.from) {
                 let sum = capacities_sat.entry([peer as u32, position as u32]).or_default();
                 *sum = sum.saturating_add(arc.capacity_sat);

@@ -4,7 +4,7 @@ use crate::engine::failures::Finding;
 use crate::engine::node::FailureReason;
 use crate::group::CyclePlanner;
 use crate::group::failures::Source;
-use crate::search::estimator::{FADE_S, Way, Witness};
+use crate::search::estimator::{ChannelDirection, FADE_S, Reporter};
 use crate::search::graph::Policy;
 use debal_protocol::cycles::limits::{BUCKETS, OBSERVATIONS};
 use debal_protocol::cycles::private::is_private_name;
@@ -20,8 +20,8 @@ fn rounded(sat: u64, up: bool) -> u64 {
     if up { sat.div_ceil(unit).saturating_mul(unit) } else { sat / unit * unit }
 }
 
-const fn source(witness: Option<Witness>) -> Source {
-    if witness.is_some() { Source::Reported } else { Source::Own }
+const fn source(reporter: Option<Reporter>) -> Source {
+    if reporter.is_some() { Source::Reported } else { Source::Own }
 }
 
 /// The report of a failure that names no node (F8). The encoding has no value for it, so it reuses
@@ -59,7 +59,7 @@ impl CyclePlanner {
         }
 
         let order = (summary.epoch, summary.sequence);
-        let witness = Witness::of(&member);
+        let reporter = Reporter::of(&member);
         let (last, known) = self.last_summaries.get(&member).cloned().unzip();
         if last.is_some_and(|last| order <= last) {
             return;
@@ -75,7 +75,7 @@ impl CyclePlanner {
         };
         let reported = if member == self.me { &[][..] } else { &summary.observations };
         for observation in reported.iter().filter(is_new) {
-            self.learn_observation(witness, observation, now_s);
+            self.learn_observation(reporter, observation, now_s);
         }
         self.learn_balances(member, summary, now_s);
     }
@@ -83,20 +83,21 @@ impl CyclePlanner {
     /// Learns only the balances of a summary, which is the part that a refresh repeats.
     pub fn learn_balances(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
         let Some(node) = self.network.node(member) else { return };
-        let witness = Witness::of(&member);
+        let reporter = Reporter::of(&member);
 
         let mut balances = Vec::new();
         for channel in summary.channels.iter().filter(|channel| channel.bucket < BUCKETS) {
             // A member states the balances of its own channels only.
             let Some(arc) = self.network.leaving_by(channel.channel, node) else { continue };
-            let way = self.network.way(arc);
-            let bucket_start_sat =
-                |bucket: u8| way.capacity_sat.saturating_mul(bucket.into()) / u64::from(BUCKETS);
+            let direction = self.network.direction(arc);
+            let bucket_start_sat = |bucket: u8| {
+                direction.capacity_sat.saturating_mul(bucket.into()) / u64::from(BUCKETS)
+            };
             let low_sat = bucket_start_sat(channel.bucket);
             let high_sat = bucket_start_sat(channel.bucket + 1);
-            self.beliefs.hear_balance(way, (low_sat, high_sat), witness, now_s);
-            self.failures.renew(way.id);
-            balances.push((way, low_sat.midpoint(high_sat)));
+            self.beliefs.record_reported_balance(direction, (low_sat, high_sat), reporter, now_s);
+            self.failures.renew(direction.id);
+            balances.push((direction, low_sat.midpoint(high_sat)));
         }
 
         if member == self.me {
@@ -104,22 +105,27 @@ impl CyclePlanner {
         }
     }
 
-    fn learn_observation(&mut self, witness: Witness, observation: &Observation, now_s: u64) {
+    fn learn_observation(&mut self, reporter: Reporter, observation: &Observation, now_s: u64) {
         let age_s = u64::from(observation.age_s);
-        let arc = self.network.number((observation.channel.0, false)).filter(|_| age_s < FADE_S);
-        let Some(way) = arc.map(|arc| self.network.way(arc)) else { return };
+        let arc = self.network.arc_index((observation.channel.0, false)).filter(|_| age_s < FADE_S);
+        let Some(direction) = arc.map(|arc| self.network.direction(arc)) else { return };
         let at_s = now_s.saturating_sub(age_s);
         if observation.moved_sat != 0 {
-            let moved = Way { back: observation.moved_sat < 0, ..way };
-            self.beliefs.hear_move(
+            let moved = ChannelDirection { back: observation.moved_sat < 0, ..direction };
+            self.beliefs.record_reported_move(
                 moved,
                 observation.moved_sat.unsigned_abs(),
                 true,
-                witness,
+                reporter,
                 at_s,
             );
         }
-        self.beliefs.hear_bounds(way, (observation.min_sat, observation.max_sat), witness, at_s);
+        self.beliefs.record_reported_bounds(
+            direction,
+            (observation.min_sat, observation.max_sat),
+            reporter,
+            at_s,
+        );
     }
 
     /// Learns from a cycle's outcome; call it once for each cycle. The outcome counts as a report
@@ -137,22 +143,22 @@ impl CyclePlanner {
             _ => return,
         };
         let Ok(arcs) = self.arcs(cycle) else { return };
-        let witness = (opener != self.me).then(|| Witness::of(&opener));
-        if witness.is_none() {
+        let reporter = (opener != self.me).then(|| Reporter::of(&opener));
+        if reporter.is_none() {
             self.refresh_estimates(now_s);
         }
 
         for (arc, hop) in arcs.iter().zip(&cycle.hops).take(passed) {
             let sat = hop.amount_msat / 1_000;
-            self.failures.clear(self.network.side(*arc), source(witness), sat);
-            self.learn_passage(*arc, sat, *outcome == Outcome::Committed, witness, now_s);
+            self.failures.clear(self.network.side(*arc), source(reporter), sat);
+            self.learn_passage(*arc, sat, *outcome == Outcome::Committed, reporter, now_s);
         }
         if let Outcome::RolledBack { failure, .. } = *outcome {
             let finding = match *outcome {
                 UNREADABLE_FAILURE => Finding::Unattributed,
                 _ => finding(passed, failure, arcs.len()),
             };
-            self.learn_failure(cycle, &arcs, finding, witness, now_s);
+            self.learn_failure(cycle, &arcs, finding, reporter, now_s);
         }
     }
 
@@ -165,54 +171,58 @@ impl CyclePlanner {
     }
 
     /// The channels that may have carried an HTLC which named `arc`.
-    fn parallel(&self, arc: u32) -> Vec<Way> {
-        self.network.map.alike(arc).map(|other| self.network.way(other)).collect()
+    fn parallel(&self, arc: u32) -> Vec<ChannelDirection> {
+        self.network.graph.interchangeable(arc).map(|other| self.network.direction(other)).collect()
     }
 
     /// Learns that a hop has forwarded `sat`. `moved` says whether the cycle then settled, and
-    /// `witness` is `None` for our own HTLC.
+    /// `reporter` is `None` for our own HTLC.
     fn learn_passage(
         &mut self,
         arc: u32,
         sat: u64,
         moved: bool,
-        witness: Option<Witness>,
+        reporter: Option<Reporter>,
         now_s: u64,
     ) {
-        let ways = self.parallel(arc);
-        let is_only_channel = ways.len() == 1;
-        for way in ways {
-            match witness {
+        let directions = self.parallel(arc);
+        let is_only_channel = directions.len() == 1;
+        for direction in directions {
+            match reporter {
                 Some(member) if is_only_channel => {
-                    self.beliefs.hear_bounds(way, (sat, u64::MAX), member, now_s)
+                    self.beliefs.record_reported_bounds(direction, (sat, u64::MAX), member, now_s)
                 }
-                None if is_only_channel => self.beliefs.passed(way, sat, now_s),
+                None if is_only_channel => self.beliefs.passed(direction, sat, now_s),
                 _ => {}
             }
-            match witness {
-                Some(member) if moved => {
-                    self.beliefs.hear_move(way, sat, is_only_channel, member, now_s)
-                }
-                None if moved => self.beliefs.moved(way, sat, is_only_channel, now_s),
+            match reporter {
+                Some(member) if moved => self.beliefs.record_reported_move(
+                    direction,
+                    sat,
+                    is_only_channel,
+                    member,
+                    now_s,
+                ),
+                None if moved => self.beliefs.moved(direction, sat, is_only_channel, now_s),
                 _ => {}
             }
-            self.mark_published(way.id, witness);
+            self.mark_published(direction.id, reporter);
         }
     }
 
-    /// Learns from the hop at which a cycle failed. `witness` is `None` for our own HTLC.
+    /// Learns from the hop at which a cycle failed. `reporter` is `None` for our own HTLC.
     fn learn_failure(
         &mut self,
         cycle: &Cycle,
         arcs: &[u32],
         finding: Finding,
-        witness: Option<Witness>,
+        reporter: Option<Reporter>,
         now_s: u64,
     ) {
         let Some(hop) = finding.hop() else {
             // A route through a single peer has no remote hop, so its last one is avoided.
             for arc in arcs.iter().skip(1).take(arcs.len().saturating_sub(2).max(1)) {
-                self.failures.limit(self.network.side(*arc), source(witness), 0, now_s);
+                self.failures.limit(self.network.side(*arc), source(reporter), 0, now_s);
             }
             return;
         };
@@ -223,31 +233,32 @@ impl CyclePlanner {
         self.refute_lift(side);
         match finding {
             Finding::AmountRefused { .. } => {
-                self.failures.limit(side, source(witness), sat / 2, now_s)
+                self.failures.limit(side, source(reporter), sat / 2, now_s)
             }
             Finding::Liquidity { .. } => {
-                for way in self.parallel(arc) {
-                    match witness {
+                for direction in self.parallel(arc) {
+                    match reporter {
                         Some(member) => {
-                            self.beliefs.hear_bounds(
-                                way,
+                            self.beliefs.record_reported_bounds(
+                                direction,
                                 (0, sat.saturating_sub(1)),
                                 member,
                                 now_s,
                             );
                         }
-                        None => self.beliefs.refused(way, sat, now_s),
+                        None => self.beliefs.refused(direction, sat, now_s),
                     }
-                    self.mark_published(way.id, witness);
+                    self.mark_published(direction.id, reporter);
                 }
                 // An offer would otherwise be tried again with the same amount, and so would a
                 // channel on which our own earlier result outweighs the report.
-                let is_outweighed = self.beliefs.bound(self.network.way(arc), now_s).low_sat >= sat;
+                let is_outweighed =
+                    self.beliefs.bound(self.network.direction(arc), now_s).low_sat >= sat;
                 let ends = [hop, (hop + 1) % arcs.len()];
                 if is_outweighed
                     || cycle.parties.iter().any(|party| ends.contains(&party.hop.into()))
                 {
-                    self.failures.limit(side, source(witness), sat / 2, now_s);
+                    self.failures.limit(side, source(reporter), sat / 2, now_s);
                 }
             }
             Finding::Policy { policy, .. } => {
@@ -258,21 +269,21 @@ impl CyclePlanner {
                     ..policy
                 };
                 // A node that fails its own policy, or keeps changing it, is avoided.
-                if self.failures.correct(side, source(witness), new, now_s) || new == old {
-                    self.failures.limit(side, source(witness), 0, now_s);
+                if self.failures.correct(side, source(reporter), new, now_s) || new == old {
+                    self.failures.limit(side, source(reporter), 0, now_s);
                 }
-                if witness.is_none() {
+                if reporter.is_none() {
                     Arc::make_mut(&mut self.network).correct(side, new);
                     self.risks = Default::default();
                 }
             }
-            _ => self.failures.limit(side, source(witness), 0, now_s),
+            _ => self.failures.limit(side, source(reporter), 0, now_s),
         }
     }
 
     /// The group learns of our own cycles from their outcomes, so they are not published again.
-    fn mark_published(&mut self, id: u64, witness: Option<Witness>) {
-        if let Some(found) = self.beliefs.own_finding(id).filter(|_| witness.is_none()) {
+    fn mark_published(&mut self, id: u64, reporter: Option<Reporter>) {
+        if let Some(found) = self.beliefs.own_finding(id).filter(|_| reporter.is_none()) {
             self.published.insert(id, (found.at_s, found.moved_sat));
         }
     }
@@ -288,7 +299,7 @@ impl CyclePlanner {
             .own_findings(now_s)
             .filter(|found| !is_private_name(ChannelId(found.id)))
             .filter(|found| published.get(&found.id) != Some(&(found.at_s, found.moved_sat)))
-            .filter_map(|found| Some((found, network.arc(network.number((found.id, false))?))))
+            .filter_map(|found| Some((found, network.arc(network.arc_index((found.id, false))?))))
             .filter(|(_, arc)| me != Some(arc.from) && me != Some(arc.to))
             .collect();
         unpublished.sort_by_key(|(found, _)| std::cmp::Reverse(found.at_s));

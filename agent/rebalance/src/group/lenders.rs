@@ -87,23 +87,23 @@ impl Market<'_> {
     }
 
     /// The loans of an arc's sender and receiver.
-    pub(crate) fn loans(&self, number: u32) -> [Option<&Loan>; 2] {
-        let arc = self.network.arc(number);
+    pub(crate) fn loans(&self, index: u32) -> [Option<&Loan>; 2] {
+        let arc = self.network.arc(index);
         [(arc.from, arc.to), (arc.to, arc.from)].map(|ends| self.lenders.loans.get(&ends))
     }
 
     /// The open request of an arc's receiver.
-    pub(crate) fn request(&self, number: u32) -> Option<&OpenRequest> {
-        let arc = self.network.arc(number);
+    pub(crate) fn request(&self, index: u32) -> Option<&OpenRequest> {
+        let arc = self.network.arc(index);
         self.lenders.requests.get(&(arc.to, arc.from))
     }
 
     /// Whether an arc serves its receiver's request, or may serve its sender's for a surplus.
-    pub(crate) fn is_requested(&self, number: u32) -> bool {
-        let [sender, _] = self.loans(number);
+    pub(crate) fn is_requested(&self, index: u32) -> bool {
+        let [sender, _] = self.loans(index);
         let has_surplus = sender.is_some_and(|loan| loan.local_sat > loan.capacity_sat / 2)
-            && self.lenders.unnamed_requests.contains(&self.network.arc(number).from);
-        has_surplus || self.request(number).is_some()
+            && self.lenders.unnamed_requests.contains(&self.network.arc(index).from);
+        has_surplus || self.request(index).is_some()
     }
 
     pub(crate) fn has_requests(&self) -> bool {
@@ -124,21 +124,21 @@ impl Market<'_> {
     }
 
     /// Whether an arc can only be the first hop. A node can send over a direction it has disabled.
-    pub(crate) fn needs_opener(&self, number: u32) -> bool {
-        let arc = self.network.arc(number);
+    pub(crate) fn needs_opener(&self, index: u32) -> bool {
+        let arc = self.network.arc(index);
         arc.policy.disabled || self.lenders.opens_only.contains(&arc.from)
     }
 
     /// The arcs whose room in a circle's market depends on a bystander.
     pub(crate) fn bystander_arcs(&self) -> impl Iterator<Item = u32> {
         let bystanders = self.lenders.bystanders.iter().filter(|_| self.is_lending());
-        let entering = bystanders.flat_map(|node| self.network.map.entering(*node));
+        let entering = bystanders.flat_map(|node| self.network.graph.entering(*node));
         entering.flat_map(|arc| [*arc, arc ^ 1])
     }
 
     /// The most that the cycles of a circle may send over an arc, for the bystanders' sake.
-    pub(crate) fn bystander_room_sat(&self, number: u32) -> u64 {
-        match self.is_lending().then(|| self.harmless_sat(number)).flatten() {
+    pub(crate) fn bystander_room_sat(&self, index: u32) -> u64 {
+        match self.is_lending().then(|| self.harmless_sat(index)).flatten() {
             Some(sat) if self.lenders.pays_bystanders => sat,
             Some(_) => 0,
             None => u64::MAX,
@@ -146,20 +146,20 @@ impl Market<'_> {
     }
 
     /// The most that surely moves a bystander's channel towards half; `None` for other channels.
-    pub(crate) fn harmless_sat(&self, number: u32) -> Option<u64> {
-        let arc = self.network.arc(number);
+    pub(crate) fn harmless_sat(&self, index: u32) -> Option<u64> {
+        let arc = self.network.arc(index);
         if !self.is_bystander(arc.from) && !self.is_bystander(arc.to) {
             return None;
         }
 
-        Some(match self.loans(number) {
+        Some(match self.loans(index) {
             [Some(sender), _] => sender.local_sat.saturating_sub(sender.capacity_sat / 2),
             [_, Some(receiver)] => {
                 (receiver.capacity_sat / 2).saturating_sub(receiver.highest_local_sat())
             }
             [None, None] => {
-                let low_sat = self.beliefs.bound(self.network.way(number), self.now_s).low_sat;
-                low_sat.saturating_sub(self.held_sat(number)).saturating_sub(arc.capacity_sat / 2)
+                let low_sat = self.beliefs.bound(self.network.direction(index), self.now_s).low_sat;
+                low_sat.saturating_sub(self.held_sat(index)).saturating_sub(arc.capacity_sat / 2)
             }
         })
     }
@@ -178,7 +178,7 @@ impl Market<'_> {
     /// circulation to cycles that they may not pay for.
     pub(crate) fn withdraw_waiting_bids(&mut self) {
         for ((node, _), open) in self.lenders.requests.clone() {
-            let member = self.network.map.key(node);
+            let member = self.network.graph.key(node);
             let is_planned = self.circles.iter().any(|circle| circle.members.contains_key(&member));
             if is_planned {
                 self.withdraw_bid(member, open.channel);

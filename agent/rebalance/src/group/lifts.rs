@@ -66,9 +66,9 @@ impl CyclePlanner {
     }
 
     fn lift(&self, member: NodeKey, loan: &Loan) -> Option<Lift> {
-        let number = self.network.leaving_by(loan.channel, self.network.node(member)?)?;
-        let side = self.network.side(number);
-        let arc = self.network.arc(number);
+        let index = self.network.leaving_by(loan.channel, self.network.node(member)?)?;
+        let side = self.network.side(index);
+        let arc = self.network.arc(index);
 
         // The loan covers parallel channels, which may hold all of their own capacity.
         let parallel_sat = loan.capacity_sat.saturating_sub(arc.capacity_sat);

@@ -54,8 +54,8 @@ pub enum LimitKind {
     Bid { channel: ChannelId, bid_ppm: u32, needed_ppm: u32 },
 }
 
-fn thousands(number: impl Into<u64>) -> String {
-    debal_liquidity::thousands(number.into())
+fn thousands(index: impl Into<u64>) -> String {
+    debal_liquidity::thousands(index.into())
 }
 
 impl Limit {

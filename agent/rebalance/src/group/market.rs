@@ -8,7 +8,7 @@ use crate::group::network::Network;
 use crate::group::rebates::RebateRoutes;
 use crate::group::refusals::Refusals;
 use crate::group::scoring::Scoring;
-use crate::search::estimator::{Beliefs, Witness};
+use crate::search::estimator::{Beliefs, Reporter};
 use debal_protocol::cycles::limits::{DEBT_MSAT, PLAN_CYCLES};
 use debal_protocol::cycles::{Cycle, CycleLimit, Scorer, Summary, Tiers, Urgency};
 use debal_types::{ChannelId, NodeKey};
@@ -95,7 +95,7 @@ pub(crate) struct Market<'a> {
     /// If needs were ranked by their bids, more expensive ones would take its sources.
     pub(crate) lifts_bids: bool,
     /// The smallest amount that any member accepts.
-    pub(crate) least_sat: u64,
+    pub(crate) min_sat: u64,
     /// By arc: the limit that recent failures have set.
     pub(crate) limits_sat: BTreeMap<u32, u64>,
     ignores_limits: bool,
@@ -125,11 +125,11 @@ impl<'a> Market<'a> {
         now_s: u64,
     ) -> Self {
         let CyclePlanner { beliefs, failures, refusals, scoring, .. } = planner;
-        let avoided = avoid.iter().filter_map(|channel| network.number((channel.0, false)));
+        let avoided = avoid.iter().filter_map(|channel| network.arc_index((channel.0, false)));
         let limits = failures
             .limits_sat(now_s)
             .into_iter()
-            .filter_map(|(side, sat)| Some((network.number(side)?, sat)));
+            .filter_map(|(side, sat)| Some((network.arc_index(side)?, sat)));
 
         let mut market = Self {
             network,
@@ -137,12 +137,12 @@ impl<'a> Market<'a> {
             refusals,
             now_s,
             scorer: if beliefs.calibration().model_in_use { Scorer::Model } else { Scorer::Bounds },
-            is_member: vec![false; network.map.nodes()],
+            is_member: vec![false; network.graph.nodes()],
             members: BTreeMap::new(),
             offers: BTreeMap::new(),
             offered: BTreeSet::new(),
             lifts_bids: false,
-            least_sat: 1,
+            min_sat: 1,
             limits_sat: limits.collect(),
             ignores_limits: false,
             held_sat: BTreeMap::new(),
@@ -175,7 +175,7 @@ impl<'a> Market<'a> {
 
         let lowest_minimum =
             market.members.values().map(|member| member.summary.min_amount_sat).min();
-        market.least_sat = lowest_minimum.unwrap_or(1).clamp(1, u64::from(u32::MAX));
+        market.min_sat = lowest_minimum.unwrap_or(1).clamp(1, u64::from(u32::MAX));
         market.update_offered();
         market
     }
@@ -192,7 +192,7 @@ impl<'a> Market<'a> {
             }
         }
 
-        let key = self.network.map.key(node);
+        let key = self.network.graph.key(node);
         let bids = summary.channels.iter().flat_map(|channel| channel.receive.iter());
         let member = Member {
             key,
@@ -201,21 +201,21 @@ impl<'a> Market<'a> {
             owed_msat: BTreeMap::new(),
             cycles_left: CycleLimit::DEFAULT,
             top_bid_ppm: bids.map(|bid| bid.price_ppm).max().unwrap_or(0),
-            reliability: 0.3 + 0.7 * self.beliefs.credibility(Witness::of(&key), self.now_s),
+            reliability: 0.3 + 0.7 * self.beliefs.credibility(Reporter::of(&key), self.now_s),
         };
         self.is_member[node as usize] = true;
         self.members.insert(node, member);
     }
 
     pub(crate) fn ban_node(&mut self, node: u32) {
-        let arcs = self.network.map.entering(node).iter();
+        let arcs = self.network.graph.entering(node).iter();
         self.banned.extend(arcs.flat_map(|arc| [*arc, arc ^ 1]));
     }
 
     /// Lets only the offers limit the room of an arc from now on. This serves to explain a plan.
     pub(crate) fn ignore_limits(&mut self) {
         self.ignores_limits = true;
-        self.least_sat = 1;
+        self.min_sat = 1;
         self.update_offered();
     }
 
@@ -260,7 +260,7 @@ impl<'a> Market<'a> {
                 offered.extend(arcs.max_by_key(|arc| self.room_sat(*arc)));
             }
         }
-        offered.retain(|arc| self.room_sat(*arc) >= self.least_sat);
+        offered.retain(|arc| self.room_sat(*arc) >= self.min_sat);
         self.offered = offered;
     }
 
@@ -320,7 +320,7 @@ impl<'a> Market<'a> {
         let offers @ [sender, receiver] = self.offers(arc_index);
         if offers.iter().flatten().any(|offer| offer.arcs.len() > 1) {
             // The offer covers all parallel channels, but an HTLC takes one.
-            let bound = self.beliefs.bound(self.network.way(arc_index), self.now_s);
+            let bound = self.beliefs.bound(self.network.direction(arc_index), self.now_s);
             room_sat =
                 room_sat.min(bound.low_sat + (bound.high_sat.saturating_sub(bound.low_sat)) / 4);
         }
@@ -340,7 +340,7 @@ impl<'a> Market<'a> {
         let member_ends = [arc.from, arc.to].into_iter().filter_map(|node| self.members.get(&node));
         member_ends.map(|member| member.reliability).reduce(f64::max).unwrap_or_else(|| {
             self.beliefs.chance(
-                self.network.way(arc_index),
+                self.network.direction(arc_index),
                 sat + self.held_sat(arc_index),
                 self.now_s,
             )

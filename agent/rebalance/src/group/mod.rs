@@ -83,7 +83,7 @@ pub use worth::channel_worth;
 use crate::engine::journal::{self, JournalError};
 use crate::engine::moves;
 use crate::engine::node::PublicGraph;
-use crate::search::estimator::{Beliefs, ModelGraph, Way};
+use crate::search::estimator::{Beliefs, ChannelDirection, ModelGraph};
 use debal_protocol::cycles::{Cycle, Observation, PlanRequest, Summary, Urgency};
 use debal_types::{ChannelId, NodeKey};
 use failures::FailureHistory;
@@ -106,7 +106,7 @@ pub struct CyclePlanner {
     estimated: usize,
     risks: Risks,
     /// Our channels and their balances, by our last summary.
-    own: Vec<(Way, u64)>,
+    own: Vec<(ChannelDirection, u64)>,
     /// The epoch, sequence and observations of each member's last summary.
     last_summaries: BTreeMap<NodeKey, ((u64, u64), Vec<Observation>)>,
     /// The time and the moved amount of the last own finding that the group has, by channel.

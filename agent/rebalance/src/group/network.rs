@@ -1,7 +1,7 @@
 //! The public graph, indexed for the planner.
 
 use crate::engine::node::PublicGraph;
-use crate::search::estimator::{ModelGraph, Way};
+use crate::search::estimator::{ChannelDirection, ModelGraph};
 use crate::search::graph::{Arc, Edge, Policy, RoutingGraph};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::HashMap;
@@ -9,8 +9,8 @@ use std::collections::HashMap;
 /// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.
 const TYPICAL_SAT: f64 = 500_000.0;
 
-/// One direction of a channel: its id, and [`Way::back`]. Unlike an arc's index, it stays valid
-/// when the graph is read again.
+/// One direction of a channel: its id, and [`ChannelDirection::back`]. Unlike an arc's index, it
+/// stays valid when the graph is read again.
 pub(crate) type Side = (u64, bool);
 
 /// An enabled direction, as seen from one of its ends.
@@ -25,7 +25,7 @@ pub(crate) struct Link {
 pub(crate) struct Network {
     /// The graph, in which no node is our own: any member may open a cycle, so every policy
     /// applies.
-    pub(crate) map: RoutingGraph,
+    pub(crate) graph: RoutingGraph,
     pub(crate) model: std::sync::Arc<ModelGraph>,
     /// The arc that leaves each channel's smaller key.
     arcs: HashMap<u64, u32>,
@@ -36,8 +36,8 @@ pub(crate) struct Network {
 
 /// The search cost of an arc: its sender's fee, and its receiver's inbound surcharge.
 pub(crate) fn fee_ppm(arc: &Arc) -> f64 {
-    let base_msat = arc.policy.base_msat as f64 + arc.counted.0.max(0) as f64;
-    arc.policy.ppm as f64 + arc.counted.1.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT
+    let base_msat = arc.policy.base_msat as f64 + arc.highest_inbound.0.max(0) as f64;
+    arc.policy.ppm as f64 + arc.highest_inbound.1.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT
 }
 
 /// The substitute for a policy that the graph lacks. No route is forwarded over such a direction,
@@ -56,19 +56,19 @@ fn with_missing_policies(edge: &Edge) -> Edge {
 impl Network {
     pub(crate) fn new(public: &PublicGraph) -> Self {
         let edges: Vec<Edge> = public.edges.iter().map(with_missing_policies).collect();
-        let map = RoutingGraph::new(NodeKey([0; 33]), &edges);
+        let graph = RoutingGraph::new(NodeKey([0; 33]), &edges);
         let arcs = (0u32..)
-            .zip(map.arcs())
+            .zip(graph.arcs())
             .step_by(2)
             .map(|(arc_index, arc)| (arc.id, arc_index))
             .collect();
-        let model = ModelGraph::new(&map).into();
+        let model = ModelGraph::new(&graph).into();
 
-        let mut network = Self { map, model, arcs, leaving: Vec::new(), entering: Vec::new() };
+        let mut network = Self { graph, model, arcs, leaving: Vec::new(), entering: Vec::new() };
         network.leaving =
-            (0u32..).take(network.map.nodes()).map(|node| network.links(node, 1)).collect();
+            (0u32..).take(network.graph.nodes()).map(|node| network.links(node, 1)).collect();
         network.entering =
-            (0u32..).take(network.map.nodes()).map(|node| network.links(node, 0)).collect();
+            (0u32..).take(network.graph.nodes()).map(|node| network.links(node, 0)).collect();
         network
     }
 
@@ -77,37 +77,37 @@ impl Network {
         let link = |into: &u32| {
             let arc = self.arc(into ^ flip);
             let other = self.arc(*into).from;
-            let usable = !arc.policy.disabled && self.map.entering(other).len() > 1;
+            let usable = !arc.policy.disabled && self.graph.entering(other).len() > 1;
             usable.then(|| Link { arc: into ^ flip, other, ppm: fee_ppm(arc) })
         };
-        let mut links: Vec<Link> = self.map.entering(node).iter().filter_map(link).collect();
+        let mut links: Vec<Link> = self.graph.entering(node).iter().filter_map(link).collect();
         links.sort_by(|a, b| a.ppm.total_cmp(&b.ppm));
         links
     }
 
     /// The arc at an index, which must come from this network.
     pub(crate) fn arc(&self, arc_index: u32) -> &Arc {
-        &self.map.arcs()[arc_index as usize]
+        &self.graph.arcs()[arc_index as usize]
     }
 
-    pub(crate) fn way(&self, arc_index: u32) -> Way {
-        self.map.way(arc_index, self.arc(arc_index))
+    pub(crate) fn direction(&self, arc_index: u32) -> ChannelDirection {
+        self.graph.direction(arc_index, self.arc(arc_index))
     }
 
     pub(crate) fn side(&self, arc_index: u32) -> Side {
         (self.arc(arc_index).id, arc_index % 2 == 1)
     }
 
-    pub(crate) fn number(&self, (id, back): Side) -> Option<u32> {
+    pub(crate) fn arc_index(&self, (id, back): Side) -> Option<u32> {
         self.arcs.get(&id).map(|arc_index| arc_index ^ u32::from(back))
     }
 
     pub(crate) fn node(&self, key: NodeKey) -> Option<u32> {
-        self.map.node(&key)
+        self.graph.node(&key)
     }
 
     pub(crate) fn sender(&self, arc_index: u32) -> NodeKey {
-        self.map.key(self.arc(arc_index).from)
+        self.graph.key(self.arc(arc_index).from)
     }
 
     /// The other end of one of a member's channels.
@@ -117,14 +117,14 @@ impl Network {
 
     /// The direction in which a channel leaves a node.
     pub(crate) fn leaving_by(&self, channel: ChannelId, node: u32) -> Option<u32> {
-        let first = self.number((channel.0, false))?;
+        let first = self.arc_index((channel.0, false))?;
         [first, first ^ 1].into_iter().find(|arc_index| self.arc(*arc_index).from == node)
     }
 
     /// Replaces a policy with the one from a failure message.
     pub(crate) fn correct(&mut self, side: Side, policy: Policy) {
-        let Some(arc_index) = self.number(side) else { return };
-        self.map.correct(arc_index, policy);
+        let Some(arc_index) = self.arc_index(side) else { return };
+        self.graph.correct(arc_index, policy);
         let Arc { from, to, .. } = *self.arc(arc_index);
         self.leaving[from as usize] = self.links(from, 1);
         self.entering[to as usize] = self.links(to, 0);

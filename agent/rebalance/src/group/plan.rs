@@ -228,7 +228,7 @@ fn plan_loans_at_any_effort(market: &mut Market<'_>, gains: &mut PlannedGains) {
 
     for _ in 0..BLOCKED_CIRCULATIONS {
         let circulation = Circulation::solve(market, &LoanArcs::new(market).by_worth());
-        let unit_sat = circulation.unsplit_unit_sat(market.least_sat);
+        let unit_sat = circulation.unsplit_unit_sat(market.min_sat);
         let mut has_changed = add_loan_cycles(market, circulation, gains);
 
         // The optimum may spread a flow over routes that each get less than the smallest cycle.
@@ -266,7 +266,7 @@ fn plan_bids(market: &mut Market<'_>, risks: &mut Risks) {
 
             // 3. Cut into cycles.
             let mut attempts = 0;
-            for flow in circulation.into_cycles(market.least_sat) {
+            for flow in circulation.into_cycles(market.min_sat) {
                 if attempts >= PRICING_ATTEMPTS || market.is_full() {
                     break;
                 }
@@ -304,7 +304,7 @@ fn add_bid_cycles(market: &mut Market<'_>, mut flow: CycleFlow) -> usize {
             Err(_) => return attempt,
         }
 
-        if flow.sat < market.least_sat || market.is_full() {
+        if flow.sat < market.min_sat || market.is_full() {
             return attempt;
         }
     }

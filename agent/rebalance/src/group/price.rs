@@ -45,7 +45,7 @@ pub(crate) fn is_met(htlc_price: f64, hops: &[Ends], sat: u64, flow_sat: u64) ->
 
 /// For explanations: about the least part of `flow` that meets the price; `None` if the whole does
 /// not.
-pub(crate) fn least_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
+pub(crate) fn min_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
     let hops: Vec<Ends> = flow.arcs.iter().filter_map(|arc| Ends::of(market, *arc)).collect();
     let smaller = |sat: &u64| (*sat > 1).then(|| sat - sat.div_ceil(10));
     let amounts = std::iter::successors(Some(flow.sat), smaller);

@@ -16,7 +16,7 @@ pub struct PrivateGraph {
 
 fn policy(Forwarding { policy, inbound_msat, inbound_ppm, .. }: Forwarding) -> Policy {
     // A member chooses these numbers, and gossip has no room for larger ones.
-    let bounded = |number: u64| number.min(u32::MAX.into());
+    let bounded = |index: u64| index.min(u32::MAX.into());
     Policy {
         base_msat: bounded(policy.base_msat),
         ppm: bounded(policy.ppm),

@@ -33,7 +33,7 @@ impl RebateRoutes {
         let rounded = Rebate { msat: rebate.msat / unit_msat * unit_msat, ..rebate };
 
         let is_reachable = || {
-            let found = search(&network.map, rounded, rebate_fee_cap_msat(rounded.msat));
+            let found = search(&network.graph, rounded, rebate_fee_cap_msat(rounded.msat));
             !matches!(found, Found::Nothing)
         };
         *self.0.borrow_mut().entry(rounded).or_insert_with(is_reachable)
@@ -49,10 +49,10 @@ pub fn rebate_route(
     msat: u64,
     max_fee_msat: u64,
 ) -> Option<Vec<Hop>> {
-    let map = RoutingGraph::new(NodeKey([0; 33]), edges);
-    let debtor = map.node(&debtor)?;
-    let creditor = map.node(&creditor)?;
-    let Found::Route(arcs) = search(&map, Rebate { debtor, creditor, msat }, max_fee_msat) else {
+    let graph = RoutingGraph::new(NodeKey([0; 33]), edges);
+    let debtor = graph.node(&debtor)?;
+    let creditor = graph.node(&creditor)?;
+    let Found::Route(arcs) = search(&graph, Rebate { debtor, creditor, msat }, max_fee_msat) else {
         return None;
     };
 
@@ -62,11 +62,14 @@ pub fn rebate_route(
     let mut next: Option<&Arc> = None;
     for arc in arcs.into_iter().rev() {
         if let Some(next) = next {
-            amount_msat =
-                amount_msat.saturating_add(RoutingGraph::toll_msat(arc.counted, next, amount_msat));
+            amount_msat = amount_msat.saturating_add(RoutingGraph::forwarding_fee_msat(
+                arc.highest_inbound,
+                next,
+                amount_msat,
+            ));
             delta = delta.saturating_add(next.policy.delta);
         }
-        hops.insert(0, Hop { id: arc.id, to: map.key(arc.to), amount_msat, delta });
+        hops.insert(0, Hop { id: arc.id, to: graph.key(arc.to), amount_msat, delta });
         next = Some(arc);
     }
     // The search leaves out inbound fees.
@@ -103,21 +106,21 @@ fn accepts(arc: &Arc, msat: u64) -> bool {
     (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat)
 }
 
-fn search(map: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
-    match search_in(Order::Cheapest, map, rebate, max_fee_msat) {
+fn search(graph: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+    match search_in(Order::Cheapest, graph, rebate, max_fee_msat) {
         Found::Route(arcs) if arcs.len() > MAX_HOPS => {
-            search_in(Order::Shortest, map, rebate, max_fee_msat)
+            search_in(Order::Shortest, graph, rebate, max_fee_msat)
         }
         found => found,
     }
 }
 
 /// Searches backwards from the creditor, because each fee depends on the amount after it.
-fn search_in(order: Order, map: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+fn search_in(order: Order, graph: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
     let Rebate { debtor, creditor, msat } = rebate;
     let most_msat = msat.saturating_add(max_fee_msat);
     let mut first_hops = HashMap::<u32, Vec<&Arc>>::new();
-    for arc in map.entering(debtor).iter().filter_map(|into| map.arc(into ^ 1)) {
+    for arc in graph.entering(debtor).iter().filter_map(|into| graph.arc(into ^ 1)) {
         first_hops.entry(arc.to).or_default().push(arc);
     }
     if !first_hops.values().flatten().any(|arc| arc.policy.min_msat <= most_msat) {
@@ -141,8 +144,9 @@ fn search_in(order: Order, map: &RoutingGraph, rebate: Rebate, max_fee_msat: u64
             break;
         }
 
-        for arc in map.entering(node).iter().filter_map(|number| map.arc(*number)) {
-            let received_msat = msat.saturating_add(RoutingGraph::toll_msat((0, 0), arc, msat));
+        for arc in graph.entering(node).iter().filter_map(|index| graph.arc(*index)) {
+            let received_msat =
+                msat.saturating_add(RoutingGraph::forwarding_fee_msat((0, 0), arc, msat));
             let is_usable = !arc.policy.disabled && accepts(arc, msat) && arc.from != debtor;
             let is_cheaper = least_msat.get(&arc.from).is_none_or(|known| received_msat < *known);
             if !is_usable || !is_cheaper || received_msat > most_msat {

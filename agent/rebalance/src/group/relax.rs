@@ -99,14 +99,14 @@ impl<'a> Relaxation<'a> {
         Self { planner, request, wide, cycle, network: Network::clone(&planner.network), now_s }
     }
 
-    /// A smallest set of limits without which the route carries `least_sat`. It is empty if the
+    /// A smallest set of limits without which the route carries `min_sat`. It is empty if the
     /// route does so already, and `None` if something else prevents it.
-    pub(crate) fn binding_limits(mut self, least_sat: u64) -> Option<Vec<Limit>> {
+    pub(crate) fn binding_limits(mut self, min_sat: u64) -> Option<Vec<Limit>> {
         let mut lifted = self.limits();
-        if self.carries(least_sat, &[]) {
+        if self.carries(min_sat, &[]) {
             return Some(Vec::new());
         }
-        if !self.carries(least_sat, &lifted) {
+        if !self.carries(min_sat, &lifted) {
             return None;
         }
 
@@ -114,7 +114,7 @@ impl<'a> Relaxation<'a> {
         for limit in lifted.clone() {
             let others: Vec<Limit> =
                 lifted.iter().copied().filter(|other| *other != limit).collect();
-            if self.carries(least_sat, &others) {
+            if self.carries(min_sat, &others) {
                 lifted = others;
             }
         }
@@ -129,7 +129,8 @@ impl<'a> Relaxation<'a> {
 
     /// The loan of an arc's sender with its receiver.
     fn loan<'l>(&self, lending: Option<&'l Lending>, arc: u32) -> Option<&'l Loan> {
-        let mut parallel = self.network.map.alike(arc).map(|other| self.network.arc(other).id);
+        let mut parallel =
+            self.network.graph.interchangeable(arc).map(|other| self.network.arc(other).id);
         let loans = lending?.loans();
         parallel.find_map(|id| loans.iter().find(|loan| loan.channel.0 == id))
     }
@@ -219,7 +220,7 @@ impl<'a> Relaxation<'a> {
         relaxed
     }
 
-    fn carries(&mut self, least_sat: u64, lifted: &[Limit]) -> bool {
+    fn carries(&mut self, min_sat: u64, lifted: &[Limit]) -> bool {
         for arc in self.directions() {
             let member = self.network.sender(arc);
             let published = self.planner.network.arc(arc);
@@ -247,6 +248,6 @@ impl<'a> Relaxation<'a> {
         // A member whose loans are empty would be paid like a non-member.
         let are_parties = self.cycle.arcs.iter().all(|arc| market.is_between_members(*arc));
         let best = terms::best(&market, self.cycle);
-        are_parties && best.is_ok_and(|priced| priced.cycle.amount_msat() / 1_000 >= least_sat)
+        are_parties && best.is_ok_and(|priced| priced.cycle.amount_msat() / 1_000 >= min_sat)
     }
 }

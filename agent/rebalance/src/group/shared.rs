@@ -24,7 +24,7 @@ impl IndexedGraph {
 /// Whether a channel has an end among `nodes`. One that the graph lacks may have.
 fn may_touch(network: &Network, channel: u64, nodes: &BTreeSet<NodeKey>) -> bool {
     let has_end = |arc: u32| [arc, arc ^ 1].iter().any(|arc| nodes.contains(&network.sender(*arc)));
-    network.number((channel, false)).is_none_or(has_end)
+    network.arc_index((channel, false)).is_none_or(has_end)
 }
 
 impl CyclePlanner {

@@ -21,12 +21,12 @@ pub enum HopSource {
 
 impl CyclePlanner {
     /// The source for a hop between two nodes that are no parties of the cycle.
-    fn remote_source(&self, number: u32, hop: &Hop, now_s: u64) -> HopSource {
-        let arc = self.network.arc(number);
-        let bound = self.beliefs.bound(self.network.way(number), now_s);
+    fn remote_source(&self, index: u32, hop: &Hop, now_s: u64) -> HopSource {
+        let arc = self.network.arc(index);
+        let bound = self.beliefs.bound(self.network.direction(index), now_s);
 
         // A member publishes balances also when it offers nothing.
-        let publishes = |node: u32| self.last_summaries.contains_key(&self.network.map.key(node));
+        let publishes = |node: u32| self.last_summaries.contains_key(&self.network.graph.key(node));
         let bucket_sat = arc.capacity_sat / u64::from(BUCKETS);
         let is_narrow = bound.high_sat.saturating_sub(bound.low_sat) <= 2 * bucket_sat;
 
@@ -44,13 +44,13 @@ impl CyclePlanner {
     /// The source of each of [`Self::hop_probabilities_ppm`].
     #[must_use]
     pub fn hop_sources(&self, cycle: &Cycle, now_s: u64) -> Vec<HopSource> {
-        let is_party = |node: u32| cycle.party(self.network.map.key(node)).is_some();
-        let source = |(number, hop): (u32, &Hop)| {
-            let arc = self.network.arc(number);
+        let is_party = |node: u32| cycle.party(self.network.graph.key(node)).is_some();
+        let source = |(index, hop): (u32, &Hop)| {
+            let arc = self.network.arc(index);
             if is_party(arc.from) || is_party(arc.to) {
                 HopSource::Summary
             } else {
-                self.remote_source(number, hop, now_s)
+                self.remote_source(index, hop, now_s)
             }
         };
         self.arcs(cycle).unwrap_or_default().into_iter().zip(&cycle.hops).map(source).collect()

@@ -70,12 +70,12 @@ impl CyclePlanner {
     }
 
     fn own_stuck_routes(&self) -> StuckRoutes {
-        let map = &self.network.map;
+        let graph = &self.network.graph;
         let opened = self.stuck.cycles.iter().filter(|attempt| attempt.is_opener());
         let cycles: Vec<PendingRoute> =
-            opened.map(|attempt| PendingRoute::of_cycle(map, attempt)).collect();
+            opened.map(|attempt| PendingRoute::of_cycle(graph, attempt)).collect();
         let routes: Vec<&PendingRoute> = self.stuck.payments.iter().chain(&cycles).collect();
-        StuckRoutes::among(map, &routes, &self.stuck.trusted)
+        StuckRoutes::among(graph, &routes, &self.stuck.trusted)
     }
 
     /// The arcs that our plans leave out.
@@ -98,7 +98,7 @@ impl CyclePlanner {
             let to_others =
                 between.iter().filter(|arc| cycle.party(self.network.sender(*arc ^ 1)).is_none());
             let suspects =
-                to_others.flat_map(|arc| self.network.map.entering(self.network.arc(*arc).to));
+                to_others.flat_map(|arc| self.network.graph.entering(self.network.arc(*arc).to));
             let is_all_inside = arcs.iter().all(is_inside);
             avoided.extend(
                 suspects.chain([into_last_peer]).filter(|arc| is_all_inside || !is_inside(arc)),

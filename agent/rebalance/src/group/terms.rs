@@ -82,8 +82,8 @@ pub(crate) struct PricedCycle {
 /// The most valuable cycle that carries all or part of `flow`. Each member is tried as the opener.
 pub(crate) fn best(market: &Market<'_>, flow: &CycleFlow) -> Result<PricedCycle, SkipReason> {
     let arcs = &flow.arcs;
-    let most_sat = flow.sat;
-    if arcs.iter().any(|arc| market.room_sat(*arc) < market.least_sat) {
+    let max_sat = flow.sat;
+    if arcs.iter().any(|arc| market.room_sat(*arc) < market.min_sat) {
         return Err(SkipReason::Taken);
     }
 
@@ -93,7 +93,7 @@ pub(crate) fn best(market: &Market<'_>, flow: &CycleFlow) -> Result<PricedCycle,
     for route in (0..arcs.len()).filter_map(|start| Route::new(market, arcs, start)) {
         if let Some(part) = market.refusals.refused_part(route.opener(), &sides) {
             refused = Some(part);
-        } else if let Some(priced) = route.sized(most_sat) {
+        } else if let Some(priced) = route.sized(max_sat) {
             options.push((priced, route));
         }
     }
@@ -105,12 +105,12 @@ pub(crate) fn best(market: &Market<'_>, flow: &CycleFlow) -> Result<PricedCycle,
             return Ok(PricedCycle { arcs: route.arcs, cycle: priced.cycle });
         }
         if let Some(raised) = route.with_raised_rebates(&priced.cycle) {
-            options.extend(raised.sized(most_sat).map(|priced| (priced, raised)));
+            options.extend(raised.sized(max_sat).map(|priced| (priced, raised)));
         }
     }
     Err(match refused {
-        Some(part) => blame_refused(market, part, most_sat),
-        None => blame(market, arcs, most_sat),
+        Some(part) => blame_refused(market, part, max_sat),
+        None => blame(market, arcs, max_sat),
     })
 }
 
@@ -132,7 +132,7 @@ fn preferred(options: &[(Proposal, Route<'_>)]) -> Option<usize> {
 
 /// Prefers a channel between non-members, since a search can find a route around it.
 fn blame_refused(market: &Market<'_>, part: &[Side], sat: u64) -> SkipReason {
-    let arcs = part.iter().filter_map(|side| market.network.number(*side));
+    let arcs = part.iter().filter_map(|side| market.network.arc_index(*side));
     let (offered, others): (Vec<u32>, Vec<u32>) =
         arcs.partition(|arc| market.offered.contains(arc));
     blame(market, if others.is_empty() { &offered } else { &others }, sat)
@@ -141,8 +141,8 @@ fn blame_refused(market: &Market<'_>, part: &[Side], sat: u64) -> SkipReason {
 /// Picks the arc to ban: the worst by risk, base fee, credit, and HTLC and CLTV limits, which the
 /// circulation ignores or approximates.
 fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
-    let weight = |number: &u32| {
-        let arc = market.network.arc(*number);
+    let weight = |index: &u32| {
+        let arc = market.network.arc(*index);
         let policy = arc.policy;
         let member = market.members.get(&arc.from);
         let fee = match member {
@@ -150,13 +150,13 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
             Some(_) => policy.ppm as f64 / 5_000.0,
             None => policy.base_msat as f64 / sat as f64 * 10.0 + policy.ppm as f64 / 1_000.0,
         };
-        let least_sat =
+        let min_sat =
             member.map_or(0, |member| member.summary.min_amount_sat).max(policy.min_msat / 1_000);
-        let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(least_sat > sat);
+        let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(min_sat > sat);
         let is_bystander = market.has_requests() && market.is_bystander(arc.from);
-        let limits = limits + 2.0 * f64::from(is_bystander || market.needs_opener(*number));
-        let gain = worth::gain(market, *number, sat) / worth::HIGHEST;
-        fee + limits + 1.0 - market.chance(*number, sat) - gain
+        let limits = limits + 2.0 * f64::from(is_bystander || market.needs_opener(*index));
+        let gain = worth::gain(market, *index, sat) / worth::HIGHEST;
+        fee + limits + 1.0 - market.chance(*index, sat) - gain
     };
     let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));
     worst.map_or(SkipReason::Taken, |arc| SkipReason::Because(*arc))
@@ -226,29 +226,29 @@ impl<'a> Route<'a> {
     }
 
     /// The largest amount that can arrive, given that earlier hops also carry the fees.
-    fn largest_msat(&self, most_sat: u64) -> f64 {
+    fn largest_msat(&self, max_sat: u64) -> f64 {
         let maxima = self.seats.iter().map(|seat| seat.member.summary.max_amount_sat);
         let cap_sat = maxima.fold(HOP_MSAT / 1_000, u64::min).min(self.harmless_sat);
-        let mut largest = most_sat as f64 * 1e3;
+        let mut largest = max_sat as f64 * 1e3;
 
         // Each hop carries at most `factor` times the arriving amount, plus `fixed` msat.
         let mut factor = 1.0;
         let mut fixed = 0.0;
-        for (hop, number) in self.arcs.iter().enumerate().rev() {
-            let room_msat = self.market.room_sat(*number).min(cap_sat) as f64 * 1e3;
+        for (hop, index) in self.arcs.iter().enumerate().rev() {
+            let room_msat = self.market.room_sat(*index).min(cap_sat) as f64 * 1e3;
             largest = largest.min((room_msat - fixed) / factor);
             let Some(into) = hop.checked_sub(1).map(|hop| self.market.network.arc(self.arcs[hop]))
             else {
                 break;
             };
-            let policy = self.market.network.arc(*number).policy;
+            let policy = self.market.network.arc(*index).policy;
             // A member's fee is raised to its price, which is at most twice its ask.
             let asks =
                 self.seats.iter().filter(|seat| seat.hop == hop).flat_map(|seat| seat.send.iter());
             let ask_ppm = asks.map(|tier| 2.1 * f64::from(tier.price_ppm)).fold(0.0, f64::max);
             let rate = (1.0 + ask_ppm.max(policy.ppm as f64) / 1e6)
-                * (1.0 + into.counted.1.max(0) as f64 / 1e6);
-            let base_msat = policy.base_msat as f64 + into.counted.0.max(0) as f64 + 10.0;
+                * (1.0 + into.highest_inbound.1.max(0) as f64 / 1e6);
+            let base_msat = policy.base_msat as f64 + into.highest_inbound.0.max(0) as f64 + 10.0;
             let seat = self.seats.iter().find(|seat| seat.hop == hop);
             let raised_msat = seat.map_or(0.0, |seat| seat.least_rebate_msat as f64 * 1.02);
             factor *= rate;
@@ -258,10 +258,10 @@ impl<'a> Route<'a> {
     }
 
     /// The amount with the highest expected surplus that the opener's credit allows.
-    fn sized(&self, most_sat: u64) -> Option<Proposal> {
+    fn sized(&self, max_sat: u64) -> Option<Proposal> {
         let minima = self.seats.iter().map(|seat| seat.member.summary.min_amount_sat);
         let least_msat = minima.fold(1, u64::max).saturating_mul(1_000);
-        let mut msat = self.largest_msat(most_sat);
+        let mut msat = self.largest_msat(max_sat);
         let mut best: Option<Proposal> = None;
 
         while msat >= least_msat as f64 {

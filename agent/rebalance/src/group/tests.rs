@@ -447,12 +447,12 @@ fn a_reported_failure_is_planned_around_although_our_own_result_stands() {
     let world = apart(90);
     let offers = opened_by_two(&world);
     let mut leader = world.planner(1, None);
-    let way = Way { id: 1, capacity_sat: CAPACITY_SAT, back: false };
-    leader.beliefs.passed(way, 3_000_000, NOW_S);
+    let direction = ChannelDirection { id: 1, capacity_sat: CAPACITY_SAT, back: false };
+    leader.beliefs.passed(direction, 3_000_000, NOW_S);
     let first = world.plan(&mut leader, &offers).remove(0);
     let failed = Outcome::RolledBack { hop: 3, failure: HopFailure::Liquidity };
     leader.learn_outcome(&first, &failed, NOW_S);
-    assert_eq!(leader.beliefs.bound(way, NOW_S).low_sat, 3_000_000);
+    assert_eq!(leader.beliefs.bound(direction, NOW_S).low_sat, 3_000_000);
     let next = world.plan(&mut leader, &offers);
     let mut over_it = next.iter().filter(|cycle| channels(cycle).contains(&1));
     assert!(over_it.all(|cycle| cycle.amount_msat() <= first.hops[3].amount_msat / 2));
@@ -461,14 +461,14 @@ fn a_reported_failure_is_planned_around_although_our_own_result_stands() {
 #[test]
 fn what_is_imported_from_the_node_changes_neither_observations_nor_plans() {
     let world = apart(1);
-    let way = |id| Way { id, capacity_sat: CAPACITY_SAT, back: false };
+    let direction = |id| ChannelDirection { id, capacity_sat: CAPACITY_SAT, back: false };
     let published = |results: &[HopResult]| {
         let state = tempfile::tempdir().unwrap();
         // What a circular payment of member 1 leaves in the state directory.
         let mut found = Beliefs::default();
         found.import(&RoutingGraph::new(NodeKey([1; 33]), &world.edges), results, NOW_S);
-        let lone_chance = found.chance(way(1), 100_000, NOW_S);
-        found.passed(way(1), 1_234_567, NOW_S);
+        let lone_chance = found.chance(direction(1), 100_000, NOW_S);
+        found.passed(direction(1), 1_234_567, NOW_S);
         let journal =
             journal::PaymentJournal::open(&moves::place(state.path(), &NodeKey([1; 33])), NOW_S);
         journal.unwrap().learn(&found, &[], NOW_S).unwrap();
@@ -497,8 +497,8 @@ fn no_observation_names_a_private_channel_of_other_members() {
 
     let mut planner = world.planner(1, None);
     for id in [name.0, 5] {
-        let way = Way { id, capacity_sat: CAPACITY_SAT, back: false };
-        planner.beliefs.passed(way, 654_321, NOW_S);
+        let direction = ChannelDirection { id, capacity_sat: CAPACITY_SAT, back: false };
+        planner.beliefs.passed(direction, 654_321, NOW_S);
     }
 
     let observations = planner.observations(NOW_S);
@@ -511,14 +511,14 @@ fn one_members_payment_results_reach_anothers_own_payments() {
     let world = apart(1);
     let state = tempfile::tempdir().unwrap();
     let place = |node: u8| moves::place(state.path(), &NodeKey([node; 33]));
-    let way = |id| Way { id, capacity_sat: CAPACITY_SAT, back: false };
+    let direction = |id| ChannelDirection { id, capacity_sat: CAPACITY_SAT, back: false };
     let [mut reporter, mut listener] = [1, 2].map(|node| world.planner(node, Some(state.path())));
     reporter.sync(NOW_S).unwrap();
     let mut found = Beliefs::default();
-    found.passed(way(0), 123_456, NOW_S);
-    found.refused(way(1), 123_456, NOW_S);
-    found.passed(way(5), 654_321, NOW_S);
-    found.moved(way(5), 200_000, true, NOW_S);
+    found.passed(direction(0), 123_456, NOW_S);
+    found.refused(direction(1), 123_456, NOW_S);
+    found.passed(direction(5), 654_321, NOW_S);
+    found.moved(direction(5), 200_000, true, NOW_S);
     journal::PaymentJournal::open(&place(1), NOW_S).unwrap().learn(&found, &[], NOW_S).unwrap();
     reporter.sync(NOW_S).unwrap();
     let mut summary = world.summary((1, 0, 0), 1);
@@ -532,7 +532,7 @@ fn one_members_payment_results_reach_anothers_own_payments() {
     summary.sequence += 1;
     listener.learn_summary(key(1), &summary, NOW_S);
     listener.sync(NOW_S).unwrap();
-    let bound = |id| journal::learned(&place(2)).0.bound(way(id), NOW_S);
+    let bound = |id| journal::learned(&place(2)).0.bound(direction(id), NOW_S);
     assert_eq!(
         (bound(1).high_sat, bound(5).low_sat, bound(0).low_sat),
         (130_000, 450_000, 3_560_000)

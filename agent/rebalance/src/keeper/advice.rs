@@ -1,7 +1,7 @@
 //! Selects whether the demand rule or the learned policy computes a channel's need. The other's
 //! result is kept as advice for the operator.
 
-use crate::keeper::survey::Wish;
+use crate::keeper::survey::WantedRebalance;
 use debal_learn::needs::NeedModel;
 use debal_liquidity::status::{PolicyAdvice, PolicyRequest};
 
@@ -38,15 +38,15 @@ impl Advisor {
 /// The rebalances that the fixed rule and the learned policy each recommend for a channel.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Advice {
-    pub(crate) rule: Option<Wish>,
-    pub(crate) learned: Option<Wish>,
+    pub(crate) rule: Option<WantedRebalance>,
+    pub(crate) learned: Option<WantedRebalance>,
 }
 
 impl Advice {
     pub(crate) fn report(self, advisor: &Advisor) -> PolicyAdvice {
-        let request = |wish: Wish| PolicyRequest {
-            amount_msat: wish.sat.saturating_mul(1_000),
-            value_ppm: wish.worth_ppm(),
+        let request = |wanted: WantedRebalance| PolicyRequest {
+            amount_msat: wanted.sat.saturating_mul(1_000),
+            value_ppm: wanted.worth_ppm(),
         };
         PolicyAdvice {
             decided_by: if advisor.decides { "learned" } else { "rule" }.to_owned(),

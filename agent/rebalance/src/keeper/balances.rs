@@ -84,7 +84,7 @@ fn awaiting_pass(channel: &LocalChannel, earlier: Option<&Verdict>) -> Verdict {
         text,
         next: None,
         spare_sat: 0,
-        wish: None,
+        wanted: None,
         demand: earlier.map(|verdict| verdict.demand).unwrap_or_default(),
         fee_ppm: earlier.map(|verdict| verdict.fee_ppm).unwrap_or_default(),
     }

@@ -6,7 +6,7 @@
 
 use crate::engine::node::LocalChannel;
 use crate::keeper::advice::Advice;
-use crate::keeper::survey::{Survey, Verdict, Wish, signed};
+use crate::keeper::survey::{Survey, Verdict, WantedRebalance, signed};
 use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
 use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};
@@ -81,9 +81,9 @@ impl Survey<'_> {
             let request = if self.advisor.decides() { request? } else { request.unwrap_or(None) };
             let learned = request.and_then(|request| self.size_by_learned_policy(channel, request));
 
-            let wish = |(wish, _): &(Wish, Worth)| *wish;
-            let rule = chosen.as_ref().ok().map(wish);
-            *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
+            let wanted = |(wanted, _): &(WantedRebalance, Worth)| *wanted;
+            let rule = chosen.as_ref().ok().map(wanted);
+            *advice = Some(Advice { rule, learned: learned.as_ref().map(wanted) });
             if self.advisor.decides() {
                 // The reason to report if the fixed demand rule would rebalance, but the learned
                 // policy would not.
@@ -92,12 +92,12 @@ impl Survey<'_> {
             }
         }
 
-        let (wish, worth) = chosen?;
+        let (wanted, worth) = chosen?;
         verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
         let value = self.value(channel)?;
-        match wish.gain_msat.min(value.gain_msat(expected_sat(channel), wish.sat)) {
+        match wanted.gain_msat.min(value.gain_msat(expected_sat(channel), wanted.sat)) {
             0 => Err(Reason::NoGain),
-            gain_msat => Ok(self.policy.need(channel, deficit.origin, wish.sat, gain_msat)),
+            gain_msat => Ok(self.policy.need(channel, deficit.origin, wanted.sat, gain_msat)),
         }
     }
 
@@ -140,7 +140,7 @@ impl Survey<'_> {
         channel: &ChannelState,
         (max_sat, full_forecast): (u64, &Worth),
         demand: Demand,
-    ) -> Result<(Wish, Worth), Reason> {
+    ) -> Result<(WantedRebalance, Worth), Reason> {
         let sold_msat =
             full_forecast.served_after_msat.saturating_sub(full_forecast.served_before_msat);
         let sold_sat = u64::try_from(sold_msat / 1_000).unwrap_or(0);
@@ -156,7 +156,7 @@ impl Survey<'_> {
         let worth = worth.map_err(Reason::BadRules)?;
         match gain_msat(&worth) {
             0 => Err(Reason::NoGain),
-            gain_msat => Ok((Wish { sat, gain_msat }, worth)),
+            gain_msat => Ok((WantedRebalance { sat, gain_msat }, worth)),
         }
     }
 
@@ -164,7 +164,7 @@ impl Survey<'_> {
         &self,
         channel: &ChannelState,
         request: LearnedRequest,
-    ) -> Option<(Wish, Worth)> {
+    ) -> Option<(WantedRebalance, Worth)> {
         let LearnedRequest { sat, ppm } = request;
         let min_sat = self.policy.min_payment_sat().min(sat);
         let sat = (sat as f64 * self.unreplaced_share(channel.id)) as u64;
@@ -173,7 +173,7 @@ impl Survey<'_> {
         }
         let worth = self.worth(channel.id, signed(sat)).ok()?;
         let gain_msat = sat.saturating_mul(ppm) / 1_000;
-        (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))
+        (gain_msat > 0).then_some((WantedRebalance { sat, gain_msat }, worth))
     }
 
     /// The amount and fee rate that the learned policy requests at a balance of `local_sat`.

@@ -140,17 +140,17 @@ impl Survey<'_> {
         let unused_sat = (parallel.iter())
             .map(|other| other.can_send_sat.saturating_sub(self.expected_outflow_sat(other.id)))
             .fold(0, u64::saturating_add);
-        let least_sat = self.policy.min_payment_sat().max(1);
+        let min_sat = self.policy.min_payment_sat().max(1);
         if deficit.origin == Origin::Demand
             && !self.policy.effects(&channel.peer).serves_requests
-            && unused_sat >= least_sat
+            && unused_sat >= min_sat
         {
             let stock_sat = channel.local_sat.saturating_add(unused_sat);
             let lacking_sat = self.expected_outflow_sat(channel.id).saturating_sub(stock_sat);
             deficit.amount_sat = deficit.amount_sat.min(lacking_sat);
         }
 
-        if deficit.amount_sat < least_sat { Err(Reason::ParallelChannel) } else { Ok(deficit) }
+        if deficit.amount_sat < min_sat { Err(Reason::ParallelChannel) } else { Ok(deficit) }
     }
 
     /// The channels whose needs are dropped for a more valuable need in the same pool. Under

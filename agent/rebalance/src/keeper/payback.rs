@@ -192,8 +192,8 @@ fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
     cheapest_first.sort_by_key(|bid| bid.price_ppm);
     for bid in cheapest_first {
         let price_ppm = u64::from(bid.price_ppm);
-        if let Some(most_sat) = room_msat.saturating_mul(1_000).checked_div(price_ppm) {
-            bid.amount_sat = bid.amount_sat.min(most_sat);
+        if let Some(max_sat) = room_msat.saturating_mul(1_000).checked_div(price_ppm) {
+            bid.amount_sat = bid.amount_sat.min(max_sat);
         }
         let price_msat = bid.amount_sat.saturating_mul(price_ppm).div_ceil(1_000);
         room_msat = room_msat.saturating_sub(price_msat);

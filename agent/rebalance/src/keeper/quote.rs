@@ -253,13 +253,13 @@ impl Survey<'_> {
     fn no_source(&self, target: u64) -> Reason {
         let mut floorless = Policy::clone(&self.policy);
         floorless.floor_ppm = 0;
-        let least_sat = self.policy.min_payment_sat();
+        let min_sat = self.policy.min_payment_sat();
         let floor = self.policy.floor_ppm / 10_000;
         let others = self.possible_sources(target);
         let states = others.map(|channel| self.state_of(channel));
         let floors = states
-            .filter(|state| floorless.spare_sat(state) > least_sat)
-            .map(|state| (percent(state.local_sat - least_sat, state.capacity_sat), state.alias));
+            .filter(|state| floorless.spare_sat(state) > min_sat)
+            .map(|state| (percent(state.local_sat - min_sat, state.capacity_sat), state.alias));
         let lower_floor = floors.max().filter(|(share, _)| (1..u64::from(floor)).contains(share));
         Reason::NoSource { lower_floor }
     }

@@ -88,7 +88,7 @@ impl ApprovalQueue {
         let state = self.state();
         let current = state.current(|_| !self.is_paused());
         let held = current.iter().filter_map(|CurrentChannel { channel, verdict }| {
-            let request = verdict.wish?;
+            let request = verdict.wanted?;
             Some(HeldBack {
                 channel: ChannelId(channel.id),
                 obstacle: state.details.get(&channel.id)?.obstacle?,
@@ -161,10 +161,10 @@ impl ApprovalQueue {
             looked_unix_ms: Some(pass.at_s.saturating_mul(1_000)),
             balances_unix_ms: state.balances.read_ms,
             lends: policy.lends(),
-            want: if verdict.wish.is_some() { "receive" } else { "nothing" }.to_owned(),
+            want: if verdict.wanted.is_some() { "receive" } else { "nothing" }.to_owned(),
             send_msat: msat(verdict.spare_sat),
             receive_msat: msat(planned_sat.fold(0, u64::saturating_add)),
-            needs_msat: verdict.wish.map(|wish| msat(wish.sat)),
+            needs_msat: verdict.wanted.map(|wanted| msat(wanted.sat)),
             method: chosen.first().map(|proposal| proposal.quote.method),
             reason: code.to_owned(),
             blocked_by: if self.is_paused() || details.is_some_and(|details| details.blocked) {
@@ -210,7 +210,9 @@ fn fee_value(verdict: &Verdict, policy: &Policy) -> FeeValue {
     FeeValue {
         fee_before_ppm,
         fee_after_ppm,
-        worth_ppm: verdict.wish.map_or(0, |wish| crate::keeper::survey::signed(wish.worth_ppm())),
+        worth_ppm: verdict
+            .wanted
+            .map_or(0, |wanted| crate::keeper::survey::signed(wanted.worth_ppm())),
         demand_out_msat_per_day: verdict.demand.out_msat_per_day,
         demand_in_msat_per_day: verdict.demand.in_msat_per_day,
         fee_max_ppm: policy.fee_max_ppm,

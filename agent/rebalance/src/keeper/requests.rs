@@ -324,7 +324,7 @@ impl Survey<'_> {
         };
         let statement = format!("The channel with {} {condition}", state.alias);
         let stake_msat = self.stake_msat(request, channel);
-        let is_own = self.own_requests.contains(&request) && verdict.wish.is_none();
+        let is_own = self.own_requests.contains(&request) && verdict.wanted.is_none();
         if is_own && decisions.drains(channel.id).is_none() && !self.has_target(&state) {
             answer = "the node's own payments use it, and they pay for no rebalance; a swap or a \
                       target would restore it"

@@ -3,7 +3,7 @@
 use crate::engine::node::{Info, LocalChannel, PublicGraph};
 use crate::engine::payer::{Payer, Result};
 use crate::keeper::graph::{GraphCache, Purpose};
-use crate::search::targets::HANGS_S;
+use crate::search::targets::STUCK_HTLC_S;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
@@ -54,4 +54,4 @@ impl NodeSnapshot {
 }
 
 /// The seconds after which a pending HTLC counts as stuck; shared with the route search.
-pub(crate) const STUCK_AFTER_S: u64 = HANGS_S;
+pub(crate) const STUCK_AFTER_S: u64 = STUCK_HTLC_S;

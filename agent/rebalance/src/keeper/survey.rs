@@ -29,14 +29,14 @@ use std::time::Duration;
 
 /// The amount and expected earnings of a rebalance that a channel needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wish {
+pub struct WantedRebalance {
     /// The amount, in sat.
     pub sat: u64,
     /// The channel's expected additional fee income.
     pub gain_msat: u64,
 }
 
-impl Wish {
+impl WantedRebalance {
     /// The expected additional income, in ppm of the amount.
     #[must_use]
     pub fn worth_ppm(&self) -> u64 {
@@ -56,7 +56,7 @@ pub struct Verdict {
     /// The amount that the channel can provide as a source, in sat.
     pub spare_sat: u64,
     /// The rebalance that the channel needs, if any.
-    pub wish: Option<Wish>,
+    pub wanted: Option<WantedRebalance>,
     /// The expected daily forwarding volume in each direction.
     pub demand: Demand,
     /// The channel's fee rate under the fee rules, now and right after a rebalance, in ppm.
@@ -409,10 +409,10 @@ impl<'a> Survey<'a> {
         let mut details = VerdictDetails { prices, has_unequal_fees, ..VerdictDetails::default() };
 
         let need = self.need(&state, &mut verdict, &mut details.advice);
-        verdict.wish = need
+        verdict.wanted = need
             .as_ref()
             .ok()
-            .map(|need| Wish { sat: need.amount_sat, gain_msat: need.value_msat });
+            .map(|need| WantedRebalance { sat: need.amount_sat, gain_msat: need.value_msat });
         let mut assessment = Assessment { verdict, details };
         let need = need.map_err(|reason| assessment.reject(&[reason])).ok();
         (assessment, need)

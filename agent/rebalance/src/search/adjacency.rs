@@ -89,18 +89,18 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    pub fn new(map: &RoutingGraph) -> Self {
-        let mut lowest_inbound = vec![None; map.nodes()];
-        for arc in map.arcs().iter().filter(|arc| arc.inbound != (0, 0)) {
+    pub fn new(graph: &RoutingGraph) -> Self {
+        let mut lowest_inbound = vec![None; graph.nodes()];
+        for arc in graph.arcs().iter().filter(|arc| arc.inbound != (0, 0)) {
             let (base_msat, ppm) = lowest_inbound[arc.to as usize].get_or_insert((0, 0));
             *base_msat = arc.inbound.0.min(*base_msat);
             *ppm = arc.inbound.1.min(*ppm);
         }
 
         // A node with one channel cannot forward, and our own node is never an intermediate hop.
-        let can_forward = |node: u32| node != map.me() && map.entering(node).len() > 1;
-        let mut entering = vec![Vec::new(); map.nodes()];
-        let leaving = NodeLists::build(map.nodes(), |node, links| {
+        let can_forward = |node: u32| node != graph.me() && graph.entering(node).len() > 1;
+        let mut entering = vec![Vec::new(); graph.nodes()];
+        let leaving = NodeLists::build(graph.nodes(), |node, links| {
             if !can_forward(node) {
                 return;
             }
@@ -110,11 +110,11 @@ impl Links {
             // An inbound fee rate applies to the amount plus the outbound fee, so a discount also
             // scales that fee down.
             let scale = (1.0 + discount_ppm as f64 / 1e6).max(0.0);
-            for number in map.entering(node).iter().map(|into| into ^ 1) {
+            for index in graph.entering(node).iter().map(|into| into ^ 1) {
                 let is_usable = |arc: &&Arc| !arc.policy.disabled && can_forward(arc.to);
-                let Some(arc) = map.arc(number).filter(is_usable) else { continue };
+                let Some(arc) = graph.arc(index).filter(is_usable) else { continue };
                 let link = Link {
-                    arc: number,
+                    arc: index,
                     other: arc.to,
                     ppm: arc.policy.ppm as f64 * scale + discount_ppm as f64,
                     base_msat: arc.policy.base_msat as f64 * scale + discount_msat as f64,

@@ -20,7 +20,7 @@ pub use bound::Bound;
 pub(crate) use prior::PredictionCache;
 pub use prior::{ModelGraph, Prior};
 pub use scores::Calibration;
-pub use shared::{OwnFinding, Witness};
+pub use shared::{OwnFinding, Reporter};
 pub use snapshot::{BalanceEstimate, Prediction};
 pub(crate) use stored::Stored;
 
@@ -48,7 +48,7 @@ const REPORT_FLOOR: f64 = 0.05;
 
 /// A direction of a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Way {
+pub struct ChannelDirection {
     /// The short channel id.
     pub id: u64,
     /// The channel's capacity.
@@ -62,7 +62,7 @@ pub struct Way {
 pub struct Beliefs {
     entries: BTreeMap<u64, Entry>,
     /// The accuracy of each member's liquidity reports, measured against our own HTLC results.
-    records: BTreeMap<Witness, Record>,
+    records: BTreeMap<Reporter, Record>,
     losses: Losses,
     history: History,
     /// Liquidity ranges from the node's payment history, such as lnd's mission control. They are
@@ -98,16 +98,22 @@ impl Beliefs {
 
     /// Computes each channel's prior balance distribution from the known liquidity bounds and our
     /// `own` balances. Until the first call, all channels have the same fixed prior.
-    pub fn estimate(&mut self, graph: &ModelGraph, prior: Prior, own: &[(Way, u64)], now_s: u64) {
-        self.own = own.iter().map(|(way, _)| way.id).collect();
+    pub fn estimate(
+        &mut self,
+        graph: &ModelGraph,
+        prior: Prior,
+        own: &[(ChannelDirection, u64)],
+        now_s: u64,
+    ) {
+        self.own = own.iter().map(|(direction, _)| direction.id).collect();
         let others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
         let others = others.map(|(id, entry)| {
             let bound = self.decayed(entry, now_s);
             (*id, (bound.share(bound.low_sat as f64), bound.share(bound.high_sat as f64)))
         });
-        let own = own.iter().map(|(way, local_sat)| {
-            let share = *local_sat as f64 / way.capacity_sat.max(1) as f64;
-            (way.id, if way.back { (1.0 - share, 1.0 - share) } else { (share, share) })
+        let own = own.iter().map(|(direction, local_sat)| {
+            let share = *local_sat as f64 / direction.capacity_sat.max(1) as f64;
+            (direction.id, if direction.back { (1.0 - share, 1.0 - share) } else { (share, share) })
         });
         let known = others.chain(own).filter(|(_, (low, high))| *low > 0.0 || *high < 1.0);
         self.estimates = Estimates::new(graph, prior, known).map(Arc::new);
@@ -115,7 +121,12 @@ impl Beliefs {
 
     /// Runs the GNN with and without other members' liquidity reports, because a false report also
     /// distorts its estimates of other channels.
-    pub(crate) fn estimate_both(&mut self, graph: &ModelGraph, own: &[(Way, u64)], now_s: u64) {
+    pub(crate) fn estimate_both(
+        &mut self,
+        graph: &ModelGraph,
+        own: &[(ChannelDirection, u64)],
+        now_s: u64,
+    ) {
         self.estimate(graph, Prior::Model, own, now_s);
         self.unaided_estimates = self.without_reports().and_then(|mut unaided| {
             unaided.estimate(graph, Prior::Model, own, now_s);
@@ -152,23 +163,27 @@ impl Beliefs {
     }
 
     /// A direction's liquidity distribution, before weighting by its last measured range.
-    fn prior(&self, way: Way) -> Shape {
+    fn prior(&self, direction: ChannelDirection) -> Shape {
         let estimates = self.estimates.as_ref();
-        estimates.and_then(|estimates| estimates.shape(way, &self.losses)).unwrap_or(Shape::FIXED)
+        estimates
+            .and_then(|estimates| estimates.shape(direction, &self.losses))
+            .unwrap_or(Shape::FIXED)
     }
 
     /// A channel direction's liquidity distribution: the prior, weighted towards the last measured
     /// range. `now` holds the current liquidity bounds.
-    fn shape(&self, way: Way, now: &Bound, now_s: u64) -> Shape {
-        let prior = self.prior(way);
-        let Some(evidence) = self.soft_evidence(way, now_s) else { return prior };
+    fn shape(&self, direction: ChannelDirection, now: &Bound, now_s: u64) -> Shape {
+        let prior = self.prior(direction);
+        let Some(evidence) = self.soft_evidence(direction, now_s) else { return prior };
         prior.with_evidence(evidence.range.shares(now), evidence.weight)
     }
 
     /// A channel direction's liquidity bounds as recorded, before they decay with age.
-    fn recorded(&self, way: Way) -> Entry {
-        let entry = self.entries.get(&way.id).copied();
-        entry.unwrap_or_else(|| Entry::new(Bound::unknown_balance(way.capacity_sat))).along(way)
+    fn recorded(&self, direction: ChannelDirection) -> Entry {
+        let entry = self.entries.get(&direction.id).copied();
+        entry
+            .unwrap_or_else(|| Entry::new(Bound::unknown_balance(direction.capacity_sat)))
+            .along(direction)
     }
 
     /// The liquidity bounds of `entry`, widened by age. A bound that a less credible member
@@ -184,18 +199,23 @@ impl Beliefs {
 
     /// The liquidity bounds of a direction, after decay.
     #[must_use]
-    pub fn bound(&self, way: Way, now_s: u64) -> Bound {
-        match self.entries.get(&way.id) {
-            Some(entry) => self.decayed(&entry.along(way), now_s),
+    pub fn bound(&self, direction: ChannelDirection, now_s: u64) -> Bound {
+        match self.entries.get(&direction.id) {
+            Some(entry) => self.decayed(&entry.along(direction), now_s),
             // The common case: no HTLC has measured this channel's liquidity.
-            None => Bound::unknown_balance(way.capacity_sat),
+            None => Bound::unknown_balance(direction.capacity_sat),
         }
     }
 
     /// Applies one of our HTLC results to both copies of a channel's liquidity bounds: with and
     /// without other members' reports.
-    fn update(&mut self, way: Way, now_s: u64, change: impl Fn(&mut Entry, Bound)) {
-        let mut entry = self.recorded(way);
+    fn update(
+        &mut self,
+        direction: ChannelDirection,
+        now_s: u64,
+        change: impl Fn(&mut Entry, Bound),
+    ) {
+        let mut entry = self.recorded(direction);
         if entry.has_reports() {
             let mut unaided = Entry::new(entry.own_bound());
             let now = unaided.bound.now(now_s);
@@ -204,37 +224,37 @@ impl Beliefs {
         }
         let now = self.decayed(&entry, now_s);
         change(&mut entry, now);
-        let entry = entry.along(way);
-        if !self.own.contains(&way.id) {
-            self.history.record(way.id, &entry.own_bound().now(now_s), now_s);
+        let entry = entry.along(direction);
+        if !self.own.contains(&direction.id) {
+            self.history.record(direction.id, &entry.own_bound().now(now_s), now_s);
         }
-        self.entries.insert(way.id, entry);
+        self.entries.insert(direction.id, entry);
     }
 
     /// Records that the direction forwarded our HTLC of `sat`.
-    pub fn passed(&mut self, way: Way, sat: u64, now_s: u64) {
-        self.score(way, sat, true, now_s);
-        self.update(way, now_s, |entry, now| {
+    pub fn passed(&mut self, direction: ChannelDirection, sat: u64, now_s: u64) {
+        self.score(direction, sat, true, now_s);
+        self.update(direction, now_s, |entry, now| {
             entry.at_least(now, sat, None, now_s);
             entry.own_at_s = now_s;
         });
     }
 
     /// Records that the direction failed our HTLC of `sat` for insufficient liquidity.
-    pub fn refused(&mut self, way: Way, sat: u64, now_s: u64) {
-        self.score(way, sat, false, now_s);
-        self.update(way, now_s, |entry, now| {
+    pub fn refused(&mut self, direction: ChannelDirection, sat: u64, now_s: u64) {
+        self.score(direction, sat, false, now_s);
+        self.update(direction, now_s, |entry, now| {
             entry.at_most(now, sat.saturating_sub(1), None, now_s);
             entry.own_at_s = now_s;
         });
     }
 
-    /// Records a settled payment of `sat` in this direction. `surely` is false if a parallel
+    /// Records a settled payment of `sat` in this direction. `is_certain` is false if a parallel
     /// channel may have carried it.
-    pub fn moved(&mut self, way: Way, sat: u64, surely: bool, now_s: u64) {
-        self.update(way, now_s, |entry, _| {
-            entry.shift(sat, surely, None, now_s);
-            let sat = if surely { sat } else { 0 };
+    pub fn moved(&mut self, direction: ChannelDirection, sat: u64, is_certain: bool, now_s: u64) {
+        self.update(direction, now_s, |entry, _| {
+            entry.shift(sat, is_certain, None, now_s);
+            let sat = if is_certain { sat } else { 0 };
             entry.own_moved_sat = entry.own_moved_sat.saturating_add_unsigned(sat);
             entry.own_at_s = now_s;
         });
@@ -242,36 +262,44 @@ impl Beliefs {
 
     /// The probability that the direction can forward `sat`.
     #[must_use]
-    pub fn chance(&self, way: Way, sat: u64, now_s: u64) -> f64 {
-        self.chances(way, now_s).1(sat)
+    pub fn chance(&self, direction: ChannelDirection, sat: u64, now_s: u64) -> f64 {
+        self.chances(direction, now_s).1(sat)
     }
 
-    /// [`Self::chance`] for the direction with the index `arc` in `map`. A route search asks about
-    /// tens of thousands, so there is a fast path for those about which only the prior is known.
+    /// [`Self::chance`] for the direction with the index `arc` in `graph`. A route search asks
+    /// about tens of thousands, so there is a fast path for those about which only the prior is
+    /// known.
     pub(crate) fn chance_in_graph(
         &self,
-        map: &RoutingGraph,
+        graph: &RoutingGraph,
         arc: u32,
         sat: u64,
         now_s: u64,
     ) -> f64 {
-        let way = map.way(arc, &map.arcs()[arc as usize]);
-        if self.entries.contains_key(&way.id) || self.soft_evidence(way, now_s).is_some() {
-            return self.chance(way, sat, now_s);
+        let direction = graph.direction(arc, &graph.arcs()[arc as usize]);
+        if self.entries.contains_key(&direction.id)
+            || self.soft_evidence(direction, now_s).is_some()
+        {
+            return self.chance(direction, sat, now_s);
         }
 
         let estimates = self.estimates.as_deref();
-        let prior = estimates.and_then(|estimates| estimates.shape_at(arc, way, &self.losses));
-        Bound::unknown_balance(way.capacity_sat).chance(&prior.unwrap_or(Shape::FIXED), sat)
+        let prior =
+            estimates.and_then(|estimates| estimates.shape_at(arc, direction, &self.losses));
+        Bound::unknown_balance(direction.capacity_sat).chance(&prior.unwrap_or(Shape::FIXED), sat)
     }
 
     /// A direction's likeliest liquidity bounds, and its success probability by amount in sat.
-    pub fn chances(&self, way: Way, now_s: u64) -> (Bound, impl Fn(u64) -> f64 + use<>) {
-        let entry = self.recorded(way);
+    pub fn chances(
+        &self,
+        direction: ChannelDirection,
+        now_s: u64,
+    ) -> (Bound, impl Fn(u64) -> f64 + use<>) {
+        let entry = self.recorded(direction);
         let now =
             if entry.bound.latest_s() > 0 { self.decayed(&entry, now_s) } else { entry.bound };
         let faded = Faded::new(entry.bound, now);
-        let shape = self.shape(way, &now, now_s);
+        let shape = self.shape(direction, &now, now_s);
         let own = entry.has_reports().then(|| entry.own_bound());
         let own = own.map(|own| Faded::new(own, own.now(now_s)));
         let chance = move |sat| {
@@ -283,14 +311,18 @@ impl Beliefs {
 
     /// The quantile `part` (0 to 1) of the direction's estimated liquidity, in sat.
     #[must_use]
-    pub fn quantile(&self, way: Way, part: f64, now_s: u64) -> f64 {
-        self.quantiles(way, now_s)(part)
+    pub fn quantile(&self, direction: ChannelDirection, part: f64, now_s: u64) -> f64 {
+        self.quantiles(direction, now_s)(part)
     }
 
     /// A function from a probability (0 to 1) to that quantile of a direction's liquidity, in sat.
-    pub(crate) fn quantiles(&self, way: Way, now_s: u64) -> impl Fn(f64) -> f64 + use<> {
-        let bound = self.bound(way, now_s);
-        let shape = self.shape(way, &bound, now_s);
+    pub(crate) fn quantiles(
+        &self,
+        direction: ChannelDirection,
+        now_s: u64,
+    ) -> impl Fn(f64) -> f64 + use<> {
+        let bound = self.bound(direction, now_s);
+        let shape = self.shape(direction, &bound, now_s);
         let low = bound.low_sat as f64;
         let high = bound.high_sat as f64;
         let least = shape.below(bound.share(low));
@@ -309,44 +341,45 @@ impl Beliefs {
 mod tests {
     use super::*;
 
-    pub(super) const WAY: Way = Way { id: 7, capacity_sat: 1_000_000, back: false };
-    pub(super) const BACK: Way = Way { back: true, ..WAY };
+    pub(super) const FORWARD: ChannelDirection =
+        ChannelDirection { id: 7, capacity_sat: 1_000_000, back: false };
+    pub(super) const BACK: ChannelDirection = ChannelDirection { back: true, ..FORWARD };
 
-    pub(super) fn range(beliefs: &Beliefs, way: Way, now_s: u64) -> (u64, u64) {
-        let bound = beliefs.bound(way, now_s);
+    pub(super) fn range(beliefs: &Beliefs, direction: ChannelDirection, now_s: u64) -> (u64, u64) {
+        let bound = beliefs.bound(direction, now_s);
         (bound.low_sat, bound.high_sat)
     }
 
     #[test]
     fn the_two_directions_have_complementary_bounds() {
         let mut beliefs = Beliefs::default();
-        assert_eq!(range(&beliefs, WAY, 0), (0, 980_000));
-        beliefs.refused(WAY, 600_001, 100_000);
-        beliefs.passed(WAY, 200_000, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000), (200_000, 600_000));
+        assert_eq!(range(&beliefs, FORWARD, 0), (0, 980_000));
+        beliefs.refused(FORWARD, 600_001, 100_000);
+        beliefs.passed(FORWARD, 200_000, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000), (200_000, 600_000));
         assert_eq!(range(&beliefs, BACK, 100_000), (380_000, 780_000));
-        beliefs.moved(WAY, 150_000, true, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000), (50_000, 450_000));
+        beliefs.moved(FORWARD, 150_000, true, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000), (50_000, 450_000));
     }
 
     #[test]
     fn bounds_fade_within_six_hours_and_contradictions_forget_the_older_one() {
         let mut beliefs = Beliefs::default();
-        beliefs.refused(WAY, 500_001, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000 + FADE_S / 2), (0, 740_000));
-        assert_eq!(range(&beliefs, WAY, 100_000 + FADE_S), (0, 980_000));
+        beliefs.refused(FORWARD, 500_001, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000 + FADE_S / 2), (0, 740_000));
+        assert_eq!(range(&beliefs, FORWARD, 100_000 + FADE_S), (0, 980_000));
         assert_eq!(beliefs.kept(100_000 + FADE_S), []);
-        beliefs.passed(WAY, 700_000, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000), (700_000, 980_000));
+        beliefs.passed(FORWARD, 700_000, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000), (700_000, 980_000));
     }
 
     #[test]
     fn a_large_depleted_channel_is_not_expected_to_refill_within_minutes() {
         let mut beliefs = Beliefs::default();
-        let way = Way { capacity_sat: 100_000_000, ..WAY };
-        let unknown = beliefs.chance(way, 300_000, 100_000);
-        beliefs.refused(way, 300_000, 100_000);
-        let after = |seconds| beliefs.chance(way, 300_000, 100_000 + seconds);
+        let direction = ChannelDirection { capacity_sat: 100_000_000, ..FORWARD };
+        let unknown = beliefs.chance(direction, 300_000, 100_000);
+        beliefs.refused(direction, 300_000, 100_000);
+        let after = |seconds| beliefs.chance(direction, 300_000, 100_000 + seconds);
         assert!(after(0) == 0.0 && after(600) < 0.03);
         // After its liquidity bound expires, a past failure still halves the success probability.
         assert!((after(FADE_S) / unknown - 0.51).abs() < 0.01, "{}", after(FADE_S));
@@ -355,7 +388,7 @@ mod tests {
     #[test]
     fn unknown_channels_are_often_nearly_empty_or_nearly_full() {
         let beliefs = Beliefs::default();
-        let at = |part| beliefs.quantile(WAY, part, 0).round() / 980_000.0;
+        let at = |part| beliefs.quantile(FORWARD, part, 0).round() / 980_000.0;
         assert!(at(0.2) < 0.1 && at(0.8) > 0.9, "{} {}", at(0.2), at(0.8));
         assert!((at(0.5) - 0.5).abs() < 0.01, "{}", at(0.5));
     }

@@ -21,22 +21,22 @@ pub(crate) struct FeeLimits {
 
 impl FeeLimits {
     pub(crate) fn new(
-        read: &IndexedSnapshot,
-        places: &[ChannelAssignment],
+        snapshot: &IndexedSnapshot,
+        assignments: &[ChannelAssignment],
         options: &Options,
     ) -> Self {
         let mut limits = Self { max_hops: options.max_hops, ..Self::default() };
-        for place in places {
-            let Some(arc) = place.arc else { continue };
-            let outbound = if place.role == Role::To { arc ^ 1 } else { arc };
-            let rate = read.map.arc(outbound).map_or(0, |arc| arc.policy.ppm);
-            if place.role == Role::From && options.lost_profit {
+        for assignment in assignments {
+            let Some(arc) = assignment.arc else { continue };
+            let outbound = if assignment.role == Role::To { arc ^ 1 } else { arc };
+            let rate = snapshot.graph.arc(outbound).map_or(0, |arc| arc.policy.ppm);
+            if assignment.role == Role::From && options.lost_profit {
                 limits.forgone.insert(arc, rate);
             }
-            if place.role != Role::To {
+            if assignment.role != Role::To {
                 continue;
             }
-            let own = read.settings(&place.channel, options);
+            let own = snapshot.settings(&assignment.channel, options);
             let ratio = own.fee_ratio_ppm.map(u64::from).into_iter().chain(options.fee_ratio_ppm);
             let rate = if options.lost_profit { rate.min(EARNS_MAX_PPM) } else { rate };
             let relative = ratio.min().map(|ratio| rate.saturating_mul(ratio) / 1_000_000);
@@ -52,15 +52,15 @@ impl FeeLimits {
         own.into_iter().flatten().fold(max_ppm, u64::min)
     }
 
-    pub(crate) fn is_too_long(&self, ways: &[u32]) -> bool {
-        self.max_hops.is_some_and(|most| ways.len() > most)
+    pub(crate) fn is_too_long(&self, arcs: &[u32]) -> bool {
+        self.max_hops.is_some_and(|most| arcs.len() > most)
     }
 
     /// A route's fee limit in ppm; `None` if the route is too long, or the fee income lost on its
     /// source channel exceeds the income counted for its target channel.
-    pub(crate) fn of_route(&self, ways: &[u32], max_ppm: u64) -> Option<u64> {
-        let source = ways.first()?;
-        let target = ways.last().filter(|_| !self.is_too_long(ways))?;
+    pub(crate) fn of_route(&self, arcs: &[u32], max_ppm: u64) -> Option<u64> {
+        let source = arcs.first()?;
+        let target = arcs.last().filter(|_| !self.is_too_long(arcs))?;
         let limit = self.of_target(*target, max_ppm);
         match (self.relative.get(target), self.forgone.get(source)) {
             (Some(earned), Some(forgone)) => Some(limit.min(earned.checked_sub(*forgone)?)),

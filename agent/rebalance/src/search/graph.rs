@@ -3,7 +3,7 @@
 //! A hop must never be priced below the forwarding node's fee: the HTLC would fail and waste time.
 
 use crate::search::adjacency::Links;
-use crate::search::estimator::Way;
+use crate::search::estimator::ChannelDirection;
 use debal_types::NodeKey;
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -78,7 +78,7 @@ pub struct Arc {
     pub inbound: (i64, i64),
     /// The highest inbound fee among this channel and the parallel ones that `from` may use
     /// instead.
-    pub counted: (i64, i64),
+    pub highest_inbound: (i64, i64),
 }
 
 impl Arc {
@@ -86,7 +86,7 @@ impl Arc {
     /// count as zero, because Core Lightning and LDK do not read inbound fees from gossip.
     #[must_use]
     pub fn undiscounted(&self) -> (i64, i64) {
-        (self.counted.0.max(0), self.counted.1.max(0))
+        (self.highest_inbound.0.max(0), self.highest_inbound.1.max(0))
     }
 }
 
@@ -129,31 +129,31 @@ impl RoutingGraph {
     /// Indexes the channels `edges` that have a routing policy; `me` is our node's key.
     #[must_use]
     pub fn new(me: NodeKey, edges: &[Edge]) -> Self {
-        let mut map = Self { arcs: Vec::with_capacity(2 * edges.len()), ..Self::default() };
-        map.me = map.add_node(me);
+        let mut graph = Self { arcs: Vec::with_capacity(2 * edges.len()), ..Self::default() };
+        graph.me = graph.add_node(me);
         for edge in edges.iter().filter(|edge| edge.policies.iter().any(Option::is_some)) {
-            map.add_channel(edge);
+            graph.add_channel(edge);
         }
 
-        map.link_parallel_arcs();
-        for number in 0..map.arcs.len() {
-            let Parallel { first, next } = map.parallel[number];
-            if first as usize != number || next.is_some() {
-                map.arcs[number].counted = map.highest_inbound(number as u32);
+        graph.link_parallel_arcs();
+        for index in 0..graph.arcs.len() {
+            let Parallel { first, next } = graph.parallel[index];
+            if first as usize != index || next.is_some() {
+                graph.arcs[index].highest_inbound = graph.highest_inbound(index as u32);
             }
         }
-        map
+        graph
     }
 
     /// Returns a node's index, and assigns the next one if the node is new.
     fn add_node(&mut self, key: NodeKey) -> u32 {
         let next = u32::try_from(self.keys.len()).unwrap_or(u32::MAX);
-        let number = *self.numbers.entry(key).or_insert(next);
-        if number == next {
+        let index = *self.numbers.entry(key).or_insert(next);
+        if index == next {
             self.keys.push(key);
             self.entering.push(Vec::new());
         }
-        number
+        index
     }
 
     fn add_channel(&mut self, edge: &Edge) {
@@ -163,7 +163,7 @@ impl RoutingGraph {
         let policies = sides.map(|side| edge.policies[side].unwrap_or(unannounced));
 
         for (sender, receiver) in [(0, 1), (1, 0)] {
-            let number = u32::try_from(self.arcs.len()).unwrap_or(u32::MAX);
+            let index = u32::try_from(self.arcs.len()).unwrap_or(u32::MAX);
             let inbound = (policies[receiver].inbound_msat, policies[receiver].inbound_ppm);
             self.arcs.push(Arc {
                 from: nodes[sender],
@@ -172,10 +172,10 @@ impl RoutingGraph {
                 capacity_sat: edge.capacity_sat,
                 policy: policies[sender],
                 inbound,
-                counted: inbound,
+                highest_inbound: inbound,
             });
-            self.entering[nodes[receiver] as usize].push(number);
-            self.parallel.push(Parallel { first: number, next: None });
+            self.entering[nodes[receiver] as usize].push(index);
+            self.parallel.push(Parallel { first: index, next: None });
         }
     }
 
@@ -185,22 +185,23 @@ impl RoutingGraph {
         let mut latest: Box<[Option<u32>]> = vec![None; self.nodes()].into();
 
         for entering in &self.entering {
-            for &number in entering {
-                let sender = senders[number as usize] as usize;
-                if let Some(previous) = latest[sender].replace(number) {
-                    self.parallel[previous as usize].next = Some(number);
-                    self.parallel[number as usize].first = self.parallel[previous as usize].first;
+            for &index in entering {
+                let sender = senders[index as usize] as usize;
+                if let Some(previous) = latest[sender].replace(index) {
+                    self.parallel[previous as usize].next = Some(index);
+                    self.parallel[index as usize].first = self.parallel[previous as usize].first;
                 }
             }
-            for &number in entering {
-                latest[senders[number as usize] as usize] = None;
+            for &index in entering {
+                latest[senders[index as usize] as usize] = None;
             }
         }
     }
 
-    /// The value of [`Arc::counted`].
-    fn highest_inbound(&self, number: u32) -> (i64, i64) {
-        let fees = self.alike(number).filter_map(|other| self.arc(other)).map(|arc| arc.inbound);
+    /// The value of [`Arc::highest_inbound`].
+    fn highest_inbound(&self, index: u32) -> (i64, i64) {
+        let fees =
+            self.interchangeable(index).filter_map(|other| self.arc(other)).map(|arc| arc.inbound);
         fees.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1))).unwrap_or_default()
     }
 
@@ -224,34 +225,34 @@ impl RoutingGraph {
 
     /// The channel direction with this index.
     #[must_use]
-    pub fn arc(&self, number: u32) -> Option<&Arc> {
-        self.arcs.get(number as usize)
+    pub fn arc(&self, index: u32) -> Option<&Arc> {
+        self.arcs.get(index as usize)
     }
 
     /// The liquidity estimator's identifier for a direction.
     #[must_use]
-    pub const fn way(&self, number: u32, arc: &Arc) -> Way {
-        Way { id: arc.id, capacity_sat: arc.capacity_sat, back: number % 2 == 1 }
+    pub const fn direction(&self, index: u32, arc: &Arc) -> ChannelDirection {
+        ChannelDirection { id: arc.id, capacity_sat: arc.capacity_sat, back: index % 2 == 1 }
     }
 
     /// This direction and the parallel ones that non-strict forwarding may use instead: those that
     /// are enabled and charge no more. Our own node uses only the specified channel.
-    pub fn alike(&self, number: u32) -> impl Iterator<Item = u32> + '_ {
-        let first = self.parallel.get(number as usize).map(|parallel| parallel.first);
+    pub fn interchangeable(&self, index: u32) -> impl Iterator<Item = u32> + '_ {
+        let first = self.parallel.get(index as usize).map(|parallel| parallel.first);
         let parallel = std::iter::successors(first, |other| self.parallel[*other as usize].next);
 
         parallel.filter(move |other| {
-            let own = &self.arcs[number as usize].policy;
+            let own = &self.arcs[index as usize].policy;
             let Arc { from, policy, .. } = &self.arcs[*other as usize];
             let costs_no_more = policy.ppm <= own.ppm && policy.base_msat <= own.base_msat;
-            *other == number || (*from != self.me && costs_no_more && !policy.disabled)
+            *other == index || (*from != self.me && costs_no_more && !policy.disabled)
         })
     }
 
     /// The directions of all channels from one node to another.
     pub(crate) fn arcs_between(&self, from: u32, to: u32) -> impl Iterator<Item = u32> {
         let entering = self.entering(to).iter().copied();
-        entering.filter(move |number| self.arc(*number).is_some_and(|arc| arc.from == from))
+        entering.filter(move |index| self.arc(*index).is_some_and(|arc| arc.from == from))
     }
 
     /// The directions that reach a node.
@@ -261,8 +262,8 @@ impl RoutingGraph {
     }
 
     /// A direction's maximum HTLC, less 1 % for the fees of later hops.
-    pub(crate) fn largest_sat(&self, number: u32) -> u64 {
-        self.arc(number).map_or(0, |arc| arc.policy.max_msat / 1_010)
+    pub(crate) fn largest_sat(&self, index: u32) -> u64 {
+        self.arc(index).map_or(0, |arc| arc.policy.max_msat / 1_010)
     }
 
     pub(crate) fn links(&self) -> &Links {
@@ -290,8 +291,8 @@ impl RoutingGraph {
 
     /// Applies the policy from a channel update, and returns whether it changed. The inbound fees
     /// are not in such an update, and are kept.
-    pub fn correct(&mut self, number: u32, policy: Policy) -> bool {
-        let Some(arc) = self.arcs.get_mut(number as usize) else { return false };
+    pub fn correct(&mut self, index: u32, policy: Policy) -> bool {
+        let Some(arc) = self.arcs.get_mut(index as usize) else { return false };
         let inbound_msat = arc.policy.inbound_msat;
         let inbound_ppm = arc.policy.inbound_ppm;
         let policy = Policy { inbound_msat, inbound_ppm, ..policy };
@@ -301,7 +302,7 @@ impl RoutingGraph {
 
     /// A node's total fee for forwarding `msat` over `out`, including its `inbound` fee.
     #[must_use]
-    pub fn toll_msat(inbound: (i64, i64), out: &Arc, msat: u64) -> u64 {
+    pub fn forwarding_fee_msat(inbound: (i64, i64), out: &Arc, msat: u64) -> u64 {
         let fee = out.policy.fee(msat);
         let came = Policy { inbound_msat: inbound.0, inbound_ppm: inbound.1, ..out.policy };
         let added = came.inbound(msat.saturating_add(fee));
@@ -312,8 +313,8 @@ impl RoutingGraph {
     /// `last`. `safe` covers the highest inbound fee of any parallel channel that a node may use.
     /// `None` if a hop is disabled or the amount is outside its HTLC limits.
     #[must_use]
-    pub fn price(&self, ways: &[u32], msat: u64, last: u32, safe: bool) -> Option<Vec<Hop>> {
-        self.price_with_extras(ways, msat, last, safe, &[])
+    pub fn price(&self, arcs: &[u32], msat: u64, last: u32, safe: bool) -> Option<Vec<Hop>> {
+        self.price_with_extras(arcs, msat, last, safe, &[])
     }
 
     /// Computes a route's hop amounts and expiries, paying the sender of hop `i` `extras_msat[i]`
@@ -321,14 +322,14 @@ impl RoutingGraph {
     #[must_use]
     pub(crate) fn price_with_extras(
         &self,
-        ways: &[u32],
+        arcs: &[u32],
         msat: u64,
         last: u32,
         safe: bool,
         extras_msat: &[u64],
     ) -> Option<Vec<Hop>> {
-        let inbound = |arc: &Arc| if safe { arc.counted } else { arc.inbound };
-        self.price_by(ways, msat, last, inbound, extras_msat)
+        let inbound = |arc: &Arc| if safe { arc.highest_inbound } else { arc.inbound };
+        self.price_by(arcs, msat, last, inbound, extras_msat)
     }
 
     /// Computes a route's hop amounts and expiries, with `inbound` supplying each inbound fee. The
@@ -336,7 +337,7 @@ impl RoutingGraph {
     #[must_use]
     pub fn price_by(
         &self,
-        ways: &[u32],
+        arcs: &[u32],
         msat: u64,
         last: u32,
         inbound: impl Fn(&Arc) -> (i64, i64),
@@ -344,13 +345,16 @@ impl RoutingGraph {
     ) -> Option<Vec<Hop>> {
         let mut amount_msat = msat;
         let mut delta = last;
-        let mut hops = Vec::with_capacity(ways.len());
+        let mut hops = Vec::with_capacity(arcs.len());
         let mut next: Option<&Arc> = None;
-        for (hop, number) in ways.iter().enumerate().rev() {
-            let arc = self.arc(*number)?;
+        for (hop, index) in arcs.iter().enumerate().rev() {
+            let arc = self.arc(*index)?;
             if let Some(out) = next {
-                amount_msat =
-                    amount_msat.checked_add(Self::toll_msat(inbound(arc), out, amount_msat))?;
+                amount_msat = amount_msat.checked_add(Self::forwarding_fee_msat(
+                    inbound(arc),
+                    out,
+                    amount_msat,
+                ))?;
                 amount_msat = amount_msat.checked_add(*extras_msat.get(hop + 1).unwrap_or(&0))?;
                 delta = delta.checked_add(out.policy.delta)?;
             }
@@ -371,8 +375,8 @@ impl RoutingGraph {
 mod tests {
     use super::*;
 
-    const fn key(number: u8) -> NodeKey {
-        NodeKey([number; 33])
+    const fn key(index: u8) -> NodeKey {
+        NodeKey([index; 33])
     }
 
     fn policy(base_msat: u64, ppm: u64, inbound_ppm: i64) -> Option<Policy> {

@@ -39,7 +39,7 @@ impl RoutingHistory {
 /// Plans circular payments, and sends none.
 #[derive(Debug)]
 pub(crate) struct Quoter {
-    read: IndexedSnapshot,
+    snapshot: IndexedSnapshot,
     journal: PaymentJournal,
 }
 
@@ -52,15 +52,16 @@ impl Quoter {
         now_s: u64,
     ) -> Self {
         let RoutingHistory { beliefs, open_htlcs, journal } = history;
-        let map = RoutingGraph::new(node.0.key, &node.2.edges);
-        let model = ModelGraph::new(&map).with_cache(predictions);
-        let read = IndexedSnapshot::indexed((map, &model), node, (beliefs, &open_htlcs), now_s);
-        Self { read, journal }
+        let graph = RoutingGraph::new(node.0.key, &node.2.edges);
+        let model = ModelGraph::new(&graph).with_cache(predictions);
+        let snapshot =
+            IndexedSnapshot::indexed((graph, &model), node, (beliefs, &open_htlcs), now_s);
+        Self { snapshot, journal }
     }
 
     /// Adds the node's payment history to the liquidity estimates.
     pub(crate) fn import(&mut self, results: &[HopResult]) {
-        self.read.beliefs.import(&self.read.map, results, self.read.now_s);
+        self.snapshot.beliefs.import(&self.snapshot.graph, results, self.snapshot.now_s);
     }
 
     /// Plans a rebalance without a fee budget, limited to what our `channels` can send and receive.
@@ -73,11 +74,11 @@ impl Quoter {
         request: &Request,
         options: &Options,
     ) -> Result<RunResult, RunError> {
-        self.read.channels = channels;
-        options.limit_sending(&mut self.read.channels);
+        self.snapshot.channels = channels;
+        options.limit_sending(&mut self.snapshot.channels);
 
         let terms = Terms { dry_run: true, ..Terms::default() };
-        let state = (&mut self.journal, &mut self.read);
+        let state = (&mut self.journal, &mut self.snapshot);
         search(None, state, (request, &terms, options), &mut |_, _, _| {}, &mut |_| {}).await
     }
 }

@@ -159,7 +159,7 @@ impl From<Reason> for Shortfall {
     }
 }
 
-fn outcome_text(map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> String {
+fn outcome_text(graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> String {
     let (position, reason) = match &attempt.outcome {
         Outcome::Paid(_) => return "paid".to_owned(),
         Outcome::Refused(refusal) => return format!("failed back: {refusal}"),
@@ -168,12 +168,12 @@ fn outcome_text(map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> 
         Outcome::Failed { at, why } => (*at, why),
     };
 
-    let name = |node: u32| names.of(&map.key(node));
-    let hop = match attempt.ways.get(position).and_then(|way| map.arc(*way)) {
+    let name = |node: u32| names.of(&graph.key(node));
+    let hop = match attempt.arcs.get(position).and_then(|arc_index| graph.arc(*arc_index)) {
         Some(arc) => format!("from {} to {}", name(arc.from), name(arc.to)),
         None => "at the last hop".to_owned(),
     };
-    let finding = Finding::of(position, reason, attempt.ways.len());
+    let finding = Finding::of(position, reason, attempt.arcs.len());
     let is_refusal = matches!(finding, Finding::AmountRefused { .. });
 
     match reason {
@@ -189,16 +189,16 @@ fn outcome_text(map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> 
 
 /// Describes a payment attempt with node aliases and short channel ids.
 #[must_use]
-pub fn payment(map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> Payment {
-    let arcs = || attempt.ways.iter().filter_map(|way| map.arc(*way));
-    let other_nodes = arcs().map(|arc| arc.to).filter(|node| *node != map.me());
+pub fn payment(graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> Payment {
+    let arcs = || attempt.arcs.iter().filter_map(|arc_index| graph.arc(*arc_index));
+    let other_nodes = arcs().map(|arc| arc.to).filter(|node| *node != graph.me());
     Payment {
         sat: attempt.sat,
         fee_msat: attempt.fee_msat,
         ppm: rate_ppm(attempt.fee_msat, attempt.sat),
-        via: other_nodes.map(|node| names.of(&map.key(node))).collect(),
+        via: other_nodes.map(|node| names.of(&graph.key(node))).collect(),
         channels: arcs().map(|arc| ChannelId(arc.id).to_string()).collect(),
-        outcome: outcome_text(map, names, attempt),
+        outcome: outcome_text(graph, names, attempt),
         at_ms: attempt.at_ms,
     }
 }
@@ -206,8 +206,8 @@ pub fn payment(map: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> P
 /// Everything that is known about a run after its last payment.
 pub(crate) struct FinishedRun<'a> {
     /// The node as it was before the run.
-    pub(crate) read: &'a IndexedSnapshot,
-    pub(crate) places: &'a [ChannelAssignment],
+    pub(crate) snapshot: &'a IndexedSnapshot,
+    pub(crate) assignments: &'a [ChannelAssignment],
     pub(crate) state: &'a RunState,
     pub(crate) attempts: &'a [PaymentAttempt],
     pub(crate) ending: RunOutcome,
@@ -215,34 +215,36 @@ pub(crate) struct FinishedRun<'a> {
 
 impl FinishedRun<'_> {
     pub(crate) fn result(&self, goal: Goal) -> RunResult {
-        let Self { read, state, attempts, ending, .. } = self;
+        let Self { snapshot, state, attempts, ending, .. } = self;
         let moved_sat: u64 = self.settled().map(|attempt| attempt.sat).sum();
         let fee_msat: u64 = self.settled().map(|attempt| attempt.fee_msat).sum();
         let is_complete = moved_sat >= ending.requested_sat;
 
-        let reasons = Reasons::new(&read.names, state, attempts, ending);
+        let reasons = Reasons::new(&snapshot.names, state, attempts, ending);
         let mut rows = Vec::new();
         let mut shortfalls = BTreeMap::new();
-        for place in self.places.iter().filter(|place| place.role != Role::Idle) {
-            let mut row = self.row(place);
-            let is_short = !is_complete && place.role == Role::To && row.moved_sat < row.wished_sat;
-            let shortfall = match reason::unusable(read, place) {
+        for assignment in self.assignments.iter().filter(|assignment| assignment.role != Role::Idle)
+        {
+            let mut row = self.row(assignment);
+            let is_short =
+                !is_complete && assignment.role == Role::To && row.moved_sat < row.wished_sat;
+            let shortfall = match reason::unusable(snapshot, assignment) {
                 Some(reason) => Some(Shortfall::from(reason)),
-                None => is_short.then(|| reasons.of(place)),
+                None => is_short.then(|| reasons.of(assignment)),
             };
             if let Some(shortfall) = shortfall {
                 row.reason = Some(shortfall.reason.clone());
-                shortfalls.insert(place.channel.id, shortfall);
+                shortfalls.insert(assignment.channel.id, shortfall);
             }
-            rows.push((place.role, row));
+            rows.push((assignment.role, row));
         }
         if !is_complete {
             reason::explain_sources(&mut rows, goal, ending);
         }
 
-        let describe = |attempt| payment(&state.map, &read.names, attempt);
+        let describe = |attempt| payment(&state.graph, &snapshot.names, attempt);
         let report = Report {
-            node: read.info.key.to_string(),
+            node: snapshot.info.key.to_string(),
             wished_sat: ending.requested_sat,
             moved_sat,
             fee_msat,
@@ -271,24 +273,27 @@ impl FinishedRun<'_> {
     }
 
     fn source_id(&self, attempt: &PaymentAttempt) -> Option<u64> {
-        Some(self.state.map.arc(*attempt.ways.first()?)?.id)
+        Some(self.state.graph.arc(*attempt.arcs.first()?)?.id)
     }
 
     /// The target channel that a payment counts for. If it has arrived over a parallel channel that
     /// is no target, that is the last channel of its planned route.
     fn target_id(&self, attempt: &PaymentAttempt) -> Option<u64> {
-        let is_target =
-            |id| self.places.iter().any(|place| place.role == Role::To && place.channel.id == id);
+        let is_target = |id| {
+            self.assignments
+                .iter()
+                .any(|assignment| assignment.role == Role::To && assignment.channel.id == id)
+        };
         match attempt.outcome {
             Outcome::Paid(id) if is_target(id) => Some(id),
-            _ => Some(self.state.map.arc(*attempt.ways.last()?)?.id),
+            _ => Some(self.state.graph.arc(*attempt.arcs.last()?)?.id),
         }
     }
 
     /// The row of a source or target channel, without a reason.
-    fn row(&self, place: &ChannelAssignment) -> Row {
-        let channel = &place.channel;
-        let is_source = place.role == Role::From;
+    fn row(&self, assignment: &ChannelAssignment) -> Row {
+        let channel = &assignment.channel;
+        let is_source = assignment.role == Role::From;
         let payments = self.settled().filter(|attempt| {
             let id = if is_source { self.source_id(attempt) } else { self.target_id(attempt) };
             id == Some(channel.id)
@@ -296,11 +301,11 @@ impl FinishedRun<'_> {
         Row {
             channel: ChannelId(channel.id).to_string(),
             peer: channel.peer.to_string(),
-            name: self.read.names.of(&channel.peer),
+            name: self.snapshot.names.of(&channel.peer),
             role: if is_source { "pays" } else { "is paid" },
             capacity_sat: channel.capacity_sat,
             local_sat: channel.local_sat,
-            wished_sat: place.wish_sat,
+            wished_sat: assignment.wanted_sat,
             moved_sat: payments.map(|attempt| attempt.sat).sum(),
             reason: None,
         }

@@ -53,9 +53,13 @@ pub(crate) enum Goal {
 
 impl Goal {
     /// The amount that would complete the run.
-    pub(crate) fn requested_sat(self, places: &[ChannelAssignment], options: &Options) -> u64 {
+    pub(crate) fn requested_sat(self, assignments: &[ChannelAssignment], options: &Options) -> u64 {
         let total = |role| {
-            places.iter().filter(|place| place.role == role).map(|place| place.wish_sat).sum()
+            assignments
+                .iter()
+                .filter(|assignment| assignment.role == role)
+                .map(|assignment| assignment.wanted_sat)
+                .sum()
         };
         match self {
             Self::Amount(sat) if options.ceiling(0).is_some() => sat.min(total(Role::To)),
@@ -83,13 +87,13 @@ impl NamedRequest {
 
     pub(crate) fn resolve(
         &self,
-        read: &IndexedSnapshot,
+        snapshot: &IndexedSnapshot,
         note: Note<'_>,
     ) -> Result<Request, Failure> {
         Ok(Request {
-            sources: read.resolve_own(&self.from, note)?,
-            targets: read.resolve_own(&self.to, note)?,
-            avoid: read.resolve_any(&self.avoid, note)?,
+            sources: snapshot.resolve_own(&self.from, note)?,
+            targets: snapshot.resolve_own(&self.to, note)?,
+            avoid: snapshot.resolve_any(&self.avoid, note)?,
             goal: self.goal(),
             max_ppm: self.max_ppm,
         })
@@ -121,9 +125,9 @@ impl IndexedSnapshot {
         if words.is_empty() {
             return Ok(named);
         }
-        let ids: Vec<u64> = self.map.arcs().iter().map(|arc| arc.id).collect();
+        let ids: Vec<u64> = self.graph.arcs().iter().map(|arc| arc.id).collect();
         let nodes: BTreeSet<NodeKey> =
-            self.map.arcs().iter().map(|arc| self.map.key(arc.from)).collect();
+            self.graph.arcs().iter().map(|arc| self.graph.key(arc.from)).collect();
         for word in words {
             match self.names.resolve(word, &nodes, &ids) {
                 Ok(found) => drop(named.insert(found)),

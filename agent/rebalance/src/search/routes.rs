@@ -49,7 +49,7 @@ pub struct Query<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Route {
     /// The hops from source to target channel, as indices into [`RoutingGraph::arcs`].
-    pub ways: Vec<u32>,
+    pub arcs: Vec<u32>,
     /// The total fee rate of the intermediate nodes, in thousandths of a ppm.
     pub milli_ppm: u64,
     /// The rank among the routes to the same target; 0 is the best by fee and success probability.
@@ -61,34 +61,34 @@ const UNREACHABLE: u64 = u64::MAX;
 
 /// Finds circular routes within the fee limit, likely and cheap ones first for each target.
 #[must_use]
-pub fn find(map: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
+pub fn find(graph: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     // A success probability of 1/e (37 %) incurs a penalty equal to the fee limit.
     let weight = query.max_ppm.max(1) as f64 * 1e3;
-    search(Penalties::new(map, beliefs, query, weight), &|_| false)
+    search(Penalties::new(graph, beliefs, query, weight), &|_| false)
 }
 
 /// Finds circular routes, ranked by fee alone. Channels known to lack liquidity are skipped. The
 /// search for a target channel ends with the first route for which `is_enough` holds.
 pub(crate) fn cheapest(
-    map: &RoutingGraph,
+    graph: &RoutingGraph,
     beliefs: &Beliefs,
     query: &Query<'_>,
     is_enough: &dyn Fn(&Route) -> bool,
 ) -> Vec<Route> {
-    search(Penalties::new(map, beliefs, query, 0.0), is_enough)
+    search(Penalties::new(graph, beliefs, query, 0.0), is_enough)
 }
 
 fn search(penalties: Penalties<'_>, is_enough: &dyn Fn(&Route) -> bool) -> Vec<Route> {
-    let Penalties { map, query, .. } = penalties;
+    let Penalties { graph, query, .. } = penalties;
 
     // Each target channel, with the fee that its last hop leaves for the rest of a route.
-    let fee_left = |target: u32| query.max_fee().checked_sub(query.last_hop_fee(map, target)?);
+    let fee_left = |target: u32| query.max_fee().checked_sub(query.last_hop_fee(graph, target)?);
     let targets = query.to.iter().filter_map(|target| Some((*target, fee_left(*target)?)));
     let targets: Vec<(u32, u64)> = targets.collect();
     let Some(max_fee) = targets.iter().map(|(_, fee)| *fee).max() else { return Vec::new() };
 
     let mut search = Search {
-        map,
+        graph,
         query,
         predecessors: Predecessors::new(penalties, max_fee),
         labels: Vec::new(),
@@ -107,22 +107,22 @@ impl Query<'_> {
 
     /// A node's fee for forwarding over `out`, including its `inbound` fee.
     fn hop_fee(&self, inbound: (i64, i64), out: &Arc) -> u64 {
-        let fee_msat = u128::from(RoutingGraph::toll_msat(inbound, out, self.msat()));
+        let fee_msat = u128::from(RoutingGraph::forwarding_fee_msat(inbound, out, self.msat()));
         let fee = fee_msat * 1_000_000_000 / u128::from(self.msat().max(1));
         u64::try_from(fee).unwrap_or(UNREACHABLE)
     }
 
     /// The lowest fee that the peer charges for forwarding into a target channel.
-    fn last_hop_fee(&self, map: &RoutingGraph, target: u32) -> Option<u64> {
-        let out = map.arc(target).filter(|out| !out.policy.disabled)?;
-        let entering = map.entering(out.from).iter().filter_map(|into| map.arc(*into));
+    fn last_hop_fee(&self, graph: &RoutingGraph, target: u32) -> Option<u64> {
+        let out = graph.arc(target).filter(|out| !out.policy.disabled)?;
+        let entering = graph.entering(out.from).iter().filter_map(|into| graph.arc(*into));
         entering.map(|into| self.hop_fee(into.inbound, out)).min()
     }
 }
 
 /// The penalty of each channel direction for its risk of failure, computed on first use.
 struct Penalties<'a> {
-    map: &'a RoutingGraph,
+    graph: &'a RoutingGraph,
     beliefs: &'a Beliefs,
     query: &'a Query<'a>,
     /// The penalty for each unit of negative log probability.
@@ -132,8 +132,13 @@ struct Penalties<'a> {
 }
 
 impl<'a> Penalties<'a> {
-    fn new(map: &'a RoutingGraph, beliefs: &'a Beliefs, query: &'a Query<'a>, weight: f64) -> Self {
-        Self { map, beliefs, query, weight, cache: vec![0; map.arcs().len()].into() }
+    fn new(
+        graph: &'a RoutingGraph,
+        beliefs: &'a Beliefs,
+        query: &'a Query<'a>,
+        weight: f64,
+    ) -> Self {
+        Self { graph, beliefs, query, weight, cache: vec![0; graph.arcs().len()].into() }
     }
 
     fn of(&mut self, arc: u32) -> u64 {
@@ -143,7 +148,7 @@ impl<'a> Penalties<'a> {
             let chance = if barred.contains(&arc) {
                 0.0
             } else {
-                self.beliefs.chance_in_graph(self.map, arc, sat, now_s)
+                self.beliefs.chance_in_graph(self.graph, arc, sat, now_s)
             };
             let penalty = (HOP_PENALTY - chance.ln()) * self.weight;
             *cached = if chance > 0.0 { penalty.max(1.0) as u64 } else { UNREACHABLE };
@@ -250,19 +255,19 @@ struct Source {
 
 impl<'a> Predecessors<'a> {
     fn new(mut penalties: Penalties<'a>, max_fee: u64) -> Self {
-        let Penalties { map, query, .. } = penalties;
-        let source = |arc: &u32| Some(Source { arc: *arc, peer: map.arc(*arc)?.to });
+        let Penalties { graph, query, .. } = penalties;
+        let source = |arc: &u32| Some(Source { arc: *arc, peer: graph.arc(*arc)?.to });
         let mut sources: Vec<Source> = query.from.iter().filter_map(source).collect();
         let peers: Vec<u32> = sources.iter().map(|source| source.peer).collect();
         sources.retain(|source| !query.barred.contains(&source.arc));
 
-        let links = map.links().leaving(query.msat(), max_fee);
+        let links = graph.links().leaving(query.msat(), max_fee);
         let fees = lowest_costs(&links, &peers, max_fee, |_| 0);
         let affordable =
             links.filtered(|node, link| fees[node as usize].saturating_add(link.fee) <= max_fee);
         let costs = lowest_costs(&affordable, &peers, UNREACHABLE, |arc| penalties.of(arc));
 
-        let lists = vec![None; map.nodes()];
+        let lists = vec![None; graph.nodes()];
         Self { penalties, max_fee, sources, fees, costs, lists, hops: Vec::new() }
     }
 
@@ -272,18 +277,18 @@ impl<'a> Predecessors<'a> {
     }
 
     fn build_list(&mut self, node: u32) -> Range<usize> {
-        let Penalties { map, query, .. } = self.penalties;
+        let Penalties { graph, query, .. } = self.penalties;
         let start = self.hops.len();
 
         for &Source { arc, peer } in &self.sources {
             if peer == node {
-                let sender = map.me();
+                let sender = graph.me();
                 let hop = Predecessor { arc, sender, penalty: 0, lowest_fee: 0, lowest_cost: 0 };
                 self.hops.push(hop);
             }
         }
 
-        for link in map.links().entering(node, query.msat(), self.max_fee) {
+        for link in graph.links().entering(node, query.msat(), self.max_fee) {
             let PricedLink { arc, other: sender, fee } = link;
             let lowest_fee = self.fees[sender as usize].saturating_add(fee);
             if lowest_fee <= self.max_fee {
@@ -319,7 +324,7 @@ struct Label {
 
 /// The backward A* search.
 struct Search<'a> {
-    map: &'a RoutingGraph,
+    graph: &'a RoutingGraph,
     query: &'a Query<'a>,
     predecessors: Predecessors<'a>,
     /// The partial routes to the current target. Those with one parent are adjacent, and sorted by
@@ -329,7 +334,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn routes_to(&mut self, target: u32, is_enough: &dyn Fn(&Route) -> bool) -> Vec<Route> {
-        let Some(last_hop) = self.map.arc(target) else { return Vec::new() };
+        let Some(last_hop) = self.graph.arc(target) else { return Vec::new() };
         self.labels.clear();
         self.labels.push(Label {
             arc: target,
@@ -345,7 +350,7 @@ impl Search<'_> {
         // Each visit of a source channel's peer completes at most one route over that channel.
         let max_routes = MAX_ROUTES.min(self.predecessors.sources.len() * usize::from(MAX_VISITS));
 
-        let mut visits: Box<[u8]> = vec![0; self.map.nodes()].into();
+        let mut visits: Box<[u8]> = vec![0; self.graph.nodes()].into();
         let mut routes = Vec::new();
         let mut queue = Queue::default();
         queue.push(0, 0);
@@ -362,9 +367,9 @@ impl Search<'_> {
                 queue.push(next.total_cost, index + 1);
             }
 
-            if label.sender == self.map.me() {
-                let ways = self.path(Some(index)).map(|label| label.arc).collect();
-                routes.push(Route { ways, milli_ppm: label.fee, rank: routes.len() });
+            if label.sender == self.graph.me() {
+                let arcs = self.path(Some(index)).map(|label| label.arc).collect();
+                routes.push(Route { arcs, milli_ppm: label.fee, rank: routes.len() });
                 if routes.last().is_some_and(is_enough) {
                     break;
                 }
@@ -396,16 +401,16 @@ impl Search<'_> {
     /// Appends the best extensions of a partial route by one preceding hop, best first. A hub has
     /// hundreds, but more than [`MAX_ROUTES`] could not be returned.
     fn extend(&mut self, parent: usize, target: u32) {
-        let Self { map, query, predecessors, labels } = self;
+        let Self { graph, query, predecessors, labels } = self;
         let label = labels[parent];
-        let out = &map.arcs()[label.arc as usize];
+        let out = &graph.arcs()[label.arc as usize];
         let cltv_delta = label.cltv_delta.saturating_add(out.policy.delta);
         if cltv_delta > MAX_DELTA {
             return;
         }
 
         let fee_left = query.max_fee().saturating_sub(label.fee);
-        let lowest_inbound = map.links().lowest_inbound(label.sender);
+        let lowest_inbound = graph.links().lowest_inbound(label.sender);
         let lowest_hop_fee = query.hop_fee(lowest_inbound.unwrap_or((0, 0)), out);
         let lowest_cost = label.cost.saturating_add(lowest_hop_fee);
         let start = labels.len();
@@ -416,7 +421,7 @@ impl Search<'_> {
                 break;
             }
             let hop_fee = match lowest_inbound {
-                Some(_) => query.hop_fee(map.arcs()[hop.arc as usize].inbound, out),
+                Some(_) => query.hop_fee(graph.arcs()[hop.arc as usize].inbound, out),
                 None => lowest_hop_fee,
             };
             let cost = label.cost.saturating_add(hop_fee);

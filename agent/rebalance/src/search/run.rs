@@ -149,9 +149,9 @@ pub async fn execute_ask(
 ) -> Result<(RunResult, IndexedSnapshot), Failure> {
     let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
     unless_stopped(options, run.read_channel_points(node, &ask.avoid)).await?;
-    let request = ask.resolve(&run.read, note)?;
+    let request = ask.resolve(&run.snapshot, note)?;
     let result = run.search(node, (&request, terms, options), on_attempt, note).await?;
-    Ok((result, run.read))
+    Ok((result, run.snapshot))
 }
 
 async fn unless_stopped<T>(
@@ -168,7 +168,7 @@ async fn unless_stopped<T>(
 /// A rebalance run with its journal open and a snapshot of the node loaded.
 struct Run {
     journal: PaymentJournal,
-    read: IndexedSnapshot,
+    snapshot: IndexedSnapshot,
     ended_before: usize,
     began: Instant,
 }
@@ -183,23 +183,26 @@ impl Run {
     ) -> Result<Self, RunError> {
         let began = Instant::now();
         let info = node.payer.info().await?;
-        let place = terms.state.as_ref().map(|state| moves::place(state, &info.key));
+        let directory = terms.state.as_ref().map(|state| moves::place(state, &info.key));
         let (journal, ended_before) = if terms.dry_run {
-            let mut snapshot = place.as_deref().map(PaymentJournal::snapshot).unwrap_or_default();
+            let mut snapshot =
+                directory.as_deref().map(PaymentJournal::snapshot).unwrap_or_default();
             forget_failed(node.payer, &mut snapshot).await?;
             (snapshot, 0)
         } else {
             node.payer.ready().await?;
-            let journal =
-                place.as_deref().map(|place| PaymentJournal::open(place, now_s)).transpose()?;
+            let journal = directory
+                .as_deref()
+                .map(|directory| PaymentJournal::open(directory, now_s))
+                .transpose()?;
             let mut journal = journal.unwrap_or_default();
             let ended = recover(node.payer, &mut journal, options.keep_failed).await?;
             (journal, ended)
         };
-        let known = place.as_deref().map(learned).unwrap_or_default();
+        let known = directory.as_deref().map(learned).unwrap_or_default();
         Ok(Self {
             journal,
-            read: read(node, info, known, options, now_s).await?,
+            snapshot: read(node, info, known, options, now_s).await?,
             ended_before,
             began,
         })
@@ -212,7 +215,7 @@ impl Run {
         node: RunNode<'_>,
         avoid: &[String],
     ) -> Result<(), RunError> {
-        let IndexedSnapshot { names, channels, .. } = &mut self.read;
+        let IndexedSnapshot { names, channels, .. } = &mut self.snapshot;
         let is_foreign =
             |word: &&String| is_channel_point(word) && names.channels(word, channels).is_err();
         if let Some(word) = avoid.iter().find(is_foreign) {
@@ -232,7 +235,7 @@ impl Run {
         on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
         note: Note<'_>,
     ) -> Result<RunResult, RunError> {
-        let state = (&mut self.journal, &mut self.read);
+        let state = (&mut self.journal, &mut self.snapshot);
         let mut result = search(Some(node), state, request, on_attempt, note).await?;
         result.report.ended_before = self.ended_before;
         result.report.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -241,38 +244,44 @@ impl Run {
 }
 
 /// The directions of all channels from one node to another.
-fn arcs_of(map: &RoutingGraph, [from, to]: [NodeKey; 2]) -> impl Iterator<Item = u32> {
-    map.node(&from).zip(map.node(&to)).into_iter().flat_map(|(from, to)| map.arcs_between(from, to))
+fn arcs_of(graph: &RoutingGraph, [from, to]: [NodeKey; 2]) -> impl Iterator<Item = u32> {
+    graph
+        .node(&from)
+        .zip(graph.node(&to))
+        .into_iter()
+        .flat_map(|(from, to)| graph.arcs_between(from, to))
 }
 
 /// Pays or plans from a snapshot of the node. A dry run needs no `node`.
 pub(crate) async fn search(
     node: Option<RunNode<'_>>,
-    (journal, read): (&mut PaymentJournal, &mut IndexedSnapshot),
+    (journal, snapshot): (&mut PaymentJournal, &mut IndexedSnapshot),
     (request, terms, options): (&Request, &Terms, &Options),
     on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
     note: Note<'_>,
 ) -> Result<RunResult, RunError> {
-    let places = read.places_with(request, options, note).map_err(RunError::Request)?;
-    let mut avoided = read.avoided(&request.avoid);
-    avoided.extend(options.avoided_hops.iter().flat_map(|hop| arcs_of(&read.map, *hop)));
-    let mut wish = read.wish_for(request.goal, request.max_ppm, &places, &options.substitutes);
-    wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
-    let fees = FeeLimits::new(read, &places, options);
-    let limits = read.limits(&places, request, options);
+    let assignments =
+        snapshot.assign_roles_with(request, options, note).map_err(RunError::Request)?;
+    let mut avoided = snapshot.avoided(&request.avoid);
+    avoided.extend(options.avoided_hops.iter().flat_map(|hop| arcs_of(&snapshot.graph, *hop)));
+    let mut goal =
+        snapshot.search_goal_for(request.goal, request.max_ppm, &assignments, &options.substitutes);
+    goal.min_sat = options.min_payment_sat().unwrap_or(goal.min_sat);
+    let fees = FeeLimits::new(snapshot, &assignments, options);
+    let limits = snapshot.limits(&assignments, request, options);
 
     let start = RunState {
         // Lend the graph to the session: cloning it would take longer than a route search.
-        map: std::mem::take(&mut read.map),
-        beliefs: read.beliefs.clone(),
-        wish,
+        graph: std::mem::take(&mut snapshot.graph),
+        beliefs: snapshot.beliefs.clone(),
+        goal,
         budget: terms.budget,
         barred: avoided.clone(),
         weights: terms.weights,
-        now_s: read.now_s,
-        height: read.info.height,
+        now_s: snapshot.now_s,
+        height: snapshot.info.height,
     };
-    let route_of = |cycle| PendingRoute::of_cycle(&start.map, cycle);
+    let route_of = |cycle| PendingRoute::of_cycle(&start.graph, cycle);
     let rules = Rules {
         fees,
         lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
@@ -287,23 +296,29 @@ pub(crate) async fn search(
         stuck_cycles: options.stuck_cycles.iter().map(route_of).collect(),
     };
 
-    let mut notify =
-        |map: &RoutingGraph, attempt: &PaymentAttempt| on_attempt(map, &read.names, attempt);
+    let mut notify = |graph: &RoutingGraph, attempt: &PaymentAttempt| {
+        on_attempt(graph, &snapshot.names, attempt)
+    };
     let mut session = Session::on(node, journal, &mut notify, start).with_rules(rules);
     let stop_reason = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
 
-    let requested_sat = request.goal.requested_sat(&places, options);
+    let requested_sat = request.goal.requested_sat(&assignments, options);
     let is_command_line = options.is_command_line;
     let ending =
         RunOutcome { requested_sat, stop_reason, avoided, is_command_line, ..session.outcome() };
     let ended_s = session.now_s();
     let (state, attempts, _) = session.finish();
-    journal.learn(&state.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
+    journal.learn(&state.beliefs, &snapshot.seen, ended_s).map_err(RunError::Aborted)?;
 
-    let finished =
-        FinishedRun { read, places: &places, state: &state, attempts: &attempts, ending };
+    let finished = FinishedRun {
+        snapshot,
+        assignments: &assignments,
+        state: &state,
+        attempts: &attempts,
+        ending,
+    };
     let mut result = finished.result(request.goal);
-    read.map = state.map;
+    snapshot.graph = state.graph;
     result.open_payments = journal.open_payments().len();
     result.report.dry_run = terms.dry_run;
     Ok(result)
@@ -343,10 +358,10 @@ pub(crate) async fn read(
     let (mut channels, aliases, graph) = all?;
     options.limit_sending(&mut channels);
 
-    let mut read = IndexedSnapshot::new((info, channels, &graph), (beliefs, &seen), now_s);
-    read.names = read.names.with_aliases(&aliases);
-    read.beliefs.import(&read.map, &node.payer.hop_results().await, now_s);
-    Ok(read)
+    let mut snapshot = IndexedSnapshot::new((info, channels, &graph), (beliefs, &seen), now_s);
+    snapshot.names = snapshot.names.with_aliases(&aliases);
+    snapshot.beliefs.import(&snapshot.graph, &node.payer.hop_results().await, now_s);
+    Ok(snapshot)
 }
 
 /// The default state directory: `$DEBAL_STATE_DIR`, or `debal` in the XDG state directory.

@@ -76,10 +76,10 @@ pub struct EndChannel {
     /// The channel direction, as an index into [`RoutingGraph::arcs`].
     pub arc: u32,
     /// The maximum amount still to send or receive.
-    pub most_sat: u64,
+    pub max_sat: u64,
     /// For a target channel, the smallest payment to try at first: a smaller one also fits a
     /// parallel channel, which the peer might forward over instead.
-    pub least_sat: u64,
+    pub min_sat: u64,
 }
 
 /// The channels, amounts and fee limit of a rebalance, as input to the search.
@@ -90,18 +90,18 @@ pub struct SearchGoal {
     /// The target channels.
     pub to: Vec<EndChannel>,
     /// The maximum total amount still to move.
-    pub most_sat: u64,
+    pub max_sat: u64,
     /// The fee limit.
     pub max_ppm: u64,
     /// The minimum payment. Only a last payment that completes the rebalance may be smaller.
-    pub least_sat: u64,
+    pub min_sat: u64,
 }
 
 /// The route and amount chosen for a payment attempt.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Choice {
     /// The route, as indices into [`RoutingGraph::arcs`].
-    pub ways: Vec<u32>,
+    pub arcs: Vec<u32>,
     /// The amount to deliver, excluding fees.
     pub sat: u64,
     /// The success probability, from 0 to 1.
@@ -116,13 +116,13 @@ pub struct TargetProgress {
     /// The amount settled or in flight.
     pub sat: u64,
     /// The number of attempts.
-    pub tries: usize,
+    pub attempts: usize,
 }
 
 /// The candidate routes and liquidity samples from which the next payment is chosen.
 pub(crate) struct Candidates<'a> {
     weights: Weights,
-    wish: &'a SearchGoal,
+    goal: &'a SearchGoal,
     routes: Vec<&'a Route>,
     packing: Packing,
     /// For each random sample: the liquidity of each channel direction, then the total amount to
@@ -156,24 +156,25 @@ impl<'a> Candidates<'a> {
     #[must_use]
     pub fn new(
         view: NetworkView<'_>,
-        wish: &'a SearchGoal,
+        goal: &'a SearchGoal,
         routes: &'a [Route],
         weights: Weights,
     ) -> Self {
         let routes: Vec<&Route> = routes.iter().take(MAX_CANDIDATES).collect();
-        let arcs: BTreeSet<u32> = routes.iter().flat_map(|route| &route.ways).copied().collect();
+        let arcs: BTreeSet<u32> = routes.iter().flat_map(|route| &route.arcs).copied().collect();
 
         // The linear program has one constraint per channel direction, then one on the total sent.
         let row_of: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
         let total_row = row_of.len();
-        let value = weights.sat_value * (wish.max_ppm.max(1) as f64);
+        let value = weights.sat_value * (goal.max_ppm.max(1) as f64);
         let mut packing = Packing::default();
         let mut rows = Vec::new();
         for route in &routes {
-            let forward = route.ways.iter().filter_map(|way| row_of.get(way).copied());
+            let forward = route.arcs.iter().filter_map(|arc_index| row_of.get(arc_index).copied());
             let forward: Vec<usize> = forward.chain([total_row]).collect();
             // A payment adds liquidity to the reverse directions.
-            let reverse = route.ways.iter().filter_map(|way| row_of.get(&(way ^ 1)).copied());
+            let reverse =
+                route.arcs.iter().filter_map(|arc_index| row_of.get(&(arc_index ^ 1)).copied());
             let uses = forward.iter().map(|row| (*row as u32, 1.0));
             let uses = uses.chain(reverse.map(|row| (row as u32, -1.0)));
 
@@ -185,13 +186,16 @@ impl<'a> Candidates<'a> {
         let in_flight = view.held.iter().filter(|(_, sat)| **sat > 0).map(|(arc, _)| *arc);
         Self {
             weights,
-            wish,
+            goal,
             packing,
-            samples: view.sample_limits(&arcs, wish, weights.samples),
+            samples: view.sample_limits(&arcs, goal, weights.samples),
             rows,
             busy: in_flight.collect(),
-            smallest: routes.iter().map(|route| smallest(view.map, route, wish.max_ppm)).collect(),
-            minimum: vec![wish.least_sat; routes.len()],
+            smallest: routes
+                .iter()
+                .map(|route| smallest(view.graph, route, goal.max_ppm))
+                .collect(),
+            minimum: vec![goal.min_sat; routes.len()],
             largest: BTreeMap::new(),
             tries_cheaper: false,
             routes,
@@ -202,22 +206,22 @@ impl<'a> Candidates<'a> {
     /// if it exceeds the maximum HTLC of the source or target channel.
     pub(crate) fn with_fee_limits(
         mut self,
-        map: &RoutingGraph,
+        graph: &RoutingGraph,
         limits: &FeeLimits,
         lowest_sat: u64,
     ) -> Self {
         let each = self.routes.iter().zip(self.smallest.iter_mut().zip(&mut self.minimum));
         for (route, (least, minimum)) in each {
-            let own = limits.of_route(&route.ways, self.wish.max_ppm).unwrap_or(0);
-            if own < self.wish.max_ppm {
-                *least = smallest(map, route, own);
+            let own = limits.of_route(&route.arcs, self.goal.max_ppm).unwrap_or(0);
+            if own < self.goal.max_ppm {
+                *least = smallest(graph, route, own);
             }
-            let ends = [route.ways.first(), route.ways.last()].into_iter().flatten();
-            let largest = ends.clone().map(|end| map.largest_sat(*end)).min().unwrap_or(0);
+            let ends = [route.arcs.first(), route.arcs.last()].into_iter().flatten();
+            let largest = ends.clone().map(|end| graph.largest_sat(*end)).min().unwrap_or(0);
             let is_capped = |end: &u32| {
-                map.arc(*end).is_some_and(|arc| map.largest_sat(*end) < arc.capacity_sat / 2)
+                graph.arc(*end).is_some_and(|arc| graph.largest_sat(*end) < arc.capacity_sat / 2)
             };
-            if let Some(target) = route.ways.last().filter(|_| ends.into_iter().any(is_capped)) {
+            if let Some(target) = route.arcs.last().filter(|_| ends.into_iter().any(is_capped)) {
                 let known = self.largest.entry(*target).or_default();
                 *known = largest.max(*known);
             }
@@ -227,18 +231,18 @@ impl<'a> Candidates<'a> {
     }
 
     /// The route and amount with the highest expected gain; `None` if no attempt is worthwhile.
-    /// `past` holds the earlier attempts by target.
+    /// `progress` holds the earlier attempts by target.
     #[must_use]
-    pub fn choose(&self, past: &BTreeMap<u32, TargetProgress>) -> Option<Choice> {
+    pub fn choose(&self, progress: &BTreeMap<u32, TargetProgress>) -> Option<Choice> {
         let solver = self.packing.solver(self.samples.first()?.len());
         let allocations: Vec<Allocation> =
             self.samples.iter().map(|limits| solver.solve(limits)).collect();
-        let costs = self.attempt_costs(past, &allocations);
+        let costs = self.attempt_costs(progress, &allocations);
 
         // Early in a run, avoid remote channels that carry one of our HTLCs: a second HTLC reveals
         // little more about their liquidity. In a long run, speed matters more.
-        let tries: usize = past.values().map(|past| past.tries).sum();
-        let avoids_busy = tries < self.weights.attempts_per_slot.saturating_mul(2);
+        let attempts: usize = progress.values().map(|progress| progress.attempts).sum();
+        let avoids_busy = attempts < self.weights.attempts_per_slot.saturating_mul(2);
         let pick = |weight: f64| {
             let shortlist = self.shortlist(&allocations, &costs, weight, avoids_busy);
             let evaluated = shortlist
@@ -257,7 +261,7 @@ impl<'a> Candidates<'a> {
             // As a last resort, with no HTLC in flight, ignore the liquidity other routes need.
             .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })?;
 
-        self.cheaper_attempt(&choice, past, &solver, &allocations, &costs).or(Some(choice))
+        self.cheaper_attempt(&choice, progress, &solver, &allocations, &costs).or(Some(choice))
     }
 
     /// The most promising routes, each with the amount to try first. `weight` applies to the
@@ -319,9 +323,9 @@ impl<'a> Candidates<'a> {
 
     /// Whether none of our HTLCs is in flight on a route's intermediate channels.
     fn is_clear(&self, route: usize) -> bool {
-        let ways = self.routes.get(route).map(|route| route.ways.as_slice());
-        let Some([_, between @ .., _]) = ways else { return true };
-        between.iter().all(|way| !self.busy.contains(way))
+        let arcs = self.routes.get(route).map(|route| route.arcs.as_slice());
+        let Some([_, between @ .., _]) = arcs else { return true };
+        between.iter().all(|arc_index| !self.busy.contains(arc_index))
     }
 
     /// The quantiles of a route's liquidity, in ascending order. They cover every combination of
@@ -364,32 +368,33 @@ impl<'a> Candidates<'a> {
     /// the run's expected total, so that a large run skips small payments.
     fn attempt_costs(
         &self,
-        past: &BTreeMap<u32, TargetProgress>,
+        progress: &BTreeMap<u32, TargetProgress>,
         allocations: &[Allocation],
     ) -> BTreeMap<u32, f64> {
         let Weights { attempt_cost, max_attempt_cost, min_attempt_cost_sat, .. } = self.weights;
         let allocated = allocations.iter().flat_map(|allocation| &allocation.amounts);
         let expected_sat = allocated.sum::<f64>() / allocations.len() as f64;
-        let total_sat = expected_sat + past.values().map(|past| past.sat as f64).sum::<f64>();
-        let tries: usize = past.values().map(|past| past.tries).sum();
-        let share = MIN_ATTEMPT_COST_SHARE.max(attempt_cost / (tries as f64 + 1.0));
+        let total_sat =
+            expected_sat + progress.values().map(|progress| progress.sat as f64).sum::<f64>();
+        let attempts: usize = progress.values().map(|progress| progress.attempts).sum();
+        let share = MIN_ATTEMPT_COST_SHARE.max(attempt_cost / (attempts as f64 + 1.0));
         let usual_cost = (total_sat * share).max(min_attempt_cost_sat);
 
         let cost_of = |target: &EndChannel| {
-            let past = past.get(&target.arc).copied().unwrap_or_default();
-            let missing_sat = target.most_sat.min(self.wish.most_sat) as f64;
-            let requested_sat = missing_sat + past.sat as f64;
+            let progress = progress.get(&target.arc).copied().unwrap_or_default();
+            let missing_sat = target.max_sat.min(self.goal.max_sat) as f64;
+            let requested_sat = missing_sat + progress.sat as f64;
             let backoff =
-                (past.tries as f64 / ATTEMPTS_BEFORE_BACKOFF).powi(2) * missing_sat / 100.0;
+                (progress.attempts as f64 / ATTEMPTS_BEFORE_BACKOFF).powi(2) * missing_sat / 100.0;
 
             // If a target channel's maximum HTLC forces several payments, cap the attempt cost by
             // the amount still missing, so that a small last payment is sent too.
             let is_split =
                 self.largest.get(&target.arc).is_some_and(|sat| requested_sat > *sat as f64);
-            let basis_sat = if is_split && past.sat > 0 { missing_sat } else { requested_sat };
+            let basis_sat = if is_split && progress.sat > 0 { missing_sat } else { requested_sat };
             usual_cost.min(max_attempt_cost * basis_sat).max(backoff)
         };
-        self.wish.to.iter().map(|target| (target.arc, cost_of(target))).collect()
+        self.goal.to.iter().map(|target| (target.arc, cost_of(target))).collect()
     }
 
     /// The value of moving one sat over a route, after its fee.
@@ -413,17 +418,17 @@ impl<'a> Candidates<'a> {
     }
 
     fn amount_range(&self, route: usize, costs: &BTreeMap<u32, f64>) -> Option<AmountRange> {
-        let ways = &self.routes.get(route)?.ways;
-        let source = self.wish.from.iter().find(|end| Some(&end.arc) == ways.first())?;
-        let target = self.wish.to.iter().find(|end| Some(&end.arc) == ways.last())?;
-        let missing_sat = target.most_sat.min(self.wish.most_sat);
-        let max_sat = source.most_sat.min(missing_sat) as f64;
+        let arcs = &self.routes.get(route)?.arcs;
+        let source = self.goal.from.iter().find(|end| Some(&end.arc) == arcs.first())?;
+        let target = self.goal.to.iter().find(|end| Some(&end.arc) == arcs.last())?;
+        let missing_sat = target.max_sat.min(self.goal.max_sat);
+        let max_sat = source.max_sat.min(missing_sat) as f64;
 
         // The last payment may be below the minimum payment, but only with no HTLC in flight, whose
         // failure would raise the remaining amount again.
         let last_payment_sat = if self.busy.is_empty() { missing_sat } else { u64::MAX };
         let min_sat = self.minimum[route].min(last_payment_sat);
-        let min_sat = min_sat.max(target.least_sat).max(self.smallest[route]) as f64;
+        let min_sat = min_sat.max(target.min_sat).max(self.smallest[route]) as f64;
 
         let attempt_cost = costs.get(&target.arc).copied()?;
         (max_sat >= min_sat).then_some(AmountRange { attempt_cost, max_sat, min_sat })
@@ -457,7 +462,7 @@ impl<'a> Candidates<'a> {
 
         let count = self.samples.len().max(1) as f64;
         Choice {
-            ways: self.routes.get(route).map(|route| route.ways.clone()).unwrap_or_default(),
+            arcs: self.routes.get(route).map(|route| route.arcs.clone()).unwrap_or_default(),
             sat: sat as u64,
             chance: successes as f64 / count,
             yields_sat: (gain + correction) / count,
@@ -485,8 +490,8 @@ impl<'a> Candidates<'a> {
 
 /// The smallest amount in sat that meets a route's HTLC minimums and, with base fees, its fee
 /// limit.
-fn smallest(map: &RoutingGraph, route: &Route, max_ppm: u64) -> u64 {
-    let arcs: Vec<_> = route.ways.iter().filter_map(|way| map.arc(*way)).collect();
+fn smallest(graph: &RoutingGraph, route: &Route, max_ppm: u64) -> u64 {
+    let arcs: Vec<_> = route.arcs.iter().filter_map(|arc_index| graph.arc(*arc_index)).collect();
     let remote_policies = || arcs.iter().skip(1).map(|arc| arc.policy);
     let min_htlcs_sat = remote_policies().map(|policy| policy.min_msat.div_ceil(1_000));
     let min_htlc_sat = min_htlcs_sat.max().unwrap_or(0).max(1);
@@ -498,7 +503,7 @@ fn smallest(map: &RoutingGraph, route: &Route, max_ppm: u64) -> u64 {
         let delivered_msat = sat.saturating_mul(1_000);
         let hops = arcs.iter().zip(arcs.iter().skip(1)).rev();
         let sent_msat = hops.fold(delivered_msat, |msat, (into, out)| {
-            msat.saturating_add(RoutingGraph::toll_msat(into.inbound, out, msat))
+            msat.saturating_add(RoutingGraph::forwarding_fee_msat(into.inbound, out, msat))
         });
         sent_msat - delivered_msat <= sat.saturating_mul(max_ppm) / 1_000
     };

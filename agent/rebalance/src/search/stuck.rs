@@ -36,7 +36,7 @@ impl PendingRoute {
 
     /// The route of a cycle that we have opened. It omits a non-member that the graph lacks.
     #[must_use]
-    pub fn of_cycle(map: &RoutingGraph, attempt: &Attempt) -> Self {
+    pub fn of_cycle(graph: &RoutingGraph, attempt: &Attempt) -> Self {
         let [last_peer, first_peer] = attempt.peers.map(NodeKey::from);
         let cycle = &attempt.cycle;
 
@@ -46,8 +46,8 @@ impl PendingRoute {
         {
             let party = cycle.parties.iter().find(|party| usize::from(party.hop) == index + 1);
             let receiver = party.map(|party| party.node).or_else(|| {
-                let arc = map.leaving(hop.channel.0, map.node(nodes.last()?)?)?;
-                Some(map.key(map.arc(arc)?.to))
+                let arc = graph.leaving(hop.channel.0, graph.node(nodes.last()?)?)?;
+                Some(graph.key(graph.arc(arc)?.to))
             });
             nodes.extend(receiver);
         }
@@ -80,15 +80,18 @@ pub struct StuckRoutes {
 }
 
 impl StuckRoutes {
-    /// Locates the routes of the stuck payments in `map`.
-    pub fn new<'a>(map: &RoutingGraph, routes: impl IntoIterator<Item = &'a PendingRoute>) -> Self {
+    /// Locates the routes of the stuck payments in `graph`.
+    pub fn new<'a>(
+        graph: &RoutingGraph,
+        routes: impl IntoIterator<Item = &'a PendingRoute>,
+    ) -> Self {
         let mut stuck = Self::default();
         for route in routes {
-            stuck.add(map, route);
+            stuck.add(graph, route);
         }
 
         let full = stuck.counts.iter().filter(|(_, count)| **count >= MAX_PER_NODE);
-        stuck.barred.extend(full.flat_map(|(node, _)| map.entering(*node)));
+        stuck.barred.extend(full.flat_map(|(node, _)| graph.entering(*node)));
         stuck
     }
 
@@ -96,20 +99,20 @@ impl StuckRoutes {
     /// is no evidence against a channel between two `trusted` ones, where only the limit for each
     /// node applies.
     pub fn among(
-        map: &RoutingGraph,
+        graph: &RoutingGraph,
         routes: &[&PendingRoute],
         trusted: &BTreeSet<NodeKey>,
     ) -> Self {
         let is_trusted = |node: &String| node.parse().is_ok_and(|key| trusted.contains(&key));
         let inside = routes.iter().copied().filter(|route| route.nodes.iter().all(is_trusted));
-        let inside = Self::new(map, inside);
+        let inside = Self::new(graph, inside);
 
-        let mut stuck = Self::new(map, routes.iter().copied());
-        let is_excused = |number: &u32| {
-            map.arc(*number).is_some_and(|arc| {
-                [arc.from, arc.to].iter().all(|node| trusted.contains(&map.key(*node)))
+        let mut stuck = Self::new(graph, routes.iter().copied());
+        let is_excused = |index: &u32| {
+            graph.arc(*index).is_some_and(|arc| {
+                [arc.from, arc.to].iter().all(|node| trusted.contains(&graph.key(*node)))
                     && stuck.count_through(arc.to) < MAX_PER_NODE
-                    && !inside.avoids(*number)
+                    && !inside.avoids(*index)
             })
         };
 
@@ -119,8 +122,8 @@ impl StuckRoutes {
         stuck
     }
 
-    fn add(&mut self, map: &RoutingGraph, route: &PendingRoute) {
-        let locate = |key: &String| map.node(&key.parse().ok()?);
+    fn add(&mut self, graph: &RoutingGraph, route: &PendingRoute) {
+        let locate = |key: &String| graph.node(&key.parse().ok()?);
         let suspect = |key: &String| locate(key).filter(|_| !route.cleared.contains(key));
 
         for node in route.nodes.iter().filter_map(locate) {
@@ -129,7 +132,7 @@ impl StuckRoutes {
         if let [first_peer, between @ .., _] = route.nodes.as_slice() {
             self.first_peers.extend(suspect(first_peer));
             self.suspected
-                .extend(between.iter().filter_map(suspect).flat_map(|node| map.entering(node)));
+                .extend(between.iter().filter_map(suspect).flat_map(|node| graph.entering(node)));
         }
 
         // The hop into the last peer stays barred, so that the same payment is never repeated. If
@@ -137,8 +140,8 @@ impl StuckRoutes {
         let Some(last_peer) = route.nodes.last().and_then(locate) else { return };
         let previous = route.nodes.iter().nth_back(1).map(locate);
         let is_same_hop =
-            |arc: &&u32| previous.is_none_or(|node| map.arc(**arc).map(|arc| arc.from) == node);
-        self.barred.extend(map.entering(last_peer).iter().filter(is_same_hop));
+            |arc: &&u32| previous.is_none_or(|node| graph.arc(**arc).map(|arc| arc.from) == node);
+        self.barred.extend(graph.entering(last_peer).iter().filter(is_same_hop));
         self.last_peers.insert(last_peer);
     }
 

@@ -8,7 +8,7 @@ use crate::engine::journal::Seen;
 use crate::engine::limits::{BalanceLimits, Bound, net_of_fee};
 use crate::engine::node::{Info, LocalChannel, OpenHtlc, PublicGraph};
 use crate::failure::Failure;
-use crate::search::estimator::{Beliefs, ModelGraph, Way};
+use crate::search::estimator::{Beliefs, ChannelDirection, ModelGraph};
 use crate::search::graph::RoutingGraph;
 use crate::search::names::{Named, Names};
 use crate::search::options::Options;
@@ -21,9 +21,9 @@ use std::collections::BTreeSet;
 /// Automatic selection skips channels this close to their target balance, in percent of capacity.
 const TOLERANCE_PERCENT: u64 = 10;
 /// The default minimum payment. Only a last payment that completes the rebalance may be smaller.
-pub const LEAST_SAT: u64 = 50_000;
+pub const DEFAULT_MIN_PAYMENT_SAT: u64 = 50_000;
 /// An HTLC that is pending for longer than this counts as stuck.
-pub const HANGS_S: u64 = 600;
+pub const STUCK_HTLC_S: u64 = 600;
 
 /// The amount to rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub struct ChannelAssignment {
     /// Whether the channel is a source, a target or neither.
     pub role: Role,
     /// The amount that the channel should send or receive.
-    pub wish_sat: u64,
+    pub wanted_sat: u64,
     /// The channel direction's index in the graph: incoming for a target channel, else outgoing.
     pub arc: Option<u32>,
     /// The reason that the channel cannot be used, if any.
@@ -104,7 +104,7 @@ pub struct IndexedSnapshot {
     /// The node's own channels.
     pub channels: Vec<LocalChannel>,
     /// The channel graph.
-    pub map: RoutingGraph,
+    pub graph: RoutingGraph,
     /// The aliases of nodes and channels.
     pub names: Names,
     /// The liquidity estimates.
@@ -123,14 +123,14 @@ impl IndexedSnapshot {
         known: (Beliefs, &[Seen]),
         now_s: u64,
     ) -> Self {
-        let map = RoutingGraph::new(node.0.key, &node.2.edges);
-        let model = ModelGraph::new(&map);
-        Self::indexed((map, &model), node, known, now_s)
+        let graph = RoutingGraph::new(node.0.key, &node.2.edges);
+        let model = ModelGraph::new(&graph);
+        Self::indexed((graph, &model), node, known, now_s)
     }
 
     /// Builds the node's snapshot from a graph that is already indexed.
     pub(crate) fn indexed(
-        (map, model): (RoutingGraph, &ModelGraph),
+        (graph, model): (RoutingGraph, &ModelGraph),
         (info, channels, public): (Info, Vec<LocalChannel>, &PublicGraph),
         (mut beliefs, before): (Beliefs, &[Seen]),
         now_s: u64,
@@ -149,18 +149,21 @@ impl IndexedSnapshot {
 
         let balance = |channel: &LocalChannel| {
             let back = channel.peer < info.key;
-            (Way { id: channel.id, capacity_sat: channel.capacity_sat, back }, channel.local_sat)
+            (
+                ChannelDirection { id: channel.id, capacity_sat: channel.capacity_sat, back },
+                channel.local_sat,
+            )
         };
-        let own: Vec<(Way, u64)> = channels.iter().map(balance).collect();
+        let own: Vec<(ChannelDirection, u64)> = channels.iter().map(balance).collect();
         beliefs.estimate_both(model, &own, now_s);
         let names = Names::new(&public.names, &channels);
-        Self { info, channels, map, names, beliefs, seen, now_s }
+        Self { info, channels, graph, names, beliefs, seen, now_s }
     }
 
     /// The stuck HTLCs that exclude a channel from rebalancing, if any.
     pub(crate) fn held_htlcs(&self, channel: &LocalChannel) -> Option<HeldHtlcs> {
         let is_old = |seen: &&Seen| {
-            seen.channel == channel.id && self.now_s.saturating_sub(seen.since_s) > HANGS_S
+            seen.channel == channel.id && self.now_s.saturating_sub(seen.since_s) > STUCK_HTLC_S
         };
         let old: Vec<&Seen> = self.seen.iter().filter(is_old).collect();
 
@@ -188,8 +191,8 @@ impl IndexedSnapshot {
         if named.is_empty() {
             return BTreeSet::new();
         }
-        let is_named = |node: u32| named.contains(&Named::Node(self.map.key(node)));
-        let matching = (0u32..).zip(self.map.arcs()).filter(|(_, arc)| {
+        let is_named = |node: u32| named.contains(&Named::Node(self.graph.key(node)));
+        let matching = (0u32..).zip(self.graph.arcs()).filter(|(_, arc)| {
             named.contains(&Named::Channel(arc.id)) || is_named(arc.from) || is_named(arc.to)
         });
         matching.map(|(index, _)| index).collect()
@@ -218,8 +221,8 @@ impl IndexedSnapshot {
         }
 
         let limit = limit?;
-        let policy = self.map.arc(self.map.leaving(channel.id, self.map.me())?)?.policy;
-        let sat = options.min_payment_sat().unwrap_or(LEAST_SAT);
+        let policy = self.graph.arc(self.graph.leaving(channel.id, self.graph.me())?)?.policy;
+        let sat = options.min_payment_sat().unwrap_or(DEFAULT_MIN_PAYMENT_SAT);
         let rate = policy.ppm.saturating_add(policy.base_msat.saturating_mul(1_000) / sat);
         let (excluded, option) = match role {
             Role::From => (rate > limit, "above --max-source-rate"),
@@ -252,13 +255,13 @@ impl IndexedSnapshot {
     ///
     /// # Errors
     /// A name is unknown or ambiguous, or a channel is both a source and a target.
-    pub fn places(&self, request: &NamedRequest) -> Result<Vec<ChannelAssignment>, Failure> {
+    pub fn assign_roles(&self, request: &NamedRequest) -> Result<Vec<ChannelAssignment>, Failure> {
         let resolved =
             NamedRequest { avoid: Vec::new(), ..request.clone() }.resolve(self, &mut |_| {})?;
-        self.places_with(&resolved, &Options::default(), &mut |_| {})
+        self.assign_roles_with(&resolved, &Options::default(), &mut |_| {})
     }
 
-    pub(crate) fn places_with(
+    pub(crate) fn assign_roles_with(
         &self,
         request: &Request,
         options: &Options,
@@ -272,15 +275,15 @@ impl IndexedSnapshot {
         }
 
         let assign = |channel: &LocalChannel| {
-            let (role, wish_sat) = match self.role(channel, (request, options), (&from, &to)) {
+            let (role, wanted_sat) = match self.role(channel, (request, options), (&from, &to)) {
                 (Role::From, _) if from.excluded.contains(&channel.id) => (Role::Idle, 0),
                 (Role::To, _) if to.excluded.contains(&channel.id) => (Role::Idle, 0),
                 other => other,
             };
-            let out = self.map.leaving(channel.id, self.map.me());
+            let out = self.graph.leaving(channel.id, self.graph.me());
             let arc = out.map(|out| if role == Role::To { out ^ 1 } else { out });
             let absent = self.absent(channel, arc.is_some()).filter(|_| role != Role::Idle);
-            ChannelAssignment { channel: channel.clone(), role, wish_sat, arc, absent }
+            ChannelAssignment { channel: channel.clone(), role, wanted_sat, arc, absent }
         };
         Ok(self.channels.iter().map(assign).collect())
     }
@@ -320,19 +323,19 @@ impl IndexedSnapshot {
     /// The limits against which each payment of a run is checked.
     pub(crate) fn limits(
         &self,
-        places: &[ChannelAssignment],
+        assignments: &[ChannelAssignment],
         request: &Request,
         options: &Options,
     ) -> BalanceLimits {
         let mut limits = options.limits.clone();
 
-        for ChannelAssignment { channel, role, wish_sat, .. } in places {
+        for ChannelAssignment { channel, role, wanted_sat, .. } in assignments {
             let levels = self.levels(channel, request, options);
             limits.capacities_sat.entry(channel.id).or_insert(channel.capacity_sat);
             let strict = |sat: u64| Bound::strict(channel.id, sat);
 
             // Unlike a floor or a ceiling, a goal is not worth failing a payment for a small miss.
-            let fees_sat = wish_sat.saturating_mul(request.max_ppm) / 1_000_000;
+            let fees_sat = wanted_sat.saturating_mul(request.max_ppm) / 1_000_000;
             let tolerance_sat = (channel.capacity_sat / 100).saturating_add(fees_sat);
             let goal = |sat: u64| Bound { tolerance_sat, ..strict(sat) };
 
@@ -385,19 +388,23 @@ impl IndexedSnapshot {
 
     /// Converts the channels' roles and amounts into the input of the search.
     #[must_use]
-    pub fn wish(&self, request: &NamedRequest, places: &[ChannelAssignment]) -> SearchGoal {
-        self.wish_for(request.goal(), request.max_ppm, places, &[])
+    pub fn search_goal(
+        &self,
+        request: &NamedRequest,
+        assignments: &[ChannelAssignment],
+    ) -> SearchGoal {
+        self.search_goal_for(request.goal(), request.max_ppm, assignments, &[])
     }
 
-    pub(crate) fn wish_for(
+    pub(crate) fn search_goal_for(
         &self,
         goal: Goal,
         max_ppm: u64,
-        places: &[ChannelAssignment],
+        assignments: &[ChannelAssignment],
         substitutes: &[u64],
     ) -> SearchGoal {
         let present = |role: Role| {
-            places
+            assignments
                 .iter()
                 .filter(move |assignment| assignment.role == role && assignment.absent.is_none())
         };
@@ -406,27 +413,27 @@ impl IndexedSnapshot {
         let fee = |sat: u64| (sat / 1_000_000 + 1).saturating_mul(max_ppm);
         let from = present(Role::From).filter_map(|assignment| {
             let can_send_sat = assignment.channel.can_send_sat;
-            let most_sat = assignment.wish_sat.min(can_send_sat.saturating_sub(fee(can_send_sat)));
-            Some(EndChannel { arc: assignment.arc?, most_sat, least_sat: 0 })
+            let max_sat = assignment.wanted_sat.min(can_send_sat.saturating_sub(fee(can_send_sat)));
+            Some(EndChannel { arc: assignment.arc?, max_sat, min_sat: 0 })
         });
         let to = present(Role::To).filter_map(|assignment| {
-            let most_sat = assignment.wish_sat.min(assignment.channel.can_receive_sat);
+            let max_sat = assignment.wanted_sat.min(assignment.channel.can_receive_sat);
             Some(EndChannel {
                 arc: assignment.arc?,
-                most_sat,
-                least_sat: self.min_unambiguous_sat(assignment, places, substitutes),
+                max_sat,
+                min_sat: self.min_unambiguous_sat(assignment, assignments, substitutes),
             })
         });
 
-        let total = |role| present(role).map(|assignment| assignment.wish_sat).sum::<u64>();
-        let most_sat = match goal {
+        let total = |role| present(role).map(|assignment| assignment.wanted_sat).sum::<u64>();
+        let max_sat = match goal {
             Goal::Amount(sat) => sat,
             Goal::Fill(_) => total(Role::To),
             Goal::Drain(_) => total(Role::To).min(total(Role::From)),
         };
         let from = from.collect();
         let to = to.collect();
-        SearchGoal { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
+        SearchGoal { from, to, max_sat, max_ppm, min_sat: DEFAULT_MIN_PAYMENT_SAT }
     }
 
     /// The smallest payment to a target channel that is too large for any unwanted parallel
@@ -434,14 +441,18 @@ impl IndexedSnapshot {
     fn min_unambiguous_sat(
         &self,
         assignment: &ChannelAssignment,
-        places: &[ChannelAssignment],
+        assignments: &[ChannelAssignment],
         substitutes: &[u64],
     ) -> u64 {
         let Some(arc) = assignment.arc else { return 0 };
-        let alike: Vec<u64> =
-            self.map.alike(arc).filter_map(|arc| self.map.arc(arc).map(|arc| arc.id)).collect();
-        let others = places.iter().filter(|other| other.role != Role::To && other.channel.usable);
-        let others = others.filter(|other| alike.contains(&other.channel.id));
+        let interchangeable: Vec<u64> = self
+            .graph
+            .interchangeable(arc)
+            .filter_map(|arc| self.graph.arc(arc).map(|arc| arc.id))
+            .collect();
+        let others =
+            assignments.iter().filter(|other| other.role != Role::To && other.channel.usable);
+        let others = others.filter(|other| interchangeable.contains(&other.channel.id));
         let others = others.filter(|other| !substitutes.contains(&other.channel.id));
         others.map(|other| other.channel.can_receive_sat.saturating_add(1)).max().unwrap_or(0)
     }

@@ -184,12 +184,13 @@ async fn an_undecryptable_failure_is_not_blamed_on_the_source() {
 pub(crate) async fn pay_around(lab: &Lab, channels: &[u64], discount_msat: u64) -> Outcome {
     let payer = ClnPayer::new(lab.fake.socket());
     let info = payer.info().await.unwrap();
-    let map = RoutingGraph::new(info.key, &payer.graph().await.unwrap().edges);
-    let first = map.leaving(chan_id(0), map.me()).unwrap();
-    let between = map.leaving((700_000 << 40) | (1 << 16) | 1, map.arc(first).unwrap().to).unwrap();
-    let last = map.leaving(chan_id(1), map.arc(between).unwrap().to).unwrap();
+    let graph = RoutingGraph::new(info.key, &payer.graph().await.unwrap().edges);
+    let first = graph.leaving(chan_id(0), graph.me()).unwrap();
+    let between =
+        graph.leaving((700_000 << 40) | (1 << 16) | 1, graph.arc(first).unwrap().to).unwrap();
+    let last = graph.leaving(chan_id(1), graph.arc(between).unwrap().to).unwrap();
     let msat = 100_000_000;
-    let mut hops = map.price(&[first, between, last], msat, 40, false).unwrap();
+    let mut hops = graph.price(&[first, between, last], msat, 40, false).unwrap();
     hops[0].amount_msat -= discount_msat;
     let preimage = Preimage::draw().unwrap();
     let order = Order { preimage, hops, msat, channels: channels.to_vec(), height: info.height };

@@ -13,15 +13,12 @@ use debal_crypto::Digest;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
-/// The digest of a group's charter.
-pub type GroupId = Digest;
-
 /// A member's state in one group. A restart loses all of it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GroupState {
-    /// The group's id; `None` outside [`Member::in_group`], where a caller with a single group
-    /// works.
-    pub(super) id: Option<GroupId>,
+    /// The digest of the group's charter; `None` outside [`Member::in_group`], where a caller with
+    /// a single group works.
+    pub(super) id: Option<Digest>,
     pub(super) offers: Offers,
     /// The tag of the offers before these. A plan for them can still arrive.
     pub(super) previous_tag: Option<AmountTag>,
@@ -46,7 +43,7 @@ impl Member {
     ///
     /// A group's plans and messages must be handled here. All other inputs concern the whole node,
     /// and can be handled anywhere.
-    pub fn in_group<T>(&mut self, id: GroupId, act: impl FnOnce(&mut Self) -> T) -> T {
+    pub fn in_group<T>(&mut self, id: Digest, act: impl FnOnce(&mut Self) -> T) -> T {
         let outer = self.group.id;
         self.select_group(Some(id));
         let result = act(self);
@@ -54,7 +51,7 @@ impl Member {
         result
     }
 
-    fn select_group(&mut self, id: Option<GroupId>) {
+    fn select_group(&mut self, id: Option<Digest>) {
         if self.group.id != id {
             let selected = self.other_groups.remove(&id);
             let selected = selected.unwrap_or_else(|| GroupState { id, ..GroupState::default() });
@@ -64,7 +61,7 @@ impl Member {
     }
 
     /// Forgets a group's offers, plans and reservations. Its binding cycles and its debts stay.
-    pub fn leave_group(&mut self, id: GroupId) {
+    pub fn leave_group(&mut self, id: Digest) {
         self.other_groups.remove(&Some(id));
         self.planned.retain(|_, planned| planned.group != Some(id));
         self.reserved.retain(|cycle, _| self.planned.contains_key(cycle));
@@ -72,7 +69,7 @@ impl Member {
 
     /// The group that has planned a cycle, as far as the recent plans or the journal name it.
     #[must_use]
-    pub fn group_of(&self, cycle: CycleId) -> Option<GroupId> {
+    pub fn group_of(&self, cycle: CycleId) -> Option<Digest> {
         let planned = || self.planned.get(&cycle)?.group;
         self.state.groups.get(&cycle).copied().or_else(planned)
     }

@@ -15,7 +15,6 @@ mod unverified;
 mod view;
 mod waste;
 
-pub use groups::GroupId;
 pub use io::{Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, OwnCycle, Step, Task};
 pub use io::{PaybackRoom, RebatePayment};
 
@@ -38,7 +37,7 @@ use unverified::UnverifiedDebt;
 /// A cycle of a recent plan.
 #[derive(Clone, Debug)]
 struct Planned {
-    group: Option<GroupId>,
+    group: Option<Digest>,
     epoch: u64,
     round: u8,
     cycle: Cycle,
@@ -77,7 +76,7 @@ pub struct Member {
     // A restart loses everything below.
     /// The group whose plans and messages are being handled.
     group: GroupState,
-    other_groups: BTreeMap<Option<GroupId>, GroupState>,
+    other_groups: BTreeMap<Option<Digest>, GroupState>,
     conditions: Conditions,
     node: NodeState,
     planned: BTreeMap<CycleId, Planned>,

@@ -32,13 +32,14 @@ pub use sharing::SharedChannels;
 use crate::cycles::conduct::PartyRole;
 use crate::cycles::demand::{Demand, Forecaster, PlanScores};
 use crate::cycles::epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
-use crate::cycles::member::{Event, GroupId, Input, Member};
+use crate::cycles::member::{Event, Input, Member};
 use crate::cycles::message::Message;
 use crate::cycles::offers::Offers;
 use crate::cycles::plan::Plan;
 use crate::cycles::private::{PrivateChannelBook, is_private_name};
 use crate::cycles::report::{Outcome, Refusal, RefusedChannels};
 use crate::cycles::urgency::Urgency;
+use debal_crypto::Digest;
 use debal_types::{NodeKey, Now};
 use recovery::Recovery;
 use std::collections::BTreeSet;
@@ -47,7 +48,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug)]
 pub struct Participant {
     me: NodeKey,
-    group: Option<GroupId>,
+    group: Option<Digest>,
     epoch: Epoch,
     /// The group and our offers as of the last tick.
     view: EpochView,
@@ -69,7 +70,7 @@ impl Participant {
     /// The participant of the node `me`, from `tick_ms` of the monotonic clock on. A caller whose
     /// members never have a second group may pass `None`, and then needs no [`Member::in_group`].
     #[must_use]
-    pub fn new(me: NodeKey, group: Option<GroupId>, tick_ms: u64) -> Self {
+    pub fn new(me: NodeKey, group: Option<Digest>, tick_ms: u64) -> Self {
         Self {
             me,
             group,

@@ -3,8 +3,8 @@
 use super::*;
 use debal_crypto::Digest;
 
-const OLD: GroupId = Digest([1; 32]);
-const YOUNG: GroupId = Digest([2; 32]);
+const OLD: Digest = Digest([1; 32]);
+const YOUNG: Digest = Digest([2; 32]);
 
 fn in_two_groups(budget_msat: u64) -> Member {
     let mut member = Pair::new().b;
@@ -23,19 +23,19 @@ fn in_two_groups(budget_msat: u64) -> Member {
 }
 
 /// Plans a cycle that costs b 10 sat.
-fn plan(member: &mut Member, group: GroupId, epoch: u64, sat: u64) -> CycleId {
+fn plan(member: &mut Member, group: Digest, epoch: u64, sat: u64) -> CycleId {
     let plan = Plan::new(epoch, 0, [cycle(sat, 400, 20)]);
     let (id, _) = plan.identified().next().unwrap();
     let _ = member.in_group(group, |member| member.handle(Input::Plan(plan, BTreeMap::new()), NOW));
     id
 }
 
-fn request(member: &mut Member, group: GroupId, id: CycleId) -> Step {
+fn request(member: &mut Member, group: Digest, id: CycleId) -> Step {
     member
         .in_group(group, |member| member.handle(Input::Message(key(A), Message::Request(id)), NOW))
 }
 
-fn refusal(member: &mut Member, group: GroupId, id: CycleId) -> Option<Refusal> {
+fn refusal(member: &mut Member, group: Digest, id: CycleId) -> Option<Refusal> {
     match request(member, group, id).effects[..] {
         [Effect::Send(_, Message::Refuse(_, reason))] => Some(reason),
         [Effect::Send(_, Message::Consent(_))] => None,

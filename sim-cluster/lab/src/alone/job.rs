@@ -61,23 +61,24 @@ impl<'a> Job<'a> {
     /// empty.
     pub fn new(
         network: &'a Network,
-        read: &IndexedSnapshot,
+        snapshot: &IndexedSnapshot,
         to: Vec<String>,
         max_ppm: u64,
     ) -> Result<Self, BenchError> {
         let request =
             NamedRequest { from: vec![], to, avoid: vec![], aim: Aim::Share(50), max_ppm };
-        let places = read.places(&request).map_err(|failure| broken(failure.message))?;
+        let assignments =
+            snapshot.assign_roles(&request).map_err(|failure| broken(failure.message))?;
         let arcs = |role| {
-            places.iter().filter(move |place| place.role == role).filter_map(|place| place.arc)
+            assignments.iter().filter(move |place| place.role == role).filter_map(|place| place.arc)
         };
         let drained = arcs(Role::To).map(|arc| arc ^ 1).collect();
         Ok(Self { network, request, full: arcs(Role::From).collect(), drained })
     }
 
     pub fn ours(&self) -> impl Iterator<Item = u32> {
-        let map = self.network.map();
-        map.entering(map.me()).iter().map(|arc| arc ^ 1)
+        let graph = self.network.map();
+        graph.entering(graph.me()).iter().map(|arc| arc ^ 1)
     }
 
     pub fn peer(&self, arc: u32) -> Option<u32> {
@@ -137,14 +138,15 @@ impl<'a> Job<'a> {
         }
     }
 
-    /// Runs `debal rebalance`. It takes the graph from `read`, and puts it back afterwards.
-    pub async fn debal(&self, read: &mut IndexedSnapshot) -> Result<Measurement, BenchError> {
-        let places = read.places(&self.request).map_err(|failure| broken(failure.message))?;
-        let wish = read.wish(&self.request, &places);
-        let height = read.info.height;
-        let map = std::mem::take(&mut read.map);
-        let beliefs = read.beliefs.clone();
-        let start = RunState { map, beliefs, wish, now_s: NOW_S, height, ..RunState::default() };
+    /// Runs `debal rebalance`. It takes the graph from `snapshot`, and puts it back afterwards.
+    pub async fn debal(&self, snapshot: &mut IndexedSnapshot) -> Result<Measurement, BenchError> {
+        let assignments =
+            snapshot.assign_roles(&self.request).map_err(|failure| broken(failure.message))?;
+        let goal = snapshot.search_goal(&self.request, &assignments);
+        let height = snapshot.info.height;
+        let graph = std::mem::take(&mut snapshot.graph);
+        let beliefs = snapshot.beliefs.clone();
+        let start = RunState { graph, beliefs, goal, now_s: NOW_S, height, ..RunState::default() };
 
         let work = async {
             let mut journal = PaymentJournal::default();
@@ -158,7 +160,7 @@ impl<'a> Job<'a> {
 
             session.run().await.map_err(broken)?;
             let (now, attempts, _) = session.finish();
-            read.map = now.map;
+            snapshot.graph = now.graph;
             let paid =
                 attempts.iter().filter(|attempt| matches!(attempt.outcome, Outcome::Paid(_)));
             Ok(paid.map(|attempt| attempt.sat).collect())

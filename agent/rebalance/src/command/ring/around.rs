@@ -63,8 +63,8 @@ impl Price {
 ///
 /// # Errors
 /// A channel is missing, or its HTLC limits exclude the amount.
-pub fn price(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Result<Price, Failure> {
-    let (hops, fee_msat) = circle.price(read, sat).ok_or_else(|| {
+pub fn price(snapshot: &IndexedSnapshot, circle: &Circle, sat: u64) -> Result<Price, Failure> {
+    let (hops, fee_msat) = circle.price(snapshot, sat).ok_or_else(|| {
         let text = format!(
             "the ring does not accept an HTLC of {} sat; `debal ring check` shows why",
             thousands(sat)
@@ -79,7 +79,7 @@ pub fn price(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Result<Price,
 /// Classifies an HTLC failure. Returns `None` if it updated a policy in the graph, so that the
 /// caller retries.
 fn classify_failure(
-    read: &mut IndexedSnapshot,
+    snapshot: &mut IndexedSnapshot,
     circle: &Circle,
     index: usize,
     why: &FailureReason,
@@ -91,7 +91,7 @@ fn classify_failure(
         // Only the recipient, our own node, reports an unknown hash, so every hop forwarded.
         FailureReason::Ours if index >= count => return Some(RingOutcome::Completed),
         FailureReason::Policy(Some(policy))
-            if arc.is_some_and(|arc| read.map.correct(arc, *policy)) =>
+            if arc.is_some_and(|arc| snapshot.graph.correct(arc, *policy)) =>
         {
             return None;
         }
@@ -109,15 +109,15 @@ fn classify_failure(
 /// Returns the route and fee for sending `sat`, or fails if they exceed the fee or CLTV limit.
 /// Called before every attempt, because members can change their policies.
 fn price_within_limits(
-    read: &IndexedSnapshot,
+    snapshot: &IndexedSnapshot,
     circle: &Circle,
     sat: u64,
     limits: RingLimits,
 ) -> Result<Price, Failure> {
-    if let Some((_, text)) = timelock(read, circle, limits.cltv()) {
+    if let Some((_, text)) = timelock(snapshot, circle, limits.cltv()) {
         return Err(Failure::failed("timelock", text));
     }
-    let price = price(read, circle, sat)?;
+    let price = price(snapshot, circle, sat)?;
     limits.check_fee(&price, sat)?;
     Ok(price)
 }
@@ -125,25 +125,25 @@ fn price_within_limits(
 /// Sends a probe of `sat` around the ring, again after each channel update that it causes.
 pub(crate) async fn probe(
     node: &dyn Payer,
-    (read, circle): (&mut IndexedSnapshot, &Circle),
+    (snapshot, circle): (&mut IndexedSnapshot, &Circle),
     sat: u64,
     limits: RingLimits,
 ) -> Result<RingOutcome, Failure> {
     for _ in 0..MAX_POLICY_UPDATES {
-        let price = price_within_limits(read, circle, sat, limits)?;
+        let price = price_within_limits(snapshot, circle, sat, limits)?;
         let mut random = [[0; 32]; 2];
         for bytes in &mut random {
             let filled = getrandom::fill(bytes);
             filled.map_err(|error| Failure::failed("failed", error.to_string()))?;
         }
         let [hash, secret] = random;
-        let payment = Payment { hash, secret, hops: price.hops, height: read.info.height };
+        let payment = Payment { hash, secret, hops: price.hops, height: snapshot.info.height };
 
         let sent = tokio::time::timeout(STUCK_AFTER, node.send(&payment)).await;
         let result = match sent {
             Ok(Ok(SendResult::Failed { at, why })) => {
                 delete_failed(node, PaymentHash(hash)).await;
-                classify_failure(read, circle, at, &why)
+                classify_failure(snapshot, circle, at, &why)
             }
             // Unreachable in practice, as nobody has the preimage.
             Ok(Ok(SendResult::Paid)) => Some(RingOutcome::Completed),
@@ -169,7 +169,7 @@ pub(crate) async fn probe(
 /// Probes for the largest amount below `sat` that the ring carries; 0 if none is worth a payment.
 pub(crate) async fn probe_largest_amount(
     node: &dyn Payer,
-    (read, circle): (&mut IndexedSnapshot, &Circle),
+    (snapshot, circle): (&mut IndexedSnapshot, &Circle),
     sat: u64,
     limits: RingLimits,
 ) -> Result<u64, Failure> {
@@ -180,11 +180,11 @@ pub(crate) async fn probe_largest_amount(
         if high - low <= sat / RESOLUTION_DIVISOR || middle == low {
             break;
         }
-        if circle.price(read, middle).is_none() {
+        if circle.price(snapshot, middle).is_none() {
             // The amount is below a member's minimum HTLC.
             break;
         }
-        match probe(node, (read, circle), middle, limits).await? {
+        match probe(node, (snapshot, circle), middle, limits).await? {
             RingOutcome::Completed => low = middle,
             _ => high = middle,
         }
@@ -210,10 +210,10 @@ fn pay_options(options: &Options) -> PayOptions {
 /// Fails if the ring uses a channel on which an earlier payment may be stuck.
 fn check_stuck_payments(
     journal: &PaymentJournal,
-    read: &IndexedSnapshot,
+    snapshot: &IndexedSnapshot,
     circle: &Circle,
 ) -> Result<(), Failure> {
-    let stuck = StuckRoutes::new(&read.map, journal.stuck_routes());
+    let stuck = StuckRoutes::new(&snapshot.graph, journal.stuck_routes());
     if circle.links.iter().filter_map(|link| link.arc).any(|arc| stuck.barred.contains(&arc)) {
         let text = "an earlier payment is stuck on this route; try again when it has failed back";
         return Err(Failure::failed("hangs", text));
@@ -225,21 +225,21 @@ fn check_stuck_payments(
 pub(crate) async fn pay_around(
     node: &dyn Payer,
     journal: &mut PaymentJournal,
-    (read, circle): (&mut IndexedSnapshot, &Circle),
+    (snapshot, circle): (&mut IndexedSnapshot, &Circle),
     (sat, limits): (u64, RingLimits),
     options: &Options,
 ) -> Result<(RingOutcome, u64), Failure> {
-    check_stuck_payments(journal, read, circle)?;
+    check_stuck_payments(journal, snapshot, circle)?;
 
     let payment_options = pay_options(options);
-    let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));
+    let ends = circle.ends(snapshot).map(|(out, back)| (out.id, back.id));
     for _ in 0..MAX_POLICY_UPDATES {
-        let Price { hops, fee_msat, .. } = price_within_limits(read, circle, sat, limits)?;
+        let Price { hops, fee_msat, .. } = price_within_limits(snapshot, circle, sat, limits)?;
         let preimage = Preimage::draw();
         let preimage = preimage.map_err(|error| Failure::failed("failed", error.to_string()))?;
         let hash = debal_liquidity::hex(&preimage.hash());
 
-        let entry = |mark| Entry { hash: hash.clone(), mark, at_s: read.now_s, fee_msat };
+        let entry = |mark| Entry { hash: hash.clone(), mark, at_s: snapshot.now_s, fee_msat };
         let record = ends.filter(|_| options.records_moves);
         let record = record.map(|ends| moves::paid(ends, sat, fee_msat));
         journal
@@ -248,7 +248,7 @@ pub(crate) async fn pay_around(
 
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
-        let order = Order { preimage, hops, msat, channels, height: read.info.height };
+        let order = Order { preimage, hops, msat, channels, height: snapshot.info.height };
         let resolution = pay(node, &order, &payment_options).await;
         let is_superseded = matches!(resolution, Resolution::Superseded { .. });
         let may_be_held = matches!(resolution, Resolution::Stuck { may_be_held: true, .. });
@@ -273,7 +273,7 @@ pub(crate) async fn pay_around(
         let last = circle.links.len().saturating_sub(1);
         let result = match outcome {
             Outcome::Paid(_) => Some(RingOutcome::Completed),
-            Outcome::Failed { at, why } => classify_failure(read, circle, at, &why),
+            Outcome::Failed { at, why } => classify_failure(snapshot, circle, at, &why),
             Outcome::Refused(refusal) => {
                 let text = format!("changed the payment, so it was failed back: {refusal}");
                 Some(RingOutcome::Failed(last, text))

@@ -39,13 +39,18 @@ pub struct Circle {
 }
 
 /// Resolves the members' node keys, ours first. Also returns whether ours was missing from `ring`.
-fn keys(read: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool), Failure> {
-    let nodes: BTreeSet<NodeKey> =
-        read.map.arcs().iter().map(|arc| read.map.key(arc.from)).chain([read.info.key]).collect();
+fn keys(snapshot: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool), Failure> {
+    let nodes: BTreeSet<NodeKey> = snapshot
+        .graph
+        .arcs()
+        .iter()
+        .map(|arc| snapshot.graph.key(arc.from))
+        .chain([snapshot.info.key])
+        .collect();
     let mut keys = Vec::new();
     for member in &ring.members {
         let word = debal_text::visible(&member.word);
-        let key = match read.names.resolve(&member.word, &nodes, &[]) {
+        let key = match snapshot.names.resolve(&member.word, &nodes, &[]) {
             Ok(Named::Node(key)) => key,
             Err(unresolved) if unresolved.miss == Miss::Ambiguous => {
                 return Err(Failure::invalid(format!(
@@ -62,7 +67,7 @@ fn keys(read: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool),
             }
         };
         if keys.contains(&key) {
-            let name = read.names.of(&key);
+            let name = snapshot.names.of(&key);
             return Err(Failure::invalid(format!(
                 "line {}: {name} is in the ring twice",
                 member.line
@@ -71,10 +76,10 @@ fn keys(read: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool),
         keys.push(key);
     }
 
-    let own = keys.iter().position(|key| *key == read.info.key);
+    let own = keys.iter().position(|key| *key == snapshot.info.key);
     match own {
         Some(position) => keys.rotate_left(position),
-        None => keys.insert(0, read.info.key),
+        None => keys.insert(0, snapshot.info.key),
     }
     if keys.len() < 3 {
         return Err(Failure::invalid("a ring needs at least 3 members, including your own node"));
@@ -83,19 +88,19 @@ fn keys(read: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bool),
 }
 
 /// Picks among parallel channels: enabled ones first, then the largest, then the newest.
-fn best_parallel_arc(read: &IndexedSnapshot, arcs: &[u32]) -> Option<u32> {
+fn best_parallel_arc(snapshot: &IndexedSnapshot, arcs: &[u32]) -> Option<u32> {
     let rank = |arc: &Arc| (!arc.policy.disabled, arc.capacity_sat, arc.id);
-    arcs.iter().copied().max_by_key(|arc| read.map.arc(*arc).map(rank))
+    arcs.iter().copied().max_by_key(|arc| snapshot.graph.arc(*arc).map(rank))
 }
 
 /// The link from each member to the next. `channel` is preferred to its parallel channels.
-fn links(read: &IndexedSnapshot, keys: &[NodeKey], channel: Option<u64>) -> Vec<Link> {
+fn links(snapshot: &IndexedSnapshot, keys: &[NodeKey], channel: Option<u64>) -> Vec<Link> {
     let mut between: BTreeMap<(NodeKey, NodeKey), Vec<u32>> = BTreeMap::new();
-    for (index, arc) in (0u32..).zip(read.map.arcs()) {
-        let ends = (read.map.key(arc.from), read.map.key(arc.to));
+    for (index, arc) in (0u32..).zip(snapshot.graph.arcs()) {
+        let ends = (snapshot.graph.key(arc.from), snapshot.graph.key(arc.to));
         // The graph keeps a channel of ours while it closes, and for a while after a splice.
-        let is_own = [ends.0, ends.1].contains(&read.info.key);
-        let is_gone = || is_own && read.channels.iter().all(|channel| channel.id != arc.id);
+        let is_own = [ends.0, ends.1].contains(&snapshot.info.key);
+        let is_gone = || is_own && snapshot.channels.iter().all(|channel| channel.id != arc.id);
         if keys.contains(&ends.0) && keys.contains(&ends.1) && !is_gone() {
             between.entry(ends).or_default().push(index);
         }
@@ -106,9 +111,9 @@ fn links(read: &IndexedSnapshot, keys: &[NodeKey], channel: Option<u64>) -> Vec<
         .zip(next)
         .map(|(from, to)| {
             let arcs = between.get(&(*from, *to)).map_or(&[][..], Vec::as_slice);
-            let is_named = |arc: &&u32| read.map.arc(**arc).map(|arc| arc.id) == channel;
+            let is_named = |arc: &&u32| snapshot.graph.arc(**arc).map(|arc| arc.id) == channel;
             let named = arcs.iter().find(is_named).copied();
-            Link { from: *from, to: *to, arc: named.or_else(|| best_parallel_arc(read, arcs)) }
+            Link { from: *from, to: *to, arc: named.or_else(|| best_parallel_arc(snapshot, arcs)) }
         })
         .collect()
 }
@@ -127,29 +132,29 @@ impl Circle {
     /// # Errors
     /// A member is unknown, ambiguous or listed twice, there are fewer than three, or the outgoing
     /// channel does not lead to the first member.
-    pub fn new(read: &IndexedSnapshot, ring: &RingFile, fixed: bool) -> Result<Self, Failure> {
-        let (keys, added) = keys(read, ring)?;
+    pub fn new(snapshot: &IndexedSnapshot, ring: &RingFile, fixed: bool) -> Result<Self, Failure> {
+        let (keys, added) = keys(snapshot, ring)?;
         // The ring file may give a zero-conf channel's alias, as lnd lists it; use the graph's id.
         let channel = ring.channel.map(|id| {
-            let own = read.names.channels(&id.to_string(), &read.channels);
+            let own = snapshot.names.channels(&id.to_string(), &snapshot.channels);
             own.ok().and_then(|ids| ids.first().copied()).unwrap_or(id)
         });
-        let links = links(read, &keys, channel);
+        let links = links(snapshot, &keys, channel);
         let mut circle = Self { links, middle_sat: 0, limited: false, added };
 
         let first = circle.links.first();
-        let first_id = first.and_then(|link| read.map.arc(link.arc?)).map(|arc| arc.id);
+        let first_id = first.and_then(|link| snapshot.graph.arc(link.arc?)).map(|arc| arc.id);
         if let (Some(id), Some(link)) = (channel.filter(|id| Some(*id) != first_id), first) {
             let text = format!(
                 "OUTGOING_CHAN_ID: {} is not a channel with the first member, {}; correct or \
                  remove the line",
                 ChannelId(id),
-                Self::name(read, &link.to)
+                Self::name(snapshot, &link.to)
             );
             return Err(Failure::invalid(text));
         }
 
-        let Some((outgoing, incoming)) = circle.ends(read) else { return Ok(circle) };
+        let Some((outgoing, incoming)) = circle.ends(snapshot) else { return Ok(circle) };
         let surplus_sat =
             |channel: &LocalChannel| channel.local_sat.saturating_sub(channel.capacity_sat / 2);
         let expected_sat = |channel: &LocalChannel| channel.local_sat + channel.splice_in_sat();
@@ -168,7 +173,7 @@ impl Circle {
         // that each channel began with all its balance on one side.
         let moved_sat =
             outgoing.capacity_sat.saturating_sub(expected_sat(outgoing)).min(incoming.local_sat);
-        let arcs = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
+        let arcs = circle.links.iter().filter_map(|link| snapshot.graph.arc(link.arc?));
         let max_sat =
             arcs.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0).saturating_sub(moved_sat);
         circle.limited = !fixed
@@ -187,11 +192,11 @@ impl Circle {
     #[must_use]
     pub fn ends<'a>(
         &self,
-        read: &'a IndexedSnapshot,
+        snapshot: &'a IndexedSnapshot,
     ) -> Option<(&'a LocalChannel, &'a LocalChannel)> {
         let own = |link: Option<&Link>| {
-            let id = read.map.arc(link?.arc?)?.id;
-            read.channels.iter().find(|channel| channel.id == id)
+            let id = snapshot.graph.arc(link?.arc?)?.id;
+            snapshot.channels.iter().find(|channel| channel.id == id)
         };
         Some((own(self.links.first())?, own(self.links.last())?))
     }
@@ -199,34 +204,34 @@ impl Circle {
     /// Returns each hop's channel direction, as an index into the graph; `None` if two adjacent
     /// members share no channel.
     #[must_use]
-    pub fn ways(&self) -> Option<Vec<u32>> {
+    pub fn arcs(&self) -> Option<Vec<u32>> {
         self.links.iter().map(|link| link.arc).collect()
     }
 
     /// Returns the hops and the fee in msat for sending `sat`, or `None` if a channel is missing or
     /// its HTLC limits exclude the amount.
     #[must_use]
-    pub fn price(&self, read: &IndexedSnapshot, sat: u64) -> Option<(Vec<Hop>, u64)> {
-        let ways = self.ways()?;
+    pub fn price(&self, snapshot: &IndexedSnapshot, sat: u64) -> Option<(Vec<Hop>, u64)> {
+        let arcs = self.arcs()?;
         let msat = sat.checked_mul(1_000)?;
         // Allow for the fees of parallel channels, as a member may forward over a costlier one.
-        let hops = read.map.price(&ways, msat, FINAL_CLTV_DELTA, true)?;
+        let hops = snapshot.graph.price(&arcs, msat, FINAL_CLTV_DELTA, true)?;
         let fee = hops.first()?.amount_msat.checked_sub(msat)?;
         Some((hops, fee))
     }
 
     /// A member's alias for display; "you" for our own node.
     #[must_use]
-    pub fn name(read: &IndexedSnapshot, key: &NodeKey) -> String {
-        if *key == read.info.key {
+    pub fn name(snapshot: &IndexedSnapshot, key: &NodeKey) -> String {
+        if *key == snapshot.info.key {
             return "you".to_owned();
         }
-        debal_text::visible(&read.names.of(key)).trim().to_owned()
+        debal_text::visible(&snapshot.names.of(key)).trim().to_owned()
     }
 
     /// The short channel id of one hop of the ring; `None` if its two nodes share no channel.
     #[must_use]
-    pub fn id(read: &IndexedSnapshot, link: &Link) -> Option<ChannelId> {
-        read.map.arc(link.arc?).map(|arc| ChannelId(arc.id))
+    pub fn id(snapshot: &IndexedSnapshot, link: &Link) -> Option<ChannelId> {
+        snapshot.graph.arc(link.arc?).map(|arc| ChannelId(arc.id))
     }
 }

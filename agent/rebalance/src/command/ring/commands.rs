@@ -38,7 +38,7 @@ pub(super) async fn read_node(node: &dyn Payer) -> Result<IndexedSnapshot, Failu
 
 /// A ring, and the actions that its members must take before it can carry an amount.
 struct RingState {
-    read: IndexedSnapshot,
+    snapshot: IndexedSnapshot,
     circle: Circle,
     sat: u64,
     /// Whether the operator chose the amount.
@@ -51,31 +51,31 @@ struct RingState {
 
 impl RingState {
     async fn new(node: &dyn Payer, (ring, listed): (&Ring, &RingFile)) -> Result<Self, Failure> {
-        let read = read_node(node).await?;
+        let snapshot = read_node(node).await?;
         let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
-        let circle = Circle::new(&read, listed, amount.is_some())?;
+        let circle = Circle::new(&snapshot, listed, amount.is_some())?;
         let sat = amount.unwrap_or(circle.middle_sat).min(ring.max_amount_sat.unwrap_or(u64::MAX));
         let has_explicit_amount = amount.is_some();
         let limits = ring.limits.or_file(listed);
 
-        let mut members = members(&read, &circle, sat);
-        let excess_timelock = timelock(&read, &circle, limits.cltv());
+        let mut members = members(&snapshot, &circle, sat);
+        let excess_timelock = timelock(&snapshot, &circle, limits.cltv());
         if let Some(member) = excess_timelock.as_ref().and_then(|(at, _)| members.get_mut(*at)) {
             let text = "lower the CLTV delta".to_owned();
             member.step.get_or_insert(Step { code: "timelock", text });
         }
         let remark = excess_timelock.map(|(_, text)| show::wrapped(&text)).unwrap_or_default();
-        Ok(Self { read, circle, sat, has_explicit_amount, limits, members, remark })
+        Ok(Self { snapshot, circle, sat, has_explicit_amount, limits, members, remark })
     }
 
     /// Asks members to lower their fees if moving `sat` would exceed the fee limit.
     fn check_fees(&mut self, sat: u64) {
         let limit = self.limits.fee_msat(sat);
         let max_fee_msat = limit.unwrap_or(sat.saturating_mul(UNUSUAL_PPM) / 1_000);
-        let price = price(&self.read, &self.circle, sat).ok();
+        let price = price(&self.snapshot, &self.circle, sat).ok();
         let Some(price) = price.filter(|price| price.fee_msat > max_fee_msat) else { return };
 
-        lower_fees(&self.read, &self.circle, &mut self.members, sat, max_fee_msat);
+        lower_fees(&self.snapshot, &self.circle, &mut self.members, sat, max_fee_msat);
         let why = match limit {
             Some(msat) => format!("your limit is {} sat", thousands(msat / 1_000)),
             None => "that is unusually high".to_owned(),
@@ -86,7 +86,7 @@ impl RingState {
     /// Returns the "Nothing to move" message if the amount that balances the ring is negligible,
     /// and the operator has not chosen another.
     fn nothing_to_move(&self) -> Option<String> {
-        let (out, back) = self.circle.ends(&self.read)?;
+        let (out, back) = self.circle.ends(&self.snapshot)?;
         let is_negligible =
             self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
         let out = show::share(out);
@@ -105,14 +105,14 @@ impl RingState {
         let is_in_doubt =
             |own: &LocalChannel| own.htlcs_sat() > own.capacity_sat / 100 * TOLERANCE_PERCENT;
         self.circle
-            .ends(&self.read)
+            .ends(&self.snapshot)
             .is_some_and(|(out, back)| is_in_doubt(out) || is_in_doubt(back))
     }
 
     /// The balances that the payment is meant to leave, so that it is given up if a partner
     /// corrects the ring at the same time. An amount of the operator's choice has no limits.
     fn balance_limits(&self) -> BalanceLimits {
-        let ends = self.circle.ends(&self.read).filter(|_| !self.has_explicit_amount);
+        let ends = self.circle.ends(&self.snapshot).filter(|_| !self.has_explicit_amount);
         let Some((out, back)) = ends else { return BalanceLimits::default() };
         let bound = |channel: &LocalChannel, local_sat: u64| Bound {
             channels: vec![channel.id],
@@ -135,7 +135,7 @@ impl RingState {
     }
 
     fn members_text(&self) -> String {
-        let notes = show::notes(&self.read, &self.circle, &self.members);
+        let notes = show::notes(&self.snapshot, &self.circle, &self.members);
         format!("{}\n{notes}{}", show::members(&self.members), self.remark)
     }
 
@@ -155,7 +155,7 @@ impl RingState {
     /// Formats the cost of moving `sat`, and the command for it. If the operator has set no fee
     /// limit, the command uses the current fee rate as its limit.
     fn price_and_command(&self, text: &str, ring: &Ring, sat: u64) -> Result<String, Failure> {
-        let price = price(&self.read, &self.circle, sat)?;
+        let price = price(&self.snapshot, &self.circle, sat)?;
         let mut command = with_command(text, "balance", ring, (sat != self.sat).then_some(sat));
         if !self.limits.has_fee_limit() {
             command = format!("{} --max-ppm {}\n", command.trim_end(), price.ppm);
@@ -181,7 +181,8 @@ impl RingState {
         }
         let limits = self.probe_limits();
         let smaller_sat =
-            probe_largest_amount(node, (&mut self.read, &self.circle), self.sat, limits).await?;
+            probe_largest_amount(node, (&mut self.snapshot, &self.circle), self.sat, limits)
+                .await?;
         if smaller_sat == 0 {
             return Ok((0, "The ring cannot carry a useful amount at the moment.\n".to_owned()));
         }
@@ -239,9 +240,9 @@ pub(super) async fn check(
     let mut probe_text = "The members' balances were not probed (--no-probe).\n".to_owned();
     if !no_probe {
         let limits = state.probe_limits();
-        let outcome = probe(node, (&mut state.read, &state.circle), sat, limits).await?;
+        let outcome = probe(node, (&mut state.snapshot, &state.circle), sat, limits).await?;
         // The probe may have learned newer policies than the graph had.
-        state.members = members(&state.read, &state.circle, sat);
+        state.members = members(&state.snapshot, &state.circle, sat);
         state.check_fees(sat);
         if let Some(shown) = state.not_ready(ring) {
             return Ok(shown);
@@ -250,7 +251,7 @@ pub(super) async fn check(
         json["members"] = json!(state.members);
         if outcome != RingOutcome::Completed {
             let text = state.members_text()
-                + &show::describe_failure(&state.read, &state.circle, &outcome, sat);
+                + &show::describe_failure(&state.snapshot, &state.circle, &outcome, sat);
             let (smaller_sat, next_step) =
                 state.suggest_smaller_amount(node, &outcome, ring).await?;
             json["ready"] = json!(false);
@@ -261,7 +262,7 @@ pub(super) async fn check(
             format!("A probe of {} sat succeeded: every channel can carry it.\n", thousands(sat));
     }
 
-    let price = price(&state.read, &state.circle, sat)?;
+    let price = price(&state.snapshot, &state.circle, sat)?;
     json["needs_ppm"] = json!(price.ppm);
     json["fee_msat"] = json!(price.fee_msat);
     Ok(CommandOutput {
@@ -299,12 +300,12 @@ pub(super) async fn balance(
             let text = "an earlier payment is still pending; try again when it has failed back";
             return Err(Failure::failed("hangs", text));
         }
-        text += &show::splices(&state.read, &state.circle);
+        text += &show::splices(&state.snapshot, &state.circle);
         return Ok(CommandOutput { code: 0, text, json: json!({"moved_sat": 0}) });
     }
 
     let Some(mut journal) = journal else {
-        let price = price(&state.read, &state.circle, sat)?;
+        let price = price(&state.snapshot, &state.circle, sat)?;
         limits.check_fee(&price, sat)?;
         let fee = debal_liquidity::fee_text(price.fee_msat);
         let text = format!("would move {} sat around the ring for {fee}\n", thousands(sat));
@@ -320,12 +321,12 @@ pub(super) async fn balance(
         limits: state.balance_limits(),
         ..Options::default()
     };
-    let around = (&mut state.read, &state.circle);
+    let around = (&mut state.snapshot, &state.circle);
     let (outcome, fee_msat) =
         pay_around(node, &mut journal, around, (sat, limits), &options).await?;
     if outcome == RingOutcome::Completed {
         let mut shown = moved_text(&state, fee_msat);
-        if let Some((out, back)) = state.circle.ends(&state.read)
+        if let Some((out, back)) = state.circle.ends(&state.snapshot)
             && let Err(error) =
                 moves::write(&directory, &moves::paid((out.id, back.id), sat, fee_msat))
         {
@@ -336,7 +337,7 @@ pub(super) async fn balance(
     }
 
     let text =
-        show::describe_failure(&state.read, &state.circle, &outcome, sat) + "Nothing moved.\n";
+        show::describe_failure(&state.snapshot, &state.circle, &outcome, sat) + "Nothing moved.\n";
     let (smaller_sat, next_step) = tokio::select! {
         result = state.suggest_smaller_amount(node, &outcome, ring) => result?,
         () = stop.after(Duration::ZERO) => return Err(around::interrupted()),
@@ -356,7 +357,7 @@ fn moved_text(state: &RingState, fee_msat: u64) -> CommandOutput {
         state.circle.links.len(),
         debal_liquidity::fee_text(fee_msat)
     );
-    if let Some((out, back)) = state.circle.ends(&state.read) {
+    if let Some((out, back)) = state.circle.ends(&state.snapshot) {
         text += &format!(
             "your local balances are {} % and {} %, previously {} % and {} %\n",
             percent(out.local_sat.saturating_sub(sat), out.capacity_sat),
@@ -365,23 +366,23 @@ fn moved_text(state: &RingState, fee_msat: u64) -> CommandOutput {
             show::share(back),
         );
     }
-    text += &show::notes(&state.read, &state.circle, &state.members);
+    text += &show::notes(&state.snapshot, &state.circle, &state.members);
     CommandOutput { code: 0, text, json: json!({"moved_sat": sat, "fee_msat": fee_msat}) }
 }
 
 /// Fee limits `(ppm, sat)` for a recurring `debal ring balance`. They cover the current fees for
 /// any amount that it may choose, in each direction that costs at most [`UNUSUAL_PPM`].
-fn recurring_limits(read: &IndexedSnapshot, circle: &Circle) -> Option<(u64, u64)> {
-    let capacities = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
+fn recurring_limits(snapshot: &IndexedSnapshot, circle: &Circle) -> Option<(u64, u64)> {
+    let capacities = circle.links.iter().filter_map(|link| snapshot.graph.arc(link.arc?));
     let largest = capacities.map(|arc| arc.capacity_sat / 2).min()?;
-    let (out, back) = circle.ends(read)?;
+    let (out, back) = circle.ends(snapshot)?;
     let smallest = out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
 
     let limits_by_direction =
         [circle.clone(), circle.reversed()].into_iter().filter_map(|circle| {
             let large =
-                price(read, &circle, largest).ok().filter(|price| price.ppm <= UNUSUAL_PPM)?;
-            let small = price(read, &circle, smallest).map_or(0, |price| price.ppm);
+                price(snapshot, &circle, largest).ok().filter(|price| price.ppm <= UNUSUAL_PPM)?;
+            let small = price(snapshot, &circle, smallest).map_or(0, |price| price.ppm);
             // One extra ppm covers fee rounding at amounts between `smallest` and `largest`.
             Some((large.ppm.max(small) + 1, large.fee_msat.div_ceil(1_000)))
         });
@@ -390,7 +391,7 @@ fn recurring_limits(read: &IndexedSnapshot, circle: &Circle) -> Option<(u64, u64
 
 /// Formats `debal ring balance` for a crontab: with absolute paths, and with `%` escaped.
 fn cron_command(
-    read: &IndexedSnapshot,
+    snapshot: &IndexedSnapshot,
     circle: &Circle,
     (ring, listed): (&Ring, &RingFile),
 ) -> String {
@@ -407,7 +408,7 @@ fn cron_command(
     }
     command += &ring.limits.options();
     if !ring.limits.or_file(listed).has_fee_limit() {
-        command += &match recurring_limits(read, circle) {
+        command += &match recurring_limits(snapshot, circle) {
             Some((ppm, sat)) => format!(" --max-ppm {ppm} --max-fee {sat}"),
             None => " --max-ppm YOUR_LIMIT".to_owned(),
         };
@@ -421,10 +422,10 @@ pub(super) async fn keep_instructions(
     (ring, listed): (&Ring, &RingFile),
     name: Option<String>,
 ) -> Result<CommandOutput, Failure> {
-    let read = read_node(node).await?;
-    let circle = Circle::new(&read, listed, true)?;
-    let plan = keep::plan(&read, &circle, name);
-    let cron = cron_command(&read, &circle, (ring, listed));
-    let text = keep::group_text(&plan, &read.info.key.to_string(), &ring.file, &cron);
+    let snapshot = read_node(node).await?;
+    let circle = Circle::new(&snapshot, listed, true)?;
+    let plan = keep::plan(&snapshot, &circle, name);
+    let cron = cron_command(&snapshot, &circle, (ring, listed));
+    let text = keep::group_text(&plan, &snapshot.info.key.to_string(), &ring.file, &cron);
     Ok(CommandOutput { code: 0, text, json: json!(plan) })
 }

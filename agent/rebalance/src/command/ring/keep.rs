@@ -24,22 +24,22 @@ pub struct Founder {
 }
 
 /// Derives the default name of the group from our node's alias.
-fn default_network_name(read: &IndexedSnapshot) -> String {
+fn default_network_name(snapshot: &IndexedSnapshot) -> String {
     let sanitize = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    let name: String = read.info.name.chars().map(sanitize).take(20).collect();
+    let name: String = snapshot.info.name.chars().map(sanitize).take(20).collect();
     let name = name.trim_matches('-');
     if name.is_empty() { "ring".to_owned() } else { format!("ring-{name}") }
 }
 
 /// Proposes a group of the ring's members.
-pub(super) fn plan(read: &IndexedSnapshot, circle: &Circle, name: Option<String>) -> Plan {
+pub(super) fn plan(snapshot: &IndexedSnapshot, circle: &Circle, name: Option<String>) -> Plan {
     let founder = |link: &super::circle::Link| Founder {
-        name: Circle::name(read, &link.from),
+        name: Circle::name(snapshot, &link.from),
         key: link.from.to_string(),
     };
 
     Plan {
-        network: name.unwrap_or_else(|| default_network_name(read)),
+        network: name.unwrap_or_else(|| default_network_name(snapshot)),
         members: circle.links.iter().map(founder).collect(),
     }
 }

@@ -90,12 +90,12 @@ fn address_note(entry: &Entry) -> Option<String> {
 }
 
 /// The error for members listed by alias, which suggests their keys from the graph.
-fn alias_refusal(aliases: &[&Entry], read: Option<&IndexedSnapshot>) -> Failure {
+fn alias_refusal(aliases: &[&Entry], snapshot: Option<&IndexedSnapshot>) -> Failure {
     let found = |listed: &Entry| {
-        let read = read?;
-        let senders = read.map.arcs().iter().map(|arc| read.map.key(arc.from));
-        let nodes: BTreeSet<NodeKey> = senders.chain([read.info.key]).collect();
-        match read.names.resolve(&listed.word, &nodes, &[]) {
+        let snapshot = snapshot?;
+        let senders = snapshot.graph.arcs().iter().map(|arc| snapshot.graph.key(arc.from));
+        let nodes: BTreeSet<NodeKey> = senders.chain([snapshot.info.key]).collect();
+        match snapshot.names.resolve(&listed.word, &nodes, &[]) {
             Ok(Named::Node(key)) => Some(format!("; the graph has\n{}", key)),
             _ => None,
         }

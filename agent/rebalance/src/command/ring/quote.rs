@@ -74,8 +74,8 @@ impl RingSnapshot {
     #[must_use]
     pub fn quote(&self, now_s: u64) -> Option<RingQuote> {
         let node = (self.info.clone(), self.channels.clone(), &self.graph);
-        let read = IndexedSnapshot::new(node, (Beliefs::default(), &[]), now_s);
-        let quotes = self.routes().into_values().filter_map(|route| quote(&read, &route));
+        let snapshot = IndexedSnapshot::new(node, (Beliefs::default(), &[]), now_s);
+        let quotes = self.routes().into_values().filter_map(|route| quote(&snapshot, &route));
         quotes.max_by_key(|quote| quote.amount_sat)
     }
 
@@ -106,16 +106,17 @@ impl RingSnapshot {
     }
 }
 
-fn quote(read: &IndexedSnapshot, route: &[NodeKey]) -> Option<RingQuote> {
-    let circle = Circle::new(read, &ring_file(route.iter().map(NodeKey::to_string)), false).ok()?;
+fn quote(snapshot: &IndexedSnapshot, route: &[NodeKey]) -> Option<RingQuote> {
+    let circle =
+        Circle::new(snapshot, &ring_file(route.iter().map(NodeKey::to_string)), false).ok()?;
     let amount_sat = circle.middle_sat;
-    let (outgoing, incoming) = circle.ends(read)?;
+    let (outgoing, incoming) = circle.ends(snapshot)?;
     let min_sat = outgoing.capacity_sat.min(incoming.capacity_sat) / 100 * MIN_PERCENT;
-    let price = around::price(read, &circle, amount_sat).ok()?;
+    let price = around::price(snapshot, &circle, amount_sat).ok()?;
 
-    let members = step::members(read, &circle, amount_sat);
+    let members = step::members(snapshot, &circle, amount_sat);
     let is_ready = members.iter().all(|member| member.step.is_none())
-        && step::timelock(read, &circle, RingLimits::default().cltv()).is_none();
+        && step::timelock(snapshot, &circle, RingLimits::default().cltv()).is_none();
     (is_ready && amount_sat > min_sat && price.ppm <= UNUSUAL_PPM).then(|| RingQuote {
         route: members.into_iter().map(|member| member.key).collect(),
         amount_sat,

@@ -41,23 +41,26 @@ pub(super) fn share(channel: &LocalChannel) -> u64 {
 }
 
 /// Names the pending splices of our two channels.
-pub(super) fn splices(read: &IndexedSnapshot, circle: &Circle) -> String {
-    let own = circle.ends(read).into_iter().flat_map(|(out, back)| [out, back]);
-    own.filter_map(|channel| SplicingChannel::of(read, channel)).map(|own| splice(&own)).collect()
+pub(super) fn splices(snapshot: &IndexedSnapshot, circle: &Circle) -> String {
+    let own = circle.ends(snapshot).into_iter().flat_map(|(out, back)| [out, back]);
+    own.filter_map(|channel| SplicingChannel::of(snapshot, channel))
+        .map(|own| splice(&own))
+        .collect()
 }
 
 /// Notes for the operator: a splice is pending, our node was added to the list, the smallest
 /// channel limits the amount, or our own fee is still set high to deter forwards.
-pub(super) fn notes(read: &IndexedSnapshot, circle: &Circle, members: &[Member]) -> String {
-    let mut text = splices(read, circle);
+pub(super) fn notes(snapshot: &IndexedSnapshot, circle: &Circle, members: &[Member]) -> String {
+    let mut text = splices(snapshot, circle);
     if circle.added {
         text += "Your own node is not in the list; it was added to close the ring.\n";
     }
     if circle.limited {
-        let arcs = circle.links.iter().filter_map(|link| Some((link, read.map.arc(link.arc?)?)));
+        let arcs =
+            circle.links.iter().filter_map(|link| Some((link, snapshot.graph.arc(link.arc?)?)));
         if let Some((link, arc)) = arcs.min_by_key(|(_, arc)| arc.capacity_sat) {
-            let from = Circle::name(read, &link.from);
-            let to = Circle::name(read, &link.to);
+            let from = Circle::name(snapshot, &link.from);
+            let to = Circle::name(snapshot, &link.to);
             text += &format!(
                 "The smallest channel limits the amount: {} to {}, {} sat.\n",
                 short_name(&from),
@@ -78,7 +81,7 @@ pub(super) fn notes(read: &IndexedSnapshot, circle: &Circle, members: &[Member])
 
 /// Describes where and why an HTLC of `sat` failed in the ring.
 pub(super) fn describe_failure(
-    read: &IndexedSnapshot,
+    snapshot: &IndexedSnapshot,
     circle: &Circle,
     outcome: &RingOutcome,
     sat: u64,
@@ -88,7 +91,7 @@ pub(super) fn describe_failure(
         RingOutcome::NoLiquidity(index) | RingOutcome::Failed(index, _) => *index,
     };
     let link = circle.links.get(index).or(circle.links.last());
-    let name = |key| short_name(&Circle::name(read, key));
+    let name = |key| short_name(&Circle::name(snapshot, key));
     let (sender, receiver) =
         link.map(|link| (name(&link.from), name(&link.to))).unwrap_or_default();
     match outcome {

@@ -47,15 +47,15 @@ fn step(code: &'static str, text: impl Into<String>) -> Option<Step> {
 
 /// The action required before one of our channels can send (if `is_outgoing`) or receive `sat`.
 fn own_channel_step(
-    read: &IndexedSnapshot,
+    snapshot: &IndexedSnapshot,
     arc: &Arc,
     is_outgoing: bool,
     sat: u64,
 ) -> Option<Step> {
-    let channel = read.channels.iter().find(|channel| channel.id == arc.id)?;
+    let channel = snapshot.channels.iter().find(|channel| channel.id == arc.id)?;
     let available_sat = if is_outgoing { channel.can_send_sat } else { channel.can_receive_sat };
     if !channel.usable {
-        return step("away", format!("reconnect to {}", Circle::name(read, &channel.peer)));
+        return step("away", format!("reconnect to {}", Circle::name(snapshot, &channel.peer)));
     }
     if available_sat < sat {
         let verb = if is_outgoing { "send" } else { "receive" };
@@ -69,8 +69,8 @@ fn own_channel_step(
 }
 
 /// The HTLC amount in msat on each channel of the ring: `sat` plus the fees of all later hops.
-fn htlc_amounts(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<u64> {
-    let arcs: Vec<_> = circle.links.iter().map(|link| read.map.arc(link.arc?)).collect();
+fn htlc_amounts(snapshot: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<u64> {
+    let arcs: Vec<_> = circle.links.iter().map(|link| snapshot.graph.arc(link.arc?)).collect();
     let mut msat = sat.saturating_mul(1_000);
     let mut amounts = vec![msat];
     for pair in arcs.windows(2).rev() {
@@ -79,7 +79,11 @@ fn htlc_amounts(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<u64> {
             && sat > 0
             && out.policy.ppm < DEFENSIVE_PPM
         {
-            msat = msat.saturating_add(RoutingGraph::toll_msat(into.counted, out, msat));
+            msat = msat.saturating_add(RoutingGraph::forwarding_fee_msat(
+                into.highest_inbound,
+                out,
+                msat,
+            ));
         }
         amounts.push(msat);
     }
@@ -88,11 +92,11 @@ fn htlc_amounts(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<u64> {
 }
 
 /// The action required before a member's policy accepts an HTLC of `msat`.
-fn policy_step(read: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
+fn policy_step(snapshot: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
     let policy = &arc.policy;
-    let next = Circle::name(read, &link.to);
+    let next = Circle::name(snapshot, &link.to);
     if policy.disabled {
-        let back = link.arc.and_then(|arc| read.map.arc(arc ^ 1));
+        let back = link.arc.and_then(|arc| snapshot.graph.arc(arc ^ 1));
         let are_both_disabled = back.is_some_and(|back| back.policy.disabled);
         let text = if are_both_disabled {
             format!("come online, and {next} too")
@@ -124,44 +128,45 @@ fn policy_step(read: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) -> Opt
 
 /// All members in the order of the payment, each with its next step for moving `sat`.
 #[must_use]
-pub fn members(read: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Member> {
+pub fn members(snapshot: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Member> {
     let last = circle.links.len().saturating_sub(1);
     let member = |(index, (link, msat)): (usize, (&Link, u64))| {
-        let arc = link.arc.and_then(|arc| read.map.arc(arc));
-        let next = Circle::name(read, &link.to);
+        let arc = link.arc.and_then(|arc| snapshot.graph.arc(arc));
+        let next = Circle::name(snapshot, &link.to);
         let step = match arc {
             None => step("channel", format!("open a channel to {next}")),
-            Some(arc) if index == 0 => own_channel_step(read, arc, true, msat.div_ceil(1_000)),
+            Some(arc) if index == 0 => own_channel_step(snapshot, arc, true, msat.div_ceil(1_000)),
             Some(arc) => {
-                let own_step =
-                    || if index == last { own_channel_step(read, arc, false, sat) } else { None };
-                policy_step(read, link, arc, msat).or_else(own_step)
+                let own_step = || {
+                    if index == last { own_channel_step(snapshot, arc, false, sat) } else { None }
+                };
+                policy_step(snapshot, link, arc, msat).or_else(own_step)
             }
         };
         let policy = arc.map(|arc| arc.policy).unwrap_or_default();
         Member {
-            name: Circle::name(read, &link.from),
+            name: Circle::name(snapshot, &link.from),
             key: link.from.to_string(),
-            channel: Circle::id(read, link).map(|id| id.to_string()),
+            channel: Circle::id(snapshot, link).map(|id| id.to_string()),
             capacity_sat: arc.map_or(0, |arc| arc.capacity_sat),
             ppm: policy.ppm,
             base_msat: policy.base_msat,
             step,
         }
     };
-    circle.links.iter().zip(htlc_amounts(read, circle, sat)).enumerate().map(member).collect()
+    circle.links.iter().zip(htlc_amounts(snapshot, circle, sat)).enumerate().map(member).collect()
 }
 
 /// Asks the members with the highest fees to lower them, so that moving `sat` costs at most
 /// `limit_msat`.
 pub(super) fn lower_fees(
-    read: &IndexedSnapshot,
+    snapshot: &IndexedSnapshot,
     circle: &Circle,
     members: &mut [Member],
     sat: u64,
     limit_msat: u64,
 ) {
-    let amounts = htlc_amounts(read, circle, sat);
+    let amounts = htlc_amounts(snapshot, circle, sat);
     let fees = (1..).zip(amounts.windows(2)).filter_map(|(index, pair)| match pair {
         [incoming_msat, outgoing_msat] => {
             Some((incoming_msat.saturating_sub(*outgoing_msat), *outgoing_msat, index))
@@ -188,17 +193,17 @@ pub(super) fn lower_fees(
 /// If the members' CLTV deltas add up to more than `limit`, returns the ring position of the member
 /// with the largest delta, and advice for the operator.
 pub(super) fn timelock(
-    read: &IndexedSnapshot,
+    snapshot: &IndexedSnapshot,
     circle: &Circle,
     limit: u32,
 ) -> Option<(usize, String)> {
     let deltas = circle.links.iter().enumerate().skip(1);
-    let deltas =
-        deltas.filter_map(|(index, link)| Some((read.map.arc(link.arc?)?.policy.delta, index)));
+    let deltas = deltas
+        .filter_map(|(index, link)| Some((snapshot.graph.arc(link.arc?)?.policy.delta, index)));
     let blocks = deltas.clone().map(|(delta, _)| delta).fold(0, u32::saturating_add);
     let (delta, index) = deltas.max().filter(|_| blocks > limit)?;
 
-    let name = Circle::name(read, &circle.links.get(index)?.from);
+    let name = Circle::name(snapshot, &circle.links.get(index)?.from);
     let accept = RingLimits::cltv_for(blocks)
         .map(|blocks| format!(" To accept it, add --max-cltv {blocks}."));
     let text = format!(
@@ -211,6 +216,6 @@ pub(super) fn timelock(
 
 /// Returns advice for the operator if the ring's CLTV deltas exceed the default limit in total.
 #[must_use]
-pub fn too_long(read: &IndexedSnapshot, circle: &Circle) -> Option<String> {
-    timelock(read, circle, MAX_DELTA).map(|(_, text)| text)
+pub fn too_long(snapshot: &IndexedSnapshot, circle: &Circle) -> Option<String> {
+    timelock(snapshot, circle, MAX_DELTA).map(|(_, text)| text)
 }

@@ -86,10 +86,10 @@ async fn the_graph_distinguishes_a_members_alias_from_a_title() {
     let channels = ["me Ring-Node", "Ring-Node bob", "bob cyd", "cyd me", "cyd Our-Ring"];
     let lines = channels.map(|ends| format!("{ends} 2000000 1980000 0 0 0 0 0 0\n"));
     let network = Network::new(&read(&format!("network ring\n{}", lines.concat()))[0].1);
-    let read = read_node(&network).await.unwrap();
+    let snapshot = read_node(&network).await.unwrap();
     let key_of = |name: &str| {
-        let mut keys = read.map.arcs().iter().map(|arc| read.map.key(arc.from));
-        keys.find(|key| read.names.of(key) == name).unwrap().to_string()
+        let mut keys = snapshot.graph.arcs().iter().map(|arc| snapshot.graph.key(arc.from));
+        keys.find(|key| snapshot.names.of(key) == name).unwrap().to_string()
     };
     let keys = ["bob", "cyd", "me"].map(key_of).join("\n");
 
@@ -98,7 +98,7 @@ async fn the_graph_distinguishes_a_members_alias_from_a_title() {
         ["Our-Ring\nRing-Node", "Ring\nring-node", &format!("Ring-Node\n{}", key_of("Ring-Node"))]
     {
         let mut document = file::Document::read(&format!("{head}\n{keys}")).unwrap();
-        document.list.restore_aliases(&read);
+        document.list.restore_aliases(&snapshot);
         assert_eq!(Vec::from_iter(document.list.notes()), ["line 1 has no key, and was skipped"]);
 
         let shown =

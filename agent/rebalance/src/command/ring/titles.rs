@@ -17,30 +17,37 @@ impl PastedList {
     }
 
     /// Makes a member of each skipped line that is the alias of a node at that place in the ring.
-    pub(super) fn restore_aliases(&mut self, read: &IndexedSnapshot) {
+    pub(super) fn restore_aliases(&mut self, snapshot: &IndexedSnapshot) {
         // The last line comes first, so that each of several aliases has its successor.
         let lines =
             self.prose.iter().rev().filter_map(|prose| Some((prose.line, prose.alias.clone()?)));
         for (line, word) in Vec::from_iter(lines.take(MAX_LOOKUPS)) {
             let index = self.entries.iter().take_while(|entry| entry.line < line).count();
             let entry = Entry { line, word, form: Form::Alias, addresses: Vec::new() };
-            if self.fits_at(index, &entry, read) {
+            if self.fits_at(index, &entry, snapshot) {
                 self.entries.insert(index, entry);
                 self.prose.retain(|prose| prose.line != line);
             }
         }
     }
 
-    fn fits_at(&self, index: usize, candidate: &Entry, read: &IndexedSnapshot) -> bool {
+    fn fits_at(&self, index: usize, candidate: &Entry, snapshot: &IndexedSnapshot) -> bool {
         let is_named = |entry: &Entry, key: &NodeKey| match entry.form {
-            Form::Alias => read.names.of(key).trim().to_lowercase() == entry.word.to_lowercase(),
+            Form::Alias => {
+                snapshot.names.of(key).trim().to_lowercase() == entry.word.to_lowercase()
+            }
             _ => key.to_string() == entry.word,
         };
-        let ends =
-            || read.map.arcs().iter().map(|arc| (read.map.key(arc.from), read.map.key(arc.to)));
+        let ends = || {
+            snapshot
+                .graph
+                .arcs()
+                .iter()
+                .map(|arc| (snapshot.graph.key(arc.from), snapshot.graph.key(arc.to)))
+        };
 
         let mut nodes: BTreeSet<NodeKey> =
-            ends().map(|(from, _)| from).chain([read.info.key]).collect();
+            ends().map(|(from, _)| from).chain([snapshot.info.key]).collect();
         nodes.retain(|key| {
             is_named(candidate, key) && !self.entries.iter().any(|entry| is_named(entry, key))
         });
@@ -49,7 +56,7 @@ impl PastedList {
         let neighbours = [before.last().or(after.last()), after.first().or(before.first())];
         let is_neighbour =
             |key: &NodeKey| neighbours.iter().flatten().any(|entry| is_named(entry, key));
-        nodes.contains(&read.info.key)
+        nodes.contains(&snapshot.info.key)
             || ends().any(|(from, to)| nodes.contains(&from) && is_neighbour(&to))
     }
 }

@@ -24,7 +24,7 @@ pub struct Best {
 
 /// A depth-first search for all circular routes within the fee limit.
 struct RouteFinder<'a> {
-    map: &'a RoutingGraph,
+    graph: &'a RoutingGraph,
     targets: &'a [u32],
     max_ppm: i64,
     /// The arcs of each route, with its fee rate in ppm.
@@ -34,17 +34,18 @@ struct RouteFinder<'a> {
 impl RouteFinder<'_> {
     /// Tries every continuation of `path`, which ends with `last` and costs `ppm` so far.
     fn extend(&mut self, path: &mut Vec<u32>, last: &Arc, ppm: i64) {
-        for (index, arc) in (0u32..).zip(self.map.arcs()) {
+        for (index, arc) in (0u32..).zip(self.graph.arcs()) {
             let fee_ppm = i64::try_from(arc.policy.ppm).unwrap_or(i64::MAX);
             let ppm = ppm.saturating_add(fee_ppm.saturating_add(last.inbound.1).max(0));
             if arc.from != last.to || arc.id == last.id || ppm > self.max_ppm {
                 continue;
             }
 
-            let is_visited =
-                |earlier: &u32| self.map.arc(*earlier).is_some_and(|earlier| earlier.to == arc.to);
+            let is_visited = |earlier: &u32| {
+                self.graph.arc(*earlier).is_some_and(|earlier| earlier.to == arc.to)
+            };
             path.push(index);
-            if arc.to == self.map.me() {
+            if arc.to == self.graph.me() {
                 if self.targets.contains(&index) {
                     self.found.push((path.clone(), ppm));
                 }
@@ -60,12 +61,12 @@ impl RouteFinder<'_> {
 /// `to` list the source and target channel directions, each with its maximum amount in sat.
 #[must_use]
 pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: u64) -> Best {
-    let map = network.map();
+    let graph = network.map();
     let targets: Vec<u32> = to.iter().map(|(arc, _)| *arc).collect();
     let max_ppm = i64::try_from(max_ppm).unwrap_or(i64::MAX);
-    let mut finder = RouteFinder { map, targets: &targets, max_ppm, found: Vec::new() };
+    let mut finder = RouteFinder { graph, targets: &targets, max_ppm, found: Vec::new() };
     for (first, _) in from {
-        if let Some(arc) = map.arc(*first) {
+        if let Some(arc) = graph.arc(*first) {
             finder.extend(&mut vec![*first], arc, 0);
         }
     }
@@ -76,8 +77,10 @@ pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: 
     let arcs: Vec<u32> = arcs.into_iter().collect();
     let row = |arc: u32| arcs.binary_search(&arc).ok().and_then(|row| u32::try_from(row).ok());
     let uses = |route: &Vec<u32>| {
-        let forward = route.iter().filter_map(|way| row(*way)).map(|row| (row, 1.0));
-        forward.chain(route.iter().filter_map(|way| row(way ^ 1)).map(|row| (row, -1.0))).collect()
+        let forward = route.iter().filter_map(|arc_index| row(*arc_index)).map(|row| (row, 1.0));
+        forward
+            .chain(route.iter().filter_map(|arc_index| row(arc_index ^ 1)).map(|row| (row, -1.0)))
+            .collect()
     };
 
     let sendable = network.sendable();

@@ -106,11 +106,11 @@ impl Network {
 
     /// Forwards a customer's payment, if both channels have the balance.
     pub async fn forward_customer(&self, payment: CustomerPayment) {
-        let map = &self.shared.map;
+        let graph = &self.shared.graph;
         let msat = payment.sat.saturating_mul(1_000);
         let arcs = [
-            map.leaving(payment.incoming, map.me()).map(|arc| arc ^ 1),
-            map.leaving(payment.outgoing, map.me()),
+            graph.leaving(payment.incoming, graph.me()).map(|arc| arc ^ 1),
+            graph.leaving(payment.outgoing, graph.me()),
         ];
 
         let locked: Vec<_> = arcs

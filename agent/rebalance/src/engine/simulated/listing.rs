@@ -21,8 +21,8 @@ impl Network {
 
     /// Shows or hides the peer to which one of the node's arcs leads.
     pub fn set_listed(&self, arc: usize, is_listed: bool) {
-        let Some(arc) = self.shared.map.arcs().get(arc) else { return };
-        let peer = self.shared.map.key(arc.to);
+        let Some(arc) = self.shared.graph.arcs().get(arc) else { return };
+        let peer = self.shared.graph.key(arc.to);
 
         let mut state = self.shared.state();
         if is_listed {

@@ -99,7 +99,7 @@ pub struct Network {
 struct SharedNetwork {
     edges: Vec<Edge>,
     names: BTreeMap<NodeKey, String>,
-    map: RoutingGraph,
+    graph: RoutingGraph,
     me: NodeKey,
     state: Mutex<NetworkState>,
 }
@@ -177,11 +177,11 @@ impl Network {
         }
 
         let me = key("me");
-        let map = RoutingGraph::new(me, &edges);
-        let sendable_msat = |arc: &Arc| sendable.get(&(arc.id, map.key(arc.from))).copied();
-        let sendable = map.arcs().iter().map(|arc| sendable_msat(arc).unwrap_or(0)).collect();
+        let graph = RoutingGraph::new(me, &edges);
+        let sendable_msat = |arc: &Arc| sendable.get(&(arc.id, graph.key(arc.from))).copied();
+        let sendable = graph.arcs().iter().map(|arc| sendable_msat(arc).unwrap_or(0)).collect();
         let state = Mutex::new(NetworkState { sendable, ..NetworkState::default() });
-        let shared = SharedNetwork { edges, names, map, me, state }.into();
+        let shared = SharedNetwork { edges, names, graph, me, state }.into();
         Self { shared, gossip: Gossip::Whole }
     }
 
@@ -194,7 +194,7 @@ impl Network {
     /// The channel graph, as our node sees it.
     #[must_use]
     pub fn map(&self) -> &RoutingGraph {
-        &self.shared.map
+        &self.shared.graph
     }
 
     /// The spendable balance of each channel direction, in msat.
@@ -247,8 +247,11 @@ impl SharedNetwork {
     /// no more than `named`, and locks the amount on it.
     fn lock(&self, named: u32, msat: u64) -> std::result::Result<u32, FailureReason> {
         let mut state = self.state();
-        let usable: Vec<u32> =
-            self.map.alike(named).filter(|arc| state.lowest_msat(*arc) >= msat).collect();
+        let usable: Vec<u32> = self
+            .graph
+            .interchangeable(named)
+            .filter(|arc| state.lowest_msat(*arc) >= msat)
+            .collect();
         state.random_state =
             state.random_state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
         let pick = usize::try_from(state.random_state >> 33).unwrap_or(0) % usable.len().max(1);
@@ -278,9 +281,9 @@ impl SharedNetwork {
 
     /// Whether the incoming HTLC covers `msat` and the node's fee for forwarding it.
     fn covers_fee(&self, (into, incoming_msat): (u32, u64), out: &Arc, msat: u64) -> bool {
-        let into = self.map.arc(into);
+        let into = self.graph.arc(into);
         into.is_some_and(|into| {
-            incoming_msat >= msat + RoutingGraph::toll_msat(into.inbound, out, msat)
+            incoming_msat >= msat + RoutingGraph::forwarding_fee_msat(into.inbound, out, msat)
         })
     }
 
@@ -291,7 +294,7 @@ impl SharedNetwork {
         clock: &mut Duration,
     ) -> std::result::Result<Vec<(u32, u64)>, SendResult> {
         let mut locked: Vec<(u32, u64)> = Vec::new();
-        let mut node = self.map.me();
+        let mut node = self.graph.me();
         let mut before = None;
         for (at, hop) in payment.hops.iter().enumerate() {
             if let Some(failure) = self.misbehave(payment, at).await {
@@ -299,10 +302,10 @@ impl SharedNetwork {
                 return Err(failure);
             }
 
-            let arc = self.map.leaving(hop.id, node);
+            let arc = self.graph.leaving(hop.id, node);
             let failed = |why| SendResult::Failed { at, why };
             let taken = arc.ok_or(FailureReason::Away).and_then(|arc| {
-                let out = self.map.arc(arc).ok_or(FailureReason::Away)?;
+                let out = self.graph.arc(arc).ok_or(FailureReason::Away)?;
                 if before.is_some_and(|before| !self.covers_fee(before, out, hop.amount_msat)) {
                     return Err(FailureReason::Policy(None));
                 }
@@ -318,7 +321,7 @@ impl SharedNetwork {
             }
             self.wait(clock, 1).await;
             before = locked.last().copied();
-            node = arc.and_then(|arc| self.map.arc(arc)).map_or(node, |arc| arc.to);
+            node = arc.and_then(|arc| self.graph.arc(arc)).map_or(node, |arc| arc.to);
         }
         Ok(locked)
     }
@@ -362,7 +365,7 @@ impl SharedNetwork {
         arc: u32,
         msat: u64,
     ) -> Option<watch::Receiver<InvoiceState>> {
-        let channel = self.map.arc(arc).map_or(0, |arc| arc.id);
+        let channel = self.graph.arc(arc).map_or(0, |arc| arc.id);
         let state = self.state();
         let invoice = state.invoices.get(&payment.hash)?;
         if invoice.secret != payment.secret || msat < invoice.msat {
@@ -400,15 +403,15 @@ impl Payer for Network {
 
     async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let state = self.shared.state();
-        let ours = self.shared.map.entering(self.shared.map.me()).iter();
-        let ours = ours.filter_map(|into| Some((into ^ 1, self.shared.map.arc(into ^ 1)?)));
+        let ours = self.shared.graph.entering(self.shared.graph.me()).iter();
+        let ours = ours.filter_map(|into| Some((into ^ 1, self.shared.graph.arc(into ^ 1)?)));
         let channel = |(number, arc): (u32, &Arc)| {
             let sat = |arc: u32| state.sendable.get(arc as usize).copied().unwrap_or(0) / 1_000;
             let open = state.open_htlcs(number);
             let commit_fee_sat = state.activity.htlc_commit_fee_sat * open.len() as u64;
             let current = LocalChannel {
                 id: arc.id,
-                peer: self.shared.map.key(arc.to),
+                peer: self.shared.graph.key(arc.to),
                 name: String::new(),
                 capacity_sat: arc.capacity_sat,
                 local_sat: (sat(number) + arc.capacity_sat / 100).saturating_sub(commit_fee_sat),

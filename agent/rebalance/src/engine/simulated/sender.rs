@@ -97,19 +97,19 @@ impl<'a> Sender<'a> {
     /// Creates a sender with an empty mission control.
     #[must_use]
     pub fn new(network: &'a Network) -> Self {
-        let map = network.map();
+        let graph = network.map();
         let is_usable = |arc: &Arc| {
-            arc.from == map.me() || (!arc.policy.disabled && map.entering(arc.from).len() > 1)
+            arc.from == graph.me() || (!arc.policy.disabled && graph.entering(arc.from).len() > 1)
         };
 
-        let mut incoming = vec![Vec::new(); map.nodes()];
-        for (index, &arc) in (0..).zip(map.arcs()).filter(|(_, arc)| is_usable(arc)) {
+        let mut incoming = vec![Vec::new(); graph.nodes()];
+        for (index, &arc) in (0..).zip(graph.arcs()).filter(|(_, arc)| is_usable(arc)) {
             incoming[arc.to as usize].push(IndexedArc { index, arc });
         }
         for arcs in &mut incoming {
             arcs.sort_by_key(|entry| entry.arc.from);
         }
-        Self { network, incoming, history: vec![Vec::new(); map.nodes()] }
+        Self { network, incoming, history: vec![Vec::new(); graph.nodes()] }
     }
 
     /// Empties mission control.
@@ -203,9 +203,9 @@ impl<'a> Sender<'a> {
     /// Dijkstra's algorithm backwards from the destination.
     #[must_use]
     pub fn query(&self, request: &Request<'_>) -> Option<Vec<u32>> {
-        let map = self.network.map();
-        let me = map.me();
-        let last_peer = map.arc(request.to)?.from;
+        let graph = self.network.map();
+        let me = graph.me();
+        let last_peer = graph.arc(request.to)?.from;
         let mut paths = vec![Path {
             first_arc: 0,
             distance: 0.0,
@@ -215,7 +215,7 @@ impl<'a> Sender<'a> {
             fee_msat: 0.0,
         }];
         // The index in `paths` of each node's best path; zero if there is none yet.
-        let mut best = vec![0_usize; map.nodes()];
+        let mut best = vec![0_usize; graph.nodes()];
         let mut queue = BinaryHeap::from([Reverse((0_u64, me, 0_usize))]);
 
         while let Some(Reverse((_, node, path_index))) = queue.pop() {
@@ -223,7 +223,7 @@ impl<'a> Sender<'a> {
                 continue;
             }
             if node == me && path_index > 0 {
-                return route(map, |node| paths[best[node as usize]].first_arc);
+                return route(graph, |node| paths[best[node as usize]].first_arc);
             }
 
             let path = paths[path_index];
@@ -249,23 +249,23 @@ impl<'a> Sender<'a> {
         None
     }
 
-    /// Sends one HTLC over the route `ways`, and records each hop's result in mission control.
+    /// Sends one HTLC over the route `arcs`, and records each hop's result in mission control.
     /// Without `settle` it is a probe, which moves nothing.
-    pub fn send(&mut self, ways: &[u32], sat: u64, settle: bool) -> Sent {
+    pub fn send(&mut self, arcs: &[u32], sat: u64, settle: bool) -> Sent {
         let shared = &self.network.shared;
-        let Some(hops) = shared.map.price(ways, sat.saturating_mul(1_000), 0, false) else {
+        let Some(hops) = shared.graph.price(arcs, sat.saturating_mul(1_000), 0, false) else {
             return Sent::Unfit;
         };
 
         let mut locked = Vec::new();
-        for (way, hop) in ways.iter().zip(hops) {
-            let taken = shared.lock(*way, hop.amount_msat);
-            self.record_result(*way, hop.amount_msat, taken.is_ok());
+        for (arc_index, hop) in arcs.iter().zip(hops) {
+            let taken = shared.lock(*arc_index, hop.amount_msat);
+            self.record_result(*arc_index, hop.amount_msat, taken.is_ok());
             let Ok(taken) = taken else { break };
             locked.push((taken, hop.amount_msat));
         }
 
-        let arrived = locked.len() == ways.len();
+        let arrived = locked.len() == arcs.len();
         shared.state().attempts += usize::from(!locked.is_empty());
         shared.release(&locked, arrived && settle);
         match locked.len() {
@@ -275,8 +275,8 @@ impl<'a> Sender<'a> {
         }
     }
 
-    fn record_result(&mut self, way: u32, msat: u64, passed: bool) {
-        let Some(arc) = self.network.map().arc(way) else { return };
+    fn record_result(&mut self, arc_index: u32, msat: u64, passed: bool) {
+        let Some(arc) = self.network.map().arc(arc_index) else { return };
         let Some(pairs) = self.history.get_mut(arc.from as usize) else { return };
         if pairs.iter().all(|pair| pair.to != arc.to) {
             pairs.push(PairHistory { to: arc.to, passed_msat: 0, failed_msat: u64::MAX });
@@ -295,15 +295,15 @@ impl<'a> Sender<'a> {
 }
 
 /// Builds the circular route from our node, following the channel that `next` gives for each node.
-fn route(map: &RoutingGraph, next: impl Fn(u32) -> u32) -> Option<Vec<u32>> {
-    let mut ways = Vec::new();
-    let mut node = map.me();
-    while ways.len() < map.nodes() {
-        let way = next(node);
-        ways.push(way);
-        node = map.arc(way)?.to;
-        if node == map.me() {
-            return Some(ways);
+fn route(graph: &RoutingGraph, next: impl Fn(u32) -> u32) -> Option<Vec<u32>> {
+    let mut arcs = Vec::new();
+    let mut node = graph.me();
+    while arcs.len() < graph.nodes() {
+        let arc_index = next(node);
+        arcs.push(arc_index);
+        node = graph.arc(arc_index)?.to;
+        if node == graph.me() {
+            return Some(arcs);
         }
     }
     None

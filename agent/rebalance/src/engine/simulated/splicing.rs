@@ -16,7 +16,7 @@ pub struct Splice {
 impl Network {
     /// Begins a splice of our channel, unless a side lacks the balance for it.
     pub fn begin_splice(&self, channel: u64, splice: Splice) -> bool {
-        let Some(outgoing) = self.shared.map.leaving(channel, self.shared.map.me()) else {
+        let Some(outgoing) = self.shared.graph.leaving(channel, self.shared.graph.me()) else {
             return false;
         };
         let mut state = self.shared.state();
@@ -62,7 +62,7 @@ impl SharedNetwork {
 
         ends.into_iter().any(|(hop, direction)| {
             let Some(hop) = hop else { return false };
-            let Some(outgoing) = self.map.leaving(hop.id, self.map.me()) else { return false };
+            let Some(outgoing) = self.graph.leaving(hop.id, self.graph.me()) else { return false };
             let arc = outgoing ^ direction;
             let current_msat = state.sendable.get(arc as usize).copied().unwrap_or(0);
             hop.amount_msat > state.lowest_msat(arc) && hop.amount_msat <= current_msat

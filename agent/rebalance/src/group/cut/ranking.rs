@@ -46,7 +46,7 @@ impl Hop {
         let sender = market.members.get(&market.network.arc(edge.arc).from);
         let largest_sat = sender.map_or(0, |sender| sender.summary.max_amount_sat);
         // A limit below the smallest cycle is left to the pricing, which bans an arc for it.
-        let limited = |sat: u64, limit_sat: u64| sat.min(limit_sat.max(market.least_sat));
+        let limited = |sat: u64, limit_sat: u64| sat.min(limit_sat.max(market.min_sat));
 
         let opened_sat = limited(edge.sat.min(market.room_sat(edge.arc)), largest_sat);
         let forwarded_sat = limited(opened_sat, credit_room_sat(market, edge.arc));
@@ -71,16 +71,16 @@ impl Remainder {
 
     /// The best cycle that begins with the edge `first`. A longer cycle may carry more, so the
     /// search is repeated with a rising minimum width.
-    fn candidate(&self, first: usize, least_sat: u64) -> Option<Candidate> {
-        let most_sat = self.hops[first].opened_sat;
-        let mut width_sat = least_sat;
+    fn candidate(&self, first: usize, min_sat: u64) -> Option<Candidate> {
+        let max_sat = self.hops[first].opened_sat;
+        let mut width_sat = min_sat;
         let mut best: Option<Candidate> = None;
 
-        while width_sat <= most_sat {
+        while width_sat <= max_sat {
             let is_wide = |edge: usize| self.hops[edge].forwarded_sat >= width_sat;
             let Some(edges) = self.flow.shortest_cycle(first, HOPS, is_wide) else { break };
             let widths = edges[1..].iter().map(|edge| self.hops[*edge].forwarded_sat);
-            let sat = widths.fold(most_sat, u64::min);
+            let sat = widths.fold(max_sat, u64::min);
 
             if let Some(gain) = self.gain(&edges, sat)
                 && best.as_ref().is_none_or(|best| gain > best.gain)
@@ -156,7 +156,7 @@ impl<'a> Ranking<'a> {
         while self.attempts_left > 0 && !market.is_full() {
             let first =
                 self.queue.pop().filter(|edge| edge.gain_bound >= self.planned.threshold())?;
-            let candidate = self.remainder.candidate(first.index.0, market.least_sat);
+            let candidate = self.remainder.candidate(first.index.0, market.min_sat);
             let Some(Candidate { edges, gain }) = candidate else { continue };
 
             if gain >= first.gain_bound {

@@ -82,8 +82,8 @@ fn relay_of(cycle: &Cycle) -> Vec<u64> {
 }
 
 fn chance(planner: &CyclePlanner, channel: u64) -> f64 {
-    let arc = planner.network.number((channel, false)).unwrap();
-    planner.beliefs.chance(planner.network.way(arc), AMOUNT_SAT, NOW_S)
+    let arc = planner.network.arc_index((channel, false)).unwrap();
+    planner.beliefs.chance(planner.network.direction(arc), AMOUNT_SAT, NOW_S)
 }
 
 #[test]

@@ -47,7 +47,7 @@ impl OfferedArc<'_> {
     fn score(&self) -> ScoredArc {
         let Self { market, arc, caution_ppm } = *self;
         let room_sat = market.room_sat(arc);
-        if room_sat < market.least_sat {
+        if room_sat < market.min_sat {
             return ScoredArc { arc, segments: Vec::new() };
         }
 
@@ -96,7 +96,7 @@ impl OfferedArc<'_> {
 
         // A bid counts only as far as the member's budget could pay it on the smallest cycle.
         let budget_msat = self.market.members.get(&receiver).map_or(0, |member| member.budget_msat);
-        let affordable_ppm = budget_msat as f64 * 1e3 / self.market.least_sat as f64 + PULL_PPM;
+        let affordable_ppm = budget_msat as f64 * 1e3 / self.market.min_sat as f64 + PULL_PPM;
 
         let cost = |bid_ppm| -self.value_ppm(receiver, offer, bid_ppm);
         let mut segments = self.tier_segments(&offer.receive, &offer.send, cost);

@@ -21,15 +21,15 @@ const CREDIT_COST_SAT: f64 = 200_000.0;
 const HIGHEST_HOP_COST: f64 = 0.4;
 
 /// The amount whose rebate on an arc takes its sender to the limit of its debt to one opener.
-pub(crate) fn credit_room_sat(market: &Market<'_>, number: u32) -> u64 {
-    let arc = market.network.arc(number);
+pub(crate) fn credit_room_sat(market: &Market<'_>, index: u32) -> u64 {
+    let arc = market.network.arc(index);
     let limit_sat = market.members.get(&arc.from).map_or(u64::MAX, Member::debt_limit_sat);
     (limit_sat as f64 * 1e6 / fee_ppm(arc)) as u64
 }
 
 /// The cost of each sat on an arc, for the HTLCs and the credit that it takes.
-fn effort(market: &Market<'_>, number: u32) -> f64 {
-    let credit_cost = CREDIT_COST_SAT / credit_room_sat(market, number).max(1) as f64;
+fn effort(market: &Market<'_>, index: u32) -> f64 {
+    let credit_cost = CREDIT_COST_SAT / credit_room_sat(market, index).max(1) as f64;
     (HTLC_COST + credit_cost).min(HIGHEST_HOP_COST)
 }
 
@@ -78,7 +78,7 @@ impl<'a> LoanArcs<'a> {
         let market = self.market;
         let rounded = |sat: u64| sat / self.unit_sat * self.unit_sat;
         let room_sat = rounded(market.room_sat(arc));
-        let Some(ends) = Ends::of(market, arc).filter(|_| room_sat >= market.least_sat) else {
+        let Some(ends) = Ends::of(market, arc).filter(|_| room_sat >= market.min_sat) else {
             return ScoredArc { arc, segments: Vec::new() };
         };
 

@@ -37,22 +37,22 @@ pub(crate) struct RiskStep {
 pub(crate) fn risk_steps(market: &Market<'_>, arc: u32) -> impl Iterator<Item = RiskStep> {
     let room_sat = market.room_sat(arc);
     let held_sat = market.held_sat(arc);
-    let least_sat = market.least_sat;
-    let (bound, chance) = market.beliefs.chances(market.network.way(arc), market.now_s);
+    let min_sat = market.min_sat;
+    let (bound, chance) = market.beliefs.chances(market.network.direction(arc), market.now_s);
 
     let uncertain_sat = bound.high_sat.saturating_sub(bound.low_sat);
     let cautious_sat = bound.low_sat + (uncertain_sat / 4).min(CAUTIOUS_EXCESS_SAT);
-    let cautious_sat = cautious_sat.max(held_sat + 2 * least_sat);
+    let cautious_sat = cautious_sat.max(held_sat + 2 * min_sat);
     let bold_sat = bound.low_sat + (uncertain_sat / 5 * 3).min(BOLD_EXCESS_SAT);
 
     // A failure costs the same HTLC whatever its amount, so it weighs more on a small channel.
-    let most_sat = bold_sat.saturating_sub(held_sat).min(room_sat).max(1);
-    let weight = (CAUTIOUS_EXCESS_SAT as f64 / most_sat as f64).sqrt().clamp(1.0, 4.0);
+    let max_sat = bold_sat.saturating_sub(held_sat).min(room_sat).max(1);
+    let weight = (CAUTIOUS_EXCESS_SAT as f64 / max_sat as f64).sqrt().clamp(1.0, 4.0);
 
     let mut previous_sat = 0;
     [bound.low_sat, cautious_sat, bold_sat].into_iter().filter_map(move |balance_sat| {
         let end_sat = balance_sat.saturating_sub(held_sat).min(room_sat);
-        if end_sat < least_sat || end_sat <= previous_sat {
+        if end_sat < min_sat || end_sat <= previous_sat {
             return None;
         }
         previous_sat = end_sat;
@@ -93,21 +93,21 @@ impl Gateways {
             market.value_ppm(network.arc(arc).to, price_ppm(&offer.receive))
         };
 
-        let has_room = |arc: &u32| market.room_sat(*arc) >= market.least_sat;
+        let has_room = |arc: &u32| market.room_sat(*arc) >= market.min_sat;
         let open: Vec<u32> = market.offered.iter().copied().filter(has_room).collect();
         let bids = open.iter().filter_map(|arc| Some(bid_ppm(*arc, market.offers(*arc)[1]?)));
         let top_bid_ppm = bids.fold(0.0, f64::max);
 
         let mut exits = Vec::new();
         let mut entries = Vec::new();
-        for number in open {
-            let arc = network.arc(number);
-            match market.offers(number) {
+        for index in open {
+            let arc = network.arc(index);
+            match market.offers(index) {
                 [Some(offer), None] => {
                     exits.push(Gateway { node: arc.to, cost: price_ppm(&offer.send).into() });
                 }
                 [None, Some(offer)] => {
-                    let cost = fee_ppm(arc) + top_bid_ppm - bid_ppm(number, offer);
+                    let cost = fee_ppm(arc) + top_bid_ppm - bid_ppm(index, offer);
                     entries.push(Gateway { node: arc.from, cost });
                 }
                 _ => {}
@@ -137,11 +137,11 @@ pub(crate) struct Search {
 impl Search {
     /// Reuses the `earlier` risks of the arcs that have neither known bounds nor restrictions.
     pub(crate) fn new(market: &Market<'_>, earlier: Risks) -> Self {
-        let is_valid = earlier.basis == Some((market.scorer, market.least_sat));
+        let is_valid = earlier.basis == Some((market.scorer, market.min_sat));
         let mut risks = if is_valid { earlier.by_arc } else { Vec::new() };
-        risks.resize(market.network.map.arcs().len(), f32::NAN);
+        risks.resize(market.network.graph.arcs().len(), f32::NAN);
         let known =
-            market.beliefs.known_channels().filter_map(|id| market.network.number((id, false)));
+            market.beliefs.known_channels().filter_map(|id| market.network.arc_index((id, false)));
         let changed = known.flat_map(|arc| [arc, arc ^ 1]).chain(market.restricted());
         changed.for_each(|arc| risks[arc as usize] = f32::NAN);
         Self { risks, caution_ppm: 0.0, limit_ppm: 0.0 }
@@ -150,7 +150,7 @@ impl Search {
     /// Returns the risks for the next search, without those that depend on this market.
     pub(crate) fn finish(mut self, market: &Market<'_>) -> Risks {
         market.restricted().for_each(|arc| self.risks[arc as usize] = f32::NAN);
-        Risks { by_arc: self.risks, basis: Some((market.scorer, market.least_sat)) }
+        Risks { by_arc: self.risks, basis: Some((market.scorer, market.min_sat)) }
     }
 
     fn cost(&mut self, market: &Market<'_>, link: &Link) -> f64 {
@@ -172,7 +172,7 @@ impl Search {
         self.limit_ppm = top_bid_ppm * if market.members.len() > 1 { POOLED } else { 1.0 } + 0.5;
 
         // Keep the best routes to each entry, and then the best routes from each exit.
-        let mut kept = vec![false; network.map.nodes()];
+        let mut kept = vec![false; network.graph.nodes()];
         let mut arcs = Vec::new();
         let directions = [
             (&exits, &entries, &network.leaving, &network.entering),

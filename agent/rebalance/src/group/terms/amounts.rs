@@ -18,7 +18,7 @@ pub(crate) struct Forwarder {
 }
 
 pub(crate) struct Amounts<'a> {
-    map: &'a RoutingGraph,
+    graph: &'a RoutingGraph,
     arcs: &'a [u32],
     arriving_msat: u64,
     /// The amount that each hop's sender gets on top of its fee.
@@ -26,16 +26,16 @@ pub(crate) struct Amounts<'a> {
 }
 
 impl<'a> Amounts<'a> {
-    pub(crate) fn new(map: &'a RoutingGraph, arcs: &'a [u32], arriving_msat: u64) -> Self {
-        Self { map, arcs, arriving_msat, extras_msat: vec![0; arcs.len()] }
+    pub(crate) fn new(graph: &'a RoutingGraph, arcs: &'a [u32], arriving_msat: u64) -> Self {
+        Self { graph, arcs, arriving_msat, extras_msat: vec![0; arcs.len()] }
     }
 
     fn hops(&self) -> Option<Vec<Hop>> {
-        let inbound = |arc: &Arc| arc.counted;
+        let inbound = |arc: &Arc| arc.highest_inbound;
         let price = |arcs: &[u32], extras_msat: &[u64]| {
-            self.map.price_by(arcs, self.arriving_msat, FINAL_CLTV_DELTA, inbound, extras_msat)
+            self.graph.price_by(arcs, self.arriving_msat, FINAL_CLTV_DELTA, inbound, extras_msat)
         };
-        let first = self.map.arc(*self.arcs.first()?)?;
+        let first = self.graph.arc(*self.arcs.first()?)?;
         if !first.policy.disabled {
             return price(self.arcs, &self.extras_msat);
         }
@@ -43,13 +43,13 @@ impl<'a> Amounts<'a> {
         // The opener sends over its own disabled direction, but within its HTLC limits (L8).
         let mut hops = price(&self.arcs[1..], &self.extras_msat[1..])?;
         let next = *hops.first()?;
-        let second = self.map.arc(self.arcs[1])?;
-        let fee_msat = RoutingGraph::toll_msat(inbound(first), second, next.amount_msat);
+        let second = self.graph.arc(self.arcs[1])?;
+        let fee_msat = RoutingGraph::forwarding_fee_msat(inbound(first), second, next.amount_msat);
         let amount_msat =
             next.amount_msat.checked_add(fee_msat)?.checked_add(self.extras_msat[1])?;
         let delta = next.delta.checked_add(second.policy.delta)?;
 
-        hops.insert(0, Hop { id: first.id, to: self.map.key(first.to), amount_msat, delta });
+        hops.insert(0, Hop { id: first.id, to: self.graph.key(first.to), amount_msat, delta });
         (first.policy.min_msat..=first.policy.max_msat).contains(&amount_msat).then_some(hops)
     }
 

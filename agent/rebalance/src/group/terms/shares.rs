@@ -100,7 +100,7 @@ impl Route<'_> {
     /// the difference as an extra fee.
     pub(super) fn share_costs(&self, msat: u64) -> Option<SharedCosts> {
         let forwarders: Vec<Forwarder> = self.forwarders().collect();
-        let mut amounts = Amounts::new(&self.market.network.map, &self.arcs, msat);
+        let mut amounts = Amounts::new(&self.market.network.graph, &self.arcs, msat);
 
         for _ in 0..PASSES {
             let tagged = amounts.tagged_hops(&forwarders)?.into_iter();

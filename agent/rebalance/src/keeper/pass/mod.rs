@@ -337,7 +337,7 @@ fn assess_all<'a>(survey: &Survey<'a>) -> Vec<Assessed<'a>> {
     let duplicates = survey.duplicate_needs(assessed.iter().flat_map(|entry| &entry.need));
     for entry in assessed.iter_mut().filter(|entry| duplicates.contains(&entry.channel.id)) {
         entry.need = None;
-        entry.assessment.verdict.wish = None;
+        entry.assessment.verdict.wanted = None;
         entry.assessment.reject(&[Reason::ParallelChannel]);
     }
     assessed

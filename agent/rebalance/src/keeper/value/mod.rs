@@ -175,8 +175,8 @@ impl Survey<'_> {
         let has_target = self.has_target(channel);
         let least_ppm = part(self.fee_ppm_at(id, target_sat)?, MIN_VALUE_SHARE_PPM);
         let surplus_is_free = self.gives_surplus_away(channel);
-        let least_sat = if surplus_is_free { target_sat } else { capacity_sat };
-        let least = Claim { up_to_sat: least_sat, ppm: least_ppm };
+        let min_sat = if surplus_is_free { target_sat } else { capacity_sat };
+        let least = Claim { up_to_sat: min_sat, ppm: least_ppm };
         claims.outbound.push(least);
         claims.inbound.push(Claim {
             up_to_sat: capacity_sat.saturating_sub(target_sat),

@@ -1,7 +1,7 @@
 //! The bounds on one channel's balance: how HTLC results change them, and how they decay.
 
 use super::shape::Shape;
-use super::{EPSILON, FADE_S, RESERVE, Way, Witness};
+use super::{ChannelDirection, EPSILON, FADE_S, RESERVE, Reporter};
 use serde::{Deserialize, Serialize};
 
 /// The bounds on the amount that a channel's end with the smaller public key can send. The other
@@ -128,7 +128,7 @@ pub(super) struct Entry {
     pub(super) bound: Bound,
     /// The members that reported the lower and the upper bound; `None` for our own results.
     #[serde(default)]
-    pub(super) by: [Option<Witness>; 2],
+    pub(super) by: [Option<Reporter>; 2],
     /// The time of our last HTLC result on the channel, in Unix seconds.
     #[serde(default)]
     pub(super) own_at_s: u64,
@@ -168,10 +168,10 @@ impl Entry {
         own
     }
 
-    /// Converts the liquidity bounds between the direction `way` and the stored direction, in which
-    /// the node with the smaller key sends.
-    pub(super) fn along(self, way: Way) -> Self {
-        if !way.back {
+    /// Converts the liquidity bounds between the direction `direction` and the stored direction, in
+    /// which the node with the smaller key sends.
+    pub(super) fn along(self, direction: ChannelDirection) -> Self {
+        if !direction.back {
             return self;
         }
         let [low, high] = self.by;
@@ -181,7 +181,7 @@ impl Entry {
     }
 
     /// Raises the lower liquidity bound to `sat`; `now` holds the bounds after decay.
-    pub(super) fn at_least(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
+    pub(super) fn at_least(&mut self, now: Bound, sat: u64, by: Option<Reporter>, at_s: u64) {
         let Self { bound, by: [low_by, high_by], .. } = self;
         let sat = sat.min(bound.usable_sat);
         if sat > now.high_sat {
@@ -198,7 +198,7 @@ impl Entry {
     }
 
     /// Lowers the upper liquidity bound to `sat`; `now` holds the bounds after decay.
-    pub(super) fn at_most(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
+    pub(super) fn at_most(&mut self, now: Bound, sat: u64, by: Option<Reporter>, at_s: u64) {
         let Self { bound, by: [low_by, high_by], .. } = self;
         if sat < now.low_sat {
             bound.low_sat = 0;
@@ -214,11 +214,11 @@ impl Entry {
     }
 
     /// Lowers a direction's liquidity bounds after a payment of `sat` over it. If a parallel
-    /// channel may have carried the payment (`surely` is false), only the lower bound falls.
-    pub(super) fn shift(&mut self, sat: u64, surely: bool, by: Option<Witness>, at_s: u64) {
+    /// channel may have carried the payment (`is_certain` is false), only the lower bound falls.
+    pub(super) fn shift(&mut self, sat: u64, is_certain: bool, by: Option<Reporter>, at_s: u64) {
         let Self { bound, by: [_, high_by], .. } = self;
         bound.low_sat = bound.low_sat.saturating_sub(sat);
-        if surely {
+        if is_certain {
             // The payment caps the sender's liquidity at the usable capacity less `sat`. Without a
             // timestamp, this upper bound would count as expired.
             if bound.high_at_s == 0 {

@@ -3,7 +3,7 @@
 //! Depleted channels mostly stay so for days, but some recover, which only a retry can detect. So
 //! the history only makes a range more likely, and our own results decide by how much.
 
-use super::{Beliefs, Bound, FADE_S, MAX_BOUNDS, Way};
+use super::{Beliefs, Bound, ChannelDirection, FADE_S, MAX_BOUNDS};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -74,11 +74,12 @@ impl History {
         Arc::make_mut(&mut self.ranges).insert(id, range);
     }
 
-    pub(super) fn range(&self, way: Way) -> Option<Range> {
-        let range = *self.ranges.get(&way.id)?;
-        let rest = |sat| Bound::unknown_balance(way.capacity_sat).usable_sat.saturating_sub(sat);
+    pub(super) fn range(&self, direction: ChannelDirection) -> Option<Range> {
+        let range = *self.ranges.get(&direction.id)?;
+        let rest =
+            |sat| Bound::unknown_balance(direction.capacity_sat).usable_sat.saturating_sub(sat);
         let back = Range { low_sat: rest(range.high_sat), high_sat: rest(range.low_sat), ..range };
-        Some(if way.back { back } else { range })
+        Some(if direction.back { back } else { range })
     }
 
     fn persistence(&self) -> f64 {
@@ -147,12 +148,16 @@ mod shared_map {
 impl Beliefs {
     /// A direction's latest liquidity range, from our rebalances or the node's payment history,
     /// with the probability that it still holds.
-    pub(super) fn soft_evidence(&self, way: Way, now_s: u64) -> Option<SoftEvidence> {
-        let own = self.history.range(way);
+    pub(super) fn soft_evidence(
+        &self,
+        direction: ChannelDirection,
+        now_s: u64,
+    ) -> Option<SoftEvidence> {
+        let own = self.history.range(direction);
         let is_news = |imported: &Range| {
             own.is_none_or(|own| imported.at_s > own.at_s.saturating_add(SAME_ATTEMPT_S))
         };
-        let imported = self.imported.range(way).filter(is_news);
+        let imported = self.imported.range(direction).filter(is_news);
         let range = imported.or(own)?;
         let mut weight = self.history.persistence() * range.freshness(now_s);
         if imported.is_some() {
@@ -166,7 +171,7 @@ impl Beliefs {
 #[cfg(test)]
 mod tests {
     use super::super::Stored;
-    use super::super::tests::{BACK, WAY};
+    use super::super::tests::{BACK, FORWARD};
     use super::*;
     use debal_types::NodeKey;
 
@@ -181,13 +186,14 @@ mod tests {
     #[test]
     fn a_failure_lowers_the_probability_for_weeks_and_survives_a_restart() {
         let mut beliefs = Beliefs::default();
-        let unknown = beliefs.chance(WAY, 100_000, NOW_S);
-        beliefs.refused(WAY, 100_000, NOW_S);
+        let unknown = beliefs.chance(FORWARD, 100_000, NOW_S);
+        beliefs.refused(FORWARD, 100_000, NOW_S);
         beliefs.forget(NOW_S + DAY_S);
         let mut beliefs = restarted(&beliefs);
-        let after = |way, days| beliefs.chance(way, 100_000, NOW_S + days * DAY_S) / unknown;
-        assert!((after(WAY, 7) - 0.75).abs() < 1e-6, "{}", after(WAY, 7));
-        assert!(after(WAY, 1) < after(WAY, 7) && after(BACK, 1) > 1.0);
+        let after =
+            |direction, days| beliefs.chance(direction, 100_000, NOW_S + days * DAY_S) / unknown;
+        assert!((after(FORWARD, 7) - 0.75).abs() < 1e-6, "{}", after(FORWARD, 7));
+        assert!(after(FORWARD, 1) < after(FORWARD, 7) && after(BACK, 1) > 1.0);
         assert_eq!(beliefs.own_findings(NOW_S + DAY_S).count(), 0);
         beliefs.forget(NOW_S + KEPT_S);
         assert_eq!(beliefs, Beliefs::default());
@@ -198,12 +204,12 @@ mod tests {
         let persistence = |refilled: bool| {
             let mut beliefs = Beliefs::default();
             for id in 0..100 {
-                let way = Way { id, ..WAY };
-                beliefs.refused(way, 100_000, NOW_S);
+                let direction = ChannelDirection { id, ..FORWARD };
+                beliefs.refused(direction, 100_000, NOW_S);
                 if refilled {
-                    beliefs.passed(way, 100_000, NOW_S + DAY_S);
+                    beliefs.passed(direction, 100_000, NOW_S + DAY_S);
                 } else {
-                    beliefs.refused(way, 100_000, NOW_S + DAY_S);
+                    beliefs.refused(direction, 100_000, NOW_S + DAY_S);
                 }
             }
             restarted(&beliefs).history.persistence()
@@ -214,13 +220,18 @@ mod tests {
     #[test]
     fn reports_leave_no_history_and_only_the_newest_channels_are_kept() {
         let mut beliefs = Beliefs::default();
-        beliefs.hear_bounds(WAY, (0, 0), super::super::Witness::of(&NodeKey([2; 33])), NOW_S);
-        assert_eq!(beliefs.history.range(WAY), None);
+        beliefs.record_reported_bounds(
+            FORWARD,
+            (0, 0),
+            super::super::Reporter::of(&NodeKey([2; 33])),
+            NOW_S,
+        );
+        assert_eq!(beliefs.history.range(FORWARD), None);
         for id in 0..=MAX_BOUNDS as u64 {
-            beliefs.refused(Way { id, ..WAY }, 100_000, NOW_S + id);
+            beliefs.refused(ChannelDirection { id, ..FORWARD }, 100_000, NOW_S + id);
         }
         beliefs.forget(NOW_S + DAY_S);
         assert_eq!(beliefs.history.ranges.len(), MAX_BOUNDS);
-        assert_eq!(beliefs.history.range(Way { id: 0, ..WAY }), None);
+        assert_eq!(beliefs.history.range(ChannelDirection { id: 0, ..FORWARD }), None);
     }
 }

@@ -1,6 +1,6 @@
 //! The prior distribution of balances, from the GNN or a simple rule.
 
-use super::Way;
+use super::ChannelDirection;
 use super::scores::Losses;
 use super::shape::Shape;
 use crate::search::graph::{self, RoutingGraph};
@@ -52,17 +52,17 @@ struct Positions {
 }
 
 impl ModelGraph {
-    /// Builds the GNN's input from the channels of `map` that can be part of a route.
+    /// Builds the GNN's input from the channels of `graph` that can be part of a route.
     #[must_use]
-    pub fn new(map: &RoutingGraph) -> Self {
-        let (pairs, _) = map.arcs().as_chunks::<2>();
+    pub fn new(graph: &RoutingGraph) -> Self {
+        let (pairs, _) = graph.arcs().as_chunks::<2>();
         let is_enabled = |pair: &[graph::Arc; 2]| pair.iter().any(|arc| !arc.policy.disabled);
-        let mut degrees = vec![0_usize; map.nodes()];
+        let mut degrees = vec![0_usize; graph.nodes()];
         for arc in pairs.iter().filter(|pair| is_enabled(pair)).flatten() {
             degrees[arc.from as usize] += 1;
         }
 
-        let mut node_numbers = vec![None; map.nodes()];
+        let mut node_numbers = vec![None; graph.nodes()];
         let mut nodes = 0;
         let mut channels = Vec::with_capacity(pairs.len());
         let mut max_htlcs_msat = Vec::with_capacity(pairs.len());
@@ -206,13 +206,13 @@ struct ChannelPrior {
 }
 
 impl ChannelPrior {
-    fn distribution(&self, way: Way) -> Option<Distribution> {
+    fn distribution(&self, direction: ChannelDirection) -> Option<Distribution> {
         let first = self.distribution.as_ref()?;
-        Some(if way.back { first.mirrored() } else { *first })
+        Some(if direction.back { first.mirrored() } else { *first })
     }
 
-    const fn fee_rate(&self, way: Way) -> Ordering {
-        if way.back { self.fee_rate.reverse() } else { self.fee_rate }
+    const fn fee_rate(&self, direction: ChannelDirection) -> Ordering {
+        if direction.back { self.fee_rate.reverse() } else { self.fee_rate }
     }
 }
 
@@ -253,43 +253,55 @@ impl Estimates {
     }
 
     /// A direction's liquidity distribution under the prior in use; `None` for the fixed prior.
-    pub(super) fn shape(&self, way: Way, losses: &Losses) -> Option<Shape> {
-        self.shape_of(self.channel(way)?, way, losses)
+    pub(super) fn shape(&self, direction: ChannelDirection, losses: &Losses) -> Option<Shape> {
+        self.shape_of(self.channel(direction)?, direction, losses)
     }
 
-    /// Like [`Self::shape`], but faster if `way` has the index `arc` in the estimated graph.
-    pub(super) fn shape_at(&self, arc: u32, way: Way, losses: &Losses) -> Option<Shape> {
+    /// Like [`Self::shape`], but faster if `direction` has the index `arc` in the estimated graph.
+    pub(super) fn shape_at(
+        &self,
+        arc: u32,
+        direction: ChannelDirection,
+        losses: &Losses,
+    ) -> Option<Shape> {
         if let Some(Some(position)) = self.positions.by_channel.get(arc as usize / 2)
             && let channel = &self.channels[*position as usize]
-            && channel.id == way.id
+            && channel.id == direction.id
         {
-            return self.shape_of(channel, way, losses);
+            return self.shape_of(channel, direction, losses);
         }
-        self.shape(way, losses)
+        self.shape(direction, losses)
     }
 
-    fn shape_of(&self, channel: &ChannelPrior, way: Way, losses: &Losses) -> Option<Shape> {
+    fn shape_of(
+        &self,
+        channel: &ChannelPrior,
+        direction: ChannelDirection,
+        losses: &Losses,
+    ) -> Option<Shape> {
         match self.in_use(losses) {
-            Prior::Model => Some(Shape::learned(channel.distribution(way)?, losses.correction)),
+            Prior::Model => {
+                Some(Shape::learned(channel.distribution(direction)?, losses.correction))
+            }
             Prior::DearerSideEmpty => {
-                Some(Shape::simple(Bimodal::dearer_side_empty(channel.fee_rate(way))))
+                Some(Shape::simple(Bimodal::dearer_side_empty(channel.fee_rate(direction))))
             }
             Prior::Fixed => None,
         }
     }
 
-    fn channel(&self, way: Way) -> Option<&ChannelPrior> {
-        self.channels.get(*self.positions.by_id.get(&way.id)?)
+    fn channel(&self, direction: ChannelDirection) -> Option<&ChannelPrior> {
+        self.channels.get(*self.positions.by_id.get(&direction.id)?)
     }
 
-    /// The GNN's output for the end that sends in `way`.
-    pub(super) fn distribution(&self, way: Way) -> Option<Distribution> {
-        self.channel(way)?.distribution(way)
+    /// The GNN's output for the end that sends in `direction`.
+    pub(super) fn distribution(&self, direction: ChannelDirection) -> Option<Distribution> {
+        self.channel(direction)?.distribution(direction)
     }
 
-    /// The fee rate of the end that sends in `way`, compared with that of the other.
-    pub(super) fn fee_rate(&self, way: Way) -> Option<Ordering> {
-        Some(self.channel(way)?.fee_rate(way))
+    /// The fee rate of the end that sends in `direction`, compared with that of the other.
+    pub(super) fn fee_rate(&self, direction: ChannelDirection) -> Option<Ordering> {
+        Some(self.channel(direction)?.fee_rate(direction))
     }
 }
 

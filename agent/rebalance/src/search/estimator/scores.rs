@@ -3,7 +3,7 @@
 
 use super::prior::Prior;
 use super::shape::{Correction, Shape};
-use super::{Beliefs, Bound, Faded, Way, Witness};
+use super::{Beliefs, Bound, ChannelDirection, Faded, Reporter};
 use debal_learn::gnn::balances::Bimodal;
 use serde::{Deserialize, Serialize};
 
@@ -135,7 +135,7 @@ impl Beliefs {
 
     /// The trust in a member's liquidity reports, from 0 to 1.
     #[must_use]
-    pub fn credibility(&self, member: Witness, now_s: u64) -> f64 {
+    pub fn credibility(&self, member: Reporter, now_s: u64) -> f64 {
         let Some(record) = self.records.get(&member).filter(|record| record.wrong > 0) else {
             return 1.0;
         };
@@ -144,17 +144,23 @@ impl Beliefs {
         ((share - ACCURACY_RANGE.0) / (ACCURACY_RANGE.1 - ACCURACY_RANGE.0)).clamp(0.0, 1.0)
     }
 
-    pub(super) fn trust(&self, by: Option<Witness>, now_s: u64) -> f64 {
+    pub(super) fn trust(&self, by: Option<Reporter>, now_s: u64) -> f64 {
         by.map_or(1.0, |member| self.credibility(member, now_s))
     }
 
     /// Scores each prediction of a direction's liquidity against an HTLC result. Must be called
     /// before the result changes the liquidity bounds.
-    pub(super) fn score(&mut self, way: Way, sat: u64, passed: bool, now_s: u64) {
-        if self.own.contains(&way.id) {
+    pub(super) fn score(
+        &mut self,
+        direction: ChannelDirection,
+        sat: u64,
+        passed: bool,
+        now_s: u64,
+    ) {
+        if self.own.contains(&direction.id) {
             return;
         }
-        let entry = self.recorded(way);
+        let entry = self.recorded(direction);
         let claimed = entry.bound.now(now_s);
         let [low_by, high_by] = entry.by;
         let fits = sat <= claimed.usable_sat;
@@ -165,7 +171,8 @@ impl Beliefs {
             self.records.entry(member).or_default().add(confirmed, now_s);
         }
         if bound.low_sat < sat && sat <= bound.high_sat {
-            let trial = Trial { way, sat, passed, faded: Faded::new(entry.bound, bound), bound };
+            let trial =
+                Trial { direction, sat, passed, faded: Faded::new(entry.bound, bound), bound };
             self.score_history(&trial, now_s);
             self.score_priors(&trial);
         }
@@ -173,8 +180,8 @@ impl Beliefs {
 
     fn score_priors(&mut self, trial: &Trial) {
         let Some(estimates) = &self.estimates else { return };
-        let Some(distribution) = estimates.distribution(trial.way) else { return };
-        let Some(fee_rate) = estimates.fee_rate(trial.way) else { return };
+        let Some(distribution) = estimates.distribution(trial.direction) else { return };
+        let Some(fee_rate) = estimates.fee_rate(trial.direction) else { return };
         self.losses.add(&Likelihoods {
             model: trial.likelihood(&Shape::learned(distribution, self.losses.correction)),
             rule: trial.likelihood(&Shape::simple(Bimodal::dearer_side_empty(fee_rate))),
@@ -182,15 +189,15 @@ impl Beliefs {
         });
         // Calibrate the GNN only on channels that were never measured, where the prediction is the
         // GNN's alone. Retries on measured channels would bias the calibration.
-        if trial.is_unbounded() && self.history.range(trial.way).is_none() {
+        if trial.is_unbounded() && self.history.range(trial.direction).is_none() {
             let uncorrected = Shape::learned(distribution, Correction::default());
             self.losses.correction.learn(trial.faded.chance(&uncorrected, trial.sat), trial.passed);
         }
     }
 
     fn score_history(&mut self, trial: &Trial, now_s: u64) {
-        if let Some(range) = self.history.range(trial.way).filter(|_| trial.is_unbounded()) {
-            let prior = self.prior(trial.way);
+        if let Some(range) = self.history.range(trial.direction).filter(|_| trial.is_unbounded()) {
+            let prior = self.prior(trial.direction);
             let if_held = trial.likelihood(&prior.with_evidence(range.shares(&trial.bound), 1.0));
             self.history.learn(range.freshness(now_s), if_held, trial.likelihood(&prior));
         }
@@ -199,7 +206,7 @@ impl Beliefs {
 
 /// An HTLC result that the channel's known liquidity bounds did not already determine.
 struct Trial {
-    way: Way,
+    direction: ChannelDirection,
     sat: u64,
     passed: bool,
     faded: Faded,
@@ -220,7 +227,7 @@ impl Trial {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{WAY, range};
+    use super::super::tests::{FORWARD, range};
     use super::super::{ModelGraph, Stored};
     use super::*;
     use crate::search::graph::{Edge, Policy, RoutingGraph};
@@ -230,28 +237,28 @@ mod tests {
 
     #[test]
     fn a_member_whose_reports_fail_is_not_believed_until_its_record_fades() {
-        let liar = Witness::of(&NodeKey([2; 33]));
-        let honest = Witness::of(&NodeKey([3; 33]));
+        let liar = Reporter::of(&NodeKey([2; 33]));
+        let honest = Reporter::of(&NodeKey([3; 33]));
         let mut beliefs = Beliefs::default();
-        let way = |id| Way { id, ..WAY };
+        let direction = |id| ChannelDirection { id, ..FORWARD };
         for id in 0..10 {
-            beliefs.hear_balance(way(id), (900_000, 950_000), liar, NOW_S);
-            beliefs.hear_balance(way(100 + id), (900_000, 950_000), honest, NOW_S);
+            beliefs.record_reported_balance(direction(id), (900_000, 950_000), liar, NOW_S);
+            beliefs.record_reported_balance(direction(100 + id), (900_000, 950_000), honest, NOW_S);
         }
         for id in 0..6 {
-            beliefs.refused(way(id), 100_000, NOW_S);
-            beliefs.passed(way(100 + id), 100_000, NOW_S);
+            beliefs.refused(direction(id), 100_000, NOW_S);
+            beliefs.passed(direction(100 + id), 100_000, NOW_S);
         }
-        beliefs.refused(way(106), 100_000, NOW_S);
+        beliefs.refused(direction(106), 100_000, NOW_S);
         assert_eq!([liar, honest].map(|member| beliefs.credibility(member, NOW_S)), [0.0, 1.0]);
-        assert_eq!(range(&beliefs, way(9), NOW_S), (0, 980_000));
-        beliefs.hear_balance(way(109), (0, 50_000), liar, NOW_S + 1);
-        assert_eq!(range(&beliefs, way(109), NOW_S), (890_000, 940_000));
+        assert_eq!(range(&beliefs, direction(9), NOW_S), (0, 980_000));
+        beliefs.record_reported_balance(direction(109), (0, 50_000), liar, NOW_S + 1);
+        assert_eq!(range(&beliefs, direction(109), NOW_S), (890_000, 940_000));
         assert_eq!(beliefs.credibility(liar, NOW_S + 4 * 86_400), 1.0);
     }
 
-    fn way(id: u64) -> Way {
-        Way { id, ..WAY }
+    fn direction(id: u64) -> ChannelDirection {
+        ChannelDirection { id, ..FORWARD }
     }
 
     /// Runs the GNN on 1,000 channels whose first end has the lower fee rate. Ids from 900 on are
@@ -260,53 +267,54 @@ mod tests {
         let policy = |ppm| Some(Policy { ppm, max_msat: 990_000_000, ..Policy::default() });
         let edge = |id: u64| Edge {
             id,
-            capacity_sat: WAY.capacity_sat,
+            capacity_sat: FORWARD.capacity_sat,
             ends: [
                 NodeKey([(id % 100) as u8; 33]),
                 NodeKey([(100 + (id + id / 100) % 100) as u8; 33]),
             ],
             policies: [policy(10), policy(900)],
         };
-        let map = RoutingGraph::new(NodeKey([0; 33]), &(0..1_000).map(edge).collect::<Vec<_>>());
-        let own: Vec<(Way, u64)> = (900..1_000).map(|id| (way(id), local_sat)).collect();
+        let graph = RoutingGraph::new(NodeKey([0; 33]), &(0..1_000).map(edge).collect::<Vec<_>>());
+        let own: Vec<(ChannelDirection, u64)> =
+            (900..1_000).map(|id| (direction(id), local_sat)).collect();
         let mut beliefs = Beliefs::default();
-        beliefs.estimate(&ModelGraph::new(&map), Prior::Model, &own, NOW_S);
+        beliefs.estimate(&ModelGraph::new(&graph), Prior::Model, &own, NOW_S);
         beliefs
     }
 
     #[test]
     fn own_results_choose_among_the_model_the_rule_and_the_fixed_prior() {
-        let chance = |beliefs: &Beliefs| beliefs.chance(way(899), 490_000, NOW_S);
+        let chance = |beliefs: &Beliefs| beliefs.chance(direction(899), 490_000, NOW_S);
         // In our channels the end with the lower fee rate is empty, so the GNN expects the same of
         // remote channels.
         let mut beliefs = estimated(5_000);
         assert!(beliefs.calibration().model_in_use && chance(&beliefs) < 0.3);
-        (0..20).for_each(|id| beliefs.passed(way(id), 490_000, NOW_S));
+        (0..20).for_each(|id| beliefs.passed(direction(id), 490_000, NOW_S));
         let scores = beliefs.calibration();
         assert!(scores.rule_in_use && !scores.model_in_use, "{scores:?}");
         assert!(scores.rule_loss < scores.bounds_loss && scores.bounds_loss < scores.model_loss);
         assert_eq!(scores.results, 20);
         assert!((chance(&beliefs) - 0.8).abs() < 1e-6);
 
-        (20..40).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        (20..40).for_each(|id| beliefs.refused(direction(id), 490_000, NOW_S));
         let scores = beliefs.calibration();
         assert!(!scores.rule_in_use && !scores.model_in_use, "{scores:?}");
         assert!((chance(&beliefs) - 0.5).abs() < 1e-6);
 
-        (40..200).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        (40..200).for_each(|id| beliefs.refused(direction(id), 490_000, NOW_S));
         assert!(beliefs.calibration().model_in_use);
     }
 
     #[test]
     fn own_results_correct_the_model_and_the_correction_survives_a_restart() {
         let mut beliefs = estimated(5_000);
-        let before = beliefs.chance(way(899), 490_000, NOW_S);
-        (0..200).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        let before = beliefs.chance(direction(899), 490_000, NOW_S);
+        (0..200).for_each(|id| beliefs.refused(direction(id), 490_000, NOW_S));
         let stored = serde_json::to_string(&Stored::from(&beliefs)).unwrap();
         let mut restarted = estimated(5_000);
         restarted.merge(serde_json::from_str::<Stored>(&stored).unwrap().into());
         assert!(restarted.calibration().model_in_use);
-        assert!(restarted.chance(way(899), 490_000, NOW_S) < 0.7 * before);
+        assert!(restarted.chance(direction(899), 490_000, NOW_S) < 0.7 * before);
     }
 
     #[test]
@@ -317,7 +325,7 @@ mod tests {
             "members":[[5,{"right":0,"wrong":9000,"at_s":1000000}]],
             "losses":{"results":40,"weight":37000,"model":30000,"bounds":20000}}"#;
         let beliefs = Beliefs::from(serde_json::from_str::<Stored>(stored).unwrap());
-        assert_eq!(range(&beliefs, WAY, NOW_S), (0, 99_999));
+        assert_eq!(range(&beliefs, FORWARD, NOW_S), (0, 99_999));
         assert_eq!((beliefs.records.len(), beliefs.calibration().results), (1, 0));
     }
 }

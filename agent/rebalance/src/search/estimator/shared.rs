@@ -1,14 +1,14 @@
 //! Liquidity bounds shared within the group: other members' reports, and our own observations.
 
-use super::{Beliefs, Bound, Entry, FADE_S, RESERVE, Way};
+use super::{Beliefs, Bound, ChannelDirection, Entry, FADE_S, RESERVE};
 use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 
 /// Identifies a member that reports liquidity, by the first 64 bits of its key's x coordinate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Witness(u64);
+pub struct Reporter(u64);
 
-impl Witness {
+impl Reporter {
     /// The member with this key.
     #[must_use]
     pub fn of(key: &NodeKey) -> Self {
@@ -33,32 +33,43 @@ pub struct OwnFinding {
 
 impl Beliefs {
     /// Whether `member` is at least as credible as `other`; `None` stands for our own node.
-    fn outranks(&self, member: Witness, other: Option<Witness>, now_s: u64) -> bool {
+    fn outranks(&self, member: Reporter, other: Option<Reporter>, now_s: u64) -> bool {
         self.credibility(member, now_s) >= self.trust(other, now_s)
     }
 
     /// Applies a member's liquidity report, unless it contradicts our HTLC results. A report on one
     /// of our own channels always applies, because our own summary supplies those balances.
-    fn apply_report(&mut self, way: Way, at_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
-        let mut entry = self.recorded(way);
+    fn apply_report(
+        &mut self,
+        direction: ChannelDirection,
+        at_s: u64,
+        change: impl FnOnce(&mut Entry, Bound),
+    ) {
+        let mut entry = self.recorded(direction);
         let own = entry.own_bound();
         let now = self.decayed(&entry, at_s);
         change(&mut entry, now);
         let claimed = entry.bound.now(at_s);
         let measured = own.now(at_s);
         let agrees = claimed.low_sat <= measured.high_sat && measured.low_sat <= claimed.high_sat;
-        if agrees || self.own.contains(&way.id) {
+        if agrees || self.own.contains(&direction.id) {
             entry.own = (own.latest_s() > 0).then_some(own);
-            self.entries.insert(way.id, entry.along(way));
+            self.entries.insert(direction.id, entry.along(direction));
         }
     }
 
-    /// Records the local balance range that `member` published for the sending end of `way`.
-    pub fn hear_balance(&mut self, way: Way, local_sat: (u64, u64), member: Witness, now_s: u64) {
-        let recorded = self.recorded(way);
-        let now = self.bound(way, now_s);
+    /// Records the local balance range that `member` published for the sending end of `direction`.
+    pub fn record_reported_balance(
+        &mut self,
+        direction: ChannelDirection,
+        local_sat: (u64, u64),
+        member: Reporter,
+        now_s: u64,
+    ) {
+        let recorded = self.recorded(direction);
+        let now = self.bound(direction, now_s);
         let sendable =
-            |sat: u64| sat.saturating_sub(way.capacity_sat / RESERVE).min(now.usable_sat);
+            |sat: u64| sat.saturating_sub(direction.capacity_sat / RESERVE).min(now.usable_sat);
         let low_sat = sendable(local_sat.0);
         let high_sat = sendable(local_sat.1);
 
@@ -66,9 +77,9 @@ impl Beliefs {
         let held = [now.low_sat > 0, now.high_sat < now.usable_sat];
         let mut rivals = recorded.by.into_iter().zip(held).filter(|(_, held)| *held);
         if low_sat > high_sat || !rivals.all(|(other, _)| self.outranks(member, other, now_s)) {
-            return self.hear_bounds(way, (low_sat, high_sat), member, now_s);
+            return self.record_reported_bounds(direction, (low_sat, high_sat), member, now_s);
         }
-        self.apply_report(way, now_s, |entry, _| {
+        self.apply_report(direction, now_s, |entry, _| {
             entry.bound =
                 Bound { low_sat, high_sat, low_at_s: now_s, high_at_s: now_s, ..entry.bound };
             entry.by = [Some(member); 2];
@@ -76,11 +87,17 @@ impl Beliefs {
         });
     }
 
-    /// Records a member's report that `way` could send an amount in this range at `at_s`. A
+    /// Records a member's report that `direction` could send an amount in this range at `at_s`. A
     /// conflicting liquidity bound prevails if it is our own, newer or more credible.
-    pub fn hear_bounds(&mut self, way: Way, sendable_sat: (u64, u64), member: Witness, at_s: u64) {
+    pub fn record_reported_bounds(
+        &mut self,
+        direction: ChannelDirection,
+        sendable_sat: (u64, u64),
+        member: Reporter,
+        at_s: u64,
+    ) {
         let (low_sat, high_sat) = sendable_sat;
-        let recorded = self.recorded(way);
+        let recorded = self.recorded(direction);
         let now = self.decayed(&recorded, at_s);
         let [low_by, high_by] = recorded.by;
         if low_sat > high_sat
@@ -93,25 +110,34 @@ impl Beliefs {
         let raises = low_sat <= now.high_sat || wins(high_by, recorded.bound.high_at_s);
         let lowers = high_sat >= now.low_sat || wins(low_by, recorded.bound.low_at_s);
         if raises {
-            self.apply_report(way, at_s, |entry, now| {
+            self.apply_report(direction, at_s, |entry, now| {
                 entry.at_least(now, low_sat, Some(member), at_s)
             });
         }
         if lowers {
-            self.apply_report(way, at_s, |entry, now| {
+            self.apply_report(direction, at_s, |entry, now| {
                 entry.at_most(now, high_sat, Some(member), at_s)
             });
         }
     }
 
-    /// Records that a member's payment moved `sat` over `way`. `surely` is false if a parallel
-    /// channel may have carried the payment.
-    pub fn hear_move(&mut self, way: Way, sat: u64, surely: bool, member: Witness, at_s: u64) {
-        let recorded = self.recorded(way);
+    /// Records that a member's payment moved `sat` over `direction`. `is_certain` is false if a
+    /// parallel channel may have carried the payment.
+    pub fn record_reported_move(
+        &mut self,
+        direction: ChannelDirection,
+        sat: u64,
+        is_certain: bool,
+        member: Reporter,
+        at_s: u64,
+    ) {
+        let recorded = self.recorded(direction);
         // Skip a payment older than the channel's last published balance, which includes it.
         if at_s >= recorded.stated_at_s && self.credibility(member, at_s) > 0.0 {
             let sat = sat.min(recorded.bound.usable_sat);
-            self.apply_report(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
+            self.apply_report(direction, at_s, |entry, _| {
+                entry.shift(sat, is_certain, Some(member), at_s)
+            });
         }
     }
 
@@ -142,55 +168,55 @@ impl Beliefs {
 #[cfg(test)]
 mod tests {
     use super::super::Stored;
-    use super::super::tests::{BACK, WAY, range};
+    use super::super::tests::{BACK, FORWARD, range};
     use super::*;
 
     #[test]
     fn reports_narrow_the_bounds_and_an_older_one_does_not_undo_a_published_balance() {
-        let one = Witness::of(&NodeKey([2; 33]));
-        let other = Witness::of(&NodeKey([3; 33]));
+        let one = Reporter::of(&NodeKey([2; 33]));
+        let other = Reporter::of(&NodeKey([3; 33]));
         let mut beliefs = Beliefs::default();
-        beliefs.passed(WAY, 300_000, 100_000);
-        beliefs.hear_bounds(BACK, (200_000, u64::MAX), one, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000), (300_000, 780_000));
-        let own = beliefs.own_finding(WAY.id).unwrap();
+        beliefs.passed(FORWARD, 300_000, 100_000);
+        beliefs.record_reported_bounds(BACK, (200_000, u64::MAX), one, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000), (300_000, 780_000));
+        let own = beliefs.own_finding(FORWARD.id).unwrap();
         assert_eq!((own.low_sat, own.high_sat), (Some(300_000), None));
-        beliefs.hear_move(WAY, 100_000, true, one, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000), (200_000, 680_000));
-        beliefs.hear_balance(WAY, (850_000, 900_000), other, 100_010);
-        beliefs.hear_move(WAY, 100_000, true, one, 100_005);
-        beliefs.hear_bounds(WAY, (0, 10), one, 100_005);
-        assert_eq!(range(&beliefs, WAY, 100_010), (840_000, 890_000));
-        assert_eq!(range(&beliefs, WAY, 100_010 + FADE_S), (0, 980_000));
+        beliefs.record_reported_move(FORWARD, 100_000, true, one, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000), (200_000, 680_000));
+        beliefs.record_reported_balance(FORWARD, (850_000, 900_000), other, 100_010);
+        beliefs.record_reported_move(FORWARD, 100_000, true, one, 100_005);
+        beliefs.record_reported_bounds(FORWARD, (0, 10), one, 100_005);
+        assert_eq!(range(&beliefs, FORWARD, 100_010), (840_000, 890_000));
+        assert_eq!(range(&beliefs, FORWARD, 100_010 + FADE_S), (0, 980_000));
     }
 
     #[test]
     fn no_sequence_of_reports_contradicts_our_own_result() {
-        let liar = Witness::of(&NodeKey([2; 33]));
+        let liar = Reporter::of(&NodeKey([2; 33]));
         let mut beliefs = Beliefs::default();
-        beliefs.passed(WAY, 300_000, 100_000);
-        beliefs.refused(WAY, 700_001, 100_000);
-        beliefs.hear_bounds(WAY, (0, 0), liar, 100_000);
-        beliefs.hear_balance(WAY, (950_000, 1_000_000), liar, 100_000);
-        beliefs.hear_move(WAY, 900_000, true, liar, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000), (300_000, 700_000));
+        beliefs.passed(FORWARD, 300_000, 100_000);
+        beliefs.refused(FORWARD, 700_001, 100_000);
+        beliefs.record_reported_bounds(FORWARD, (0, 0), liar, 100_000);
+        beliefs.record_reported_balance(FORWARD, (950_000, 1_000_000), liar, 100_000);
+        beliefs.record_reported_move(FORWARD, 900_000, true, liar, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000), (300_000, 700_000));
         // A plausible report replaces our lower bound. A second report that the channel is empty
         // must still be rejected, as it contradicts our HTLC result.
-        beliefs.hear_bounds(WAY, (400_000, u64::MAX), liar, 100_000);
-        beliefs.hear_bounds(BACK, (980_000, u64::MAX), liar, 100_000);
-        assert_eq!(range(&beliefs, WAY, 100_000), (400_000, 700_000));
+        beliefs.record_reported_bounds(FORWARD, (400_000, u64::MAX), liar, 100_000);
+        beliefs.record_reported_bounds(BACK, (980_000, u64::MAX), liar, 100_000);
+        assert_eq!(range(&beliefs, FORWARD, 100_000), (400_000, 700_000));
         let stored = serde_json::to_string(&Stored::from(&beliefs)).unwrap();
         let read = Beliefs::from(serde_json::from_str::<Stored>(&stored).unwrap());
-        assert_eq!(range(&read.without_reports().unwrap(), WAY, 100_000), (300_000, 700_000));
+        assert_eq!(range(&read.without_reports().unwrap(), FORWARD, 100_000), (300_000, 700_000));
     }
 
     #[test]
     fn a_report_makes_an_amount_unlikely_and_only_our_own_result_impossible() {
         let mut beliefs = Beliefs::default();
-        beliefs.hear_bounds(WAY, (0, 0), Witness::of(&NodeKey([2; 33])), 100_000);
-        let chance = beliefs.chance(WAY, 100_000, 100_000);
+        beliefs.record_reported_bounds(FORWARD, (0, 0), Reporter::of(&NodeKey([2; 33])), 100_000);
+        let chance = beliefs.chance(FORWARD, 100_000, 100_000);
         assert!(0.0 < chance && chance < 0.05, "{chance}");
-        beliefs.refused(WAY, 100_000, 100_000);
-        assert_eq!(beliefs.chance(WAY, 100_000, 100_000), 0.0);
+        beliefs.refused(FORWARD, 100_000, 100_000);
+        assert_eq!(beliefs.chance(FORWARD, 100_000, 100_000), 0.0);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::bound::Faded;
 use super::shape::Shape;
-use super::{Beliefs, ModelGraph, RESERVE, Way};
+use super::{Beliefs, ChannelDirection, ModelGraph, RESERVE};
 use debal_learn::gnn::balances::Bimodal;
 use debal_learn::gnn::balances::score::{TESTED_SHARES, log_loss};
 use serde::{Deserialize, Serialize};
@@ -40,19 +40,21 @@ impl Beliefs {
     #[must_use]
     pub fn snapshot(&self, graph: &ModelGraph, id: u64, now_s: u64) -> Option<BalanceEstimate> {
         let channel = graph.channel(id)?;
-        let way = Way { id, capacity_sat: channel.capacity_msat / 1_000, back: false };
-        let reserve_sat = way.capacity_sat / RESERVE;
+        let direction =
+            ChannelDirection { id, capacity_sat: channel.capacity_msat / 1_000, back: false };
+        let reserve_sat = direction.capacity_sat / RESERVE;
 
-        let faded = Faded::new(self.recorded(way).bound, self.bound(way, now_s));
+        let faded = Faded::new(self.recorded(direction).bound, self.bound(direction, now_s));
         let predict = |shape: Shape| {
             Prediction(TESTED_SHARES.map(|share| {
-                let balance_sat = (share * way.capacity_sat as f64) as u64;
+                let balance_sat = (share * direction.capacity_sat as f64) as u64;
                 1.0 - faded.chance(&shape, balance_sat.saturating_sub(reserve_sat))
             }))
         };
-        let learned = self.estimates.as_ref().and_then(|estimates| estimates.distribution(way));
+        let learned =
+            self.estimates.as_ref().and_then(|estimates| estimates.distribution(direction));
         let rule = Bimodal::dearer_side_empty(super::prior::compare_fee_rates(channel));
-        let spendable_sat = [0.1, 0.5, 0.9].map(self.quantiles(way, now_s));
+        let spendable_sat = [0.1, 0.5, 0.9].map(self.quantiles(direction, now_s));
 
         Some(BalanceEstimate {
             quantiles_sat: spendable_sat.map(|sat| reserve_sat.saturating_add(sat as u64)),

@@ -2,7 +2,7 @@
 
 use super::history::History;
 use super::scores::{Losses, Record};
-use super::{Beliefs, Entry, MAX_BOUNDS, Witness};
+use super::{Beliefs, Entry, MAX_BOUNDS, Reporter};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ struct Channel {
 pub(crate) struct Stored {
     bounds: Vec<Channel>,
     #[serde(default)]
-    members: Vec<(Witness, Record)>,
+    members: Vec<(Reporter, Record)>,
     /// The log losses of the liquidity priors. Not named `losses`, because older files hold the
     /// scores of a different model under that key.
     #[serde(default)]

@@ -32,11 +32,11 @@ pub(crate) struct SplicingChannel {
 }
 
 impl SplicingChannel {
-    pub(crate) fn of(read: &IndexedSnapshot, channel: &LocalChannel) -> Option<Self> {
+    pub(crate) fn of(snapshot: &IndexedSnapshot, channel: &LocalChannel) -> Option<Self> {
         Some(Self {
             splice: channel.splice?,
             channel: ChannelId(channel.id).to_string(),
-            name: read.names.of(&channel.peer),
+            name: snapshot.names.of(&channel.peer),
         })
     }
 }
@@ -61,15 +61,15 @@ impl FinalReport {
     pub(crate) async fn read(
         node: &dyn Payer,
         result: RunResult,
-        read: &IndexedSnapshot,
+        snapshot: &IndexedSnapshot,
         stop: &Stop,
     ) -> Self {
         let RunResult { report, open_payments, may_be_held: needs_another_run, .. } = result;
         let splices = |channels: &[LocalChannel]| -> Vec<_> {
-            channels.iter().filter_map(|channel| SplicingChannel::of(read, channel)).collect()
+            channels.iter().filter_map(|channel| SplicingChannel::of(snapshot, channel)).collect()
         };
         if report.dry_run {
-            let pending_splices = splices(&read.channels);
+            let pending_splices = splices(&snapshot.channels);
             let balances_after = None;
             return Self {
                 report,

@@ -79,11 +79,14 @@ fn reason_with(code: &'static str, text: impl Into<String>) -> Reason {
 }
 
 /// The reason that a channel could take no part in the run, if there is one.
-pub(super) fn unusable(read: &IndexedSnapshot, place: &ChannelAssignment) -> Option<Reason> {
-    match (place.absent, read.held_htlcs(&place.channel)) {
+pub(super) fn unusable(
+    snapshot: &IndexedSnapshot,
+    assignment: &ChannelAssignment,
+) -> Option<Reason> {
+    match (assignment.absent, snapshot.held_htlcs(&assignment.channel)) {
         (Some(Absent::Hangs(_)), Some(held)) => Some(reason_with("hangs", held.to_string())),
         (Some(absent), _) => Some(absence_reason(absent)),
-        (None, _) => place.channel.is_funder_below_reserve().then(|| {
+        (None, _) => assignment.channel.is_funder_below_reserve().then(|| {
             let reason = debal_liquidity::Reason::FunderBelowReserve;
             reason_with(reason.code(), reason.to_string())
         }),
@@ -141,46 +144,46 @@ impl<'a> Reasons<'a> {
         Self { names, state, attempts, ending, routes: OnceCell::new() }
     }
 
-    pub(super) fn of(&self, place: &ChannelAssignment) -> Shortfall {
-        let Some(arc) = place.arc else { return absence_reason(Absent::Unlisted).into() };
+    pub(super) fn of(&self, assignment: &ChannelAssignment) -> Shortfall {
+        let Some(arc) = assignment.arc else { return absence_reason(Absent::Unlisted).into() };
         if self.ending.stop_reason == Some(StopReason::Interrupted) {
             return reason_with("interrupted", "the run was stopped").into();
         }
-        let wish = &self.state.wish;
+        let goal = &self.state.goal;
         let room = self.room_sat(arc);
         let left_sat = self.left_sat(arc);
-        let least = wish.least_sat.min(left_sat).max(1);
+        let least = goal.min_sat.min(left_sat).max(1);
         self.stuck(arc)
             .or_else(|| self.cause(arc))
             .or_else(|| self.barred(arc))
-            .or_else(|| self.no_source(wish.least_sat.min(room).min(wish.most_sat).max(1)))
+            .or_else(|| self.no_source(goal.min_sat.min(room).min(goal.max_sat).max(1)))
             .or_else(|| {
                 (room == 0).then(|| reason_with("full", "the peer has no more balance to send"))
             })
             .or_else(|| self.last_hop(arc, left_sat))
-            .or_else(|| self.htlc_limit(wish.from.iter().map(|end| end.arc), least, "each source"))
+            .or_else(|| self.htlc_limit(goal.from.iter().map(|end| end.arc), least, "each source"))
             .map_or_else(|| self.shortfall_from_routes(arc, left_sat), Shortfall::from)
     }
 
     /// The amount that a target channel could still receive.
     fn room_sat(&self, target: u32) -> u64 {
-        self.state.wish.to.iter().find(|end| end.arc == target).map_or(0, |end| end.most_sat)
+        self.state.goal.to.iter().find(|end| end.arc == target).map_or(0, |end| end.max_sat)
     }
 
     /// The amount that the run was still to move into a target channel.
     fn left_sat(&self, target: u32) -> u64 {
-        self.room_sat(target).min(self.state.wish.most_sat)
+        self.room_sat(target).min(self.state.goal.max_sat)
     }
 
     fn stuck(&self, target: u32) -> Option<Reason> {
         let mut stuck = self.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Hangs);
-        let sources = &self.state.wish.from;
+        let sources = &self.state.goal.from;
         let usable = |end: &EndChannel| {
-            end.most_sat >= self.state.wish.least_sat && !self.state.barred.contains(&end.arc)
+            end.max_sat >= self.state.goal.min_sat && !self.state.barred.contains(&end.arc)
         };
         let text = if self.ending.may_be_held {
             "the node stopped responding during a payment"
-        } else if stuck.clone().any(|attempt| attempt.ways.last() == Some(&target)) {
+        } else if stuck.clone().any(|attempt| attempt.arcs.last() == Some(&target)) {
             "a payment to this channel is stuck; try again when it has failed back"
         } else if stuck.next().is_some() && !sources.iter().any(usable) {
             "a stuck payment blocks the source channel; try again when it has failed back"
@@ -191,11 +194,11 @@ impl<'a> Reasons<'a> {
     }
 
     fn cause(&self, arc: u32) -> Option<Reason> {
-        let map = &self.state.map;
+        let graph = &self.state.graph;
         Some(match *self.ending.causes.get(&arc)? {
             Cause::Superseded(breach) => reason_with("superseded", breach.to_string()),
             Cause::Refused { htlcs } => {
-                let sender = self.names.of(&map.key(map.arc(arc)?.from));
+                let sender = self.names.of(&graph.key(graph.arc(arc)?.from));
                 let unit = if htlcs == 1 { "HTLC" } else { "HTLCs" };
                 reason_with(
                     "refused",
@@ -217,12 +220,12 @@ impl<'a> Reasons<'a> {
                 self.ending.with_options("the channel or its peer is excluded", " by --avoid");
             return Some(reason_with("no_way", text));
         }
-        let last = self.attempts.iter().rfind(|attempt| attempt.ways.contains(&arc));
+        let last = self.attempts.iter().rfind(|attempt| attempt.arcs.contains(&arc));
         let last = last.filter(|_| self.state.barred.contains(&arc))?;
         if let Some(reason) = self.outdated_policy(last) {
             return Some(reason);
         }
-        let text = format!("last attempt: {}", outcome_text(&self.state.map, self.names, last));
+        let text = format!("last attempt: {}", outcome_text(&self.state.graph, self.names, last));
         Some(reason_with("no_way", text))
     }
 
@@ -232,8 +235,8 @@ impl<'a> Reasons<'a> {
         let Outcome::Failed { at, why: FailureReason::Policy(_) } = attempt.outcome else {
             return None;
         };
-        self.state.barred.contains(attempt.ways.get(at)?).then(|| {
-            let failure = outcome_text(&self.state.map, self.names, attempt);
+        self.state.barred.contains(attempt.arcs.get(at)?).then(|| {
+            let failure = outcome_text(&self.state.graph, self.names, attempt);
             reason_with(
                 "outdated_policy",
                 format!("{failure}; try again when gossip has updated it"),
@@ -242,11 +245,11 @@ impl<'a> Reasons<'a> {
     }
 
     fn no_source(&self, sat: u64) -> Option<Reason> {
-        let large_enough = || self.state.wish.from.iter().filter(|end| end.most_sat >= sat);
+        let large_enough = || self.state.goal.from.iter().filter(|end| end.max_sat >= sat);
         if large_enough().any(|end| !self.state.barred.contains(&end.arc)) {
             return None;
         }
-        if let Some(reason) = self.state.wish.from.iter().find_map(|end| self.cause(end.arc)) {
+        if let Some(reason) = self.state.goal.from.iter().find_map(|end| self.cause(end.arc)) {
             return Some(reason);
         }
 
@@ -263,8 +266,8 @@ impl<'a> Reasons<'a> {
 
     /// The reason, if any, that the peer's policy blocks payments into the target channel `arc`.
     fn last_hop(&self, arc: u32, left_sat: u64) -> Option<Reason> {
-        let last = self.state.map.arc(arc)?;
-        let peer = self.names.of(&self.state.map.key(last.from));
+        let last = self.state.graph.arc(arc)?;
+        let peer = self.names.of(&self.state.graph.key(last.from));
         if last.policy.disabled {
             let text = format!("{peer} has disabled this channel, or sent no policy for it");
             return Some(reason_with("disabled", text));
@@ -275,7 +278,7 @@ impl<'a> Reasons<'a> {
                 format!("{peer} has a minimum HTLC of {} sat on this channel", thousands(smallest));
             return Some(reason_with("htlc_limit", text));
         }
-        self.htlc_limit(std::iter::once(arc), self.state.wish.least_sat.min(left_sat), &peer)
+        self.htlc_limit(std::iter::once(arc), self.state.goal.min_sat.min(left_sat), &peer)
     }
 
     /// The explanation if every direction in `arcs` has a maximum HTLC below the minimum payment.
@@ -285,12 +288,12 @@ impl<'a> Reasons<'a> {
         least: u64,
         subject: &str,
     ) -> Option<Reason> {
-        let arc = arcs.max_by_key(|arc| self.state.map.largest_sat(*arc))?;
-        let largest = self.state.map.largest_sat(arc);
+        let arc = arcs.max_by_key(|arc| self.state.graph.largest_sat(*arc))?;
+        let largest = self.state.graph.largest_sat(arc);
         if largest >= self.ending.lowest_sat.unwrap_or(least).min(least) {
             return None;
         }
-        let limit = thousands(self.state.map.arc(arc)?.policy.max_msat / 1_000);
+        let limit = thousands(self.state.graph.arc(arc)?.policy.max_msat / 1_000);
         let advice = if self.ending.is_command_line {
             format!("use --min-payment {largest}")
         } else {
@@ -305,29 +308,29 @@ impl<'a> Reasons<'a> {
 
     fn routes(&self) -> &[Route] {
         self.routes.get_or_init(|| {
-            let RunState { map, beliefs, wish, barred, now_s, .. } = self.state;
-            let largest = wish.to.iter().map(|end| end.most_sat).max().unwrap_or(0);
-            let sat = wish.least_sat.min(wish.most_sat).min(largest).max(1);
+            let RunState { graph, beliefs, goal, barred, now_s, .. } = self.state;
+            let largest = goal.to.iter().map(|end| end.max_sat).max().unwrap_or(0);
+            let sat = goal.min_sat.min(goal.max_sat).min(largest).max(1);
             let arcs = |ends: &[EndChannel], least: u64| -> Vec<u32> {
-                ends.iter().filter(|end| end.most_sat >= least).map(|end| end.arc).collect()
+                ends.iter().filter(|end| end.max_sat >= least).map(|end| end.arc).collect()
             };
-            let from = arcs(&wish.from, sat);
-            let to = arcs(&wish.to, 1);
-            let max_ppm = DIAGNOSIS_MAX_PPM.max(wish.max_ppm);
+            let from = arcs(&goal.from, sat);
+            let to = arcs(&goal.to, 1);
+            let max_ppm = DIAGNOSIS_MAX_PPM.max(goal.max_ppm);
             let query = Query { from: &from, to: &to, max_ppm, sat, barred, now_s: *now_s };
-            cheapest(map, beliefs, &query, &|route| self.decides_reason(route))
+            cheapest(graph, beliefs, &query, &|route| self.decides_reason(route))
         })
     }
 
     /// Whether no further route can change the reason for this route's target channel: the route is
     /// within the fee limit, so a limit of the run has kept it from being used.
     fn decides_reason(&self, route: &Route) -> bool {
-        let Some(&target) = route.ways.last() else { return false };
+        let Some(&target) = route.arcs.last() else { return false };
         let left_sat = self.left_sat(target);
-        let limit = self.ending.fees.of_route(&route.ways, self.state.wish.max_ppm);
+        let limit = self.ending.fees.of_route(&route.arcs, self.state.goal.max_ppm);
 
         self.run_limit(target, left_sat).is_some()
-            && !self.ending.fees.is_too_long(&route.ways)
+            && !self.ending.fees.is_too_long(&route.arcs)
             && !self.is_stuck(route)
             && self
                 .needed_ppm(route, left_sat)
@@ -336,42 +339,43 @@ impl<'a> Reasons<'a> {
     }
 
     fn is_stuck(&self, route: &Route) -> bool {
-        route.ways.iter().any(|way| self.ending.stuck.avoids(*way))
+        route.arcs.iter().any(|arc_index| self.ending.stuck.avoids(*arc_index))
     }
 
     /// The fee limit needed to move `left_sat` sat over a route. Base fees weigh most on small
     /// amounts, so the rate is that of the smallest payment expected.
     fn needed_ppm(&self, route: &Route, left_sat: u64) -> Option<u64> {
-        let RunState { map, beliefs, wish, now_s, .. } = self.state;
-        let [source, between @ .., _] = route.ways.as_slice() else { return None };
-        let whole = left_sat.min(wish.from.iter().find(|end| end.arc == *source)?.most_sat);
-        let likely = between.iter().filter_map(|way| {
-            Some(beliefs.quantile(map.way(*way, map.arc(*way)?), 0.5, *now_s) as u64)
+        let RunState { graph, beliefs, goal, now_s, .. } = self.state;
+        let [source, between @ .., _] = route.arcs.as_slice() else { return None };
+        let whole = left_sat.min(goal.from.iter().find(|end| end.arc == *source)?.max_sat);
+        let likely = between.iter().filter_map(|arc_index| {
+            Some(beliefs.quantile(graph.direction(*arc_index, graph.arc(*arc_index)?), 0.5, *now_s)
+                as u64)
         });
-        let largest = route.ways.iter().map(|way| map.largest_sat(*way)).min()?;
+        let largest = route.arcs.iter().map(|arc_index| graph.largest_sat(*arc_index)).min()?;
         let sat = match likely.fold(largest, u64::min) {
             carries if whole <= carries => whole,
-            carries => whole.checked_rem(carries)?.max(wish.least_sat).min(largest).min(whole),
+            carries => whole.checked_rem(carries)?.max(goal.min_sat).min(largest).min(whole),
         };
-        let minimums = route.ways.iter().skip(1).filter_map(|way| map.arc(*way));
+        let minimums = route.arcs.iter().skip(1).filter_map(|arc_index| graph.arc(*arc_index));
         let sat =
             minimums.map(|arc| arc.policy.min_msat.div_ceil(1_000)).fold(sat.max(1), u64::max);
         let msat = sat.checked_mul(1_000).filter(|_| sat <= whole)?;
-        let hops = map.price(&route.ways, msat, FINAL_CLTV_DELTA, false)?;
+        let hops = graph.price(&route.arcs, msat, FINAL_CLTV_DELTA, false)?;
         let fee_msat = hops.first()?.amount_msat.checked_sub(msat)?;
         u64::try_from((u128::from(fee_msat) * 1_000).div_ceil(u128::from(sat))).ok()
     }
 
     fn shortfall_from_routes(&self, arc: u32, left_sat: u64) -> Shortfall {
-        let max_ppm = self.state.wish.max_ppm;
-        let routes = self.routes().iter().filter(|route| route.ways.last() == Some(&arc));
-        let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.ways));
+        let max_ppm = self.state.goal.max_ppm;
+        let routes = self.routes().iter().filter(|route| route.arcs.last() == Some(&arc));
+        let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.arcs));
         let (stuck, routes): (Vec<&Route>, Vec<&Route>) =
             routes.partition(|route| self.is_stuck(route));
         let fees = routes.into_iter().filter_map(|route| {
             Some((
                 self.needed_ppm(route, left_sat)?,
-                self.ending.fees.of_route(&route.ways, max_ppm),
+                self.ending.fees.of_route(&route.arcs, max_ppm),
             ))
         });
         let (within, over): (Vec<_>, Vec<_>) =
@@ -396,7 +400,7 @@ impl<'a> Reasons<'a> {
         let Some((needed, limit)) = next else {
             let text = "no route from the source channels can carry a payment; try other sources";
             let mut attempts =
-                self.attempts.iter().filter(|attempt| attempt.ways.last() == Some(&arc));
+                self.attempts.iter().filter(|attempt| attempt.arcs.last() == Some(&arc));
             let outdated = attempts.find_map(|attempt| self.outdated_policy(attempt));
             return outdated.unwrap_or_else(|| reason_with("no_way", text)).into();
         };
@@ -428,7 +432,7 @@ impl<'a> Reasons<'a> {
                 let text = format!("reached the limit of {count} HTLCs per run; run it again");
                 Some(reason_with("attempts", text))
             }
-            _ => (left_sat < self.state.wish.least_sat).then(|| {
+            _ => (left_sat < self.state.goal.min_sat).then(|| {
                 reason_with("small", format!("only {} sat are left to move", thousands(left_sat)))
             }),
         }

@@ -33,18 +33,18 @@ impl Candidates<'_> {
     pub(super) fn cheaper_attempt(
         &self,
         choice: &Choice,
-        past: &BTreeMap<u32, TargetProgress>,
+        progress: &BTreeMap<u32, TargetProgress>,
         solver: &Solver<'_>,
         allocations: &[Allocation],
         costs: &BTreeMap<u32, f64>,
     ) -> Option<Choice> {
-        let target = choice.ways.last()?;
-        if !self.tries_cheaper || past.get(target)?.tries < RANKED_ATTEMPTS {
+        let target = choice.arcs.last()?;
+        if !self.tries_cheaper || progress.get(target)?.attempts < RANKED_ATTEMPTS {
             return None;
         }
 
-        let chosen = self.routes.iter().find(|route| route.ways == choice.ways)?;
-        let min_saving = MIN_SAVING * costs.get(target)? * self.wish.max_ppm as f64;
+        let chosen = self.routes.iter().find(|route| route.arcs == choice.arcs)?;
+        let min_saving = MIN_SAVING * costs.get(target)? * self.goal.max_ppm as f64;
         let mut attempts: Vec<Attempt> = (0..self.routes.len())
             .filter_map(|route| self.attempt_instead(route, chosen, choice.sat, costs))
             .filter(|attempt| attempt.saving > min_saving)
@@ -59,7 +59,7 @@ impl Candidates<'_> {
         let best = attempts.iter().max_by(|a, b| a.saving.total_cmp(&b.saving))?;
 
         Some(Choice {
-            ways: self.routes.get(best.route)?.ways.clone(),
+            arcs: self.routes.get(best.route)?.arcs.clone(),
             sat: best.sat as u64,
             chance: best.chance,
             yields_sat: best.chance * best.sat,
@@ -75,7 +75,7 @@ impl Candidates<'_> {
         costs: &BTreeMap<u32, f64>,
     ) -> Option<Attempt> {
         let candidate = self.routes.get(route)?;
-        if candidate.ways.last() != chosen.ways.last() || !self.is_clear(route) {
+        if candidate.arcs.last() != chosen.arcs.last() || !self.is_clear(route) {
             return None;
         }
 

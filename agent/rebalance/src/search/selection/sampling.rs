@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NetworkView<'a> {
     /// The channel graph.
-    pub map: &'a RoutingGraph,
+    pub graph: &'a RoutingGraph,
     /// The liquidity estimates.
     pub beliefs: &'a Beliefs,
     /// The amount of our in-flight HTLCs in each direction, in sat.
@@ -27,11 +27,11 @@ impl NetworkView<'_> {
     pub(super) fn sample_limits(
         &self,
         arcs: &BTreeSet<u32>,
-        wish: &SearchGoal,
+        goal: &SearchGoal,
         count: usize,
     ) -> Vec<Vec<f64>> {
         let own_limits_sat: BTreeMap<u32, u64> =
-            wish.from.iter().chain(&wish.to).map(|end| (end.arc, end.most_sat)).collect();
+            goal.from.iter().chain(&goal.to).map(|end| (end.arc, end.max_sat)).collect();
 
         let mut samples = vec![Vec::new(); count];
         for arc in arcs {
@@ -47,21 +47,22 @@ impl NetworkView<'_> {
             samples.iter_mut().zip(liquidity).for_each(|(limits, sat)| limits.push(sat));
         }
 
-        samples.iter_mut().for_each(|limits| limits.push(wish.most_sat as f64));
+        samples.iter_mut().for_each(|limits| limits.push(goal.max_sat as f64));
         samples
     }
 
     /// Draws `count` random samples of the amount that a channel direction can forward, in sat.
     fn sample_liquidity(&self, arc_index: u32, count: usize) -> Vec<f64> {
         let mut liquidity = vec![0.0f64; count];
-        for other in self.map.alike(arc_index) {
-            let Some(way) = self.map.arc(other).map(|arc| self.map.way(other, arc)) else {
+        for other in self.graph.interchangeable(arc_index) {
+            let Some(direction) = self.graph.arc(other).map(|arc| self.graph.direction(other, arc))
+            else {
                 continue;
             };
-            let quantile = self.beliefs.quantiles(way, self.now_s);
-            for (sat, part) in liquidity.iter_mut().zip(stratified_quantiles(way.id, count)) {
+            let quantile = self.beliefs.quantiles(direction, self.now_s);
+            for (sat, part) in liquidity.iter_mut().zip(stratified_quantiles(direction.id, count)) {
                 // The two directions of a channel have complementary balances.
-                *sat = sat.max(quantile(if way.back { 1.0 - part } else { part }));
+                *sat = sat.max(quantile(if direction.back { 1.0 - part } else { part }));
             }
         }
         let held = self.held.get(&arc_index).copied().unwrap_or(0) as f64;
@@ -71,7 +72,7 @@ impl NetworkView<'_> {
 
     /// A direction's maximum HTLC in sat, less 1 % for the fees of later hops.
     fn max_htlc_sat(&self, arc_index: u32) -> f64 {
-        self.map.arc(arc_index).map_or(0.0, |arc| arc.policy.max_msat as f64 / 1_010.0)
+        self.graph.arc(arc_index).map_or(0.0, |arc| arc.policy.max_msat as f64 / 1_010.0)
     }
 }
 

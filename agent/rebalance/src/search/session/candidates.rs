@@ -38,23 +38,23 @@ impl Session<'_> {
     }
 
     fn search(&self, beliefs: &Beliefs, targets: &[EndChannel]) -> Vec<Route> {
-        let wish = &self.state.wish;
-        let free = |end: &&EndChannel| end.most_sat > 0 && !self.state.barred.contains(&end.arc);
-        let most = |ends: &[EndChannel]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
-        let whole = most(&wish.from).min(most(targets)).min(wish.most_sat).max(1);
+        let goal = &self.state.goal;
+        let free = |end: &&EndChannel| end.max_sat > 0 && !self.state.barred.contains(&end.arc);
+        let most = |ends: &[EndChannel]| ends.iter().map(|end| end.max_sat).max().unwrap_or(0);
+        let whole = most(&goal.from).min(most(targets)).min(goal.max_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
         let mut by_terms: BTreeMap<SearchTerms, Vec<u32>> = BTreeMap::new();
         for target in &self.active_targets {
-            let max_ppm = self.rules.fees.of_target(*target, wish.max_ppm);
+            let max_ppm = self.rules.fees.of_target(*target, goal.max_ppm);
             let is_last_resort = self.suspects.last_resort.contains(target);
             by_terms.entry(SearchTerms { max_ppm, is_last_resort }).or_default().push(*target);
         }
 
         // The best routes depend on the amount, so search at a small, a medium and the whole one.
-        let least = wish.least_sat.min(whole);
+        let least = goal.min_sat.min(whole);
         let medium = least.saturating_mul(whole).isqrt().max(whole / 8);
         for sat in BTreeSet::from([least, medium, whole]) {
-            let from = wish.from.iter().filter(free).filter(|end| end.most_sat >= sat / 2);
+            let from = goal.from.iter().filter(free).filter(|end| end.max_sat >= sat / 2);
             let from: Vec<u32> = from.map(|end| end.arc).collect();
             for (terms, to) in &by_terms {
                 let query = Query {
@@ -65,19 +65,19 @@ impl Session<'_> {
                     barred: &self.excluded(terms.is_last_resort),
                     now_s: self.now_s(),
                 };
-                for route in find(&self.state.map, beliefs, &query) {
-                    let known = routes.entry(route.ways.clone()).or_insert_with(|| route.clone());
+                for route in find(&self.state.graph, beliefs, &query) {
+                    let known = routes.entry(route.arcs.clone()).or_insert_with(|| route.clone());
                     known.rank = known.rank.min(route.rank);
                     known.milli_ppm = known.milli_ppm.min(route.milli_ppm);
                 }
             }
         }
-        routes.retain(|ways, route| {
-            let limit = self.rules.fees.of_route(ways, wish.max_ppm);
+        routes.retain(|arcs, route| {
+            let limit = self.rules.fees.of_route(arcs, goal.max_ppm);
             limit.is_some_and(|ppm| route.milli_ppm <= ppm.saturating_mul(1_000))
         });
         let routes =
-            routes.into_values().filter(|route| !self.rejected_routes.contains(&route.ways));
+            routes.into_values().filter(|route| !self.rejected_routes.contains(&route.arcs));
         let mut routes: Vec<Route> = routes.collect();
         // Put each target channel's best routes first, so that truncation keeps some for each.
         routes.sort_by_key(|route| (route.rank, route.milli_ppm));
@@ -90,9 +90,9 @@ impl Session<'_> {
     pub(super) fn widen(&mut self) -> bool {
         // Allow small payments only as a last resort: the peer may forward them over a channel
         // parallel to the target channel, and we then fail them back.
-        let open = self.state.wish.to.iter_mut().filter(|end| end.most_sat > 0);
+        let open = self.state.goal.to.iter_mut().filter(|end| end.max_sat > 0);
         let open = open.filter(|end| self.active_targets.contains(&end.arc));
-        if open.map(|end| std::mem::take(&mut end.least_sat)).max().unwrap_or(0) > 0 {
+        if open.map(|end| std::mem::take(&mut end.min_sat)).max().unwrap_or(0) > 0 {
             return true;
         }
         if self.end_all_retries() || self.lift_suspicion() {
@@ -105,22 +105,23 @@ impl Session<'_> {
 
     /// The next batch of target channels, lowest last-hop fee rate first.
     fn targets(&self) -> Vec<EndChannel> {
-        let RunState { map, wish, barred, .. } = &self.state;
+        let RunState { graph, goal, barred, .. } = &self.state;
         let open = |end: &EndChannel| {
-            end.most_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
+            end.max_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
         };
-        let mut ends: Vec<EndChannel> = wish.to.iter().copied().filter(open).collect();
+        let mut ends: Vec<EndChannel> = goal.to.iter().copied().filter(open).collect();
 
         // A peer to which a payment is stuck comes last, as it may hold the next one too.
         let stuck_peers = &self.suspects.stuck.last_peers;
-        let is_clear =
-            |end: &EndChannel| map.arc(end.arc).is_none_or(|arc| !stuck_peers.contains(&arc.from));
+        let is_clear = |end: &EndChannel| {
+            graph.arc(end.arc).is_none_or(|arc| !stuck_peers.contains(&arc.from))
+        };
         if ends.iter().any(is_clear) {
             ends.retain(is_clear);
         }
 
-        ends.sort_by_key(|end| map.arc(end.arc).map(|arc| arc.policy.ppm));
-        ends.truncate(if wish.most_sat == 0 { 0 } else { MAX_TARGETS });
+        ends.sort_by_key(|end| graph.arc(end.arc).map(|arc| arc.policy.ppm));
+        ends.truncate(if goal.max_sat == 0 { 0 } else { MAX_TARGETS });
         ends
     }
 
@@ -128,11 +129,11 @@ impl Session<'_> {
     /// Searching again after every result would take too much CPU time.
     pub(super) fn update_staleness(&mut self, choice: &Choice, outcome: &Outcome) {
         let affected = match outcome {
-            Outcome::Failed { at, why: FailureReason::Balance } => choice.ways.get(*at),
-            Outcome::Paid(_) => choice.ways.first(),
+            Outcome::Failed { at, why: FailureReason::Balance } => choice.arcs.get(*at),
+            Outcome::Paid(_) => choice.arcs.first(),
             _ => None,
         };
-        let over = |route: &&Route| affected.is_none_or(|way| route.ways.contains(way));
+        let over = |route: &&Route| affected.is_none_or(|arc_index| route.arcs.contains(arc_index));
         self.affected_routes =
             self.affected_routes.saturating_add(self.routes.iter().filter(over).count());
         self.needs_search |= self.affected_routes >= self.routes.len().div_ceil(2);

@@ -58,7 +58,7 @@ pub struct FeeAllowance {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PaymentAttempt {
     /// The route, as indices into [`RoutingGraph::arcs`].
-    pub ways: Vec<u32>,
+    pub arcs: Vec<u32>,
     /// The amount to deliver, excluding fees.
     pub sat: u64,
     /// The routing fee, which is paid only on success.
@@ -80,11 +80,11 @@ pub(crate) struct PricedPayment {
 #[derive(Clone, Debug, Default)]
 pub struct RunState {
     /// The channel graph.
-    pub map: RoutingGraph,
+    pub graph: RoutingGraph,
     /// The liquidity estimates.
     pub beliefs: Beliefs,
     /// The source and target channels, and the amounts to move.
-    pub wish: SearchGoal,
+    pub goal: SearchGoal,
     /// The fee budget.
     pub budget: FeeAllowance,
     /// The channel directions that are excluded from routes.

@@ -26,7 +26,7 @@ impl Session<'_> {
     /// Records a payment as successful without sending it, for dry runs.
     pub(crate) fn simulate_success(&mut self, payment: PricedPayment) {
         let PricedPayment { choice, fee_msat, .. } = payment;
-        let last_hop = choice.ways.last().and_then(|way| self.state.map.arc(*way));
+        let last_hop = choice.arcs.last().and_then(|arc_index| self.state.graph.arc(*arc_index));
         let outcome = Outcome::Paid(last_hop.map_or(0, |arc| arc.id));
 
         self.spent_msat = self.spent_msat.saturating_add(fee_msat);
@@ -86,12 +86,14 @@ impl Session<'_> {
     /// The channels over which a payment may arrive. With non-strict forwarding the peer may use a
     /// parallel channel, which must be a substitute or a target that also needs the amount.
     fn permitted_arrivals(&self, choice: &Choice) -> Vec<u64> {
-        let RunState { map, wish, .. } = &self.state;
-        let source_id = choice.ways.first().and_then(|way| map.arc(*way)).map(|arc| arc.id);
-        let last_peer = choice.ways.last().and_then(|way| map.arc(*way)).map(|arc| arc.from);
+        let RunState { graph, goal, .. } = &self.state;
+        let source_id =
+            choice.arcs.first().and_then(|arc_index| graph.arc(*arc_index)).map(|arc| arc.id);
+        let last_peer =
+            choice.arcs.last().and_then(|arc_index| graph.arc(*arc_index)).map(|arc| arc.from);
 
-        let targets = wish.to.iter().filter(|target| target.most_sat >= choice.sat);
-        let arcs = targets.filter_map(|target| map.arc(target.arc));
+        let targets = goal.to.iter().filter(|target| target.max_sat >= choice.sat);
+        let arcs = targets.filter_map(|target| graph.arc(target.arc));
         let ids = arcs.filter(|arc| Some(arc.from) == last_peer).map(|arc| arc.id);
         let permitted = ids.chain(self.rules.substitutes.iter().copied());
         permitted.filter(|id| Some(*id) != source_id).collect()
@@ -143,9 +145,9 @@ impl Session<'_> {
             self.release_amount(&choice);
         }
         if is_stuck && !may_be_paid {
-            let sources = self.state.wish.from.iter_mut();
-            for source in sources.filter(|source| choice.ways.first() == Some(&source.arc)) {
-                source.most_sat = source.most_sat.saturating_sub(choice.sat);
+            let sources = self.state.goal.from.iter_mut();
+            for source in sources.filter(|source| choice.arcs.first() == Some(&source.arc)) {
+                source.max_sat = source.max_sat.saturating_sub(choice.sat);
             }
         }
         if mark != Mark::Paid {
@@ -170,48 +172,48 @@ impl Session<'_> {
     }
 
     fn record_attempt(&mut self, choice: Choice, fee_msat: u64, outcome: Outcome, at_ms: u64) {
-        let Choice { ways, sat, .. } = choice;
-        let attempt = PaymentAttempt { ways, sat, fee_msat, outcome, at_ms };
-        (self.on_attempt)(&self.state.map, &attempt);
+        let Choice { arcs, sat, .. } = choice;
+        let attempt = PaymentAttempt { arcs, sat, fee_msat, outcome, at_ms };
+        (self.on_attempt)(&self.state.graph, &attempt);
         self.attempts.push(attempt);
         self.is_search_current = false;
     }
 
     fn progress_of(&mut self, choice: &Choice) -> &mut TargetProgress {
-        let target = choice.ways.last().copied().unwrap_or(0);
+        let target = choice.arcs.last().copied().unwrap_or(0);
         self.progress.entry(target).or_default()
     }
 
     fn add_progress(&mut self, choice: &Choice) {
         let progress = self.progress_of(choice);
-        progress.tries = progress.tries.saturating_add(1);
+        progress.attempts = progress.attempts.saturating_add(1);
         progress.sat = progress.sat.saturating_add(choice.sat);
     }
 
     /// Deducts a payment from the amounts that remain to be moved, and marks it as in flight.
     fn reserve_amount(&mut self, choice: &Choice) {
         self.change_remaining(choice, u64::saturating_sub);
-        for way in &choice.ways {
-            let sat = self.in_flight_sat.entry(*way).or_default();
+        for arc_index in &choice.arcs {
+            let sat = self.in_flight_sat.entry(*arc_index).or_default();
             *sat = sat.saturating_add(choice.sat);
         }
     }
 
     fn release_amount(&mut self, choice: &Choice) {
         self.change_remaining(choice, u64::saturating_add);
-        for way in &choice.ways {
-            let sat = self.in_flight_sat.entry(*way).or_default();
+        for arc_index in &choice.arcs {
+            let sat = self.in_flight_sat.entry(*arc_index).or_default();
             *sat = sat.saturating_sub(choice.sat);
         }
     }
 
     /// Applies a payment's amount to the remainders of its source, its target and the whole run.
     fn change_remaining(&mut self, choice: &Choice, change: fn(u64, u64) -> u64) {
-        let wish = &mut self.state.wish;
-        let ends = wish.from.iter_mut().chain(&mut wish.to);
-        for end in ends.filter(|end| choice.ways.contains(&end.arc)) {
-            end.most_sat = change(end.most_sat, choice.sat);
+        let goal = &mut self.state.goal;
+        let ends = goal.from.iter_mut().chain(&mut goal.to);
+        for end in ends.filter(|end| choice.arcs.contains(&end.arc)) {
+            end.max_sat = change(end.max_sat, choice.sat);
         }
-        wish.most_sat = change(wish.most_sat, choice.sat);
+        goal.max_sat = change(goal.max_sat, choice.sat);
     }
 }

@@ -28,9 +28,9 @@ impl Session<'_> {
 
             let Some(payment) = self.price(&choice) else {
                 // At the chosen amount the route violates a fee, HTLC or CLTV limit, so drop it.
-                self.rejected_routes.insert(choice.ways.clone());
-                self.routes.retain(|route| route.ways != choice.ways);
-                self.unaided_routes.retain(|route| route.ways != choice.ways);
+                self.rejected_routes.insert(choice.arcs.clone());
+                self.routes.retain(|route| route.arcs != choice.arcs);
+                self.unaided_routes.retain(|route| route.arcs != choice.arcs);
                 continue;
             };
             if let Some(budget_msat) = self.remaining_budget_msat()
@@ -50,19 +50,19 @@ impl Session<'_> {
         routes: &[Route],
         tries_cheaper: bool,
     ) -> Option<Choice> {
-        let RunState { map, wish, weights, .. } = &self.state;
-        let view = NetworkView { map, beliefs, held: &self.in_flight_sat, now_s: self.now_s() };
-        let lowest_sat = self.rules.lowest_sat.unwrap_or(wish.least_sat);
-        Candidates::new(view, wish, routes, *weights)
+        let RunState { graph, goal, weights, .. } = &self.state;
+        let view = NetworkView { graph, beliefs, held: &self.in_flight_sat, now_s: self.now_s() };
+        let lowest_sat = self.rules.lowest_sat.unwrap_or(goal.min_sat);
+        Candidates::new(view, goal, routes, *weights)
             .trying_cheaper(tries_cheaper)
-            .with_fee_limits(map, &self.rules.fees, lowest_sat)
+            .with_fee_limits(graph, &self.rules.fees, lowest_sat)
             .choose(&self.progress)
     }
 
     /// Reduces a payment to the largest amount whose fee fits `budget_msat`. It bisects, because
     /// base fees do not scale with the amount.
     fn fit_to_budget(&self, mut choice: Choice, budget_msat: u64) -> Option<PricedPayment> {
-        let mut low = self.state.wish.least_sat.max(1);
+        let mut low = self.state.goal.min_sat.max(1);
         let mut high = choice.sat;
         let mut best = None;
 
@@ -83,12 +83,12 @@ impl Session<'_> {
     /// If the fee limit allows, they cover the inbound fee of any parallel channel too.
     pub(super) fn price(&self, choice: &Choice) -> Option<PricedPayment> {
         let msat = choice.sat.checked_mul(1_000)?;
-        let max_ppm = self.rules.fees.of_route(&choice.ways, self.state.wish.max_ppm)?;
+        let max_ppm = self.rules.fees.of_route(&choice.arcs, self.state.goal.max_ppm)?;
         let max_fee_msat = u128::from(msat) * u128::from(max_ppm) / 1_000_000;
 
         let price = |covers_parallel: bool| {
             let hops =
-                self.state.map.price(&choice.ways, msat, FINAL_CLTV_DELTA, covers_parallel)?;
+                self.state.graph.price(&choice.arcs, msat, FINAL_CLTV_DELTA, covers_parallel)?;
             // A node may have raised its CLTV delta since the route was found.
             let first = hops.first().filter(|hop| hop.delta <= MAX_DELTA + FINAL_CLTV_DELTA)?;
             let fee_msat = first.amount_msat.checked_sub(msat)?;

@@ -44,8 +44,8 @@ pub(super) struct ChannelFailures {
 impl Session<'_> {
     /// Counts a payment's outcome for both its peers, and bars one that fails too many.
     pub(super) fn count_peer_failures(&mut self, choice: &Choice, outcome: &Outcome) {
-        let &[source, .., target] = choice.ways.as_slice() else { return };
-        let last_hop = choice.ways.len() - 1;
+        let &[source, .., target] = choice.arcs.as_slice() else { return };
+        let last_hop = choice.arcs.len() - 1;
         let source_limit = self.source_limit(source).unwrap_or(u32::MAX);
 
         match outcome {
@@ -104,7 +104,7 @@ impl Session<'_> {
 
     /// Whether a payment must wait for those in flight, because one of its peers is failing HTLCs.
     pub(super) fn awaits_failing_peer(&self, choice: &Choice) -> bool {
-        let &[source, .., target] = choice.ways.as_slice() else { return false };
+        let &[source, .., target] = choice.arcs.as_slice() else { return false };
         let failed = |arc: u32| self.failures.get(&arc).map_or(0, |failures| failures.peer.htlcs);
 
         let in_flight = u32::try_from(self.in_flight.len()).unwrap_or(u32::MAX);
@@ -115,7 +115,7 @@ impl Session<'_> {
 
     /// Handles a refusal on our channel `arc`, by a smaller part or by another route.
     pub(super) fn note_refusal(&mut self, choice: &Choice, arc: u32, may_be_too_large: bool) {
-        let min_sat = self.state.wish.least_sat;
+        let min_sat = self.state.goal.min_sat;
         let failures = self.failures.entry(arc).or_default();
 
         // Even a part of the minimum size gets one retry, as the refusal may be momentary.
@@ -125,7 +125,7 @@ impl Session<'_> {
         let divisor = RETRY_DIVISORS.get(failures.refusals as usize).filter(|_| can_retry);
         failures.refusals += 1;
         failures.refused_sat = choice.sat;
-        failures.retried_routes.insert(choice.ways.clone());
+        failures.retried_routes.insert(choice.arcs.clone());
 
         match divisor {
             Some(divisor) => self.set_part_limit(arc, Some((choice.sat / divisor).max(min_sat))),
@@ -161,7 +161,7 @@ impl Session<'_> {
         self.set_part_limit(arc, None);
         self.needs_search = true;
 
-        let map = &self.state.map;
+        let graph = &self.state.graph;
         let failures = self.failures.entry(arc).or_default();
         failures.has_tried_sizes = true;
 
@@ -169,9 +169,9 @@ impl Session<'_> {
             match *route.as_slice() {
                 [source, ..] if source == arc => _ = self.state.barred.insert(source),
                 [_, .., into_peer, _] => {
-                    let Some(hop) = map.arc(into_peer) else { continue };
-                    self.state.barred.extend(map.arcs_between(hop.from, hop.to));
-                    failures.peer.previous_nodes.insert(map.key(hop.from));
+                    let Some(hop) = graph.arc(into_peer) else { continue };
+                    self.state.barred.extend(graph.arcs_between(hop.from, hop.to));
+                    failures.peer.previous_nodes.insert(graph.key(hop.from));
                 }
                 // The hop into the peer is our source channel, which other targets may need.
                 _ => _ = self.rejected_routes.insert(route),
@@ -191,7 +191,7 @@ impl Session<'_> {
 
     /// Lowers a channel's maximum HTLC in the run's graph to fit parts of `sat`, or restores it.
     fn set_part_limit(&mut self, arc: u32, sat: Option<u64>) {
-        let Some(policy) = self.state.map.arc(arc).map(|arc| arc.policy) else { return };
+        let Some(policy) = self.state.graph.arc(arc).map(|arc| arc.policy) else { return };
         let part_limit = &mut self.failures.entry(arc).or_default().part_limit;
 
         let advertised_msat = part_limit.map_or(policy.max_msat, |limit| limit.advertised_msat);
@@ -199,7 +199,7 @@ impl Session<'_> {
 
         // The search leaves 1 % of a maximum HTLC for fees.
         let max_msat = sat.map_or(u64::MAX, |sat| sat.saturating_mul(1_010)).min(advertised_msat);
-        self.needs_search |= self.state.map.correct(arc, Policy { max_msat, ..policy });
+        self.needs_search |= self.state.graph.correct(arc, Policy { max_msat, ..policy });
     }
 
     pub(super) fn unreadable_failures(&self, target: u32) -> u32 {
@@ -226,7 +226,7 @@ impl Session<'_> {
     /// The failures at the run's peers, by the short channel id of the source or target.
     pub(crate) fn peer_failures(&self) -> BTreeMap<u64, PeerFailures> {
         let by_channel = |(arc, failures): (&u32, &ChannelFailures)| {
-            Some((self.state.map.arc(*arc)?.id, failures.peer.clone()))
+            Some((self.state.graph.arc(*arc)?.id, failures.peer.clone()))
         };
         self.failures.iter().filter_map(by_channel).collect()
     }

@@ -22,13 +22,13 @@ pub(super) struct Resizing {
 
 impl Resizing {
     pub(super) fn note_settled(&mut self, choice: &Choice) {
-        self.superseded_parts.retain(|arc, _| !choice.ways.contains(arc));
+        self.superseded_parts.retain(|arc, _| !choice.arcs.contains(arc));
     }
 }
 
 impl Session<'_> {
     pub(super) fn note_superseded(&mut self, choice: &Choice, breach: Breach) {
-        let &[source, .., target] = choice.ways.as_slice() else { return };
+        let &[source, .., target] = choice.arcs.as_slice() else { return };
         let arc = if breach == Breach::Floor { source } else { target };
 
         *self.resizing.superseded_parts.entry(arc).or_default() += 1;
@@ -42,15 +42,15 @@ impl Session<'_> {
         // Without a reading the amounts stay. The next payment's own check still guards the limits.
         let channels = read_channels(node.payer, &self.stop).await.ok();
 
-        let mut wish = self.state.wish.clone();
-        for source in &mut wish.from {
+        let mut goal = self.state.goal.clone();
+        for source in &mut goal.from {
             self.resize_channel(source, Breach::Floor, channels.as_deref());
         }
-        for target in &mut wish.to {
+        for target in &mut goal.to {
             self.resize_channel(target, Breach::Ceiling, channels.as_deref());
         }
 
-        self.state.wish = wish;
+        self.state.goal = goal;
         self.needs_search = true;
     }
 
@@ -60,23 +60,23 @@ impl Session<'_> {
         limit: Breach,
         channels: Option<&[LocalChannel]>,
     ) {
-        let room_sat = channels.map_or(end.most_sat, |channels| self.fit(*end, limit, channels));
+        let room_sat = channels.map_or(end.max_sat, |channels| self.fit(*end, limit, channels));
 
         let superseded = self.resizing.superseded_parts.get(&end.arc).copied().unwrap_or(0);
         let percent = RETRY_PERCENT.get(superseded.saturating_sub(1)).copied().unwrap_or(0);
         // A small amount gets its retries too, or they would never be used up.
-        let smallest_sat = if percent > 0 { self.state.wish.least_sat.min(room_sat) } else { 0 };
+        let smallest_sat = if percent > 0 { self.state.goal.min_sat.min(room_sat) } else { 0 };
         let sat = (room_sat.saturating_mul(percent) / 100).max(smallest_sat);
 
-        if sat < end.most_sat {
-            end.most_sat = if sat < self.state.wish.least_sat { 0 } else { sat };
+        if sat < end.max_sat {
+            end.max_sat = if sat < self.state.goal.min_sat { 0 } else { sat };
             self.resizing.lowered.insert(end.arc, limit);
         }
     }
 
     /// The part of a channel's remaining amount that its limits and its liquidity still allow.
     fn fit(&mut self, end: EndChannel, limit: Breach, channels: &[LocalChannel]) -> u64 {
-        let id = self.state.map.arc(end.arc).map(|arc| arc.id);
+        let id = self.state.graph.arc(end.arc).map(|arc| arc.id);
         let Some(channel) = channels.iter().find(|channel| Some(channel.id) == id) else {
             return 0;
         };
@@ -90,10 +90,10 @@ impl Session<'_> {
         };
         self.excuse_refusals(end.arc, liquidity_sat);
 
-        let fee_ppm = if limit == Breach::Floor { self.state.wish.max_ppm } else { 0 };
+        let fee_ppm = if limit == Breach::Floor { self.state.goal.max_ppm } else { 0 };
         let deliverable = |room_sat: u64| net_of_fee(room_sat.min(liquidity_sat), fee_ppm);
-        if end.most_sat <= deliverable(room.tolerated_sat()) {
-            end.most_sat
+        if end.max_sat <= deliverable(room.tolerated_sat()) {
+            end.max_sat
         } else {
             deliverable(room.sat())
         }
@@ -101,9 +101,8 @@ impl Session<'_> {
 
     /// The channels that have no room left because of other payments.
     pub(super) fn superseded_channels(&self) -> impl Iterator<Item = (u32, Cause)> {
-        let wish = &self.state.wish;
-        let exhausted =
-            wish.from.iter().chain(&wish.to).filter(|end| end.most_sat < wish.least_sat);
+        let goal = &self.state.goal;
+        let exhausted = goal.from.iter().chain(&goal.to).filter(|end| end.max_sat < goal.min_sat);
         exhausted.filter_map(|end| {
             Some((end.arc, Cause::Superseded(*self.resizing.lowered.get(&end.arc)?)))
         })

@@ -29,15 +29,15 @@ pub(super) struct Suspects {
 impl Session<'_> {
     /// Derives the restrictions anew from the stuck payments and cycles.
     pub(super) fn update_stuck_routes(&mut self) {
-        let RunState { map, wish, .. } = &self.state;
+        let RunState { graph, goal, .. } = &self.state;
         let stuck =
-            StuckRoutes::new(map, self.journal.stuck_routes().chain(&self.rules.stuck_cycles));
+            StuckRoutes::new(graph, self.journal.stuck_routes().chain(&self.rules.stuck_cycles));
 
         let is_suspected =
-            |arc: &u32| map.arc(*arc).is_some_and(|arc| stuck.first_peers.contains(&arc.to));
+            |arc: &u32| graph.arc(*arc).is_some_and(|arc| stuck.first_peers.contains(&arc.to));
         self.suspects
             .sources
-            .extend(wish.from.iter().map(|source| source.arc).filter(is_suspected));
+            .extend(goal.from.iter().map(|source| source.arc).filter(is_suspected));
         self.suspects.last_resort.clear();
         self.suspects.stuck = stuck;
         self.needs_search = true;
@@ -57,7 +57,12 @@ impl Session<'_> {
 
     /// The other nodes of a route, in order.
     pub(super) fn nodes_of(&self, choice: &Choice) -> Vec<u32> {
-        choice.ways.iter().skip(1).filter_map(|way| Some(self.state.map.arc(*way)?.from)).collect()
+        choice
+            .arcs
+            .iter()
+            .skip(1)
+            .filter_map(|arc_index| Some(self.state.graph.arc(*arc_index)?.from))
+            .collect()
     }
 
     /// Whether every node of a route may get another HTLC beside the pending ones.
@@ -71,8 +76,8 @@ impl Session<'_> {
 
     /// Suspects the remote channels of a route that has failed unreadably.
     pub(super) fn suspect_route(&mut self, choice: &Choice) {
-        let [source, remote @ .., _] = choice.ways.as_slice() else { return };
-        self.rejected_routes.insert(choice.ways.clone());
+        let [source, remote @ .., _] = choice.arcs.as_slice() else { return };
+        self.rejected_routes.insert(choice.arcs.clone());
         self.suspects.channels.extend(remote);
 
         for (index, node) in self.nodes_of(choice).into_iter().take(remote.len()).enumerate() {
@@ -85,7 +90,7 @@ impl Session<'_> {
             if index == 0 {
                 self.suspects.sources.insert(*source);
             } else {
-                self.suspects.channels.extend(self.state.map.entering(node));
+                self.suspects.channels.extend(self.state.graph.entering(node));
             }
         }
     }
@@ -110,10 +115,10 @@ impl Session<'_> {
 
         let Suspects { stuck, last_resort, .. } = &mut self.suspects;
         let has_no_other_route = |target: &&u32| {
-            let peer = self.state.map.arc(**target).map(|arc| arc.from);
+            let peer = self.state.graph.arc(**target).map(|arc| arc.from);
             !stuck.suspected.is_empty()
                 && peer.is_some_and(|peer| !stuck.last_peers.contains(&peer))
-                && self.progress.get(*target).is_none_or(|past| past.sat == 0)
+                && self.progress.get(*target).is_none_or(|progress| progress.sat == 0)
         };
         let before = last_resort.len();
         last_resort.extend(self.active_targets.iter().filter(has_no_other_route));

@@ -18,7 +18,7 @@ impl Session<'_> {
     pub(super) fn unaided_choice(&self, informed: Option<&Choice>) -> Option<Choice> {
         let beliefs = self.state.beliefs.without_reports()?;
         let same_target =
-            |route: &&Route| informed.is_none_or(|choice| choice.ways.last() == route.ways.last());
+            |route: &&Route| informed.is_none_or(|choice| choice.arcs.last() == route.arcs.last());
         let routes: Vec<Route> = self.unaided_routes.iter().filter(same_target).cloned().collect();
         let choice = self.choose(&beliefs, &routes, false)?;
         let rate = |choice: &Choice| Some(rate_ppm(self.price(choice)?.fee_msat, choice.sat));
@@ -34,16 +34,17 @@ impl Session<'_> {
     /// The amount that tests a member's liquidity report: the route's reported liquidity plus one
     /// minimum payment, so that a single failed HTLC confirms the report.
     fn trial_sat(&self, choice: &Choice) -> u64 {
-        let RunState { map, beliefs, wish, .. } = &self.state;
-        let [_, between @ .., target] = choice.ways.as_slice() else { return choice.sat };
-        let most_sat = |number: u32| {
-            let (bound, _) = beliefs.chances(map.way(number, map.arc(number)?), self.now_s());
+        let RunState { graph, beliefs, goal, .. } = &self.state;
+        let [_, between @ .., target] = choice.arcs.as_slice() else { return choice.sat };
+        let max_sat = |index: u32| {
+            let (bound, _) =
+                beliefs.chances(graph.direction(index, graph.arc(index)?), self.now_s());
             Some(bound.high_sat)
         };
-        let hops = between.iter().filter_map(|hop| map.alike(*hop).filter_map(most_sat).max());
-        let trial_sat = hops.min().unwrap_or(u64::MAX).saturating_add(wish.least_sat.max(1));
-        let least_sat =
-            wish.to.iter().find(|end| end.arc == *target).map_or(0, |end| end.least_sat);
-        trial_sat.max(least_sat).min(choice.sat)
+        let hops =
+            between.iter().filter_map(|hop| graph.interchangeable(*hop).filter_map(max_sat).max());
+        let trial_sat = hops.min().unwrap_or(u64::MAX).saturating_add(goal.min_sat.max(1));
+        let min_sat = goal.to.iter().find(|end| end.arc == *target).map_or(0, |end| end.min_sat);
+        trial_sat.max(min_sat).min(choice.sat)
     }
 }

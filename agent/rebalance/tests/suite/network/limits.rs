@@ -73,7 +73,7 @@ async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
     let ceiling = Options { ceiling_percent: Some(25), ..Options::default() };
     let floor = Options { floor_percent: Some(50), ..Options::default() };
     let mut channels = star(1, 0);
-    for (request, options, source_sat, most_sat) in [
+    for (request, options, source_sat, max_sat) in [
         (
             to_half(300),
             with_channel(2, |settings| settings.target_sat = Some(200_000)),
@@ -89,7 +89,7 @@ async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
         for _ in 0..4 {
             moved += run_with(&network, &request, &options).await.moved_sat;
         }
-        assert!((most_sat - 25_000..=most_sat).contains(&moved), "{moved} of {most_sat} sat");
+        assert!((max_sat - 25_000..=max_sat).contains(&moved), "{moved} of {max_sat} sat");
     }
 }
 
@@ -131,11 +131,11 @@ async fn fee_rates_hops_and_inbound_liquidity_narrow_a_run() {
         (|options| options.ceiling_sat = Some(117_000), [100_000, 100_000]),
         (|options| options.min_inbound_sat = Some(667_000), [100_000, 100_000]),
     ];
-    for (change, most_sat) in cases {
+    for (change, max_sat) in cases {
         let mut options = Options::default();
         change(&mut options);
         let report = run_with(&Network::new(&channels), &to_half(300), &options).await;
-        for (name, limit_sat) in ["p0", "p1"].into_iter().zip(most_sat) {
+        for (name, limit_sat) in ["p0", "p1"].into_iter().zip(max_sat) {
             assert!(
                 (limit_sat / 2..=limit_sat).contains(&moved_to(&report, name)),
                 "{options:?}: {report:?}"

@@ -74,13 +74,13 @@ async fn balances(network: &Network) -> Vec<u64> {
 /// The best possible result of a request to bring every channel to half.
 async fn optimum(network: &Network, max_ppm: u64) -> Best {
     let channels = network.channels().await.unwrap();
-    let map = network.map();
+    let graph = network.map();
     let ends = |is_source: bool| -> Vec<(u32, u64)> {
         let selected = channels
             .iter()
             .filter(|channel| is_source == (channel.local_sat * 2 > channel.capacity_sat));
         let end = |channel: &LocalChannel| {
-            let outgoing = map.leaving(channel.id, map.me()).unwrap();
+            let outgoing = graph.leaving(channel.id, graph.me()).unwrap();
             let arc = if is_source { outgoing } else { outgoing ^ 1 };
             (arc, (channel.capacity_sat / 2).abs_diff(channel.local_sat))
         };

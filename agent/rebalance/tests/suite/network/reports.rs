@@ -4,7 +4,7 @@ use super::{channel_id, to_half, with_state_directory};
 use crate::rebalance_at;
 use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{Network, read};
-use debal_rebalance::search::estimator::{Beliefs, Way, Witness};
+use debal_rebalance::search::estimator::{Beliefs, ChannelDirection, Reporter};
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
 use debal_rebalance::search::targets::{Aim, NamedRequest};
@@ -36,26 +36,26 @@ impl Fork {
         let network = Network::new(&read(&text).swap_remove(0).1);
         let fork = Self { network, state: tempfile::tempdir().unwrap() };
         let mut beliefs = Beliefs::default();
-        let member = Witness::of(&LIAR);
-        beliefs.hear_bounds(fork.way(0, 1), (0, reported_sat), member, NOW_S);
-        beliefs.hear_bounds(fork.way(0, 3), (4_000_000, u64::MAX), member, NOW_S);
-        beliefs.hear_bounds(fork.way(3, 4), (4_000_000, u64::MAX), member, NOW_S);
+        let member = Reporter::of(&LIAR);
+        beliefs.record_reported_bounds(fork.direction(0, 1), (0, reported_sat), member, NOW_S);
+        beliefs.record_reported_bounds(fork.direction(0, 3), (4_000_000, u64::MAX), member, NOW_S);
+        beliefs.record_reported_bounds(fork.direction(3, 4), (4_000_000, u64::MAX), member, NOW_S);
         std::fs::create_dir_all(fork.place()).unwrap();
         journal::share(&fork.place(), &mut beliefs, NOW_S).unwrap();
         fork
     }
 
     /// The direction of the channel on `line` that continues the channel on line `after`.
-    fn way(&self, after: u64, line: u64) -> Way {
-        let map = self.network.map();
-        let mut before = map.arcs().iter().filter(|arc| arc.id == channel_id(after));
-        let number = before.find_map(|arc| map.leaving(channel_id(line), arc.to)).unwrap();
-        map.way(number, map.arc(number).unwrap())
+    fn direction(&self, after: u64, line: u64) -> ChannelDirection {
+        let graph = self.network.map();
+        let mut before = graph.arcs().iter().filter(|arc| arc.id == channel_id(after));
+        let number = before.find_map(|arc| graph.leaving(channel_id(line), arc.to)).unwrap();
+        graph.direction(number, graph.arc(number).unwrap())
     }
 
     fn place(&self) -> std::path::PathBuf {
-        let map = self.network.map();
-        moves::place(self.state.path(), &map.key(map.me()))
+        let graph = self.network.map();
+        moves::place(self.state.path(), &graph.key(graph.me()))
     }
 
     async fn rebalance(&self, max_ppm: u64, dry_run: bool) -> Report {
@@ -78,7 +78,7 @@ async fn a_false_report_changes_neither_the_quote_nor_the_fee_and_is_dropped() {
                 assert!(done.ppm <= 10, "{done:?}");
             }
             let beliefs = journal::learned(&fork.place()).0;
-            assert!(beliefs.bound(fork.way(0, 1), NOW_S).high_sat > 3_000_000);
+            assert!(beliefs.bound(fork.direction(0, 1), NOW_S).high_sat > 3_000_000);
         }
     }
 }

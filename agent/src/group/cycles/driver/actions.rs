@@ -10,6 +10,7 @@ use super::reports::Route;
 use super::service::{Result, Service};
 use super::{interceptor, spans};
 use crate::group::link::{Inbound, Topic};
+use debal_crypto::Digest;
 use debal_protocol::cycles::demand::{Demand, PlanScores};
 use debal_protocol::cycles::limits::CONSENT_WAIT_MS;
 use debal_protocol::cycles::participant::{
@@ -17,7 +18,7 @@ use debal_protocol::cycles::participant::{
 };
 use debal_protocol::cycles::refresh::spacing_ms;
 use debal_protocol::cycles::{
-    AmountTag, CycleId, GroupId, Member, Message, NodeState, Observation, Plan, PlanRequest,
+    AmountTag, CycleId, Member, Message, NodeState, Observation, Plan, PlanRequest,
 };
 use debal_rebalance::engine::Preimage;
 use debal_rebalance::engine::pay::Order;
@@ -42,7 +43,7 @@ type WithReading = Box<dyn FnOnce(&mut GroupService<'_>, &NodeState)>;
 
 /// A group's work that waits for the next poll of the node, which all groups share.
 pub(super) struct AfterPoll {
-    pub(super) group: GroupId,
+    pub(super) group: Digest,
     /// After a failed poll, the work waits for another one until this time.
     pub(super) until: Instant,
     pub(super) work: WithReading,
@@ -132,7 +133,7 @@ impl Service<'_> {
         }
     }
 
-    fn run_action(&mut self, id: GroupId, action: Action) -> Result {
+    fn run_action(&mut self, id: Digest, action: Action) -> Result {
         self.report_action(id, &action);
         let Some(group) = self.groups.get_mut(&id) else { return Ok(()) };
         let _span = spans::epoch(id, group.group.view.epoch).entered();

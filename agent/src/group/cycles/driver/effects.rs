@@ -5,9 +5,9 @@ use super::outbox::{Outbox, is_billing};
 use super::refusals::Call;
 use super::service::{Done, Result, Service};
 use crate::clock;
+use debal_crypto::Digest;
 use debal_protocol::cycles::{
-    CycleId, Effect, Event, FeePolicy, GroupId, HopFailure, Input, Message, Outcome, PaymentHash,
-    Refusal,
+    CycleId, Effect, Event, FeePolicy, HopFailure, Input, Message, Outcome, PaymentHash, Refusal,
 };
 use debal_rebalance::Stop;
 use debal_rebalance::engine::node::FailureReason;
@@ -28,7 +28,7 @@ impl Service<'_> {
     }
 
     /// Gives the member an input. Nothing follows from it before its records are on disk.
-    pub(super) fn apply_in(&mut self, source: Option<GroupId>, input: Input) -> Result {
+    pub(super) fn apply_in(&mut self, source: Option<Digest>, input: Input) -> Result {
         self.log_rebate(&input);
 
         let is_failed_rebate = matches!(input, Input::RebateFailed(_));
@@ -59,7 +59,7 @@ impl Service<'_> {
     }
 
     /// The group that may hear of a cycle: its own, or else the one that has asked, or the oldest.
-    fn group_of(&self, cycle: Option<CycleId>, source: Option<GroupId>) -> Option<GroupId> {
+    fn group_of(&self, cycle: Option<CycleId>, source: Option<Digest>) -> Option<Digest> {
         let own = cycle.and_then(|cycle| self.policy.state().member.group_of(cycle));
         own.or(source).or_else(|| self.group_at(self.policy.groups.oldest_slot()?))
     }
@@ -152,7 +152,7 @@ impl Service<'_> {
     }
 
     /// Passes an event to its group's participant, and to the status.
-    fn on_event(&mut self, event: &Event, group: Option<GroupId>) {
+    fn on_event(&mut self, event: &Event, group: Option<Digest>) {
         if let Some(group) = group.and_then(|id| self.groups.get_mut(&id)) {
             group.drive(|participant, member, now| participant.on_event(member, event, now));
         }

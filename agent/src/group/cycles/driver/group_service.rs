@@ -7,8 +7,9 @@ use super::reports::{GroupReports, Reports};
 use crate::clock::{self, Clock};
 use crate::group::cycles::groups::JoinedGroup;
 use crate::group::cycles::policy::{BidResult, CyclePolicy, Offering, SharedGroupState};
+use debal_crypto::Digest;
 use debal_protocol::cycles::participant::{Action, GroupReading, Participant, Update};
-use debal_protocol::cycles::{CycleId, GroupId, PlanRequest};
+use debal_protocol::cycles::{CycleId, PlanRequest};
 use debal_rebalance::engine::pay::Order;
 use debal_rebalance::keeper::graph::GraphCache;
 use debal_rebalance::search::estimator::FADE_S;
@@ -77,7 +78,7 @@ impl<'a> GroupService<'a> {
         state.member.leave_group(self.id());
     }
 
-    pub(super) const fn id(&self) -> GroupId {
+    pub(super) const fn id(&self) -> Digest {
         self.group.view.id
     }
 

@@ -3,7 +3,8 @@
 use super::interceptor;
 use super::service::Service;
 use crate::group::link::Topic;
-use debal_protocol::cycles::{GroupId, Message};
+use debal_crypto::Digest;
+use debal_protocol::cycles::Message;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ const PER_PAYLOAD: usize = 24;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Destination {
-    group: GroupId,
+    group: Digest,
     /// The recipient; `None` for all members.
     member: Option<NodeKey>,
 }
@@ -26,7 +27,7 @@ impl Outbox {
     /// dropped.
     pub(super) fn push(
         &mut self,
-        group: Option<GroupId>,
+        group: Option<Digest>,
         member: Option<NodeKey>,
         message: Message,
     ) {

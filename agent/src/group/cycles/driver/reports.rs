@@ -10,9 +10,10 @@ use crate::group::cycles::policy::{BidResult, OwnChannel};
 use crate::group::cycles::status::{Books, SharedGroupRecord, Status};
 use crate::liquidity::Context;
 use crate::metrics::Metrics;
+use debal_crypto::Digest;
 use debal_protocol::cycles::limits::ROUNDS;
 use debal_protocol::cycles::participant::{Action, Payload, Update};
-use debal_protocol::cycles::{CycleId, Event, GroupId, Message, Outcome, Plan, Summary};
+use debal_protocol::cycles::{CycleId, Event, Message, Outcome, Plan, Summary};
 use debal_rebalance::group::Calibration;
 use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_types::{ChannelId, NodeKey};
@@ -36,7 +37,7 @@ impl Reports {
         Self { status, books, metrics: Arc::clone(&context.metrics) }
     }
 
-    pub(super) fn add_group(&self, id: GroupId) -> GroupReports<'_> {
+    pub(super) fn add_group(&self, id: Digest) -> GroupReports<'_> {
         GroupReports { status: &self.status, record: self.status.add_group(id) }
     }
 
@@ -73,7 +74,7 @@ impl GroupReports<'_> {
 
 impl Service<'_> {
     /// Reports an action, before it is executed.
-    pub(super) fn report_action(&mut self, id: GroupId, action: &Action) {
+    pub(super) fn report_action(&mut self, id: Digest, action: &Action) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         let _span = spans::epoch(id, group.group.view.epoch).entered();
 

@@ -19,7 +19,8 @@ use crate::group::cycles::policy::{CyclePolicy, OwnChannel};
 use crate::group::link::{GroupSlot, Inbound};
 use crate::node::NodeClient;
 use crate::supervisor::{self, Supervisor};
-use debal_protocol::cycles::{CycleId, GroupId, Input, Message, NodeState, PaymentHash, Task};
+use debal_crypto::Digest;
+use debal_protocol::cycles::{CycleId, Input, Message, NodeState, PaymentHash, Task};
 use debal_rebalance::engine::Payer;
 use debal_rebalance::group::CyclePlanner;
 use debal_rebalance::keeper::graph::GraphCache;
@@ -59,7 +60,7 @@ pub(super) enum Done {
         waiting: Vec<AfterPoll>,
     },
     Group {
-        id: GroupId,
+        id: Digest,
         then: Option<Continuation>,
     },
     PaymentEnded {
@@ -87,7 +88,7 @@ pub(super) struct Service<'a> {
     pub(super) journal: CycleJournal,
     feed: Feed,
     supervisor: Supervisor,
-    pub(super) groups: BTreeMap<GroupId, GroupService<'a>>,
+    pub(super) groups: BTreeMap<Digest, GroupService<'a>>,
     /// The planners' thread, which starts with the first group.
     planning: Option<Planning>,
     pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
@@ -276,7 +277,7 @@ impl<'a> Service<'a> {
         self.planning.get_or_insert_with(|| Planning::start(&self.supervisor))
     }
 
-    pub(super) fn group_at(&self, slot: GroupSlot) -> Option<GroupId> {
+    pub(super) fn group_at(&self, slot: GroupSlot) -> Option<Digest> {
         self.groups.values().find(|service| service.group.link.slot() == slot).map(GroupService::id)
     }
 

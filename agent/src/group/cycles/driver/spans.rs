@@ -4,15 +4,16 @@
 //! parent, because the work for one group often ends a cycle of another group or epoch.
 
 use super::service::Service;
-use debal_protocol::cycles::{CycleId, GroupId, PaymentHash};
+use debal_crypto::Digest;
+use debal_protocol::cycles::{CycleId, PaymentHash};
 use tracing::Span;
 use tracing::field::display;
 
-pub(super) fn epoch(group: GroupId, epoch: u64) -> Span {
+pub(super) fn epoch(group: Digest, epoch: u64) -> Span {
     tracing::error_span!(parent: None, "epoch", group = %group.short(), epoch)
 }
 
-pub(super) fn cycle(group: Option<GroupId>, epoch: Option<u64>, id: CycleId) -> Span {
+pub(super) fn cycle(group: Option<Digest>, epoch: Option<u64>, id: CycleId) -> Span {
     let group = group.map(|group| display(group.short()));
     tracing::error_span!(parent: None, "cycle", group, epoch, cycle = ?id)
 }

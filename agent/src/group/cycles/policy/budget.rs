@@ -4,15 +4,16 @@
 use super::{CyclePolicy, State};
 use crate::clock;
 use crate::group::cycles::{DAY_MS, HOUR_MS};
+use debal_crypto::Digest;
 use debal_liquidity::{Method, Policy, Spending, Spent};
-use debal_protocol::cycles::{Conditions, GroupId, Input, Member, Step};
+use debal_protocol::cycles::{Conditions, Input, Member, Step};
 use debal_rebalance::keeper::payback;
 use std::collections::BTreeSet;
 
 impl CyclePolicy {
     /// Gives the member an input from the group `source`, or one that concerns the whole node.
     /// The caller must journal the step's records before it executes the effects.
-    pub(crate) fn handle(&self, source: Option<GroupId>, input: Input) -> Step {
+    pub(crate) fn handle(&self, source: Option<Digest>, input: Input) -> Step {
         self.with_budget(|state| {
             if let Input::InvoicePaid(hash) | Input::RebatePaid(hash, _) = input {
                 state.rebate_hashes.insert(hash);

@@ -29,7 +29,8 @@ use super::groups::NodeGroups;
 use crate::config::ConfigError;
 use crate::liquidity::Context;
 use crate::sync::lock;
-use debal_protocol::cycles::{GroupId, Member};
+use debal_crypto::Digest;
+use debal_protocol::cycles::Member;
 use debal_rebalance::keeper::ApprovalQueue;
 use debal_rebalance::rebates::RebateNode;
 use debal_types::NodeKey;
@@ -54,7 +55,7 @@ pub(crate) struct CyclePolicy {
 pub(crate) struct State {
     /// Only the driver's thread gives the member an input, so the journal has its records in order.
     pub(super) member: Member,
-    pub(super) groups: BTreeMap<GroupId, SharedGroupState>,
+    pub(super) groups: BTreeMap<Digest, SharedGroupState>,
     /// The node's announced channels, as of the last pass.
     pub(super) public: BTreeSet<u64>,
     /// The creditors that our node has failed to pay since the operator last settled.
@@ -125,12 +126,12 @@ impl CyclePolicy {
     }
 
     /// Runs `act` on the member, with the offers and the epoch of one group selected.
-    pub(super) fn with_member<T>(&self, group: GroupId, act: impl FnOnce(&mut Member) -> T) -> T {
+    pub(super) fn with_member<T>(&self, group: Digest, act: impl FnOnce(&mut Member) -> T) -> T {
         self.state().member.in_group(group, act)
     }
 
     /// A group's state, which is empty if the driver has not begun to run that group.
-    pub(super) fn group_state(&self, id: GroupId) -> SharedGroupState {
+    pub(super) fn group_state(&self, id: Digest) -> SharedGroupState {
         self.state().groups.get(&id).cloned().unwrap_or_default()
     }
 

@@ -5,7 +5,8 @@
 
 use super::{CyclePolicy, Offering};
 use crate::group::cycles::groups::JoinedGroup;
-use debal_protocol::cycles::{GroupId, Member, Offer};
+use debal_crypto::Digest;
+use debal_protocol::cycles::{Member, Offer};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +27,7 @@ pub(crate) struct BidResult {
 impl BidResult {
     /// The results of the bids among `offers`, without the needed prices.
     fn all(
-        group: GroupId,
+        group: Digest,
         epoch: u64,
         offers: &BTreeMap<NodeKey, Offer>,
         member: &Member,

@@ -4,10 +4,11 @@ use super::log_entry::{Entry, Role, Route, SHORT_ID, Stage};
 use super::sentences::{member_name, name, rebate_news, sat, suspended};
 use crate::clock;
 use crate::group::link::GroupView;
+use debal_crypto::Digest;
 use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
 use debal_protocol::cycles::demand::PlanScores;
-use debal_protocol::cycles::{Attempt, CycleId, Event, GroupId, Member, Outcome, Plan};
+use debal_protocol::cycles::{Attempt, CycleId, Event, Member, Outcome, Plan};
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -94,7 +95,7 @@ impl Log {
 
     pub(super) fn planned(
         &mut self,
-        group: GroupId,
+        group: Digest,
         plan: &Plan,
         routes: &BTreeMap<CycleId, Route>,
         me: NodeKey,
@@ -173,7 +174,7 @@ impl Log {
     }
 
     /// A group's last cycle since `since_ms`, if that was refused or has failed.
-    pub(super) fn last_setback(&self, group: GroupId, since_ms: u64) -> Option<Setback> {
+    pub(super) fn last_setback(&self, group: Digest, since_ms: u64) -> Option<Setback> {
         let group = group.to_string();
         let has_ended = |entry: &&Entry| entry.is_in(&group) && entry.outcome != Stage::Pending;
         let last = self.entries.iter().rfind(has_ended)?;
@@ -343,7 +344,7 @@ mod tests {
         let cycle = Cycle::new(hops, vec![Party::new(ME, 0, 0, 0)], 900_000, Scorer::Model);
         let plan = Plan::new(7, 0, [cycle.unwrap()]);
         let mut log = Log::default();
-        log.planned(debal_crypto::Digest([1; 32]), &plan, &BTreeMap::new(), ME, 800_000);
+        log.planned(Digest([1; 32]), &plan, &BTreeMap::new(), ME, 800_000);
         (log, plan.identified().next().unwrap().0)
     }
 
@@ -364,7 +365,7 @@ mod tests {
         let refused = Outcome::Refused { node: ME, reason: debal_protocol::cycles::Refusal::Price };
         log.reported(id, refused, false, &|_| None);
 
-        let setback = log.last_setback(debal_crypto::Digest([1; 32]), 0).unwrap();
+        let setback = log.last_setback(Digest([1; 32]), 0).unwrap();
         assert_eq!(setback.command, format!("debal cycles {}", &id.to_string()[..SHORT_ID]));
     }
 

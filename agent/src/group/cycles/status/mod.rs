@@ -31,7 +31,7 @@ use super::policy::CyclePolicy;
 use crate::events::Feed;
 use crate::liquidity::Context;
 use crate::sync::lock;
-use debal_protocol::cycles::GroupId;
+use debal_crypto::Digest;
 use debal_rebalance::group::Calibration;
 use debal_rebalance::keeper::graph::GraphCache;
 use debal_types::{ChannelId, NodeKey};
@@ -54,7 +54,7 @@ pub(crate) struct Status {
 #[derive(Default)]
 struct Records {
     log: Log,
-    groups: BTreeMap<GroupId, SharedGroupRecord>,
+    groups: BTreeMap<Digest, SharedGroupRecord>,
     /// The name of each of our private channels that has been read, shared or not.
     known_names: BTreeMap<ChannelId, ChannelId>,
     calibration: Option<Calibration>,
@@ -77,7 +77,7 @@ impl Status {
     }
 
     /// A group's record, which is empty if the driver has not begun to run that group.
-    pub(super) fn group_record(&self, id: GroupId) -> SharedGroupRecord {
+    pub(super) fn group_record(&self, id: Digest) -> SharedGroupRecord {
         self.records().groups.get(&id).cloned().unwrap_or_default()
     }
 

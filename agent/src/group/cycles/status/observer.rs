@@ -5,20 +5,21 @@ use crate::events::{report, report_cycle};
 use crate::group::cycles::groups::JoinedGroup;
 use crate::group::cycles::policy::OwnChannel;
 use crate::group::link::GroupView;
+use debal_crypto::Digest;
 use debal_protocol::cycles::demand::PlanScores;
-use debal_protocol::cycles::{CycleId, Event, GroupId, Plan};
+use debal_protocol::cycles::{CycleId, Event, Plan};
 use debal_rebalance::group::Calibration;
 use std::collections::BTreeMap;
 
 impl Status {
     /// Begins the record of a group that the driver starts to run.
-    pub(crate) fn add_group(&self, id: GroupId) -> SharedGroupRecord {
+    pub(crate) fn add_group(&self, id: Digest) -> SharedGroupRecord {
         let record = SharedGroupRecord::default();
         self.records().groups.insert(id, record.clone());
         record
     }
 
-    pub(crate) fn remove_group(&self, id: GroupId) {
+    pub(crate) fn remove_group(&self, id: Digest) {
         self.records().groups.remove(&id);
     }
 

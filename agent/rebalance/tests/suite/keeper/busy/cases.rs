@@ -184,8 +184,9 @@ async fn a_small_held_htlc_is_reported_and_stops_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_funder_below_its_reserve_is_named_and_gets_no_htlc() {
     let node = BusyNode::new(Shape::SIMPLE);
-    let map = node.world.network.map();
-    let arc = map.leaving(node.world.channel_with("target0").await.id, map.me()).unwrap() as usize;
+    let graph = node.world.network.map();
+    let arc =
+        graph.leaving(node.world.channel_with("target0").await.id, graph.me()).unwrap() as usize;
     node.world.network.balances(|sendable| [sendable[arc], sendable[arc ^ 1]] = [0, 0]);
 
     assert_eq!(reason_of(&node.command(50).await, "target0"), Some("reserve"));

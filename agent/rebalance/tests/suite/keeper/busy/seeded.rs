@@ -3,7 +3,7 @@
 //! `DEBAL_BUSY_SEEDS` sets the number of seeds.
 
 use super::*;
-use debal_rebalance::search::targets::LEAST_SAT;
+use debal_rebalance::search::targets::DEFAULT_MIN_PAYMENT_SAT;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -166,7 +166,10 @@ impl Scenario {
         if self.blocking_cause().is_some() && !self.has_customers {
             failed.retain(|htlc| htlc.via.last().is_some_and(|peer| peer == "target0"));
             assert!(failed.len() <= 16, "{} HTLCs to the peer in {self:?}", failed.len());
-            assert!(failed.iter().all(|htlc| htlc.sat >= LEAST_SAT), "a tiny retry in {self:?}");
+            assert!(
+                failed.iter().all(|htlc| htlc.sat >= DEFAULT_MIN_PAYMENT_SAT),
+                "a tiny retry in {self:?}"
+            );
         }
     }
 

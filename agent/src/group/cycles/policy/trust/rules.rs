@@ -7,7 +7,6 @@ use crate::group::link::MemberView;
 use crate::store::{GroupTrust, Trusted};
 use debal_crypto::Digest;
 use debal_liquidity::Goal;
-use debal_protocol::cycles::GroupId;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,13 +71,13 @@ impl Trusted {
         [&mut self.first_group].into_iter().chain(&mut self.other_groups)
     }
 
-    pub(super) fn group(&self, id: GroupId) -> Option<&GroupTrust> {
+    pub(super) fn group(&self, id: Digest) -> Option<&GroupTrust> {
         let id = Some(id.to_string());
         self.groups().find(|stored| stored.group == id)
     }
 
     /// The record of a group, which is added if there is none.
-    pub(super) fn group_mut(&mut self, id: GroupId) -> &mut GroupTrust {
+    pub(super) fn group_mut(&mut self, id: Digest) -> &mut GroupTrust {
         let group = Some(id.to_string());
         if self.first_group.group.is_none() || self.first_group.group == group {
             self.first_group.group = group;
@@ -93,7 +92,9 @@ impl Trusted {
         &mut others[index]
     }
 
-    pub(super) fn keep_groups(&mut self, ids: impl Iterator<Item = GroupId>) {
+
+    /// Forgets all other groups.
+    pub(super) fn keep_groups(&mut self, ids: impl Iterator<Item = Digest>) {
         let kept: Vec<GroupTrust> = ids.filter_map(|id| self.group(id).cloned()).collect();
         let mut kept = kept.into_iter();
         self.first_group = kept.next().unwrap_or_default();
@@ -120,7 +121,7 @@ impl Trusted {
         &self,
         goal: Goal,
         all_listed: BTreeSet<NodeKey>,
-        groups: &BTreeMap<GroupId, BTreeSet<NodeKey>>,
+        groups: &BTreeMap<Digest, BTreeSet<NodeKey>>,
     ) -> BTreeSet<NodeKey> {
         let mut trusted = Self { all_listed, ..self.clone() };
         if trusted.goal != Some(goal) {
@@ -164,7 +165,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    const RING: GroupId = Digest([7; 32]);
+    const RING: Digest = Digest([7; 32]);
     const ME: u8 = 1;
     const BOB: u8 = 2;
 

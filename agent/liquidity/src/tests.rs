@@ -226,7 +226,8 @@ let mut manual = Vec::new();
                 paid.push((now_s, held.method, held.max_cost_msat));
             }
             let sum = |span_s: u64| -> u64 {
-                paid.iter().filter(|payment| payment.0 + span_s > now_s).map(|payment| payment.2).sum()
+                let recent = paid.iter().filter(|payment| payment.0 + span_s > now_s);
+                recent.map(|payment| payment.2).sum()
             };
             let limits = policy.limits;
             prop_assert!(sum(3_600) <= limits.routing_hour_msat);

@@ -175,7 +175,8 @@ mod tests {
         let second = hex("03");
         let me = "03".repeat(33);
         let text = format!(
-            "declare pub_keys=(\n    {first} # first hop\n    {second} # next\n    {me} # yours (last)\n)\n\n\
+            "declare pub_keys=(\n    {first} # first hop\n    {second} # next\n    \
+             {me} # yours (last)\n)\n\n\
              AMOUNT=500000                        # value in satoshis\n\
              OUTGOING_CHAN_ID=749457911902765057  # initial channel\nMAX_FEE=100\n"
         );

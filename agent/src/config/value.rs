@@ -65,7 +65,7 @@ fn share(knob: &Knob, text: &str) -> Option<Value> {
     }
 
     raw::checked(knob, text).or_else(|| {
-        let ppm = amount::share_ppm(text).ok()?.try_into().ok()?;
+        let ppm: u32 = amount::share_ppm(text).ok()?.try_into().ok()?;
         raw::checked(knob, &table::share_text(ppm))
     })
 }

@@ -13,7 +13,7 @@ use super::settings::Settings;
 use super::status::read_group;
 use crate::config::RingName;
 use crate::error::ApiError;
-use crate::events::{Feed, report};
+use crate::events::Feed;
 use crate::store::GroupFiles;
 use crate::sync::lock;
 use debal_liquidity::status::{GroupState, GroupStatus};

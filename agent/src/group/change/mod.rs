@@ -41,7 +41,7 @@ pub(crate) struct RingChange<'a> {
 
 /// The effect of a change on one ring or group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Transition {
+pub(super) enum Course {
     Forms,
     Continues,
     /// The list takes over a present group.
@@ -58,7 +58,7 @@ pub(super) struct GroupOutcome {
     pub(super) label: String,
     /// The label before the change; `None` for a new ring.
     pub(super) earlier_label: Option<String>,
-    pub(super) transition: Transition,
+    pub(super) course: Course,
     /// Whether the ring's list or the node's membership changes.
     pub(super) is_changed: bool,
     /// The members whose removal this node will vote for, because the list no longer has them.
@@ -243,13 +243,13 @@ impl Layout {
         let entry = &self.entries[index];
         let earlier_index = self.earlier_index(index, before);
         let earlier = earlier_index.map(|earlier| &before.entries[earlier]);
-        let transition = match (&entry.ring, entry.presence) {
-            (Some(_), _) if entry.is_adopted => Transition::Adopts,
-            (Some(_), Presence::Member) => Transition::Continues,
-            (Some(_), Presence::Withdrawn) => Transition::Withdrawn,
-            (Some(_), Presence::Outside | Presence::Entering) => Transition::Forms,
-            (None, Presence::Member) => Transition::WithoutList,
-            (None, _) => (earlier?.presence == Presence::Member).then_some(Transition::Ends)?,
+        let course = match (&entry.ring, entry.presence) {
+            (Some(_), _) if entry.is_adopted => Course::Adopts,
+            (Some(_), Presence::Member) => Course::Continues,
+            (Some(_), Presence::Withdrawn) => Course::Withdrawn,
+            (Some(_), Presence::Outside | Presence::Entering) => Course::Forms,
+            (None, Presence::Member) => Course::WithoutList,
+            (None, _) => (earlier?.presence == Presence::Member).then_some(Course::Ends)?,
         };
 
         let group = self.snapshots.get(index).and_then(|snapshot| snapshot.group.as_deref());
@@ -271,7 +271,7 @@ impl Layout {
         Some(GroupOutcome {
             label: self.labels[index].clone(),
             earlier_label: earlier_index.map(|earlier| before.labels[earlier].clone()),
-            transition,
+            course,
             is_changed: earlier.is_none_or(|earlier| {
                 earlier.ring != entry.ring || earlier.presence != entry.presence
             }),

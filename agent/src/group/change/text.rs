@@ -1,6 +1,6 @@
 //! An [`Outcome`] as the commands and the dashboard print it.
 
-use super::{GroupOutcome, Outcome, Transition};
+use super::{Course, GroupOutcome, Outcome};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ impl Outcome {
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for group in self.groups.iter().filter(|group| group.is_changed) {
-            lines.push(transition(group));
+            lines.push(course(group));
         }
         for group in &self.groups {
             if let Some(earlier) = &group.earlier_label
@@ -55,7 +55,7 @@ impl Outcome {
 
     fn channels(&self, group: &GroupOutcome) -> Option<String> {
         let label = &group.label;
-        if group.transition == Transition::Withdrawn {
+        if group.course == Course::Withdrawn {
             return (group.takes_unlisted && (group.is_changed || group.gains_unlisted))
                 .then(|| format!("No group sees {UNLISTED}, until this node rejoins {label}."));
         }
@@ -70,28 +70,28 @@ impl Outcome {
     }
 }
 
-fn transition(group: &GroupOutcome) -> String {
+fn course(group: &GroupOutcome) -> String {
     let label = &group.label;
     let earlier = group.earlier_label.as_ref().unwrap_or(label);
-    match group.transition {
-        Transition::Forms => {
+    match group.course {
+        Course::Forms => {
             format!("The ring {label} will form a group, or join that of its nodes.")
         }
-        Transition::Continues if earlier == label => format!("The ring {label} keeps its group."),
-        Transition::Continues | Transition::Adopts => format!(
+        Course::Continues if earlier == label => format!("The ring {label} keeps its group."),
+        Course::Continues | Course::Adopts => format!(
             "The ring {label} takes over your present group {earlier}, and admits every listed \
              node to it as a voter."
         ),
-        Transition::WithoutList => format!(
+        Course::WithoutList => format!(
             "No list continues the group {earlier}, so no vote is cast. This node stays in it, and \
              shows it the same channels, until you run `debal group leave --group {label}`."
         ),
-        Transition::Withdrawn => format!(
+        Course::Withdrawn => format!(
             "This node stays out of the ring {label} until you run `debal group rejoin --group \
              {label}`. Meanwhile it lends nothing there, and under the scope members it does not \
              pay to balance that ring."
         ),
-        Transition::Ends => {
+        Course::Ends => {
             format!(
                 "This node leaves the group \"{earlier}\", without a vote. Open rebates stay owed."
             )

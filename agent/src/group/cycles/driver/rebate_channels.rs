@@ -132,6 +132,6 @@ mod tests {
         assert_eq!(open().graph(2 * KEPT_MS), PrivateGraph::default());
 
         open().remember(&PrivateGraph::default(), 2 * KEPT_MS);
-        assert!(open().known().is_empty());
+        assert!(lock(&open().known).is_empty());
     }
 }

@@ -87,8 +87,8 @@ impl Fake {
     /// The rate limit, pending limit and mode of each peer that has limits of its own.
     pub fn limits(&self) -> BTreeMap<String, (i64, i64, i32)> {
         let service = self.service.lock().unwrap();
-        let shown = |limit: &Limit| (limit.max_hourly_rate, limit.max_pending, limit.mode);
-        service.limits.iter().map(|(peer, limit)| (peer.clone(), shown(limit))).collect()
+        let as_tuple = |limit: &Limit| (limit.max_hourly_rate, limit.max_pending, limit.mode);
+        service.limits.iter().map(|(peer, limit)| (peer.clone(), as_tuple(limit))).collect()
     }
 
     /// The method names of all calls so far, in order.
@@ -109,10 +109,10 @@ impl Drop for Fake {
 }
 
 async fn serve(service: Arc<Mutex<Service>>, stream: TcpStream) {
-    let cut = Arc::new(Notify::new());
+    let close = Arc::new(Notify::new());
     let handle = |request: Request<Incoming>| {
         let method = request.uri().path().rsplit('/').next().unwrap_or_default().to_owned();
-        let call = Call { service: Arc::clone(&service), method, cut: Arc::clone(&cut) };
+        let call = Call { service: Arc::clone(&service), method, close: Arc::clone(&close) };
         async move {
             let mut server = tonic::server::Grpc::new(Raw);
             Ok::<_, std::convert::Infallible>(server.unary(call, request).await)
@@ -121,7 +121,7 @@ async fn serve(service: Arc<Mutex<Service>>, stream: TcpStream) {
     let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
     tokio::select! {
         _ = server.serve_connection(TokioIo::new(stream), hyper::service::service_fn(handle)) => {}
-        () = cut.notified() => {}
+        () = close.notified() => {}
     }
 }
 
@@ -129,7 +129,7 @@ async fn serve(service: Arc<Mutex<Service>>, stream: TcpStream) {
 struct Call {
     service: Arc<Mutex<Service>>,
     method: String,
-    cut: Arc<Notify>,
+    close: Arc<Notify>,
 }
 
 impl tonic::server::UnaryService<Vec<u8>> for Call {
@@ -152,17 +152,17 @@ impl Call {
         };
         match fault {
             Some(Fault::CutBefore) => {
-                self.cut.notify_one();
+                self.close.notify_one();
                 std::future::pending().await
             }
             Some(Fault::Hang) => std::future::pending().await,
-            Some(Fault::Refuse(words)) => return Err(Status::unknown(words)),
+            Some(Fault::Refuse(message)) => return Err(Status::unknown(message)),
             _ => {}
         }
-        let answer = self.service.lock().unwrap().carry_out(&self.method, request)?;
+        let answer = self.service.lock().unwrap().execute(&self.method, request)?;
         match fault {
             Some(Fault::CutAfter) => {
-                self.cut.notify_one();
+                self.close.notify_one();
                 std::future::pending().await
             }
             Some(Fault::Garbage) => Ok(vec![0xff; 7]),
@@ -172,8 +172,8 @@ impl Call {
 }
 
 impl Service {
-    fn carry_out(&mut self, method: &str, request: &[u8]) -> Result<Vec<u8>, Status> {
-        let wrong = |_| Status::invalid_argument("no such message");
+    fn execute(&mut self, method: &str, request: &[u8]) -> Result<Vec<u8>, Status> {
+        let invalid = |_| Status::invalid_argument("no such message");
         match method {
             "GetInfo" => {
                 let node_key = self.node_key.clone();
@@ -183,8 +183,8 @@ impl Service {
             "ListLimits" => {
                 let own = self.limits.iter().map(|(node, limit)| (node, Some(*limit)));
                 // The real service also lists peers for which it has counters but no limit.
-                let counted = "03".repeat(33);
-                let all = own.chain([(&counted, None)]);
+                let peer_without_limit = "03".repeat(33);
+                let all = own.chain([(&peer_without_limit, None)]);
                 let limits = all.map(|(node, limit)| NodeLimit { node: node.clone(), limit });
                 let default = Limit { max_hourly_rate: 3_600, max_pending: 10, mode: 2 };
                 let limits = limits.collect();
@@ -193,14 +193,14 @@ impl Service {
                 );
             }
             "UpdateLimits" => {
-                let request = UpdateLimitsRequest::decode(request).map_err(wrong)?;
+                let request = UpdateLimitsRequest::decode(request).map_err(invalid)?;
                 if request.limits.values().any(|limit| !(0..=3).contains(&limit.mode)) {
                     return Err(Status::unknown("unknown mode"));
                 }
                 self.limits.extend(request.limits);
             }
             "ClearLimits" => {
-                let request = ClearLimitsRequest::decode(request).map_err(wrong)?;
+                let request = ClearLimitsRequest::decode(request).map_err(invalid)?;
                 self.limits.retain(|peer, _| !request.nodes.contains(peer));
             }
             _ => return Err(Status::unimplemented("no such method")),

@@ -4,22 +4,25 @@
 use crate::cln_fake::model::{Node, OpenChannel};
 use crate::cln_fake::setchannel::set_channel;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
-/// A result, or an error with its code.
-pub(crate) type Answer = Result<Value, (i64, String)>;
+/// The code and message of a JSON-RPC error.
+pub(crate) type RpcError = (i64, String);
+
+pub(crate) type Answer = Result<Value, RpcError>;
 
 /// The JSON-RPC error code for invalid parameters.
-pub(crate) const WRONG_PARAMETERS: i64 = -32_602;
+pub(crate) const INVALID_PARAMS: i64 = -32_602;
 
 /// Refuses parameters that the method does not have.
 pub(crate) fn check_parameters<'a>(
     params: &'a Value,
     names: &[&str],
-) -> Result<&'a Map<String, Value>, (i64, String)> {
+) -> Result<&'a Map<String, Value>, RpcError> {
     let object = params.as_object();
-    let object = object.ok_or((WRONG_PARAMETERS, "params is no object".to_owned()))?;
+    let object = object.ok_or((INVALID_PARAMS, "params is no object".to_owned()))?;
     match object.keys().find(|name| !names.contains(&name.as_str())) {
-        Some(name) => Err((WRONG_PARAMETERS, format!("unknown parameter: {name}"))),
+        Some(name) => Err((INVALID_PARAMS, format!("unknown parameter: {name}"))),
         None => Ok(object),
     }
 }
@@ -30,26 +33,31 @@ pub(crate) fn answer(node: &mut Node, method: &str, params: &Value) -> Answer {
         "listpeerchannels" => {
             let params = check_parameters(params, &["id"])?;
             let peer = params.get("id").and_then(Value::as_str);
-            let asked = |it: &&OpenChannel| peer.is_none_or(|peer| peer == it.peer);
-            let channels = node.channels.iter().filter(asked);
-            let channels: Vec<Value> = channels.map(|it| listed(node, it)).collect();
+            let is_selected = |channel: &&OpenChannel| peer.is_none_or(|peer| peer == channel.peer);
+            let channels = node.channels.iter().filter(is_selected);
+            let channels: Vec<Value> =
+                channels.map(|channel| peer_channel(node, channel)).collect();
             Ok(json!({"channels": channels}))
         }
         "listforwards" => forwards(node, params),
-        "listchannels" => halves(node, params),
+        "listchannels" => graph_channels(node, params),
         "listnodes" => {
             let params = check_parameters(params, &["id"])?;
             let key = params.get("id").and_then(Value::as_str);
-            let asked = node.nodes.iter().filter(|(id, _)| key.is_none_or(|key| key == *id));
-            let found = asked.map(|(id, alias)| json!({"nodeid": id, "alias": alias}));
+            let selected = node.nodes.iter().filter(|(id, _)| key.is_none_or(|key| key == *id));
+            let found = selected.map(|(id, alias)| json!({"nodeid": id, "alias": alias}));
             Ok(json!({"nodes": found.collect::<Vec<_>>()}))
         }
         "feerates" => {
             let params = check_parameters(params, &["style"])?;
             if params.get("style") != Some(&json!("perkw")) {
-                return Err((WRONG_PARAMETERS, "style: should be 'perkb' or 'perkw'".to_owned()));
+                return Err((INVALID_PARAMS, "style: should be 'perkb' or 'perkw'".to_owned()));
             }
-            let estimate = |(blocks, rate): (&u32, &u32)| json!({"blockcount": blocks, "feerate": rate, "smoothed_feerate": rate});
+            let estimate = |(blocks, rate): (&u32, &u32)| {
+                json!({
+                    "blockcount": blocks, "feerate": rate, "smoothed_feerate": rate,
+                })
+            };
             let estimates: Vec<Value> = node.estimates.iter().map(estimate).collect();
             Ok(json!({"perkw": {"estimates": estimates, "floor": 253, "min_acceptable": 253,
                                 "max_acceptable": 100_000}}))
@@ -57,9 +65,10 @@ pub(crate) fn answer(node: &mut Node, method: &str, params: &Value) -> Answer {
         "bkpr-listincome" if node.bookkeeper => {
             let params = check_parameters(params, &["consolidate_fees", "start_time", "end_time"])?;
             let second = |name: &str| params.get(name).and_then(Value::as_u64);
-            let span = second("start_time").unwrap_or(0)..=second("end_time").unwrap_or(u64::MAX);
-            let within = |event: &&Value| span.contains(&event["timestamp"].as_u64().unwrap());
-            let events: Vec<&Value> = node.income.iter().filter(within).collect();
+            let period = second("start_time").unwrap_or(0)..=second("end_time").unwrap_or(u64::MAX);
+            let is_in_period =
+                |event: &&Value| period.contains(&event["timestamp"].as_u64().unwrap());
+            let events: Vec<&Value> = node.income.iter().filter(is_in_period).collect();
             Ok(json!({"income_events": events}))
         }
         "setchannel" => set_channel(node, params),
@@ -94,13 +103,14 @@ fn at_least(node: &Node, version: (u32, u32)) -> bool {
     }
 }
 
-fn listed(node: &Node, channel: &OpenChannel) -> Value {
-    let mut shown = channel_fields(node, channel);
+/// A channel as this node's version shows it in `listpeerchannels`.
+fn peer_channel(node: &Node, channel: &OpenChannel) -> Value {
+    let mut fields = channel_fields(node, channel);
     if !at_least(node, (25, 2)) {
         // Earlier versions report only the limit of the other direction.
-        shown.as_object_mut().unwrap().remove("their_max_htlc_value_in_flight_msat");
+        fields.as_object_mut().unwrap().remove("their_max_htlc_value_in_flight_msat");
     }
-    shown
+    fields
 }
 
 fn channel_fields(node: &Node, channel: &OpenChannel) -> Value {
@@ -116,8 +126,8 @@ fn channel_fields(node: &Node, channel: &OpenChannel) -> Value {
         updates["remote"] = remote.clone();
     }
     let in_flight_msat = |direction: &str| -> u64 {
-        let some = channel.htlcs.iter().filter(|htlc| htlc["direction"] == direction);
-        some.filter_map(|htlc| htlc["amount_msat"].as_u64()).sum()
+        let htlcs = channel.htlcs.iter().filter(|htlc| htlc["direction"] == direction);
+        htlcs.filter_map(|htlc| htlc["amount_msat"].as_u64()).sum()
     };
     let reserve = channel.reserve_msat;
     // Unlike the short id and the funding transaction, the channel id survives a splice.
@@ -154,48 +164,38 @@ fn forwards(node: &Node, params: &Value) -> Answer {
     let params = check_parameters(params, &names)?;
     let number = |name: &str| params.get(name).and_then(Value::as_u64);
     if params.get("index").is_none() && (number("start").is_some() || number("limit").is_some()) {
-        return Err((WRONG_PARAMETERS, "Can only specify {start} with {index}".to_owned()));
+        return Err((INVALID_PARAMS, "Can only specify {start} with {index}".to_owned()));
     }
-    if params.get("index") == Some(&json!("updated")) {
-        return Ok(updated(node, params));
-    }
+
     let start = number("start").unwrap_or(0);
-    let limit = usize::try_from(number("limit").unwrap_or(u64::from(u32::MAX))).unwrap();
+    let limit = number("limit").map_or(usize::MAX, |limit| limit as usize);
     let status = params.get("status");
-    let found = node
-        .forwards
-        .range(start..)
-        .filter(|(_, it)| status.is_none_or(|status| it["status"] == *status));
-    let numbered = found.take(limit).map(|(number, forward)| {
+    let has_status = |forward: &Value| status.is_none_or(|status| forward["status"] == *status);
+    let by_update = params.get("index") == Some(&json!("updated"));
+
+    let mut selected = BTreeMap::new();
+    for (created, forward) in node.forwards.iter().filter(|(_, forward)| has_status(forward)) {
+        // A forward that was never updated is missing from the order of updates.
+        let updated = forward["updated_index"].as_u64().filter(|index| *index > 0);
+        let index = if by_update { updated } else { Some(*created) };
+        if let Some(index) = index.filter(|index| *index >= start) {
+            selected.insert(index, (*created, forward));
+        }
+    }
+
+    let page = selected.into_values().take(limit).map(|(created, forward)| {
         let mut forward = forward.clone();
-        forward["created_index"] = (*number).into();
+        forward["created_index"] = created.into();
         forward
     });
-    Ok(json!({"forwards": numbered.collect::<Vec<_>>()}))
+    Ok(json!({"forwards": page.collect::<Value>()}))
 }
 
-/// The forwards in the order of their last update, without those that were never updated.
-fn updated(node: &Node, params: &Map<String, Value>) -> Value {
-    let number = |name: &str| params.get(name).and_then(Value::as_u64);
-    let start = number("start").unwrap_or(0);
-    let limit = usize::try_from(number("limit").unwrap_or(u64::from(u32::MAX))).unwrap();
-    let status = params.get("status");
-    let of = |(created, forward): (&u64, &Value)| {
-        let index = forward["updated_index"].as_u64().filter(|index| *index >= start.max(1))?;
-        let mut forward = forward.clone();
-        forward["created_index"] = (*created).into();
-        status.is_none_or(|status| forward["status"] == *status).then_some((index, forward))
-    };
-    let found: std::collections::BTreeMap<u64, Value> =
-        node.forwards.iter().filter_map(of).collect();
-    json!({"forwards": found.into_values().take(limit).collect::<Vec<_>>()})
-}
-
-fn halves(node: &Node, params: &Value) -> Answer {
+fn graph_channels(node: &Node, params: &Value) -> Answer {
     let params = check_parameters(params, &["short_channel_id", "source", "destination"])?;
     if params.len() > 1 {
         let message = "Can only specify one of `short_channel_id`, `source` or `destination`";
-        return Err((WRONG_PARAMETERS, message.to_owned()));
+        return Err((INVALID_PARAMS, message.to_owned()));
     }
     let found = node
         .halves

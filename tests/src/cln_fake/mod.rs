@@ -8,7 +8,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod answer;
-mod around;
+mod circular;
 mod fault;
 mod model;
 mod moves;
@@ -16,7 +16,7 @@ mod pay;
 mod server;
 mod setchannel;
 
-pub use around::{BETWEEN, circle};
+pub use circular::{BETWEEN, circle};
 pub use fault::{Door, Fault};
 pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
 pub use moves::Accounts;
@@ -47,7 +47,7 @@ pub(crate) struct Inner {
 pub struct Fake {
     inner: Arc<Inner>,
     directory: tempfile::TempDir,
-    listening: Mutex<Option<tokio::task::JoinHandle<()>>>,
+    listener_task: Mutex<Option<tokio::task::JoinHandle<()>>>,
 }
 
 impl Fake {
@@ -69,7 +69,7 @@ impl Fake {
             channel_fields: Mutex::default(),
         };
         let directory = tempfile::tempdir().unwrap();
-        let fake = Self { inner: Arc::new(inner), directory, listening: Mutex::new(None) };
+        let fake = Self { inner: Arc::new(inner), directory, listener_task: Mutex::new(None) };
         network.join(&fake.inner);
         fake.door(Door::Open);
         fake
@@ -80,7 +80,7 @@ impl Fake {
         self.inner.layers.lock().unwrap().push(layer);
     }
 
-    /// Reads or changes its records of balance changes, which then replace [`Node::income`].
+    /// Reads or changes the records of balance changes, which then replace [`Node::income`].
     pub fn accounts<T>(&self, change: impl FnOnce(&mut Accounts) -> T) -> T {
         change(self.inner.accounts.lock().unwrap().get_or_insert_default())
     }
@@ -137,15 +137,15 @@ impl Fake {
     }
 
     /// Opens or closes the socket, to simulate a node that is down or starting.
-    pub fn door(&self, door: Door) {
-        let mut listening = self.listening.lock().unwrap();
-        if let Some(task) = listening.take() {
+    pub fn door(&self, state: Door) {
+        let mut listener_task = self.listener_task.lock().unwrap();
+        if let Some(task) = listener_task.take() {
             task.abort();
         }
         let _ = std::fs::remove_file(self.socket());
-        match door {
+        match state {
             Door::Open => {
-                *listening = Some(server::listen(Arc::clone(&self.inner), &self.socket()))
+                *listener_task = Some(server::listen(Arc::clone(&self.inner), &self.socket()))
             }
             Door::Absent => {}
             // The socket file remains after the listener is dropped.
@@ -171,7 +171,7 @@ impl Fake {
 
 impl Drop for Fake {
     fn drop(&mut self) {
-        if let Some(task) = self.listening.lock().unwrap().take() {
+        if let Some(task) = self.listener_task.lock().unwrap().take() {
             task.abort();
         }
     }

@@ -37,7 +37,7 @@ pub struct OpenChannel {
     /// The peer's limit on the total of our HTLCs in flight.
     pub in_flight_msat: u64,
     /// The smallest HTLC that the peer accepts.
-    pub peer_least_msat: u64,
+    pub peer_min_htlc_msat: u64,
     /// Our base fee.
     pub base_msat: u64,
     /// Our fee rate.
@@ -91,6 +91,10 @@ impl Node {
     /// The channel at this index.
     pub fn channel(&mut self, index: usize) -> &mut OpenChannel {
         &mut self.channels[index]
+    }
+
+    pub(crate) fn channel_by_scid(&mut self, scid: &str) -> &mut OpenChannel {
+        self.channels.iter_mut().find(|channel| channel.scid == scid).unwrap()
     }
 
     /// Confirms a splice: the channel gets a new short id and funding transaction, and keeps its
@@ -160,7 +164,7 @@ pub fn sample() -> Node {
         to_us_msat: 400_000_500,
         reserve_msat: 10_000_000,
         in_flight_msat: u64::MAX,
-        peer_least_msat: 1_000,
+        peer_min_htlc_msat: 1_000,
         base_msat: 1_000,
         ppm: 500,
         least_msat: 1_000,

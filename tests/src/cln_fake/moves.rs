@@ -1,6 +1,6 @@
-//! The node's moves, and the bookkeeper's events that derive from them.
+//! Lists the node's balance changes: as channel and chain moves, and as the bookkeeper's events.
 
-use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, check_parameters};
+use crate::cln_fake::answer::{Answer, INVALID_PARAMS, RpcError, check_parameters};
 use serde_json::{Value, json};
 
 const CHANNEL_TAGS: [&str; 5] = ["invoice", "routed", "lease_fee", "pushed", "journal_entry"];
@@ -16,7 +16,7 @@ const MOVE_FIELDS: [(&str, &str); 5] = [
 /// The records of balance changes.
 #[derive(Debug, Default)]
 pub struct Accounts {
-    /// As `bkpr-listaccountevents` shows them, in the order in which they were recorded.
+    /// The events as `bkpr-listaccountevents` shows them, in the order in which they were recorded.
     pub events: Vec<Value>,
     /// Whether the node has the lists of moves that v25.09 added.
     pub lists_moves: bool,
@@ -39,11 +39,11 @@ impl Accounts {
         }))
     }
 
-    fn moves(&self, params: &Value, in_channels: bool) -> Result<Vec<Value>, (i64, String)> {
+    fn moves(&self, params: &Value, in_channels: bool) -> Result<Vec<Value>, RpcError> {
         if !check_parameters(params, &["index", "start", "limit"])?.is_empty()
             && params["index"] != "created"
         {
-            return Err((WRONG_PARAMETERS, "Can only specify {start} with {index}".to_owned()));
+            return Err((INVALID_PARAMS, "Can only specify {start} with {index}".to_owned()));
         }
         let listed = self.events.iter().filter(|event| {
             let tag = event["tag"].as_str().unwrap();
@@ -64,7 +64,7 @@ impl Accounts {
         Ok((1..).zip(listed).skip(skipped).take(limit).map(as_move).collect())
     }
 
-    fn account_events(&self, params: &Value) -> Result<Vec<Value>, (i64, String)> {
+    fn account_events(&self, params: &Value) -> Result<Vec<Value>, RpcError> {
         check_parameters(params, &["account", "payment_id"])?;
         let account = params.get("account");
         let id = params["payment_id"].as_str();

@@ -2,13 +2,13 @@
 //!
 //! This follows lightningd's observed behaviour. An incoming HTLC is offered to each plugin in
 //! turn, and a plugin's claim is not checked against an invoice. The HTLC is offered again after a
-//! restart, and passes to the next plugin if the one that holds it dies.
+//! restart.
 //!
 //! The network's lock is always taken before a node's.
 
 use crate::cln_fake::Inner;
-use crate::cln_fake::answer::{Answer, WRONG_PARAMETERS, check_parameters};
-use crate::cln_fake::around::{Failure, Hidden, Tamper};
+use crate::cln_fake::answer::{Answer, INVALID_PARAMS, RpcError, check_parameters};
+use crate::cln_fake::circular::{Failure, Tamper, Unannounced};
 use crate::cln_fake::model::{Node, OWN_KEY, PEERS, sample};
 use serde_json::{Value, json};
 use sha2::Digest as _;
@@ -38,14 +38,14 @@ struct Shared {
 #[derive(Default)]
 pub(crate) struct State {
     nodes: BTreeMap<String, Member>,
-    /// By the payer's key and the payment hash.
-    payments: BTreeMap<(String, String), Payment>,
+    payments: BTreeMap<PaymentId, Payment>,
     /// The plugins' responses to calls, by request id.
     answers: BTreeMap<u64, Value>,
-    calls: u64,
+    /// The last id that was given to an HTLC or a call.
+    last_id: u64,
     /// Alters the returning HTLC of a circular payment.
     pub(crate) tamper: Option<Tamper>,
-    pub(crate) hidden: Hidden,
+    pub(crate) unannounced: Unannounced,
 }
 
 struct Member {
@@ -54,7 +54,20 @@ struct Member {
     plugins: Vec<(String, Box<dyn Plugin>)>,
 }
 
-/// A payment in any state.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct PaymentId {
+    payer: String,
+    hash: String,
+}
+
+impl PaymentId {
+    /// The payment that the parameters of a call on the node `payer` refer to.
+    fn from_params(payer: &str, params: &Value) -> Self {
+        let hash = params["payment_hash"].as_str().unwrap_or_default();
+        Self { payer: payer.to_owned(), hash: hash.to_owned() }
+    }
+}
+
 #[derive(Clone)]
 struct Payment {
     payee: String,
@@ -73,10 +86,8 @@ struct Payment {
     expiry: u32,
     secret: Value,
     created_at: u64,
-    /// The index of the plugin to which the HTLC was offered last.
-    plugin_index: usize,
     /// The preimage, or the error code and message. `None` while the payment is pending.
-    end: Option<Result<String, (i64, String)>>,
+    result: Option<Result<String, RpcError>>,
 }
 
 impl Default for Network {
@@ -115,49 +126,34 @@ impl State {
             if let Some(call) = message["id"].as_u64() {
                 self.answers.insert(call, message);
             } else if let Some(hook) = message["id"].as_str() {
-                let mut parts = hook.split(' ');
-                let payer = parts.next().unwrap();
-                let hash = parts.next().unwrap();
-                let plugin: usize = parts.next().unwrap().parse().unwrap();
-                self.apply_hook_result(
-                    node,
-                    (payer.to_owned(), hash.to_owned()),
-                    plugin,
-                    &message["result"],
-                );
+                // `offer_htlc` has put these three into the id of its request.
+                let parts: Vec<&str> = hook.split(' ').collect();
+                let [payer, hash, plugin] = parts[..] else { panic!("unknown id {hook}") };
+                let id = PaymentId { payer: payer.to_owned(), hash: hash.to_owned() };
+                self.apply_hook_result(node, &id, plugin.parse().unwrap(), &message["result"]);
             }
         }
     }
 
-    fn apply_hook_result(
-        &mut self,
-        node: &str,
-        payment_id: (String, String),
-        plugin: usize,
-        result: &Value,
-    ) {
+    fn apply_hook_result(&mut self, node: &str, id: &PaymentId, plugin: usize, result: &Value) {
         match result["result"].as_str().unwrap() {
-            "continue" => self.offer_htlc(node, &payment_id, plugin + 1),
+            "continue" => self.offer_htlc(node, id, plugin + 1),
             "resolve" => {
                 let preimage = result["payment_key"].as_str().unwrap().to_owned();
-                assert_eq!(hash_of(&preimage), payment_id.1, "lightningd dies of a wrong preimage");
-                self.end(&payment_id, Ok(preimage));
+                assert_eq!(hash_of(&preimage), id.hash, "lightningd dies of a wrong preimage");
+                self.resolve(id, Ok(preimage));
             }
-            _ => self.end(
-                &payment_id,
-                Err((204, "WIRE_TEMPORARY_NODE_FAILURE (reply from remote)".into())),
-            ),
+            _ => self
+                .resolve(id, Err((204, "WIRE_TEMPORARY_NODE_FAILURE (reply from remote)".into()))),
         }
     }
 
     /// Offers an HTLC to the plugins, starting at index `plugin`.
-    fn offer_htlc(&mut self, node: &str, payment_id: &(String, String), plugin: usize) {
-        let payment = self.payments.get_mut(payment_id).unwrap();
-        payment.plugin_index = plugin;
-        let payment = payment.clone();
+    fn offer_htlc(&mut self, node: &str, id: &PaymentId, plugin: usize) {
+        let payment = self.payments[id].clone();
         let height = self.node(node, |node| node.block_height).unwrap();
         let params = json!({
-            "peer_id": payment_id.0, "onion": {
+            "peer_id": id.payer, "onion": {
                 "payload": "", "type": "tlv", "forward_msat": payment.amount_msat,
                 "total_msat": payment.amount_msat, "outgoing_cltv_value": payment.expiry,
                 "payment_secret": payment.secret, "next_onion": "", "shared_secret": "",
@@ -166,15 +162,17 @@ impl State {
                 "short_channel_id": payment.scid, "id": payment.htlc_id,
                 "amount_msat": payment.amount_msat, "cltv_expiry": payment.expiry,
                 "cltv_expiry_relative": i64::from(payment.expiry) - i64::from(height),
-                "payment_hash": payment_id.1,
+                "payment_hash": id.hash,
             },
         });
-        let id = format!("{} {} {plugin}", payment_id.0, payment_id.1);
-        let mut message =
-            json!({"jsonrpc": "2.0", "id": id, "method": "htlc_accepted", "params": params});
+        let request_id = format!("{} {} {plugin}", id.payer, id.hash);
+        let mut message = json!({
+            "jsonrpc": "2.0", "id": request_id, "method": "htlc_accepted", "params": params,
+        });
         if let Some(tamper) = self.tamper.as_ref().filter(|_| payment.hops > 1) {
             tamper(&mut message["params"]);
         }
+
         let member = self.nodes.get_mut(node).unwrap();
         match member.plugins.get_mut(plugin) {
             Some((_, plugin)) => {
@@ -183,26 +181,27 @@ impl State {
             }
             // lightningd itself has no invoice for it.
             None => {
-                self.end(payment_id, Err((203, "WIRE_INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS".into())))
+                self.resolve(id, Err((203, "WIRE_INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS".into())))
             }
         }
     }
 
     /// Ends a payment: removes its HTLCs, and moves the balances if it has succeeded.
-    fn end(&mut self, payment_id: &(String, String), end: Result<String, (i64, String)>) {
-        let payment = self.payments.get_mut(payment_id).unwrap();
-        if payment.end.is_some() {
+    fn resolve(&mut self, id: &PaymentId, result: Result<String, RpcError>) {
+        let payment = self.payments.get_mut(id).unwrap();
+        if payment.result.is_some() {
             return;
         }
-        let preimage = end.as_ref().ok().cloned();
+        let preimage = result.as_ref().ok().cloned();
         let paid = preimage.is_some();
-        payment.end = Some(end);
+        payment.result = Some(result);
         let payment = payment.clone();
-        for (key, receives) in [(&payment_id.0, false), (&payment.payee, true)] {
+
+        for (key, receives) in [(&id.payer, false), (&payment.payee, true)] {
             self.node(key, |node| {
                 let scid = if receives { &payment.scid } else { &payment.first_scid };
-                let channel = node.channels.iter_mut().find(|it| it.scid == *scid).unwrap();
-                channel.htlcs.retain(|htlc| htlc["payment_hash"] != payment_id.1.as_str());
+                let channel = node.channel_by_scid(scid);
+                channel.htlcs.retain(|htlc| htlc["payment_hash"] != id.hash.as_str());
                 match (paid, receives) {
                     (true, true) => channel.to_us_msat += payment.amount_msat,
                     (true, false) => channel.to_us_msat -= payment.sent_msat,
@@ -212,13 +211,9 @@ impl State {
         }
         if let Some(preimage) = preimage {
             let notification = json!({
-                "payment_hash": payment_id.1, "payment_preimage": preimage, "status": "complete",
+                "payment_hash": id.hash, "payment_preimage": preimage, "status": "complete",
             });
-            self.notify(
-                &payment_id.0,
-                "sendpay_success",
-                &json!({"sendpay_success": notification}),
-            );
+            self.notify(&id.payer, "sendpay_success", &json!({"sendpay_success": notification}));
         }
     }
 
@@ -244,74 +239,73 @@ impl State {
     fn send(&mut self, payer: &str, params: &Value) -> Answer {
         let names = ["route", "payment_hash", "payment_secret", "groupid", "label"];
         check_parameters(params, &names)?;
-        let hash = params["payment_hash"].as_str().unwrap_or_default().to_owned();
-        let payment_id = (payer.to_owned(), hash.clone());
+        let id = PaymentId::from_params(payer, params);
+        let hash = id.hash.clone();
+        let pending = json!({"payment_hash": hash, "status": "pending"});
+
         // lightningd never sends a payment of the same group twice.
-        match self.payments.get(&payment_id).map(|payment| &payment.end) {
+        match self.payments.get(&id).map(|payment| &payment.result) {
             Some(Some(Err(_))) => return Err((201, "Already have a payment that failed".into())),
-            Some(_) => return Ok(json!({"payment_hash": hash, "status": "pending"})),
+            Some(_) => return Ok(pending),
             None => {}
         }
+
         let route = params["route"].as_array().unwrap();
         let (Some(hop), Some(last)) = (route.first(), route.last()) else {
-            return Err((WRONG_PARAMETERS, "a route has hops".into()));
+            return Err((INVALID_PARAMS, "a route has hops".into()));
         };
         if route.len() > 1 && last["id"] != payer {
-            return Err((
-                WRONG_PARAMETERS,
-                "over several hops the scripted node pays itself".into(),
-            ));
+            return Err((INVALID_PARAMS, "over several hops the scripted node pays itself".into()));
         }
         let sent_msat = hop["amount_msat"].as_u64().unwrap();
         let Some((height, scid)) = self.first_channel(payer, hop, sent_msat) else {
             return Err((204, "WIRE_TEMPORARY_CHANNEL_FAILURE: first peer not ready".into()));
         };
+
         let payee = last["id"].as_str().unwrap().to_owned();
         let amount_msat = last["amount_msat"].as_u64().unwrap();
-        self.calls += 1;
+        self.last_id += 1;
         let payment = Payment {
             payee: payee.clone(),
-            scid: self.hidden.arrival(last["channel"].as_str().unwrap()),
+            scid: self.unannounced.arrival(last["channel"].as_str().unwrap()),
             first_scid: scid,
             sent_msat,
             hops: route.len(),
             erring_index: route.len(),
             raw_message: None,
-            htlc_id: self.calls,
+            htlc_id: self.last_id,
             amount_msat,
             expiry: height + 1 + u32::try_from(last["delay"].as_u64().unwrap()).unwrap(),
             secret: params["payment_secret"].clone(),
             created_at: std::time::UNIX_EPOCH.elapsed().unwrap().as_secs(),
-            plugin_index: 0,
-            end: None,
+            result: None,
         };
+
         if let Some(Failure { at, name, raw_message }) = self.first_failure(payer, route) {
-            let end = Some(Err((204, format!("{name} (reply from remote)"))));
-            self.payments
-                .insert(payment_id, Payment { end, erring_index: at, raw_message, ..payment });
-            return Ok(json!({"payment_hash": hash, "status": "pending"}));
+            let result = Some(Err((204, format!("{name} (reply from remote)"))));
+            self.payments.insert(id, Payment { result, erring_index: at, raw_message, ..payment });
+            return Ok(pending);
         }
+
         for (key, direction) in [(payer, "out"), (payee.as_str(), "in")] {
             let htlc = json!({
                 "direction": direction, "id": payment.htlc_id, "amount_msat": amount_msat,
                 "expiry": payment.expiry, "payment_hash": hash, "state": "SENT_ADD_ACK_REVOCATION",
             });
             let scid = if direction == "in" { &payment.scid } else { &payment.first_scid };
-            self.node(key, |node| {
-                let channel = node.channels.iter_mut().find(|it| it.scid == *scid).unwrap();
-                channel.htlcs.push(htlc);
-            });
+            self.node(key, |node| node.channel_by_scid(scid).htlcs.push(htlc));
         }
-        self.payments.insert(payment_id.clone(), payment);
-        self.offer_htlc(&payee, &payment_id, 0);
-        Ok(json!({"payment_hash": hash, "status": "pending"}))
+        self.payments.insert(id.clone(), payment);
+        self.offer_htlc(&payee, &id, 0);
+        Ok(pending)
     }
 
-    fn payment_result(&self, payer: &str, hash: &str) -> Option<Answer> {
-        let Some(payment) = self.payments.get(&(payer.to_owned(), hash.to_owned())) else {
+    /// Returns `None` while the payment is pending.
+    fn payment_result(&self, id: &PaymentId) -> Option<Answer> {
+        let Some(payment) = self.payments.get(id) else {
             return Some(Err((208, "Never attempted payment part 0 for".into())));
         };
-        Some(match payment.end.clone()? {
+        Some(match payment.result.clone()? {
             Ok(preimage) => Ok(json!({"payment_preimage": preimage, "status": "complete"})),
             Err(failed) => Err(failed),
         })
@@ -355,32 +349,10 @@ impl Network {
             let member = state.nodes.get_mut(key).unwrap();
             member.plugins.clear();
             member.plugins = member.install.as_ref().map(|install| install()).unwrap_or_default();
-            let open = |(_, payment): &(&(String, String), &Payment)| {
-                payment.payee == key && payment.end.is_none()
-            };
-            let open = state.payments.iter().filter(open).map(|(payment_id, _)| payment_id.clone());
-            for payment_id in open.collect::<Vec<_>>() {
-                state.offer_htlc(key, &payment_id, 0);
-            }
-        });
-    }
-
-    /// Kills a plugin, whose held HTLCs pass to the next one. A real lightningd would then exit, so
-    /// a test continues with [`Network::restart`].
-    pub fn kill_plugin(&self, key: &str, plugin: usize) {
-        self.with(|state| {
-            struct Dead;
-            impl Plugin for Dead {
-                fn handle(&mut self, message: &Value) -> Vec<Value> {
-                    vec![json!({"id": message["id"], "result": {"result": "continue"}})]
+            for (id, payment) in state.payments.clone() {
+                if payment.payee == key && payment.result.is_none() {
+                    state.offer_htlc(key, &id, 0);
                 }
-            }
-            state.nodes.get_mut(key).unwrap().plugins[plugin].1 = Box::new(Dead);
-            let held =
-                |it: &Payment| it.payee == key && it.plugin_index == plugin && it.end.is_none();
-            let held = state.payments.iter().filter(|(_, it)| held(it));
-            for payment_id in held.map(|(payment_id, _)| payment_id.clone()).collect::<Vec<_>>() {
-                state.offer_htlc(key, &payment_id, plugin + 1);
             }
         });
     }
@@ -402,7 +374,7 @@ impl Network {
     }
 
     /// Calls `found` after each change until it returns a value. Returns `None` after `limit`.
-    async fn until<T>(
+    async fn wait_for<T>(
         &self,
         limit: Duration,
         found: impl Fn(&mut State) -> Option<T>,
@@ -423,14 +395,16 @@ impl Network {
 /// The `data` field of the error for a failed payment.
 pub(crate) fn error_data(inner: &Inner, params: &Value) -> Value {
     let key = inner.node.lock().unwrap().key.clone();
-    let hash = params["payment_hash"].as_str().unwrap_or_default().to_owned();
-    inner.network.with(|state| match state.payments.get(&(key, hash)) {
-        Some(Payment { end: Some(Err((_, text))), erring_index, raw_message, .. }) => {
+    let id = PaymentId::from_params(&key, params);
+    inner.network.with(|state| match state.payments.get(&id) {
+        Some(Payment { result: Some(Err((_, text))), erring_index, raw_message, .. }) => {
             let mut data = json!({
                 "erring_index": erring_index, "failcodename": text.split(' ').next(),
                 "status": "failed",
             });
-            if let Some(message) = raw_message.clone().filter(|_| !state.hidden.omits_raw_message) {
+            if let Some(message) =
+                raw_message.clone().filter(|_| !state.unannounced.omits_raw_message)
+            {
                 data["raw_message"] = message.into();
             }
             data
@@ -446,32 +420,30 @@ const NO_TIMEOUT: Duration = Duration::from_secs(3_600);
 pub(crate) async fn answer(inner: &Inner, method: &str, params: &Value) -> Option<Answer> {
     let network = &inner.network;
     let key = inner.node.lock().unwrap().key.clone();
-    let hash = params["payment_hash"].as_str().unwrap_or_default().to_owned();
+    let id = PaymentId::from_params(&key, params);
     Some(match method {
         "sendpay" => network.with(|state| state.send(&key, params)),
         "waitsendpay" => {
             let limit = params["timeout"].as_u64().map_or(NO_TIMEOUT, Duration::from_secs);
-            let ended = network.until(limit, |state| state.payment_result(&key, &hash)).await;
+            let ended = network.wait_for(limit, |state| state.payment_result(&id)).await;
             let timed_out = "Timed out while waiting".to_owned();
             ended.unwrap_or(Err((200, timed_out)))
         }
         "askrene-listlayers" => Ok(json!({"layers": *inner.layers.lock().unwrap()})),
         "delpay" => network.with(|state| {
-            let payment_id = (key, hash);
-            let status =
-                match state.payments.get(&payment_id).and_then(|payment| payment.end.as_ref()) {
-                    Some(Ok(_)) => "complete",
-                    Some(Err(_)) => "failed",
-                    None => "none",
-                };
+            let status = match state.payments.get(&id).and_then(|payment| payment.result.as_ref()) {
+                Some(Ok(_)) => "complete",
+                Some(Err(_)) => "failed",
+                None => "none",
+            };
             if params["status"] != status {
                 return Err((208, "No payment for that payment_hash".to_owned()));
             }
-            state.payments.remove(&payment_id);
+            state.payments.remove(&id);
             Ok(json!({"payments": []}))
         }),
         "listsendpays" => network.with(|state| {
-            let found = state.payments.get(&(key, hash));
+            let found = state.payments.get(&id);
             let shown =
                 found.map(|it| json!({"created_at": it.created_at, "destination": it.payee}));
             Ok(json!({"payments": shown.into_iter().collect::<Vec<_>>()}))
@@ -499,8 +471,8 @@ pub(crate) async fn answer(inner: &Inner, method: &str, params: &Value) -> Optio
 async fn call_plugin(inner: &Inner, key: &str, method: &str, params: &Value) -> Option<Answer> {
     let number: usize = method.strip_prefix("debal")?.split_once('-')?.0.parse().ok()?;
     let call = inner.network.with(|state| {
-        state.calls += 1;
-        let call = state.calls;
+        state.last_id += 1;
+        let call = state.last_id;
         let message = json!({"jsonrpc": "2.0", "id": call, "method": method, "params": params});
         let member = state.nodes.get_mut(key).unwrap();
         let (_, plugin) = member.plugins.get_mut(number - 1)?;
@@ -508,7 +480,7 @@ async fn call_plugin(inner: &Inner, key: &str, method: &str, params: &Value) -> 
         state.handle_messages(key, messages);
         Some(call)
     })?;
-    let answer = inner.network.until(NO_TIMEOUT, |state| state.answers.remove(&call)).await?;
+    let answer = inner.network.wait_for(NO_TIMEOUT, |state| state.answers.remove(&call)).await?;
     Some(match answer.get("result") {
         Some(result) => Ok(result.clone()),
         None => {

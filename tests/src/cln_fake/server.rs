@@ -51,6 +51,7 @@ async fn dispatch(inner: &Inner, method: &str, params: &Value) -> answer::Answer
     {
         return answer;
     }
+
     let mut result = match pay::answer(inner, method, params).await {
         Some(answer) => answer,
         None => answer::answer(&mut inner.node.lock().unwrap(), method, params),
@@ -58,8 +59,8 @@ async fn dispatch(inner: &Inner, method: &str, params: &Value) -> answer::Answer
     if method == "listpeerchannels" {
         let fields = inner.channel_fields.lock().unwrap();
         for channel in result["channels"].as_array_mut().unwrap() {
-            if let Some(more) = fields[channel["short_channel_id"].as_str().unwrap()].as_object() {
-                channel.as_object_mut().unwrap().extend(more.clone());
+            if let Some(extra) = fields[channel["short_channel_id"].as_str().unwrap()].as_object() {
+                channel.as_object_mut().unwrap().extend(extra.clone());
             }
         }
     }
@@ -81,13 +82,15 @@ async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool 
         Some(Fault::Slow(pause)) => tokio::time::sleep(*pause).await,
         _ => {}
     }
+
     let answer = match &fault {
         Some(Fault::Refuse(code, message)) => Err((*code, (*message).to_owned())),
         _ if request["jsonrpc"] != "2.0" => Err((-32_600, "no JSON-RPC 2.0".to_owned())),
         _ => dispatch(inner, &method, &request["params"]).await,
     };
+
     let id = &request["id"];
-    let whole = match answer {
+    let response = match answer {
         Ok(result) => json!({"jsonrpc": "2.0", "id": id, "result": result}),
         Err((code, message)) => {
             let mut error = json!({"code": code, "message": message});
@@ -97,7 +100,7 @@ async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool 
             json!({"jsonrpc": "2.0", "id": id, "error": error})
         }
     };
-    let text = format!("{whole}\n\n");
+    let text = format!("{response}\n\n");
     let response_text = match fault {
         Some(Fault::CutAfter) => return false,
         Some(Fault::CutWithin) => {

@@ -7,9 +7,12 @@
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::fault::{Fault, Recorded, Wire};
 use crate::lnd_fake::model::{Node, Wallet};
-use crate::lnd_fake::proto::{lnrpc, routerrpc, walletrpc};
+use crate::lnd_fake::proto::{lnrpc, walletrpc};
+use crate::lnd_fake::stream::{self, Messages};
 use crate::lnd_fake::{lists, pay, policy};
 use prost::Message;
+use std::sync::Arc;
+use tokio::sync::Notify;
 
 /// An error that LND returns, with its gRPC status code.
 #[derive(Clone, Debug)]
@@ -28,6 +31,11 @@ pub(crate) fn invalid(message: &str) -> Refusal {
     Refusal { code: 3, message: message.to_owned() }
 }
 
+/// An error with the code `NotFound`.
+pub(crate) fn not_found(message: &str) -> Refusal {
+    Refusal { code: 5, message: message.to_owned() }
+}
+
 /// The way in which an interface ends a call.
 pub(crate) enum Outcome {
     /// Sends this response.
@@ -35,15 +43,17 @@ pub(crate) enum Outcome {
     /// Closes the connection.
     Cut,
     /// Never responds.
-    Silence,
+    Hang,
     /// Sends HTTP 500 without a body.
     Bare500,
     /// Sends bytes that cannot be decoded.
     Garbage,
 }
 
-/// Permission of every method the node serves, and the first minor version of 0.x that has it.
-const SERVED: [(&str, (&str, &str), u32); 16] = [
+/// A method's name, the entity and action that it requires, and the first version 0.x that has it.
+pub(crate) type Method = (&'static str, (&'static str, &'static str), u32);
+
+const METHODS: [Method; 16] = [
     ("/lnrpc.State/GetState", ("", ""), 13),
     ("/lnrpc.Lightning/GetInfo", ("info", "read"), 0),
     ("/lnrpc.Lightning/ListChannels", ("offchain", "read"), 0),
@@ -69,20 +79,20 @@ fn record_call(inner: &Inner, wire: Wire, method: &str) -> Option<Fault> {
 }
 
 /// Checks that the node can serve this method now, and that the macaroon permits it.
-fn authorise(inner: &Inner, method: &str, macaroon: &[&[u8]]) -> Result<(), Refusal> {
+fn authorise(inner: &Inner, method: &str, macaroons: &[&[u8]]) -> Result<(), Refusal> {
     let has_lists = inner.lists.lock().unwrap().is_some();
-    let lists = lists::SERVED.iter().filter(|_| has_lists);
+    let list_methods = lists::METHODS.iter().filter(|_| has_lists);
     let node = inner.node.lock().unwrap();
-    let served =
-        SERVED.iter().chain(&pay::SERVED).chain(lists).find(|(name, _, _)| *name == method);
-    let served = served.filter(|(_, _, since)| node.version() >= (0, *since));
-    let Some((_, permission, _)) = served else {
+    let mut methods = METHODS.iter().chain(&pay::METHODS).chain(list_methods);
+    let found = methods.find(|(name, _, since)| *name == method && node.version() >= (0, *since));
+    let Some((_, permission, _)) = found else {
         let message = format!("unknown method or service {method}");
         return Err(Refusal { code: 12, message });
     };
     if permission.0.is_empty() {
         return Ok(());
     }
+
     match node.wallet {
         Wallet::Locked => {
             return Err(unknown("wallet locked, unlock it to enable full RPC access"));
@@ -94,12 +104,17 @@ fn authorise(inner: &Inner, method: &str, macaroon: &[&[u8]]) -> Result<(), Refu
         }
         Wallet::Ready => {}
     }
-    let [macaroon] = macaroon else {
-        return Err(unknown(&format!("expected 1 macaroon, got {}", macaroon.len())));
+
+    let [macaroon] = macaroons else {
+        return Err(unknown(&format!("expected 1 macaroon, got {}", macaroons.len())));
     };
     let bytes = unhex(macaroon).ok_or_else(|| unknown("encoding/hex: invalid byte"))?;
     let credentials = inner.credentials.lock().unwrap();
     credentials.check(&bytes, method, *permission).map_err(unknown)
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub(crate) fn unhex(text: &[u8]) -> Option<Vec<u8>> {
@@ -122,84 +137,95 @@ pub(crate) async fn unary(
     inner: &Inner,
     wire: Wire,
     method: &str,
-    macaroon: &[&[u8]],
+    macaroons: &[&[u8]],
     request: &[u8],
 ) -> Outcome {
     let fault = record_call(inner, wire, method);
     match fault {
         Some(Fault::CutBefore) => return Outcome::Cut,
-        Some(Fault::Hang) => return Outcome::Silence,
+        Some(Fault::Hang) => return Outcome::Hang,
         Some(Fault::Bare500) => return Outcome::Bare500,
         Some(Fault::Internal) => {
             let message = "internal error of the scripted node".to_owned();
             return Outcome::Answer(Err(Refusal { code: 13, message }));
         }
-        Some(Fault::Refuse(words)) => return Outcome::Answer(Err(unknown(words))),
+        Some(Fault::Refuse(message)) => return Outcome::Answer(Err(unknown(message))),
         Some(Fault::Slow(delay)) => tokio::time::sleep(delay).await,
         Some(Fault::CutAfter | Fault::Garbage | Fault::CutStream(_)) | None => {}
     }
-    let answer = authorise(inner, method, macaroon).and_then(|()| {
-        let credentials = || inner.credentials.lock().unwrap();
-        if let Some(id) = *inner.closed_asset_channel.lock().unwrap()
-            && method == "/lnrpc.Lightning/ClosedChannels"
-        {
-            return Ok(closed_asset_channel(id));
-        }
-        if let Some(lists) = inner.lists.lock().unwrap().as_ref()
-            && let Some(answer) = lists.answer(method, request)
-        {
-            return answer;
-        }
-        match method {
-            "/lnrpc.Lightning/CheckMacaroonPermissions" => {
-                let request: lnrpc::CheckMacPermRequest = read(request)?;
-                let wanted = request.permissions.first().cloned().unwrap_or_default();
-                let wanted = (wanted.entity.as_str(), wanted.action.as_str());
-                let found = credentials().check(&request.macaroon, &request.full_method, wanted);
-                found.map_err(invalid)?;
-                Ok(lnrpc::CheckMacPermResponse { valid: true }.encode_to_vec())
-            }
-            pay::SEND_TO_ROUTE => pay::send(inner, request).map(|hash| hash.to_vec()),
-            _ => pay::dispatch(inner, method, request)
-                .unwrap_or_else(|| dispatch(&mut inner.node.lock().unwrap(), method, request)),
-        }
-    });
+
+    let answer = authorise(inner, method, macaroons).and_then(|()| execute(inner, method, request));
     match (fault, answer) {
         (Some(Fault::CutAfter), _) => Outcome::Cut,
         (Some(Fault::Garbage), _) => Outcome::Garbage,
         // A payment is answered when it has ended.
         (_, Ok(hash)) if method == pay::SEND_TO_ROUTE => {
             let hash = hash.try_into().unwrap();
-            Outcome::Answer(Ok(pay::ended(inner, hash).await))
+            Outcome::Answer(Ok(pay::wait_for_result(inner, hash).await))
         }
         (_, answer) => Outcome::Answer(answer),
     }
 }
 
-/// Opens a stream. Returns the number of messages after which a fault cuts it, if any.
-pub(crate) async fn subscribe(
+/// Executes an authorised unary call. For `SendToRouteV2`, returns the hash of the started payment.
+fn execute(inner: &Inner, method: &str, request: &[u8]) -> Result<Vec<u8>, Refusal> {
+    if let Some(id) = *inner.closed_asset_channel.lock().unwrap()
+        && method == "/lnrpc.Lightning/ClosedChannels"
+    {
+        return Ok(closed_asset_channel(id));
+    }
+    if let Some(lists) = inner.lists.lock().unwrap().as_ref()
+        && let Some(answer) = lists.answer(method, request)
+    {
+        return answer;
+    }
+
+    match method {
+        "/lnrpc.Lightning/CheckMacaroonPermissions" => {
+            let request: lnrpc::CheckMacPermRequest = decode(request)?;
+            let wanted = request.permissions.first().cloned().unwrap_or_default();
+            let wanted = (wanted.entity.as_str(), wanted.action.as_str());
+            let credentials = inner.credentials.lock().unwrap();
+            credentials.check(&request.macaroon, &request.full_method, wanted).map_err(invalid)?;
+            Ok(lnrpc::CheckMacPermResponse { valid: true }.encode_to_vec())
+        }
+        pay::SEND_TO_ROUTE => pay::send(inner, request).map(|hash| hash.to_vec()),
+        _ => match pay::dispatch(inner, method, request)? {
+            Some(response) => Ok(response),
+            None => dispatch(&mut inner.node.lock().unwrap(), method, request),
+        },
+    }
+}
+
+/// Handles a streaming call. A fault closes the connection by notifying `close`.
+pub(crate) async fn streaming(
     inner: &Inner,
     wire: Wire,
     method: &str,
-    macaroon: &[&[u8]],
-) -> Result<Option<usize>, Outcome> {
+    macaroons: &[&[u8]],
+    request: &[u8],
+    close: &Arc<Notify>,
+) -> Result<Messages, Outcome> {
     let fault = record_call(inner, wire, method);
     match fault {
         Some(Fault::CutBefore | Fault::CutAfter) => return Err(Outcome::Cut),
-        Some(Fault::Hang) => return Err(Outcome::Silence),
+        Some(Fault::Hang) => return Err(Outcome::Hang),
         Some(Fault::Bare500) => return Err(Outcome::Bare500),
-        Some(Fault::Refuse(words)) => return Err(Outcome::Answer(Err(unknown(words)))),
+        Some(Fault::Refuse(message)) => return Err(Outcome::Answer(Err(unknown(message)))),
         Some(Fault::Slow(delay)) => tokio::time::sleep(delay).await,
         _ => {}
     }
-    authorise(inner, method, macaroon).map_err(|refusal| Outcome::Answer(Err(refusal)))?;
+
+    let messages = authorise(inner, method, macaroons)
+        .and_then(|()| stream::open(inner, method, request))
+        .map_err(|refusal| Outcome::Answer(Err(refusal)))?;
     Ok(match fault {
-        Some(Fault::CutStream(after)) => Some(after),
-        _ => None,
+        Some(Fault::CutStream(count)) => stream::close_after(messages, count, Arc::clone(close)),
+        _ => messages,
     })
 }
 
-pub(crate) fn read<M: Message + Default>(request: &[u8]) -> Result<M, Refusal> {
+pub(crate) fn decode<M: Message + Default>(request: &[u8]) -> Result<M, Refusal> {
     M::decode(request).map_err(|error| invalid(&error.to_string()))
 }
 
@@ -208,42 +234,38 @@ fn dispatch(node: &mut Node, method: &str, request: &[u8]) -> Result<Vec<u8>, Re
         "/lnrpc.State/GetState" => state(node).encode_to_vec(),
         "/lnrpc.Lightning/GetInfo" => info(node).encode_to_vec(),
         "/lnrpc.Lightning/ListChannels" => {
-            let request: lnrpc::ListChannelsRequest = read(request)?;
+            let request: lnrpc::ListChannelsRequest = decode(request)?;
             channels(node, &request).encode_to_vec()
         }
         "/lnrpc.Lightning/FeeReport" => fees(node)?.encode_to_vec(),
         "/lnrpc.Lightning/GetChanInfo" => {
-            let request: lnrpc::ChanInfoRequest = read(request)?;
+            let request: lnrpc::ChanInfoRequest = decode(request)?;
             if node.zombies.contains(&request.chan_id) {
                 return Err(unknown("edge marked as zombie"));
             }
             let edge = node.find_edge(request.chan_id);
             edge.ok_or_else(|| not_found("edge not found"))?.encode_to_vec()
         }
-        "/lnrpc.Lightning/GetNodeInfo" => node_info(node, &read(request)?)?.encode_to_vec(),
+        "/lnrpc.Lightning/GetNodeInfo" => node_info(node, &decode(request)?)?.encode_to_vec(),
         "/lnrpc.Lightning/GetNetworkInfo" => node.network.encode_to_vec(),
         "/lnrpc.Lightning/DescribeGraph" => {
             let nodes = node.nodes.values().filter_map(|info| info.node.clone()).collect();
             lnrpc::ChannelGraph { nodes, edges: node.edges() }.encode_to_vec()
         }
-        "/lnrpc.Lightning/ForwardingHistory" => history(node, &read(request)?).encode_to_vec(),
-        "/lnrpc.Lightning/GetTransactions" => transactions(node, &read(request)?).encode_to_vec(),
+        "/lnrpc.Lightning/ForwardingHistory" => history(node, &decode(request)?).encode_to_vec(),
+        "/lnrpc.Lightning/GetTransactions" => transactions(node, &decode(request)?).encode_to_vec(),
         "/lnrpc.Lightning/ClosedChannels" => {
             lnrpc::ClosedChannelsResponse { channels: node.closed.clone() }.encode_to_vec()
         }
         "/lnrpc.Lightning/UpdateChannelPolicy" => {
-            policy::update(node, read(request)?)?.encode_to_vec()
+            policy::update(node, decode(request)?)?.encode_to_vec()
         }
         "/routerrpc.Router/UpdateChanStatus" => {
-            policy::status(node, &read(request)?)?.encode_to_vec()
+            policy::status(node, &decode(request)?)?.encode_to_vec()
         }
-        "/walletrpc.WalletKit/EstimateFee" => estimate(node, &read(request)?)?.encode_to_vec(),
+        "/walletrpc.WalletKit/EstimateFee" => estimate(node, &decode(request)?)?.encode_to_vec(),
         other => return Err(unknown(&format!("the scripted node does not serve {other}"))),
     })
-}
-
-fn not_found(message: &str) -> Refusal {
-    Refusal { code: 5, message: message.to_owned() }
 }
 
 fn state(node: &Node) -> lnrpc::GetStateResponse {
@@ -256,7 +278,7 @@ fn state(node: &Node) -> lnrpc::GetStateResponse {
 }
 
 fn info(node: &mut Node) -> lnrpc::GetInfoResponse {
-    let behind = node.behind_answers > 0;
+    let is_behind = node.behind_answers > 0;
     node.behind_answers = node.behind_answers.saturating_sub(1);
     let active = node.channels.iter().filter(|open| open.channel.active).count();
     let peers: std::collections::BTreeSet<&String> =
@@ -269,7 +291,7 @@ fn info(node: &mut Node) -> lnrpc::GetInfoResponse {
         num_inactive_channels: (node.channels.len() - active) as u32,
         num_peers: peers.len() as u32,
         block_height: node.block_height,
-        synced_to_chain: !behind,
+        synced_to_chain: !is_behind,
         synced_to_graph: true,
         version: node.version.clone(),
         chains: vec![lnrpc::Chain { chain: "bitcoin".into(), network: "mainnet".into() }],
@@ -277,13 +299,13 @@ fn info(node: &mut Node) -> lnrpc::GetInfoResponse {
 }
 
 fn channels(node: &Node, request: &lnrpc::ListChannelsRequest) -> lnrpc::ListChannelsResponse {
-    let shown = |channel: &&lnrpc::Channel| {
+    let is_selected = |channel: &&lnrpc::Channel| {
         (!request.active_only || channel.active)
             && (!request.inactive_only || !channel.active)
             && (!request.public_only || !channel.private)
             && (!request.private_only || channel.private)
     };
-    let named = |mut channel: lnrpc::Channel| {
+    let with_alias = |mut channel: lnrpc::Channel| {
         let peer = node.nodes.get(&channel.remote_pubkey).and_then(|info| info.node.as_ref());
         channel.peer_alias = peer.map(|peer| peer.alias.clone()).unwrap_or_default();
         if !request.peer_alias_lookup {
@@ -292,11 +314,13 @@ fn channels(node: &Node, request: &lnrpc::ListChannelsRequest) -> lnrpc::ListCha
         channel
     };
     let all = node.channels.iter().map(|open| &open.channel);
-    lnrpc::ListChannelsResponse { channels: all.filter(shown).cloned().map(named).collect() }
+    lnrpc::ListChannelsResponse {
+        channels: all.filter(is_selected).cloned().map(with_alias).collect(),
+    }
 }
 
 fn fees(node: &Node) -> Result<lnrpc::FeeReportResponse, Refusal> {
-    let inbound = node.version() >= (0, 18);
+    let has_inbound = node.version() >= (0, 18);
     let mut channel_fees = Vec::new();
     for open in node.channels.iter().filter(|open| open.in_fee_report) {
         let policy = open.ours.as_ref().ok_or_else(|| unknown("no policy of ours"))?;
@@ -306,8 +330,8 @@ fn fees(node: &Node) -> Result<lnrpc::FeeReportResponse, Refusal> {
             fee_per_mil: policy.fee_rate_milli_msat,
             fee_rate: policy.fee_rate_milli_msat as f64 / 1e6,
             chan_id: open.channel.chan_id,
-            inbound_base_fee_msat: if inbound { policy.inbound_fee_base_msat } else { 0 },
-            inbound_fee_per_mil: if inbound { policy.inbound_fee_rate_milli_msat } else { 0 },
+            inbound_base_fee_msat: if has_inbound { policy.inbound_fee_base_msat } else { 0 },
+            inbound_fee_per_mil: if has_inbound { policy.inbound_fee_rate_milli_msat } else { 0 },
         });
     }
     let [day_fee_sum, week_fee_sum, month_fee_sum] = node.earned_sat;
@@ -318,10 +342,10 @@ fn node_info(node: &Node, request: &lnrpc::NodeInfoRequest) -> Result<lnrpc::Nod
     let info = node.nodes.get(&request.pub_key);
     let mut info = info.cloned().ok_or_else(|| not_found("unable to find node"))?;
     if request.include_channels {
-        let ends = |edge: &lnrpc::ChannelEdge| {
+        let is_adjacent = |edge: &lnrpc::ChannelEdge| {
             edge.node1_pub == request.pub_key || edge.node2_pub == request.pub_key
         };
-        info.channels = node.edges().into_iter().filter(ends).collect();
+        info.channels = node.edges().into_iter().filter(is_adjacent).collect();
     }
     Ok(info)
 }
@@ -330,17 +354,17 @@ fn history(
     node: &Node,
     request: &lnrpc::ForwardingHistoryRequest,
 ) -> lnrpc::ForwardingHistoryResponse {
-    let most = match request.num_max_events {
+    let limit = match request.num_max_events {
         0 => 100,
-        asked => asked.min(50_000) as usize,
+        requested => requested.min(50_000) as usize,
     };
-    let within = |event: &&lnrpc::ForwardingEvent| {
+    let is_in_period = |event: &&lnrpc::ForwardingEvent| {
         let second = event.timestamp_ns / 1_000_000_000;
         (request.start_time..=request.end_time).contains(&second)
     };
     let from = request.index_offset as usize;
     let page: Vec<lnrpc::ForwardingEvent> =
-        node.forwards.iter().filter(within).skip(from).take(most).cloned().collect();
+        node.forwards.iter().filter(is_in_period).skip(from).take(limit).cloned().collect();
     let last_offset_index = request.index_offset + page.len() as u32;
     lnrpc::ForwardingHistoryResponse { forwarding_events: page, last_offset_index }
 }
@@ -348,14 +372,14 @@ fn history(
 fn transactions(node: &Node, request: &lnrpc::GetTransactionsRequest) -> lnrpc::TransactionDetails {
     let start = request.start_height;
     let end = request.end_height;
-    let unconfirmed = end == -1;
-    let whole = start == 0 && end == 0;
-    let end = if unconfirmed || whole { i32::MAX } else { end };
-    let shown = |transaction: &&lnrpc::Transaction| match transaction.block_height {
-        0 => unconfirmed || whole,
+    let includes_unconfirmed = end == -1;
+    let is_unbounded = start == 0 && end == 0;
+    let end = if includes_unconfirmed || is_unbounded { i32::MAX } else { end };
+    let is_selected = |transaction: &&lnrpc::Transaction| match transaction.block_height {
+        0 => includes_unconfirmed || is_unbounded,
         height => (start..=end).contains(&height),
     };
-    let transactions = node.transactions.iter().filter(shown).cloned().collect();
+    let transactions = node.transactions.iter().filter(is_selected).cloned().collect();
     lnrpc::TransactionDetails { transactions }
 }
 
@@ -363,18 +387,12 @@ fn estimate(
     node: &Node,
     request: &walletrpc::EstimateFeeRequest,
 ) -> Result<walletrpc::EstimateFeeResponse, Refusal> {
-    let least = if node.version() >= (0, 20) { 1 } else { 2 };
-    if request.conf_target < least {
+    let min_target = if node.version() >= (0, 20) { 1 } else { 2 };
+    if request.conf_target < min_target {
         return Err(unknown("confirmation target must be greater than 1"));
     }
     let known = node.fee_estimates.range(..=request.conf_target).next_back();
     let sat_per_kw = known.map_or(253, |(_, rate)| *rate);
     let min_relay_fee_sat_per_kw = if node.version() >= (0, 18) { 253 } else { 0 };
     Ok(walletrpc::EstimateFeeResponse { sat_per_kw, min_relay_fee_sat_per_kw })
-}
-
-/// The first event of the HTLC stream, which confirms the subscription.
-pub(crate) fn greeting() -> routerrpc::HtlcEvent {
-    let event = routerrpc::htlc_event::Event::SubscribedEvent(routerrpc::SubscribedEvent {});
-    routerrpc::HtlcEvent { event: Some(event), ..Default::default() }
 }

@@ -20,14 +20,14 @@ pub struct Recorded {
     pub wire: Wire,
 }
 
-/// The way in which an interface treats new connections.
+/// The state of an interface's listener, which decides what happens to new connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Door {
-    /// Serves them.
+    /// Connections are served.
     Open,
-    /// Closes them at once.
+    /// Connections are closed at once.
     Refuse,
-    /// Accepts them, but never begins the TLS handshake.
+    /// Connections are accepted, but the TLS handshake never begins.
     Hang,
 }
 

@@ -6,6 +6,7 @@ use crate::breaker_fake::raw::Raw;
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::answer::{self, Outcome};
 use crate::lnd_fake::fault::Wire;
+use crate::lnd_fake::stream::is_streaming;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt as _};
 use hyper::body::Incoming;
@@ -23,11 +24,11 @@ use tonic::{Code, Status};
 struct Call {
     inner: Arc<Inner>,
     method: String,
-    cut: Arc<Notify>,
+    close: Arc<Notify>,
 }
 
-fn macaroons(metadata: &MetadataMap) -> Vec<Vec<u8>> {
-    metadata.get_all("macaroon").iter().map(|value| value.as_bytes().to_vec()).collect()
+fn macaroons(metadata: &MetadataMap) -> Vec<&[u8]> {
+    metadata.get_all("macaroon").iter().map(|value| value.as_bytes()).collect()
 }
 
 impl Call {
@@ -38,10 +39,10 @@ impl Call {
                 Err(Status::new(Code::from_i32(refusal.code as i32), refusal.message))
             }
             Outcome::Cut => {
-                self.cut.notify_one();
+                self.close.notify_one();
                 std::future::pending().await
             }
-            Outcome::Silence => std::future::pending().await,
+            Outcome::Hang => std::future::pending().await,
             Outcome::Bare500 => Err(Status::new(Code::Unavailable, "")),
             Outcome::Garbage => Ok(vec![0xff; 7]),
         }
@@ -55,10 +56,8 @@ impl tonic::server::UnaryService<Vec<u8>> for Call {
     fn call(&mut self, request: tonic::Request<Vec<u8>>) -> Self::Future {
         let call = self.clone();
         Box::pin(async move {
+            let Self { inner, method, .. } = &call;
             let macaroons = macaroons(request.metadata());
-            let macaroons: Vec<&[u8]> = macaroons.iter().map(Vec::as_slice).collect();
-            let inner = &call.inner;
-            let method = &call.method;
             let request = request.get_ref();
             let outcome = answer::unary(inner, Wire::Grpc, method, &macaroons, request).await;
             call.respond(outcome).await.map(tonic::Response::new)
@@ -74,22 +73,11 @@ impl tonic::server::ServerStreamingService<Vec<u8>> for Call {
     fn call(&mut self, request: tonic::Request<Vec<u8>>) -> Self::Future {
         let call = self.clone();
         Box::pin(async move {
+            let Self { inner, method, close } = &call;
             let macaroons = macaroons(request.metadata());
-            let macaroons: Vec<&[u8]> = macaroons.iter().map(Vec::as_slice).collect();
-            let inner = &call.inner;
-            let method = &call.method;
-            match answer::subscribe(inner, Wire::Grpc, method, &macaroons).await {
-                Ok(cut_after) => {
-                    let message = request.get_ref();
-                    let cut = Arc::clone(&call.cut);
-                    match crate::lnd_fake::stream::of(inner, method, message, cut_after, cut) {
-                        Ok(events) => Ok(tonic::Response::new(events.map(Ok).boxed())),
-                        Err(refusal) => call
-                            .respond(Outcome::Answer(Err(refusal)))
-                            .await
-                            .and(Err(Status::internal("a refusal that refuses nothing"))),
-                    }
-                }
+            let request = request.get_ref();
+            match answer::streaming(inner, Wire::Grpc, method, &macaroons, request, close).await {
+                Ok(messages) => Ok(tonic::Response::new(messages.map(Ok).boxed())),
                 Err(outcome) => {
                     call.respond(outcome).await?;
                     Err(Status::internal("the scripted node answered a stream with a message"))
@@ -102,7 +90,7 @@ impl tonic::server::ServerStreamingService<Vec<u8>> for Call {
 /// Serves one connection.
 pub(crate) fn service(
     inner: Arc<Inner>,
-    cut: Arc<Notify>,
+    close: Arc<Notify>,
 ) -> impl Service<
     Request<Incoming>,
     Response = Response<Body>,
@@ -111,18 +99,14 @@ pub(crate) fn service(
 > {
     hyper::service::service_fn(move |request: Request<Incoming>| {
         let method = request.uri().path().to_owned();
-        let call = Call { inner: Arc::clone(&inner), method, cut: Arc::clone(&cut) };
+        let call = Call { inner: Arc::clone(&inner), method, close: Arc::clone(&close) };
         async move {
             let mut server = tonic::server::Grpc::new(Raw);
-            Ok(match call.method.as_str() {
-                "/routerrpc.Router/SubscribeHtlcEvents" => {
-                    server.server_streaming(call, request).await
-                }
-                method if crate::lnd_fake::pay::is_stream(method) => {
-                    server.server_streaming(call, request).await
-                }
-                _ => server.unary(call, request).await,
-            })
+            if is_streaming(&call.method) {
+                Ok(server.server_streaming(call, request).await)
+            } else {
+                Ok(server.unary(call, request).await)
+            }
         }
     })
 }

@@ -46,7 +46,7 @@ pub(crate) fn parameter(
 }
 
 /// Converts an encoded response to JSON.
-pub(crate) fn answer(method: &MethodDescriptor, bytes: &[u8]) -> Value {
+pub(crate) fn response(method: &MethodDescriptor, bytes: &[u8]) -> Value {
     let message = DynamicMessage::decode(method.output(), bytes).unwrap();
     let options = SerializeOptions::new()
         .use_proto_field_name(true)
@@ -54,18 +54,18 @@ pub(crate) fn answer(method: &MethodDescriptor, bytes: &[u8]) -> Value {
         .skip_default_fields(false);
     let serializer = serde_json::value::Serializer;
     let mut value = message.serialize_with_options(serializer, &options).unwrap();
-    fill(&mut value, &method.output());
+    add_nulls(&mut value, &method.output());
     value
 }
 
 /// Adds `null` for each unset message field, unless it belongs to a `oneof`.
-fn fill(value: &mut Value, shape: &MessageDescriptor) {
+fn add_nulls(value: &mut Value, descriptor: &MessageDescriptor) {
     let Some(object) = value.as_object_mut() else { return };
-    for field in shape.fields() {
+    for field in descriptor.fields() {
         let Kind::Message(inner) = field.kind() else { continue };
         match object.get_mut(field.name()) {
-            Some(Value::Array(items)) => items.iter_mut().for_each(|item| fill(item, &inner)),
-            Some(value) => fill(value, &inner),
+            Some(Value::Array(items)) => items.iter_mut().for_each(|item| add_nulls(item, &inner)),
+            Some(value) => add_nulls(value, &inner),
             None if field.containing_oneof().is_none() => {
                 object.insert(field.name().to_owned(), Value::Null);
             }

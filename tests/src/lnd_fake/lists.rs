@@ -1,17 +1,16 @@
 //! The node's lists of settled payments, settled invoices and closed channels.
 
-use crate::lnd_fake::answer::{Refusal, read};
+use crate::lnd_fake::answer::{Method, Refusal, decode, hex};
 use crate::lnd_fake::proto::{lnrpc, records};
 use prost::Message as _;
 
 const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
 const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
 
-/// Permission of every method, and the first minor version of 0.x that has it.
-pub(crate) const SERVED: [(&str, (&str, &str), u32); 2] =
+pub(crate) const METHODS: [Method; 2] =
     [(LIST_PAYMENTS, ("offchain", "read"), 0), (LIST_INVOICES, ("invoices", "read"), 0)];
 
-/// The records from which books are kept, oldest first.
+/// The records that the agent reads for its accounting, oldest first.
 #[derive(Debug, Default)]
 pub struct Lists {
     /// The index of a deleted payment is not used again.
@@ -31,7 +30,7 @@ struct Page {
 }
 
 impl Page {
-    fn of<'a, T: Clone + 'a>(
+    fn select<'a, T: Clone + 'a>(
         &self,
         rows: impl DoubleEndedIterator<Item = &'a T>,
         index: fn(&T) -> u64,
@@ -58,7 +57,7 @@ impl Lists {
 
         self.last_payment_index += 1;
         let mut payment = records::Payment {
-            payment_hash: hash.iter().map(|byte| format!("{byte:02x}")).collect(),
+            payment_hash: hex(&hash),
             creation_time_ns: at_ns,
             htlcs: vec![attempt],
             payment_index: self.last_payment_index,
@@ -91,8 +90,8 @@ impl Lists {
     /// Answers a request for one of these lists. Returns `None` for any other method.
     pub(crate) fn answer(&self, method: &str, request: &[u8]) -> Option<Result<Vec<u8>, Refusal>> {
         Some(match method {
-            LIST_PAYMENTS => read(request).map(|query| self.payment_page(query).encode_to_vec()),
-            LIST_INVOICES => read(request).map(|query| self.invoice_page(query).encode_to_vec()),
+            LIST_PAYMENTS => decode(request).map(|query| self.payment_page(query).encode_to_vec()),
+            LIST_INVOICES => decode(request).map(|query| self.invoice_page(query).encode_to_vec()),
             "/lnrpc.Lightning/ClosedChannels" => {
                 Ok(records::Closes { channels: self.closed.clone() }.encode_to_vec())
             }
@@ -108,7 +107,7 @@ impl Lists {
         };
         let since_ns = query.creation_date_start.cast_signed() * 1_000_000_000;
         let selected = self.payments.iter().filter(|payment| payment.creation_time_ns >= since_ns);
-        let payments = page.of(selected, |payment| payment.payment_index);
+        let payments = page.select(selected, |payment| payment.payment_index);
         let last_index_offset = payments.last().map_or(0, |payment| payment.payment_index);
         records::Payments { payments, last_index_offset }
     }
@@ -120,7 +119,7 @@ impl Lists {
             is_reversed: query.reversed,
         };
         let selected = self.invoices.iter().filter(|_| !query.pending_only);
-        let invoices = page.of(selected, |invoice| invoice.add_index);
+        let invoices = page.select(selected, |invoice| invoice.add_index);
         let last_index_offset = invoices.last().map_or(0, |invoice| invoice.add_index);
         records::Invoices { invoices, last_index_offset }
     }

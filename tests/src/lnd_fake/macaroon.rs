@@ -2,7 +2,7 @@
 //!
 //! The macaroons have no valid signature. The node keeps a list of them, and refuses any other.
 
-/// The methods of the least-privilege list.
+/// The methods that fee management needs, which a least-privilege macaroon grants.
 pub const LEAST: [&str; 14] = [
     "/lnrpc.Lightning/GetInfo",
     "/lnrpc.Lightning/ListChannels",
@@ -43,7 +43,7 @@ pub(crate) const ADMIN: &[(&str, &str)] = &[
     ("signer", "read"),
 ];
 
-struct Baked {
+struct Macaroon {
     bytes: Vec<u8>,
     grants: Vec<(String, String)>,
     expired: bool,
@@ -51,20 +51,20 @@ struct Baked {
 
 /// All macaroons that have been baked.
 #[derive(Default)]
-pub(crate) struct Credentials(Vec<Baked>);
+pub(crate) struct Credentials(Vec<Macaroon>);
 
 impl Credentials {
     pub(crate) fn bake(&mut self, grants: &[(&str, &str)]) -> Vec<u8> {
         let grants: Vec<(String, String)> =
             grants.iter().map(|(entity, action)| ((*entity).into(), (*action).into())).collect();
-        let bytes = encoded(self.0.len() as u8, &grants);
-        self.0.push(Baked { bytes: bytes.clone(), grants, expired: false });
+        let bytes = encode(self.0.len() as u8, &grants);
+        self.0.push(Macaroon { bytes: bytes.clone(), grants, expired: false });
         bytes
     }
 
     pub(crate) fn expire(&mut self, bytes: &[u8]) {
-        for baked in self.0.iter_mut().filter(|baked| baked.bytes == bytes) {
-            baked.expired = true;
+        for macaroon in self.0.iter_mut().filter(|macaroon| macaroon.bytes == bytes) {
+            macaroon.expired = true;
         }
     }
 
@@ -73,25 +73,27 @@ impl Credentials {
         &self,
         bytes: &[u8],
         method: &str,
-        (entity, action): (&str, &str),
+        permission: (&str, &str),
     ) -> Result<(), &'static str> {
-        let baked = self.0.iter().find(|baked| baked.bytes == bytes);
-        let baked =
-            baked.ok_or("verification failed: signature mismatch after caveat verification")?;
-        if baked.expired {
+        let macaroon = self.0.iter().find(|macaroon| macaroon.bytes == bytes);
+        let macaroon =
+            macaroon.ok_or("verification failed: signature mismatch after caveat verification")?;
+        if macaroon.expired {
             return Err(
                 "verification failed: caveat \"time-before 2024-01-01T00:00:00Z\" not satisfied: macaroon has expired",
             );
         }
-        let allowed = baked.grants.iter().any(|(have, what)| {
-            (have == entity && what == action) || (have == "uri" && what == method)
+        let allowed = macaroon.grants.iter().any(|grant| {
+            let grant = (grant.0.as_str(), grant.1.as_str());
+            grant == permission || grant == ("uri", method)
         });
         if allowed { Ok(()) } else { Err("permission denied") }
     }
 }
 
-fn field(bytes: &mut Vec<u8>, kind: u8, content: &[u8]) {
-    bytes.push(kind);
+/// Appends a tag, the length of the content as a varint, and the content.
+fn push_field(bytes: &mut Vec<u8>, tag: u8, content: &[u8]) {
+    bytes.push(tag);
     let mut length = content.len();
     while length >= 0x80 {
         bytes.push((length & 0x7f) as u8 | 0x80);
@@ -102,20 +104,20 @@ fn field(bytes: &mut Vec<u8>, kind: u8, content: &[u8]) {
 }
 
 /// Encodes a macaroon in version 2 of the binary format. Its identifier lists the permissions.
-fn encoded(nonce: u8, grants: &[(String, String)]) -> Vec<u8> {
+fn encode(nonce: u8, grants: &[(String, String)]) -> Vec<u8> {
     let mut identifier = vec![3];
-    field(&mut identifier, 0x0a, &[nonce; 16]);
-    field(&mut identifier, 0x12, b"0");
+    push_field(&mut identifier, 0x0a, &[nonce; 16]);
+    push_field(&mut identifier, 0x12, b"0");
     for (entity, action) in grants {
         let mut operation = Vec::new();
-        field(&mut operation, 0x0a, entity.as_bytes());
-        field(&mut operation, 0x12, action.as_bytes());
-        field(&mut identifier, 0x1a, &operation);
+        push_field(&mut operation, 0x0a, entity.as_bytes());
+        push_field(&mut operation, 0x12, action.as_bytes());
+        push_field(&mut identifier, 0x1a, &operation);
     }
     let mut bytes = vec![2];
-    field(&mut bytes, 1, b"lnd");
-    field(&mut bytes, 2, &identifier);
+    push_field(&mut bytes, 1, b"lnd");
+    push_field(&mut bytes, 2, &identifier);
     bytes.extend([0, 0]);
-    field(&mut bytes, 6, &[nonce; 32]);
+    push_field(&mut bytes, 6, &[nonce; 32]);
     bytes
 }

@@ -64,17 +64,19 @@ pub(crate) struct Inner {
     closed_asset_channel: Mutex<Option<u64>>,
     lists: Mutex<Option<Lists>>,
     calls: Mutex<Vec<Recorded>>,
-    doors: [watch::Sender<Door>; 2],
-    live: broadcast::Sender<proto::routerrpc::HtlcEvent>,
+    /// The state of each interface's listener, indexed by [`Wire`].
+    listeners: [watch::Sender<Door>; 2],
+    emitted_events: broadcast::Sender<proto::routerrpc::HtlcEvent>,
     network: Network,
 }
 
 /// A running scripted node. It stops when dropped.
 pub struct Fake {
     inner: Arc<Inner>,
-    addresses: [SocketAddr; 2],
+    grpc_address: SocketAddr,
+    rest_address: SocketAddr,
     certificate_pem: String,
-    tasks: Vec<tokio::task::JoinHandle<()>>,
+    tasks: [tokio::task::JoinHandle<()>; 2],
 }
 
 impl Fake {
@@ -85,26 +87,16 @@ impl Fake {
 
     /// Starts a node that can pay the others of this network, and be paid by them.
     pub async fn start_in(network: &Network, node: Node) -> Self {
-        Self::start_as(network, node, Shape::default()).await
-    }
-
-    /// Lists a Taproot Assets channel with this id as the only closed one, over gRPC.
-    pub fn close_asset_channel(&self, id: u64) {
-        *self.inner.closed_asset_channel.lock().unwrap() = Some(id);
-    }
-
-    /// Reads or changes its payments and invoices. It lists them from then on, over gRPC.
-    pub fn lists<T>(&self, change: impl FnOnce(&mut Lists) -> T) -> T {
-        change(self.inner.lists.lock().unwrap().get_or_insert_default())
+        Self::start_in_with(network, node, Shape::default()).await
     }
 
     /// Starts a node whose certificate has these properties.
-    pub async fn start_with(node: Node, shape: Shape) -> Self {
-        Self::start_as(&Network::default(), node, shape).await
+    pub async fn start_with(node: Node, options: Shape) -> Self {
+        Self::start_in_with(&Network::default(), node, options).await
     }
 
-    async fn start_as(network: &Network, node: Node, shape: Shape) -> Self {
-        let (certificate_pem, acceptors) = certificate::make(&shape);
+    async fn start_in_with(network: &Network, node: Node, options: Shape) -> Self {
+        let (certificate_pem, acceptors) = certificate::generate(&options);
         let inner = Arc::new(Inner {
             node: Mutex::new(node),
             credentials: Mutex::default(),
@@ -112,26 +104,27 @@ impl Fake {
             calls: Mutex::default(),
             lists: Mutex::default(),
             closed_asset_channel: Mutex::default(),
-            doors: [watch::Sender::new(Door::Open), watch::Sender::new(Door::Open)],
-            live: broadcast::Sender::new(1_000),
+            listeners: [watch::Sender::new(Door::Open), watch::Sender::new(Door::Open)],
+            emitted_events: broadcast::Sender::new(1_000),
             network: network.clone(),
         });
         network.join(&inner);
-        let [grpc, rest] = acceptors;
-        let (grpc_address, grpc) = server::listen(Arc::clone(&inner), Wire::Grpc, grpc).await;
-        let (rest_address, rest) = server::listen(Arc::clone(&inner), Wire::Rest, rest).await;
-        let addresses = [grpc_address, rest_address];
-        Self { inner, addresses, certificate_pem, tasks: vec![grpc, rest] }
+
+        let [grpc_tls, rest_tls] = acceptors;
+        let (grpc_address, grpc_task) = server::listen(&inner, Wire::Grpc, grpc_tls).await;
+        let (rest_address, rest_task) = server::listen(&inner, Wire::Rest, rest_tls).await;
+        let tasks = [grpc_task, rest_task];
+        Self { inner, grpc_address, rest_address, certificate_pem, tasks }
     }
 
     /// The gRPC address, as `host:port`.
     pub fn grpc(&self) -> String {
-        self.addresses[0].to_string()
+        self.grpc_address.to_string()
     }
 
     /// The REST address, as `host:port`.
     pub fn rest(&self) -> String {
-        self.addresses[1].to_string()
+        self.rest_address.to_string()
     }
 
     /// The node's `tls.cert`.
@@ -149,7 +142,7 @@ impl Fake {
         self.bake(macaroon::ADMIN)
     }
 
-    /// A macaroon that grants exactly the methods of the least-privilege list.
+    /// A macaroon that grants exactly the methods that fee management needs.
     pub fn least_privilege_macaroon(&self) -> Vec<u8> {
         let uris: Vec<(&str, &str)> = LEAST.iter().map(|name| ("uri", *name)).collect();
         self.bake(&uris)
@@ -165,6 +158,16 @@ impl Fake {
         change(&mut self.inner.node.lock().unwrap())
     }
 
+    /// Reads or changes the payments and invoices. The first call enables their gRPC methods.
+    pub fn lists<T>(&self, change: impl FnOnce(&mut Lists) -> T) -> T {
+        change(self.inner.lists.lock().unwrap().get_or_insert_default())
+    }
+
+    /// Lists a Taproot Assets channel with this id as the only closed one, over gRPC.
+    pub fn close_asset_channel(&self, id: u64) {
+        *self.inner.closed_asset_channel.lock().unwrap() = Some(id);
+    }
+
     /// Injects a fault into the `nth` call of `method`, where 1 is the next call. An empty name
     /// matches any method.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
@@ -172,8 +175,8 @@ impl Fake {
     }
 
     /// Sets how an interface treats new connections, and closes its existing ones.
-    pub fn door(&self, wire: Wire, door: Door) {
-        self.inner.doors[wire as usize].send_replace(door);
+    pub fn door(&self, interface: Wire, state: Door) {
+        self.inner.listeners[interface as usize].send_replace(state);
     }
 
     /// The network that the node belongs to.
@@ -184,7 +187,7 @@ impl Fake {
     /// Sends an HTLC event to every subscriber.
     pub fn emit(&self, event: proto::routerrpc::HtlcEvent) {
         // Sending fails only if there is no subscriber.
-        let _ = self.inner.live.send(event);
+        let _ = self.inner.emitted_events.send(event);
     }
 
     /// Every call so far, in order, refused ones included.
@@ -206,8 +209,8 @@ impl Fake {
 impl Drop for Fake {
     fn drop(&mut self) {
         self.tasks.iter().for_each(tokio::task::JoinHandle::abort);
-        for door in &self.inner.doors {
-            door.send_replace(Door::Refuse);
+        for listener in &self.inner.listeners {
+            listener.send_replace(Door::Refuse);
         }
     }
 }

@@ -49,7 +49,7 @@ pub struct Node {
     pub behind_answers: u32,
     /// The ids of own channels that the graph has marked as zombies.
     pub zombies: Vec<u64>,
-    /// `accept-positive-inbound-fees`.
+    /// LND's option `accept-positive-inbound-fees`.
     pub accept_positive_inbound: bool,
     /// Open channels.
     pub channels: Vec<OpenChannel>,
@@ -108,8 +108,8 @@ impl Node {
         let theirs = &open.theirs;
         let we_are_first = self.key < *peer;
         let (node1, node2) = if we_are_first { (&self.key, peer) } else { (peer, &self.key) };
-        let (one, two) = if we_are_first { (ours, theirs) } else { (theirs, ours) };
-        let shown = |policy: &Option<lnrpc::RoutingPolicy>| {
+        let (policy1, policy2) = if we_are_first { (ours, theirs) } else { (theirs, ours) };
+        let as_reported = |policy: &Option<lnrpc::RoutingPolicy>| {
             policy.map(|mut policy| {
                 if self.version() < (0, 18) {
                     policy.inbound_fee_base_msat = 0;
@@ -125,8 +125,8 @@ impl Node {
             node1_pub: node1.clone(),
             node2_pub: node2.clone(),
             capacity: open.channel.capacity,
-            node1_policy: shown(one),
-            node2_policy: shown(two),
+            node1_policy: as_reported(policy1),
+            node2_policy: as_reported(policy2),
         }
     }
 

@@ -35,23 +35,23 @@ fn rate(request: &lnrpc::PolicyUpdateRequest) -> Result<u32, Refusal> {
     }
     if request.fee_rate < MIN_FEE_RATE {
         let rate = request.fee_rate;
-        let least = MIN_FEE_RATE;
-        return Err(unknown(&format!("fee rate of {rate} is too small, min fee rate is {least}")));
+        let message = format!("fee rate of {rate} is too small, min fee rate is {MIN_FEE_RATE}");
+        return Err(unknown(&message));
     }
     Ok((request.fee_rate * 1e6).round() as u32)
 }
 
-fn check_delta(delta: u32, version: (u32, u32)) -> Result<(), Refusal> {
-    let least = if version >= (0, 21) { 24 } else { 18 };
-    if delta < least {
+fn check_delta(delta: u32, node: &Node) -> Result<(), Refusal> {
+    let minimum = node.min_cltv_delta();
+    if delta < minimum {
         return Err(unknown(&format!(
-            "time lock delta of {delta} is too small, minimum supported is {least}"
+            "time lock delta of {delta} is too small, minimum supported is {minimum}"
         )));
     }
     if delta > u32::from(u16::MAX) {
         return Err(unknown(&format!("time lock delta of {delta} is too big")));
     }
-    if version >= (0, 21) && delta > MAX_CLTV {
+    if node.version() >= (0, 21) && delta > MAX_CLTV {
         return Err(unknown(&format!(
             "time lock delta of {delta} exceeds max-cltv-expiry of {MAX_CLTV}"
         )));
@@ -59,14 +59,11 @@ fn check_delta(delta: u32, version: (u32, u32)) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Recreates a channel's missing graph edge, if the request asks for that.
-fn recreate_edge(open: &mut OpenChannel, asked: bool) -> bool {
-    if asked {
-        open.in_graph = true;
-        // lnd's default minimum, and no maximum.
-        open.ours = Some(lnrpc::RoutingPolicy { min_htlc: 1_000, ..Default::default() });
+fn check_not_positive(name: &str, value: i32) -> Result<(), Refusal> {
+    if value > 0 {
+        return Err(unknown(&format!("positive values for {name} are not supported: {value}")));
     }
-    asked
+    Ok(())
 }
 
 /// Handles `UpdateChannelPolicy`.
@@ -82,27 +79,19 @@ pub(crate) fn update(
     if version < (0, 18) {
         request.inbound_fee = None;
     }
+
     let target = match &request.scope {
         Some(Scope::Global(_)) => None,
         Some(Scope::ChanPoint(point)) => Some(outpoint(point)?),
         None => return Err(unknown("unknown scope: <nil>")),
     };
     let rate = rate(&request)?;
-    check_delta(request.time_lock_delta, version)?;
+    check_delta(request.time_lock_delta, node)?;
     if let Some(inbound) = request.inbound_fee.filter(|_| !node.accept_positive_inbound) {
-        if inbound.base_fee_msat > 0 {
-            let base = inbound.base_fee_msat;
-            return Err(unknown(&format!(
-                "positive values for inbound base fee msat are not supported: {base}"
-            )));
-        }
-        if inbound.fee_rate_ppm > 0 {
-            let rate = inbound.fee_rate_ppm;
-            return Err(unknown(&format!(
-                "positive values for inbound fee rate ppm are not supported: {rate}"
-            )));
-        }
+        check_not_positive("inbound base fee msat", inbound.base_fee_msat)?;
+        check_not_positive("inbound fee rate ppm", inbound.fee_rate_ppm)?;
     }
+
     let mut failed = Vec::new();
     let mut found = false;
     let clock_s = node.clock_s;
@@ -111,8 +100,12 @@ pub(crate) fn update(
             continue;
         }
         found = true;
-        let may_create = request.create_missing_edge && version >= (0, 18);
-        if !open.in_graph && !recreate_edge(open, may_create) {
+        if !open.in_graph && request.create_missing_edge && version >= (0, 18) {
+            open.in_graph = true;
+            // A new edge has LND's default minimum, and no maximum.
+            open.ours = Some(lnrpc::RoutingPolicy { min_htlc: 1_000, ..Default::default() });
+        }
+        if !open.in_graph {
             let reason = lnrpc::UpdateFailure::Unknown;
             let message = "could not update policies";
             failed.push(failure(&open.channel.channel_point, reason, message));
@@ -129,6 +122,7 @@ pub(crate) fn update(
             }
         }
     }
+
     if let Some(target) = target.filter(|_| !found) {
         let pending = node.pending.contains(&target);
         let (reason, message) = if pending {
@@ -148,14 +142,14 @@ fn updated_policy(
     rate: u32,
 ) -> Result<lnrpc::RoutingPolicy, String> {
     let limits = open.channel.local_constraints.unwrap_or_default();
-    let most = limits.max_pending_amt_msat;
+    let max_pending = limits.max_pending_amt_msat;
     let mut policy = open.ours.ok_or("no policy of ours")?;
     policy.fee_base_msat = request.base_fee_msat;
     policy.fee_rate_milli_msat = i64::from(rate);
     policy.time_lock_delta = request.time_lock_delta;
     policy.max_htlc_msat = match request.max_htlc_msat {
-        0 => policy.max_htlc_msat.min(most),
-        asked => asked,
+        0 => policy.max_htlc_msat.min(max_pending),
+        requested => requested,
     };
     if request.min_htlc_msat_specified {
         policy.min_htlc = request.min_htlc_msat as i64;
@@ -164,14 +158,15 @@ fn updated_policy(
         policy.inbound_fee_base_msat = inbound.base_fee_msat;
         policy.inbound_fee_rate_milli_msat = inbound.fee_rate_ppm;
     }
+
     let min = policy.min_htlc as u64;
     let max = policy.max_htlc_msat;
     if min < limits.min_htlc_msat {
-        let least = limits.min_htlc_msat;
-        return Err(format!("min htlc amount of {min} is below min htlc parameter of {least}"));
+        let minimum = limits.min_htlc_msat;
+        return Err(format!("min htlc amount of {min} is below min htlc parameter of {minimum}"));
     }
-    if max > most {
-        return Err(format!("max htlc size of {max} is above max pending amount of {most}"));
+    if max > max_pending {
+        return Err(format!("max htlc size of {max} is above max pending amount of {max_pending}"));
     }
     if min > max {
         return Err(format!("min_htlc {min} greater than max_htlc {max}"));

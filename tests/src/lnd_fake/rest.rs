@@ -5,7 +5,7 @@
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::answer::{self, Outcome, Refusal};
 use crate::lnd_fake::fault::{Recorded, Wire};
-use crate::lnd_fake::{json, pay};
+use crate::lnd_fake::{json, pay, stream};
 use futures::StreamExt as _;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full, StreamBody};
@@ -41,15 +41,15 @@ const ROUTES: [(&str, &str, &str); 16] = [
 
 /// Returns a request's gRPC method, and the parameters in its path.
 fn route(verb: &str, path: &str) -> Option<(&'static str, Vec<(&'static str, String)>)> {
-    for (want, template, method) in ROUTES.iter().chain(&pay::ROUTES) {
-        if *want != verb {
+    for (route_verb, template, method) in ROUTES.iter().chain(&pay::ROUTES) {
+        if *route_verb != verb {
             continue;
         }
         match template.split_once('{') {
             None if *template == path => return Some((method, Vec::new())),
-            Some((head, name)) => {
-                let value = path.strip_prefix(head).filter(|v| !v.is_empty() && !v.contains('/'));
-                if let Some(value) = value {
+            Some((prefix, name)) => {
+                let value = path.strip_prefix(prefix).unwrap_or_default();
+                if !value.is_empty() && !value.contains('/') {
                     return Some((method, vec![(name.trim_end_matches('}'), value.to_owned())]));
                 }
             }
@@ -66,7 +66,7 @@ fn json_response(status: u16, body: Vec<u8>) -> Response<Body> {
     response
 }
 
-fn error(refusal: &Refusal) -> Response<Body> {
+fn error_response(refusal: &Refusal) -> Response<Body> {
     let status = match refusal.code {
         3 => 400,
         5 => 404,
@@ -81,7 +81,7 @@ fn error(refusal: &Refusal) -> Response<Body> {
 }
 
 /// The request's parameters or body as an encoded message.
-fn read(
+fn encode_request(
     method: &'static str,
     parameters: Vec<(&str, String)>,
     query: &str,
@@ -94,6 +94,7 @@ fn read(
             serde_json::from_slice(body).map_err(|error| invalid_request(error.to_string()))?;
         return json::request(&descriptor, value).map_err(invalid_request);
     }
+
     let mut object = Map::new();
     let pairs = query.split('&').filter(|pair| !pair.is_empty());
     let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
@@ -105,53 +106,56 @@ fn read(
     json::request(&descriptor, Value::Object(object)).map_err(invalid_request)
 }
 
-async fn respond(method: &str, outcome: Outcome, cut: &Notify) -> Response<Body> {
+async fn respond(method: &str, outcome: Outcome, close: &Notify) -> Response<Body> {
     match outcome {
         Outcome::Answer(Ok(bytes)) => {
-            let body = json::answer(&json::descriptor(method), &bytes);
+            let body = json::response(&json::descriptor(method), &bytes);
             json_response(200, body.to_string().into_bytes())
         }
-        Outcome::Answer(Err(refusal)) => error(&refusal),
+        Outcome::Answer(Err(refusal)) => error_response(&refusal),
         Outcome::Cut => {
-            cut.notify_one();
+            close.notify_one();
             std::future::pending().await
         }
-        Outcome::Silence => std::future::pending().await,
+        Outcome::Hang => std::future::pending().await,
         Outcome::Bare500 => json_response(500, b"<html>oops</html>".to_vec()),
         Outcome::Garbage => json_response(200, b"{\"channels\": [".to_vec()),
     }
 }
 
-async fn handle(inner: Arc<Inner>, cut: Arc<Notify>, request: Request<Incoming>) -> Response<Body> {
+async fn handle(
+    inner: Arc<Inner>,
+    close: Arc<Notify>,
+    request: Request<Incoming>,
+) -> Response<Body> {
     let (head, body) = request.into_parts();
     let Some((method, parameters)) = route(head.method.as_str(), head.uri.path()) else {
         let method = head.uri.path().to_owned();
         inner.calls.lock().unwrap().push(Recorded { method, wire: Wire::Rest });
-        return error(&Refusal { code: 5, message: "Not Found".into() });
+        return error_response(&Refusal { code: 5, message: "Not Found".into() });
     };
-    let Ok(body) = body.collect().await else { return error(&answer::invalid("body cut off")) };
+
+    let Ok(body) = body.collect().await else {
+        return error_response(&answer::invalid("body cut off"));
+    };
     let macaroons = head.headers.get_all("grpc-metadata-macaroon");
     let macaroons: Vec<&[u8]> = macaroons.iter().map(|value| value.as_bytes()).collect();
     let query = head.uri.query().unwrap_or_default();
-    let message = match read(method, parameters, query, &body.to_bytes()) {
+    let message = match encode_request(method, parameters, query, &body.to_bytes()) {
         Ok(message) => message,
-        Err(refusal) => return error(&refusal),
+        Err(refusal) => return error_response(&refusal),
     };
-    if method != "/routerrpc.Router/SubscribeHtlcEvents" && !pay::is_stream(method) {
+
+    if !stream::is_streaming(method) {
         let outcome = answer::unary(&inner, Wire::Rest, method, &macaroons, &message).await;
-        return respond(method, outcome, &cut).await;
+        return respond(method, outcome, &close).await;
     }
-    match answer::subscribe(&inner, Wire::Rest, method, &macaroons).await {
-        Err(outcome) => respond(method, outcome, &cut).await,
-        Ok(cut_after) => {
+    match answer::streaming(&inner, Wire::Rest, method, &macaroons, &message, &close).await {
+        Err(outcome) => respond(method, outcome, &close).await,
+        Ok(messages) => {
             let descriptor = json::descriptor(method);
-            let messages =
-                match crate::lnd_fake::stream::of(&inner, method, &message, cut_after, cut) {
-                    Ok(messages) => messages,
-                    Err(refusal) => return error(&refusal),
-                };
             let lines = messages.map(move |bytes| {
-                let line = serde_json::json!({"result": json::answer(&descriptor, &bytes)});
+                let line = serde_json::json!({"result": json::response(&descriptor, &bytes)});
                 Ok(Frame::data(Bytes::from(format!("{line}\n"))))
             });
             Response::new(StreamBody::new(lines).boxed_unsync())
@@ -162,7 +166,7 @@ async fn handle(inner: Arc<Inner>, cut: Arc<Notify>, request: Request<Incoming>)
 /// Serves one connection.
 pub(crate) fn service(
     inner: Arc<Inner>,
-    cut: Arc<Notify>,
+    close: Arc<Notify>,
 ) -> impl Service<
     Request<Incoming>,
     Response = Response<Body>,
@@ -171,7 +175,7 @@ pub(crate) fn service(
 > {
     hyper::service::service_fn(move |request| {
         let inner = Arc::clone(&inner);
-        let cut = Arc::clone(&cut);
-        async move { Ok(handle(inner, cut, request).await) }
+        let close = Arc::clone(&close);
+        async move { Ok(handle(inner, close, request).await) }
     })
 }

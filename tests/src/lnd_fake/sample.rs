@@ -131,12 +131,12 @@ fn forward(second: u64, number: u64) -> lnrpc::ForwardingEvent {
 }
 
 /// Three channels: public and private with the first peer, an inactive one with the second.
-pub fn sample(shape: &Sample) -> Node {
+pub fn sample(options: &Sample) -> Node {
     let end_s = 1_720_000_000;
-    let forwards = (0..shape.forwards)
-        .map(|number| forward(end_s + 1 - shape.forwards + number, number))
+    let forwards = (0..options.forwards)
+        .map(|number| forward(end_s + 1 - options.forwards + number, number))
         .collect();
-    let opened = lnrpc::Transaction {
+    let funding = lnrpc::Transaction {
         tx_hash: channel_point(0).trim_end_matches(":1").to_owned(),
         amount: -5_001_234,
         num_confirmations: 50_001,
@@ -156,7 +156,7 @@ pub fn sample(shape: &Sample) -> Node {
         zero_conf_confirmed_scid: 0,
     };
     Node {
-        version: shape.version.to_owned(),
+        version: options.version.to_owned(),
         key: OWN_KEY.to_owned(),
         alias: "home".to_owned(),
         block_height: 850_000,
@@ -180,7 +180,7 @@ pub fn sample(shape: &Sample) -> Node {
         foreign_edges: Vec::new(),
         forwards,
         earned_sat: [812, 5_011, 19_870],
-        transactions: vec![opened],
+        transactions: vec![funding],
         fee_estimates: BTreeMap::from([(2, 5_000), (6, 2_500), (144, 253)]),
         network: lnrpc::NetworkInfo {
             avg_out_degree: 5.5,
@@ -207,15 +207,15 @@ pub fn lopsided(now_s: u64) -> Node {
         (channel.commit_weight, channel.fee_per_kw) = (1_116, 2_500);
         open.ours.as_mut().unwrap().fee_rate_milli_msat = 2_000;
     }
-    let between = node.channels[0].theirs;
+    let policy = node.channels[0].theirs;
     node.foreign_edges = vec![lnrpc::ChannelEdge {
         channel_id: 700_000 << 40 | 1 << 16,
         chan_point: format!("{:064x}:0", 77),
         node1_pub: PEERS[0].to_owned(),
         node2_pub: PEERS[1].to_owned(),
         capacity: 9_000_000,
-        node1_policy: between,
-        node2_policy: between,
+        node1_policy: policy,
+        node2_policy: policy,
         ..Default::default()
     }];
     node.forwards = (0..7)

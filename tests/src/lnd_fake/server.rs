@@ -14,43 +14,49 @@ use tokio_rustls::TlsAcceptor;
 
 /// Serves one interface on a free port of loopback.
 pub(crate) async fn listen(
-    inner: Arc<Inner>,
+    inner: &Arc<Inner>,
     wire: Wire,
     acceptor: TlsAcceptor,
 ) -> (SocketAddr, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
+    let inner = Arc::clone(inner);
     let accepting = async move {
         loop {
             let Ok((stream, _)) = listener.accept().await else { continue };
-            // Go sets this for LND too. Without it, every response waits for a delayed
-            // acknowledgement.
+            // LND sets this option too. Without it, each response waits for a delayed ACK.
             if stream.set_nodelay(true).is_err() {
                 continue;
             }
-            tokio::spawn(connection(Arc::clone(&inner), wire, acceptor.clone(), stream));
+            tokio::spawn(handle_connection(Arc::clone(&inner), wire, acceptor.clone(), stream));
         }
     };
     (address, tokio::spawn(accepting))
 }
 
-async fn connection(inner: Arc<Inner>, wire: Wire, acceptor: TlsAcceptor, stream: TcpStream) {
-    let mut door = inner.doors[wire as usize].subscribe();
-    let greeting = *door.borrow_and_update();
-    match greeting {
+async fn handle_connection(
+    inner: Arc<Inner>,
+    wire: Wire,
+    acceptor: TlsAcceptor,
+    stream: TcpStream,
+) {
+    let mut listener = inner.listeners[wire as usize].subscribe();
+    let state = *listener.borrow_and_update();
+    match state {
         Door::Open => {}
         Door::Refuse => return,
         Door::Hang => {
             let _held_open = stream;
-            let _ = door.changed().await;
+            let _ = listener.changed().await;
             return;
         }
     }
-    let cut = Arc::new(Notify::new());
+
+    let close = Arc::new(Notify::new());
     tokio::select! {
-        () = serve(inner, wire, acceptor, stream, Arc::clone(&cut)) => {}
-        () = cut.notified() => {}
-        _ = door.changed() => {}
+        () = serve(inner, wire, acceptor, stream, Arc::clone(&close)) => {}
+        () = close.notified() => {}
+        _ = listener.changed() => {}
     }
 }
 
@@ -59,20 +65,21 @@ async fn serve(
     wire: Wire,
     acceptor: TlsAcceptor,
     stream: TcpStream,
-    cut: Arc<Notify>,
+    close: Arc<Notify>,
 ) {
     // The handshake fails if the client refuses the certificate.
     let Ok(stream) = acceptor.accept(stream).await else { return };
     let stream = TokioIo::new(stream);
+
     // Connection errors are ignored, because the tests check them in the client.
     match wire {
         Wire::Grpc => {
-            let service = crate::lnd_fake::grpc::service(inner, cut);
+            let service = crate::lnd_fake::grpc::service(inner, close);
             let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
             let _ = server.serve_connection(stream, service).await;
         }
         Wire::Rest => {
-            let service = crate::lnd_fake::rest::service(inner, cut);
+            let service = crate::lnd_fake::rest::service(inner, close);
             let server = hyper::server::conn::http1::Builder::new();
             let _ = server.serve_connection(stream, service).await;
         }

@@ -1,63 +1,59 @@
-//! The stream of HTLC events. It sends the confirmation of the subscription, the node's scripted
-//! events, and then those that the test emits. It ends only with its connection.
+//! Produces the messages of streaming calls: HTLC events, and the updates of an invoice or payment.
 
-use crate::lnd_fake::Inner;
-use crate::lnd_fake::answer::{Refusal, greeting};
-use crate::lnd_fake::proto::routerrpc::HtlcEvent;
-use futures::Stream;
-use futures::stream::{BoxStream, StreamExt as _};
+use crate::lnd_fake::answer::Refusal;
+use crate::lnd_fake::proto::routerrpc::{HtlcEvent, SubscribedEvent, htlc_event};
+use crate::lnd_fake::{Inner, pay};
+use futures::stream::{self, BoxStream, StreamExt as _};
 use prost::Message as _;
-use std::collections::VecDeque;
 use std::sync::Arc;
-use tokio::sync::{Notify, broadcast};
+use std::time::Duration;
+use tokio::sync::Notify;
 
-struct Feed {
-    ready: VecDeque<HtlcEvent>,
-    live: broadcast::Receiver<HtlcEvent>,
-    left: Option<usize>,
-    cut: Arc<Notify>,
+const SUBSCRIBE_HTLC_EVENTS: &str = "/routerrpc.Router/SubscribeHtlcEvents";
+/// The time for sent messages to reach the client, because closing the connection drops the rest.
+const FLUSH_TIME: Duration = Duration::from_millis(20);
+
+/// A stream of protobuf messages.
+pub(crate) type Messages = BoxStream<'static, Vec<u8>>;
+
+pub(crate) fn is_streaming(method: &str) -> bool {
+    [SUBSCRIBE_HTLC_EVENTS, pay::SUBSCRIBE_INVOICE, pay::TRACK_PAYMENT].contains(&method)
 }
 
-/// The stream that a method answers with.
-pub(crate) fn of(
-    inner: &Arc<Inner>,
-    method: &str,
-    request: &[u8],
-    cut_after: Option<usize>,
-    cut: Arc<Notify>,
-) -> Result<BoxStream<'static, Vec<u8>>, Refusal> {
-    if crate::lnd_fake::pay::is_stream(method) {
-        let watched = crate::lnd_fake::pay::watch(inner, method, request)?;
-        return Ok(crate::lnd_fake::pay::updates(inner, watched, cut_after, cut).boxed());
+/// Opens the response stream of a streaming method.
+pub(crate) fn open(inner: &Inner, method: &str, request: &[u8]) -> Result<Messages, Refusal> {
+    match method {
+        SUBSCRIBE_HTLC_EVENTS => Ok(htlc_events(inner)),
+        _ => pay::updates(inner, method, request),
     }
-    Ok(events(inner, cut_after, cut).boxed())
 }
 
-/// Encoded events. After `cut_after` of them the connection is cut.
-pub(crate) fn events(
-    inner: &Inner,
-    cut_after: Option<usize>,
-    cut: Arc<Notify>,
-) -> impl Stream<Item = Vec<u8>> + Send + use<> {
-    // Old versions do not confirm the subscription.
-    let greets = inner.node.lock().unwrap().version() >= (0, 15);
-    let mut ready: VecDeque<HtlcEvent> = greets.then(greeting).into_iter().collect();
+/// Sends the confirmation of the subscription, the node's scripted events, and then each event that
+/// the test emits. The stream ends only with its connection.
+fn htlc_events(inner: &Inner) -> Messages {
     // Subscribe before reading the scripted events, so that no event is missed.
-    let live = inner.live.subscribe();
-    ready.extend(inner.node.lock().unwrap().htlc_events.iter().cloned());
-    let feed = Feed { ready, live, left: cut_after, cut };
-    futures::stream::unfold(feed, |mut feed| async move {
-        if feed.left == Some(0) {
-            // Let the sent events leave first, because closing the connection would drop them.
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-            feed.cut.notify_one();
-            std::future::pending::<()>().await;
-        }
-        feed.left = feed.left.map(|left| left - 1);
-        let event = match feed.ready.pop_front() {
-            Some(event) => event,
-            None => feed.live.recv().await.ok()?,
-        };
-        Some((event.encode_to_vec(), feed))
-    })
+    let receiver = inner.emitted_events.subscribe();
+    let emitted = stream::unfold(receiver, |mut receiver| async move {
+        Some((receiver.recv().await.ok()?, receiver))
+    });
+
+    let node = inner.node.lock().unwrap();
+    let mut scripted = node.htlc_events.clone();
+    // Older versions do not confirm the subscription.
+    if node.version() >= (0, 15) {
+        let event = Some(htlc_event::Event::SubscribedEvent(SubscribedEvent {}));
+        scripted.insert(0, HtlcEvent { event, ..HtlcEvent::default() });
+    }
+
+    stream::iter(scripted).chain(emitted).map(|event| event.encode_to_vec()).boxed()
+}
+
+/// Passes on the first `count` messages, and then closes the connection by notifying `close`.
+pub(crate) fn close_after(messages: Messages, count: usize, close: Arc<Notify>) -> Messages {
+    let closing = async move {
+        tokio::time::sleep(FLUSH_TIME).await;
+        close.notify_one();
+        std::future::pending().await
+    };
+    messages.take(count).chain(stream::once(closing)).boxed()
 }

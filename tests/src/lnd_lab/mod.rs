@@ -21,15 +21,6 @@ pub fn programs() -> Option<PathBuf> {
     debal_nodes::lnd::programs().ok()
 }
 
-/// Returns unused ports, starting at `DEBAL_TEST_PORTS` if that is set.
-fn ports(count: usize) -> Vec<u16> {
-    if let Ok(first) = std::env::var("DEBAL_TEST_PORTS") {
-        let first: u16 = first.parse().unwrap();
-        return (first..).take(count).collect();
-    }
-    debal_lightning::ports::reserve_many(count).unwrap()
-}
-
 #[derive(Clone, Copy)]
 struct ChannelToOpen {
     from: usize,
@@ -40,7 +31,7 @@ struct ChannelToOpen {
 
 /// The nodes and their chain. Their directory is dropped last.
 pub struct Lab {
-    ground: LndProcesses,
+    processes: LndProcesses,
     nodes: usize,
     channels: Vec<ChannelToOpen>,
     directory: tempfile::TempDir,
@@ -50,7 +41,7 @@ impl Lab {
     /// Starts two nodes with two channels, each half full; both are usable when it returns.
     pub fn start(programs: &Path) -> Self {
         let half = ChannelToOpen { from: 0, to: 1, pushed_sat: CAPACITY_SAT / 2 };
-        Self::with(programs, 2, vec![half, half])
+        Self::with_channels(programs, 2, vec![half, half])
     }
 
     /// Starts a ring in which each node owns most of its channel to the next one. A single cycle
@@ -58,7 +49,7 @@ impl Lab {
     pub fn ring(programs: &Path, nodes: usize) -> Self {
         let channel =
             |from| ChannelToOpen { from, to: (from + 1) % nodes, pushed_sat: CAPACITY_SAT / 10 };
-        Self::with(programs, nodes, (0..nodes).map(channel).collect())
+        Self::with_channels(programs, nodes, (0..nodes).map(channel).collect())
     }
 
     /// Starts four nodes with two circular routes for node 0: over nodes 1 and 2, where the channel
@@ -76,98 +67,101 @@ impl Lab {
             channel(1, 3, 10),
             channel(3, 2, 10),
         ];
-        Self::with(programs, 4, channels.into())
+        Self::with_channels(programs, 4, channels.into())
     }
 
-    fn with(programs: &Path, nodes: usize, channels: Vec<ChannelToOpen>) -> Self {
+    fn with_channels(programs: &Path, nodes: usize, channels: Vec<ChannelToOpen>) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let ports = ports(LndProcesses::ports(nodes));
-        let ground = LndProcesses::start(programs, directory.path(), nodes, ports, &[]).unwrap();
-        let lab = Self { ground, nodes, channels, directory };
-        lab.connect();
+        let ports = debal_lightning::ports::reserve_many(LndProcesses::ports(nodes)).unwrap();
+        let processes = LndProcesses::start(programs, directory.path(), nodes, ports, &[]).unwrap();
+        let lab = Self { processes, nodes, channels, directory };
+        lab.open_channels();
         lab
     }
 
     fn node_ports(&self, node: usize) -> [u16; 3] {
-        self.ground.node_ports(node)
+        self.processes.node_ports(node)
     }
 
     /// Runs `lncli` on one node. Returns `None` if the command fails.
     pub fn try_cli(&self, node: usize, arguments: &[&str]) -> Option<Value> {
-        self.ground.cli(node, arguments).ok()
+        self.processes.cli(node, arguments).ok()
     }
 
     /// Mines blocks, and waits until all nodes have them.
     pub fn mine(&self, blocks: u32) {
-        self.ground.chain(&["generate", &blocks.to_string()]).expect("btcd makes blocks");
-        let height: u64 = self.ground.chain(&["getblockcount"]).unwrap().parse().unwrap();
-        for node in (0..self.nodes).filter(|node| self.ground.runs(*node)) {
-            until("the new blocks", || {
+        self.processes.chain(&["generate", &blocks.to_string()]).expect("btcd makes blocks");
+        let height: u64 = self.processes.chain(&["getblockcount"]).unwrap().parse().unwrap();
+        for node in (0..self.nodes).filter(|node| self.processes.runs(*node)) {
+            wait_for("the new blocks", || {
                 let info = self.try_cli(node, &["getinfo"])?;
-                let there = info["block_height"].as_u64()? >= height;
-                (there && info["synced_to_chain"].as_bool()?).then_some(())
+                let has_blocks = info["block_height"].as_u64()? >= height;
+                (has_blocks && info["synced_to_chain"].as_bool()?).then_some(())
             });
         }
     }
 
     fn key(&self, node: usize) -> String {
-        until("a node's key", || {
+        wait_for("a node's key", || {
             let info = self.try_cli(node, &["getinfo"])?;
             let synced = info["synced_to_chain"].as_bool()?;
             synced.then(|| info["identity_pubkey"].as_str().unwrap().to_owned())
         })
     }
 
-    fn connect(&self) {
+    fn open_channels(&self) {
         let keys: Vec<String> = (0..self.nodes).map(|node| self.key(node)).collect();
-        self.share_coins();
-        for wanted in &self.channels {
-            let ChannelToOpen { from, to, pushed_sat } = *wanted;
+        self.fund_wallets();
+        for channel in &self.channels {
+            let ChannelToOpen { from, to, pushed_sat } = *channel;
             // This fails if they are already connected, which is fine.
-            let address = format!("{}@127.0.0.1:{}", keys[to], self.node_ports(to)[2]);
+            let address = format!("{}@{}", keys[to], self.peer_address(to));
             self.try_cli(from, &["connect", &address]);
-            let all = CAPACITY_SAT.to_string();
+            let capacity = CAPACITY_SAT.to_string();
             let pushed = pushed_sat.to_string();
-            until("an opened channel", || {
-                self.try_cli(from, &["openchannel", "--sat_per_vbyte=2", &keys[to], &all, &pushed])
+            wait_for("an opened channel", || {
+                self.try_cli(
+                    from,
+                    &["openchannel", "--sat_per_vbyte=2", &keys[to], &capacity, &pushed],
+                )
             });
             self.mine(6);
         }
-        self.until_usable();
+        self.wait_until_usable();
         (0..self.nodes).for_each(|node| self.wait_for_policies(node));
     }
 
     /// Waits until the node's channels have their policies. A channel is usable before that, but
     /// lnd refuses its fee report in the meantime.
     fn wait_for_policies(&self, node: usize) {
-        until("both policies of every channel", || {
+        wait_for("both policies of every channel", || {
             let own = self.try_cli(node, &["listchannels"])?;
             let graph = self.try_cli(node, &["describegraph", "--include_unannounced"])?;
             let edges = graph["edges"].as_array()?;
-            let priced = |channel: &Value| {
+            let has_policies = |channel: &Value| {
                 let edge = edges.iter().find(|edge| edge["chan_point"] == channel["channel_point"]);
                 edge.is_some_and(|it| {
                     it["node1_policy"].is_object() && it["node2_policy"].is_object()
                 })
             };
-            own["channels"].as_array()?.iter().all(priced).then_some(())
+            own["channels"].as_array()?.iter().all(has_policies).then_some(())
         });
     }
 
     /// Sends coins from the first node, which has mined them all, to the others that open a
     /// channel.
-    fn share_coins(&self) {
-        until("coins", || {
+    fn fund_wallets(&self) {
+        wait_for("coins", || {
             let balance = self.try_cli(0, &["walletbalance"])?;
             let sat: u64 = balance["confirmed_balance"].as_str()?.parse().ok()?;
             (sat > 10 * CAPACITY_SAT).then_some(())
         });
         for node in 1..self.nodes {
-            if self.channels.iter().any(|wanted| wanted.from == node) {
-                let made = self.try_cli(node, &["newaddress", "p2wkh"]).unwrap();
-                let address = made["address"].as_str().unwrap().to_owned();
+            if self.channels.iter().any(|channel| channel.from == node) {
+                let response = self.try_cli(node, &["newaddress", "p2wkh"]).unwrap();
+                let address = response["address"].as_str().unwrap().to_owned();
                 let coins = (2 * CAPACITY_SAT).to_string();
-                until("coins for all", || {
+                wait_for("coins for all", || {
                     self.try_cli(
                         0,
                         &["sendcoins", "--force", "--sat_per_vbyte=2", &address, &coins],
@@ -179,12 +173,12 @@ impl Lab {
     }
 
     /// Waits until every node sees all its channels usable.
-    pub fn until_usable(&self) {
-        let mut asked = Instant::now();
-        until("usable channels", || {
+    fn wait_until_usable(&self) {
+        let mut last_attempt = Instant::now();
+        wait_for("usable channels", || {
             let usable = |node: usize| {
                 let all = self.channels.iter();
-                let own = all.filter(|wanted| wanted.from == node || wanted.to == node).count();
+                let own = all.filter(|channel| channel.from == node || channel.to == node).count();
                 let answer = self.try_cli(node, &["listchannels", "--active_only"])?;
                 Some(answer["channels"].as_array()?.len() == own)
             };
@@ -192,11 +186,10 @@ impl Lab {
                 return Some(());
             }
             // Left alone, lnd may take a minute to be connected again after a restart.
-            if asked.elapsed() > Duration::from_secs(2) {
-                asked = Instant::now();
+            if last_attempt.elapsed() > Duration::from_secs(2) {
+                last_attempt = Instant::now();
                 for ChannelToOpen { from, to, .. } in &self.channels {
-                    let address =
-                        format!("{}@127.0.0.1:{}", self.key(*to), self.node_ports(*to)[2]);
+                    let address = format!("{}@{}", self.key(*to), self.peer_address(*to));
                     self.try_cli(*from, &["connect", &address]);
                 }
             }
@@ -204,22 +197,22 @@ impl Lab {
         });
     }
 
-    /// Kills a node and starts it again; returns when both channels are usable.
+    /// Kills a node and starts it again; returns when all channels are usable.
     pub fn restart(&mut self, node: usize) {
         self.without(node, || {});
     }
 
     /// Like [`Self::restart`], but calls `meanwhile` while the node is down.
     pub fn without(&mut self, node: usize, meanwhile: impl FnOnce()) {
-        self.ground.end(node);
+        self.processes.end(node);
         meanwhile();
-        self.ground.begin(node).unwrap();
-        self.until_usable();
+        self.processes.begin(node).unwrap();
+        self.wait_until_usable();
     }
 
     /// A node's directory, and the port of its gRPC.
     pub fn place(&self, node: usize) -> (PathBuf, u16) {
-        (self.ground.node_directory(node), self.node_ports(node)[0])
+        (self.processes.node_directory(node), self.node_ports(node)[0])
     }
 
     /// A node's listening address for peers.
@@ -233,12 +226,12 @@ impl Lab {
         let to = format!("--dest={next}");
         let amount = format!("--amt={sat}");
         let pay = ["sendpayment", "--keysend", "--force", "--json", "--timeout=30s", &to, &amount];
-        self.ground.cli(node, &pay).expect("a direct payment");
+        self.processes.cli(node, &pay).expect("a direct payment");
     }
 
     /// A client's configuration for a node, with a macaroon that grants exactly `grants`.
     pub fn config(&self, node: usize, grants: &[&str]) -> Config {
-        let directory = self.ground.node_directory(node);
+        let directory = self.processes.node_directory(node);
         let file = self.directory.path().join(format!("node{node}.macaroon"));
         let save = format!("--save_to={}", file.display());
         let bake = [&["bakemacaroon", &save][..], grants].concat();
@@ -252,6 +245,6 @@ impl Lab {
 }
 
 #[track_caller]
-fn until<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
+fn wait_for<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
     debal_test_support::wait_for(what, LIMIT, poll)
 }

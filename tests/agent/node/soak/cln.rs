@@ -83,7 +83,7 @@ fn open_channel(world: &World, channel: &Channel) -> OpenChannel {
         to_us_msat: channel.local_msat,
         reserve_msat: channel.reserve_msat(),
         in_flight_msat: most_msat,
-        peer_least_msat: 1_000,
+        peer_min_htlc_msat: 1_000,
         base_msat: 0,
         ppm: channel.fee_ppm,
         least_msat: 1_000,

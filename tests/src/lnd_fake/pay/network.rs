@@ -5,7 +5,7 @@
 
 use super::rules::{MAX_CLTV, failure};
 use crate::lnd_fake::Inner;
-use crate::lnd_fake::answer::{Refusal, unknown};
+use crate::lnd_fake::answer::{Refusal, hex, not_found, unknown};
 use crate::lnd_fake::model::Node;
 use crate::lnd_fake::proto::invoicesrpc::AddHoldInvoiceRequest;
 use crate::lnd_fake::proto::lnrpc::htlc_attempt::HtlcStatus;
@@ -26,17 +26,19 @@ pub struct Network(Arc<Shared>);
 
 struct Shared {
     state: Mutex<State>,
+    /// Counts the changes of the state, and so wakes the calls that wait for one.
     version: watch::Sender<u64>,
 }
 
 #[derive(Default)]
 struct State {
     nodes: BTreeMap<String, Weak<Inner>>,
+    /// Invoices and payments are stored by their node's key and their payment hash.
     invoices: BTreeMap<(String, Hash), lnrpc::InvoiceRecord>,
     payments: BTreeMap<(String, Hash), OutgoingPayment>,
+    /// The failures that the test has set, by channel id.
     refusals: BTreeMap<u64, lnrpc::Failure>,
-    /// The msat remainder of each balance, by node, channel and side. LND's messages have whole
-    /// sat.
+    /// The msat that LND's whole sat leave out, by node, channel and whether the side is local.
     remainders_msat: BTreeMap<(String, u64, bool), i64>,
 }
 
@@ -53,10 +55,6 @@ impl Default for Network {
     }
 }
 
-fn not_found(message: &str) -> Refusal {
-    Refusal { code: 5, message: message.to_owned() }
-}
-
 impl State {
     fn node<T>(&self, key: &str, act: impl FnOnce(&mut Node) -> T) -> Option<T> {
         let inner = self.nodes.get(key)?.upgrade()?;
@@ -65,14 +63,16 @@ impl State {
     }
 
     /// Adds `msat` to one side of a channel of the node `key`.
-    fn add_balance(&mut self, key: &str, channel: u64, ours: bool, msat: i64) {
-        let below = self.remainders_msat.entry((key.to_owned(), channel, ours)).or_default();
-        let total = *below + msat;
-        *below = total.rem_euclid(1_000);
+    fn add_balance(&mut self, key: &str, channel: u64, is_local: bool, msat: i64) {
+        let remainder =
+            self.remainders_msat.entry((key.to_owned(), channel, is_local)).or_default();
+        let total = *remainder + msat;
+        *remainder = total.rem_euclid(1_000);
         let sat = total.div_euclid(1_000);
         self.node(key, |node| {
             let channel = &mut node.channel(channel).channel;
-            let side = if ours { &mut channel.local_balance } else { &mut channel.remote_balance };
+            let side =
+                if is_local { &mut channel.local_balance } else { &mut channel.remote_balance };
             *side += sat;
         });
     }
@@ -102,17 +102,17 @@ impl State {
             }
         }
         let first = route.hops[0].chan_id;
-        let (height, room) = self.node(payer, |node| {
+        let (height, spendable_msat) = self.node(payer, |node| {
             let open = node.channels.iter().find(|open| open.channel.chan_id == first);
-            let room = open.filter(|open| open.channel.active).map(|open| {
+            let spendable_msat = open.filter(|open| open.channel.active).map(|open| {
                 let reserve = open.channel.local_constraints.unwrap_or_default().chan_reserve_sat;
                 (open.channel.local_balance - reserve as i64) * 1_000
             });
-            (node.block_height, room)
+            (node.block_height, spendable_msat)
         })?;
-        let code = match room {
+        let code = match spendable_msat {
             None => FailureCode::UnknownNextPeer,
-            Some(room) if room < route.total_amt_msat => FailureCode::TemporaryChannelFailure,
+            Some(msat) if msat < route.total_amt_msat => FailureCode::TemporaryChannelFailure,
             _ if route.total_time_lock > height + MAX_CLTV => FailureCode::ExpiryTooFar,
             _ if route.total_time_lock <= height => FailureCode::ExpiryTooSoon,
             _ => return None,
@@ -123,27 +123,27 @@ impl State {
     /// Holds the HTLC at the payee, if it matches an open invoice by LND's rules.
     fn hold_at_payee(&mut self, hash: Hash, route: &lnrpc::Route) -> Result<(), lnrpc::Failure> {
         let last = route.hops.last().unwrap();
-        let at = route.hops.len() as u32;
+        let payee_index = route.hops.len() as u32;
         let payee = last.pub_key.clone();
-        let known = self.node(&payee, |node| {
-            (
-                node.block_height,
-                node.channels.iter().any(|open| open.channel.chan_id == last.chan_id),
-            )
+        let height = self.node(&payee, |node| {
+            let has_channel = node.channels.iter().any(|open| open.channel.chan_id == last.chan_id);
+            has_channel.then_some(node.block_height)
         });
-        let Some((height, true)) = known else {
-            return Err(failure(FailureCode::UnknownNextPeer, at - 1));
+        let Some(height) = height.flatten() else {
+            return Err(failure(FailureCode::UnknownNextPeer, payee_index - 1));
         };
+
         let record = last.mpp_record.clone().unwrap_or_default();
-        let fits = |invoice: &&mut lnrpc::InvoiceRecord| {
+        let is_match = |invoice: &&mut lnrpc::InvoiceRecord| {
             invoice.state() == InvoiceState::Open
                 && invoice.payment_addr == record.payment_addr
                 && last.amt_to_forward_msat >= invoice.value_msat
                 && u64::from(last.expiry) >= u64::from(height) + invoice.cltv_expiry
         };
-        let invoice = self.invoices.get_mut(&(payee, hash)).filter(fits);
-        let wrong = failure(FailureCode::IncorrectOrUnknownPaymentDetails, at);
-        let invoice = invoice.ok_or(wrong)?;
+        let invoice = self.invoices.get_mut(&(payee, hash)).filter(is_match);
+        let mismatch = failure(FailureCode::IncorrectOrUnknownPaymentDetails, payee_index);
+        let invoice = invoice.ok_or(mismatch)?;
+
         invoice.set_state(InvoiceState::Accepted);
         invoice.htlcs.push(lnrpc::InvoiceHtlcRecord {
             chan_id: last.chan_id,
@@ -173,27 +173,24 @@ impl State {
             hash_lock: hash.to_vec(),
             expiration_height,
         };
-        let out = htlc(false, route.total_amt_msat, route.total_time_lock);
+        let outgoing = htlc(false, route.total_amt_msat, route.total_time_lock);
+        let incoming = htlc(true, last.amt_to_forward_msat, last.expiry);
         let sign = if is_pending { -1 } else { 1 };
-        self.set_htlc(payer, first.chan_id, out, is_pending);
+
+        self.set_htlc(payer, first.chan_id, outgoing, is_pending);
         self.add_balance(payer, first.chan_id, true, sign * route.total_amt_msat);
-        self.set_htlc(
-            payee,
-            last.chan_id,
-            htlc(true, last.amt_to_forward_msat, last.expiry),
-            is_pending,
-        );
+        self.set_htlc(payee, last.chan_id, incoming, is_pending);
         self.add_balance(payee, last.chan_id, false, sign * last.amt_to_forward_msat);
     }
 
     /// Settles a held payment with `preimage`, or fails it if there is none.
-    fn end(&mut self, payee: &str, hash: Hash, preimage: Option<Hash>) {
-        let held = |((_, of), outgoing): &(&(String, Hash), &mut OutgoingPayment)| {
-            *of == hash
+    fn resolve(&mut self, payee: &str, hash: Hash, preimage: Option<Hash>) {
+        let is_held = |((_, payment_hash), outgoing): &(&(String, Hash), &mut OutgoingPayment)| {
+            *payment_hash == hash
                 && outgoing.payee == payee
                 && outgoing.payment.status() == PaymentStatus::InFlight
         };
-        let Some(((payer, _), outgoing)) = self.payments.iter_mut().find(held) else { return };
+        let Some(((payer, _), outgoing)) = self.payments.iter_mut().find(is_held) else { return };
         let payer = payer.clone();
         let attempt = outgoing.payment.htlcs.last_mut().unwrap();
         let route = attempt.route.clone().unwrap();
@@ -212,6 +209,7 @@ impl State {
                 outgoing.payment.set_status(PaymentStatus::Failed);
             }
         }
+
         self.set_end_htlcs(&payer, payee, hash, &route, false);
         if preimage.is_some() {
             let first = &route.hops[0];
@@ -227,10 +225,6 @@ impl State {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 impl Network {
     pub(crate) fn join(&self, inner: &Arc<Inner>) {
         let key = inner.node.lock().unwrap().key.clone();
@@ -241,6 +235,7 @@ impl Network {
         self.0.version.subscribe()
     }
 
+    /// Changes the state, and wakes the calls that wait for a change.
     fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
         let answer = act(&mut self.0.state.lock().unwrap());
         self.0.version.send_modify(|version| *version += 1);
@@ -250,30 +245,19 @@ impl Network {
     /// Mines blocks on every node, and fails the held payments that are too near their expiry.
     pub fn mine(&self, blocks: u32) {
         self.with(|state| {
-            let deadlines: Vec<(String, u32)> = state
-                .nodes
-                .keys()
-                .cloned()
-                .collect::<Vec<_>>()
-                .into_iter()
-                .filter_map(|key| {
-                    let deadline = state.node(&key, |node| {
-                        node.block_height += blocks;
-                        node.block_height + node.hold_expiry_delta()
-                    })?;
-                    Some((key, deadline))
-                })
-                .collect();
-            for (key, deadline) in deadlines {
-                let late = |(of, invoice): (&(String, Hash), &lnrpc::InvoiceRecord)| {
-                    let near =
-                        |htlc: &lnrpc::InvoiceHtlcRecord| htlc.expiry_height as u32 <= deadline;
-                    let held = invoice.state() == InvoiceState::Accepted;
-                    (of.0 == key && held && invoice.htlcs.iter().any(near)).then_some(of.1)
-                };
-                let late: Vec<Hash> = state.invoices.iter().filter_map(late).collect();
-                for hash in late {
-                    cancel_invoice(state, &key, hash);
+            for key in state.nodes.keys().cloned().collect::<Vec<_>>() {
+                let deadline = state.node(&key, |node| {
+                    node.block_height += blocks;
+                    node.block_height + node.hold_expiry_delta()
+                });
+                let Some(deadline) = deadline else { continue };
+
+                for ((owner, hash), invoice) in state.invoices.clone() {
+                    let is_held = owner == key && invoice.state() == InvoiceState::Accepted;
+                    let mut expiries = invoice.htlcs.iter().map(|htlc| htlc.expiry_height as u32);
+                    if is_held && expiries.any(|expiry| expiry <= deadline) {
+                        cancel_invoice(state, &key, hash);
+                    }
                 }
             }
         });
@@ -303,7 +287,7 @@ impl Network {
         self.with(|state| state.refusals.remove(&channel));
     }
 
-    pub(super) fn add(
+    pub(super) fn add_invoice(
         &self,
         key: &str,
         hash: Hash,
@@ -311,9 +295,10 @@ impl Network {
     ) -> Result<Vec<u8>, Refusal> {
         self.with(|state| {
             let delta = request.cltv_expiry;
-            let least = state.node(key, |node| node.min_cltv_delta());
-            if let Some(least) = least.filter(|least| delta < u64::from(*least)) {
-                let text = format!("CLTV delta of {delta} must be greater than minimum of {least}");
+            let minimum = state.node(key, |node| node.min_cltv_delta());
+            if let Some(minimum) = minimum.filter(|minimum| delta < u64::from(*minimum)) {
+                let text =
+                    format!("CLTV delta of {delta} must be greater than minimum of {minimum}");
                 return Err(unknown(&text));
             }
             let record_key = (key.to_owned(), hash);
@@ -354,7 +339,7 @@ impl Network {
                 InvoiceState::Accepted => invoice.set_state(InvoiceState::Settled),
             }
             invoice.htlcs.iter_mut().for_each(|h| h.set_state(lnrpc::InvoiceHtlcState::Settled));
-            state.end(key, hash, Some(preimage));
+            state.resolve(key, hash, Some(preimage));
             Ok(())
         })
     }
@@ -382,12 +367,13 @@ impl Network {
                 Some(PaymentStatus::Succeeded) => return Err(unknown("invoice is already paid")),
                 Some(_) => return Err(unknown("attempted value exceeds payment amount")),
             }
+
             let route = Self::without_alias(state, key, route);
             let payee = route.hops.last().map(|hop| hop.pub_key.clone()).unwrap_or_default();
             let refused = state.route_failure(key, &route);
             let failed = refused.or_else(|| state.hold_at_payee(hash, &route).err());
             let held = failed.is_none();
-            let (status, paid) = if held {
+            let (status, payment_status) = if held {
                 (HtlcStatus::InFlight, PaymentStatus::InFlight)
             } else {
                 (HtlcStatus::Failed, PaymentStatus::Failed)
@@ -401,7 +387,7 @@ impl Network {
             let payment = lnrpc::Payment {
                 payment_hash: hex(&hash),
                 value_msat: route.total_amt_msat - route.total_fees_msat,
-                status: paid.into(),
+                status: payment_status.into(),
                 htlcs: vec![attempt],
                 ..Default::default()
             };
@@ -453,13 +439,13 @@ impl Network {
         state.node(key, |node| {
             for channel in node.channels.iter().map(|open| &open.channel) {
                 let unconfirmed = channel.zero_conf && channel.zero_conf_confirmed_scid == 0;
-                let hidden = channel.peer_scid_alias != 0 && (channel.private || unconfirmed);
-                let real = [channel.chan_id, channel.zero_conf_confirmed_scid];
+                let needs_alias = channel.peer_scid_alias != 0 && (channel.private || unconfirmed);
+                let real_ids = [channel.chan_id, channel.zero_conf_confirmed_scid];
                 if last.chan_id == channel.peer_scid_alias {
                     last.chan_id = channel.chan_id;
                     return;
-                } else if real.contains(&last.chan_id) {
-                    last.chan_id = if hidden { u64::MAX } else { channel.chan_id };
+                } else if real_ids.contains(&last.chan_id) {
+                    last.chan_id = if needs_alias { u64::MAX } else { channel.chan_id };
                     return;
                 }
             }
@@ -467,7 +453,8 @@ impl Network {
         route
     }
 
-    pub(super) fn ended(&self, key: &str, hash: Hash) -> Option<lnrpc::HtlcAttempt> {
+    /// The attempt of a payment that has succeeded or failed.
+    pub(super) fn finished_attempt(&self, key: &str, hash: Hash) -> Option<lnrpc::HtlcAttempt> {
         let attempt = self.payment(key, hash).ok()?.htlcs.pop()?;
         (attempt.status() != HtlcStatus::InFlight).then_some(attempt)
     }
@@ -477,6 +464,6 @@ fn cancel_invoice(state: &mut State, key: &str, hash: Hash) {
     if let Some(invoice) = state.invoices.get_mut(&(key.to_owned(), hash)) {
         invoice.set_state(InvoiceState::Canceled);
         invoice.htlcs.iter_mut().for_each(|h| h.set_state(lnrpc::InvoiceHtlcState::Canceled));
-        state.end(key, hash, None);
+        state.resolve(key, hash, None);
     }
 }

@@ -20,10 +20,10 @@ impl Node {
 }
 
 /// Two nodes with two parallel channels, each balanced and without an HTLC.
-pub fn pair(shape: &Sample) -> [Node; 2] {
-    let mut one = sample(shape);
-    one.channels.truncate(2);
-    for open in &mut one.channels {
+pub fn pair(options: &Sample) -> [Node; 2] {
+    let mut first = sample(options);
+    first.channels.truncate(2);
+    for open in &mut first.channels {
         let channel = &mut open.channel;
         channel.pending_htlcs.clear();
         channel.unsettled_balance = 0;
@@ -32,17 +32,17 @@ pub fn pair(shape: &Sample) -> [Node; 2] {
         channel.fee_per_kw = 2_500;
         (channel.local_balance, channel.remote_balance) = (2_498_000, 2_498_530);
     }
-    let mut two = one.clone();
-    two.key = PEERS[0].to_owned();
-    two.alias = "alias-peer1".to_owned();
-    for open in &mut two.channels {
+    let mut second = first.clone();
+    second.key = PEERS[0].to_owned();
+    second.alias = "alias-peer1".to_owned();
+    for open in &mut second.channels {
         let channel = &mut open.channel;
         std::mem::swap(&mut channel.local_balance, &mut channel.remote_balance);
         std::mem::swap(&mut open.ours, &mut open.theirs);
         channel.remote_pubkey = OWN_KEY.to_owned();
         channel.initiator = false;
     }
-    [one, two]
+    [first, second]
 }
 
 /// The failure of an attempt, at the node with index `at`.

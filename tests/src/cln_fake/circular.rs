@@ -17,7 +17,7 @@ pub(crate) type Tamper = Box<dyn Fn(&mut Value) + Send>;
 
 /// The behaviour of other nodes that `listchannels` does not show.
 #[derive(Default)]
-pub(crate) struct Hidden {
+pub(crate) struct Unannounced {
     /// Fee rates that gossip has not delivered, by channel and sender.
     fee_ppm: BTreeMap<(String, String), u64>,
     /// Inbound fee rates, by channel and receiver.
@@ -27,7 +27,7 @@ pub(crate) struct Hidden {
     pub(crate) omits_raw_message: bool,
 }
 
-impl Hidden {
+impl Unannounced {
     /// The channel on which a route that ends in `named` arrives.
     pub(crate) fn arrival(&self, named: &str) -> String {
         self.parallel.get(named).map_or(named, String::as_str).to_owned()
@@ -90,22 +90,24 @@ impl Network {
 
     /// `sender` charges this rate on a channel, and gossip has not delivered it.
     pub fn set_unannounced_fee(&self, scid: &str, sender: &str, ppm: u64) {
-        self.with(|state| state.hidden.fee_ppm.insert((scid.into(), sender.into()), ppm));
+        self.with(|state| state.unannounced.fee_ppm.insert((scid.into(), sender.into()), ppm));
     }
 
     /// `receiver` has this inbound fee rate on a channel. lightningd's graph never shows one.
     pub fn set_inbound_fee(&self, scid: &str, receiver: &str, ppm: i64) {
-        self.with(|state| state.hidden.inbound_ppm.insert((scid.into(), receiver.into()), ppm));
+        self.with(|state| {
+            state.unannounced.inbound_ppm.insert((scid.into(), receiver.into()), ppm)
+        });
     }
 
     /// Routes that end in the channel `named` arrive on the parallel channel `taken`, as from lnd.
     pub fn forward_over(&self, named: &str, taken: &str) {
-        self.with(|state| state.hidden.parallel.insert(named.into(), taken.into()));
+        self.with(|state| state.unannounced.parallel.insert(named.into(), taken.into()));
     }
 
     /// `waitsendpay` has no `raw_message`, as when the payment failed before the call.
     pub fn omit_raw_message(&self) {
-        self.with(|state| state.hidden.omits_raw_message = true);
+        self.with(|state| state.unannounced.omits_raw_message = true);
     }
 }
 
@@ -134,45 +136,48 @@ impl State {
     pub(crate) fn first_failure(&self, payer: &str, route: &[Value]) -> Option<Failure> {
         let find_failure = |node: &mut Node| {
             route.windows(2).zip(1..).find_map(|(pair, at)| {
-                let (name, raw_message) = self.refusal(node, &pair[0], &pair[1])?;
+                let (name, raw_message) = self.forwarding_failure(node, &pair[0], &pair[1])?;
                 Some(Failure { at, name, raw_message })
             })
         };
         self.node(payer, find_failure).unwrap()
     }
 
-    /// The failure, if any, of the node between two hops.
-    fn refusal(
+    /// The name and raw message of the failure, if any, at the node between two hops.
+    fn forwarding_failure(
         &self,
         node: &Node,
-        into: &Value,
-        out: &Value,
+        incoming: &Value,
+        outgoing: &Value,
     ) -> Option<(&'static str, Option<String>)> {
-        let (in_msat, in_delay) = amount_and_delay(into);
-        let (out_msat, out_delay) = amount_and_delay(out);
+        let (in_msat, in_delay) = amount_and_delay(incoming);
+        let (out_msat, out_delay) = amount_and_delay(outgoing);
         let is_outgoing_half = |half: &&Value| {
-            half["short_channel_id"] == out["channel"]
-                && half["source"] == into["id"]
-                && half["destination"] == out["id"]
+            half["short_channel_id"] == outgoing["channel"]
+                && half["source"] == incoming["id"]
+                && half["destination"] == outgoing["id"]
         };
         let Some(half) = node.halves.iter().find(is_outgoing_half) else {
             return Some(("WIRE_UNKNOWN_NEXT_PEER", None));
         };
+
         let number = |name: &str| half[name].as_u64().unwrap();
         let text = |value: &Value| value.as_str().unwrap().to_owned();
-        let side = |hop: &Value| (text(&hop["channel"]), text(&into["id"]));
-        let ppm = self.hidden.fee_ppm.get(&side(out)).copied();
+        let side = |hop: &Value| (text(&hop["channel"]), text(&incoming["id"]));
+        let ppm = self.unannounced.fee_ppm.get(&side(outgoing)).copied();
         let ppm = ppm.unwrap_or_else(|| number("fee_per_millionth"));
         let fee = number("base_fee_millisatoshi") + out_msat * ppm / 1_000_000;
-        let inbound_ppm = self.hidden.inbound_ppm.get(&side(into)).copied().unwrap_or(0);
+        let inbound_ppm = self.unannounced.inbound_ppm.get(&side(incoming)).copied().unwrap_or(0);
         let fee =
             fee.saturating_add_signed((out_msat + fee).cast_signed() * inbound_ppm / 1_000_000);
+
         let update = channel_update(half, ppm);
+        let liquidity_msat = node.thin.get(&text(&outgoing["channel"]));
         if in_msat < out_msat + fee {
             Some(("WIRE_FEE_INSUFFICIENT", Some(format!("100c{in_msat:016x}{update}"))))
         } else if in_delay < out_delay + number("delay") {
             Some(("WIRE_INCORRECT_CLTV_EXPIRY", Some(format!("100d{in_delay:08x}{update}"))))
-        } else if node.thin.get(&text(&out["channel"])).is_some_and(|most| *most < out_msat) {
+        } else if liquidity_msat.is_some_and(|msat| *msat < out_msat) {
             Some(("WIRE_TEMPORARY_CHANNEL_FAILURE", Some(format!("1007{update}"))))
         } else {
             None

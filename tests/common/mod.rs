@@ -10,7 +10,7 @@ use debal_test_support::wait_for;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -27,6 +27,49 @@ pub fn old_program() -> PathBuf {
 
 pub fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap()
+}
+
+pub fn now_s() -> u64 {
+    unix_time().as_secs()
+}
+
+/// The path of libfaketime, for `LD_PRELOAD`.
+pub fn faketime_library() -> String {
+    format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH)
+}
+
+/// Joins wrapped text, so that a phrase is found wherever its lines were broken.
+pub fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+pub fn assert_fits_80_columns(text: &str) {
+    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+}
+
+/// Posts JSON to the dashboard's API, and returns the whole response.
+pub fn post(address: SocketAddr, route: &str, cookie: &str, body: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    let request = format!(
+        "POST /api/{route} HTTP/1.1\r\nHost: {address}\r\nOrigin: http://{address}\r\n\
+         Cookie: {cookie}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\
+         Connection: close\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).unwrap();
+
+    let mut response = Vec::new();
+    // The server may reset a connection whose body it has not read.
+    let _ = stream.read_to_end(&mut response);
+    String::from_utf8(response).unwrap()
+}
+
+/// Logs in to the dashboard, and returns the session's cookie.
+pub fn log_in(address: SocketAddr, password: &str) -> String {
+    let response = post(address, "enter", "", &json!({ "password": password }).to_string());
+    let header = response.lines().find_map(|line| line.strip_prefix("set-cookie: "));
+    header.expect(&response).split(';').next().unwrap().to_owned()
 }
 
 pub fn free_address() -> SocketAddr {
@@ -122,6 +165,14 @@ impl Agent {
 
     pub fn write(&self, name: &str, text: &str) {
         std::fs::write(self.path(name), text).unwrap();
+    }
+
+    /// Replaces a text that `debal.toml` must contain.
+    #[track_caller]
+    pub fn edit_config(&self, old: &str, new: &str) {
+        let text = self.read("debal.toml");
+        assert!(text.contains(old), "{text}");
+        self.write("debal.toml", &text.replace(old, new));
     }
 
     /// The log of all runs.
@@ -237,20 +288,50 @@ impl Agent {
         arguments: &(impl Arguments + ?Sized),
         is_wanted: impl Fn(&Value) -> bool,
     ) -> Value {
-        wait_for(&format!("debal {}", arguments.to_list().join(" ")), self.limit, || {
-            let output = self.run_json(arguments);
-            let json = serde_json::from_slice(&output.stdout).unwrap_or_default();
-            let is_done = output.status.success() && is_wanted(&json);
-            if is_done { Ok(json) } else { Err(format!("{output:?}")) }
+        let arguments = arguments.to_list();
+        wait_for(&format!("debal {}", arguments.join(" ")), self.limit, || {
+            let json = self.try_json(&arguments)?;
+            if is_wanted(&json) { Ok(json) } else { Err(json.to_string()) }
         })
     }
 
+    /// Repeats a command until it lists at least one row.
+    #[track_caller]
+    pub fn wait_for_rows(&self, arguments: &(impl Arguments + ?Sized)) -> Value {
+        self.until(arguments, |rows| !rows[0].is_null())
+    }
+
+    /// A command's JSON. If that is just a response of the agent, the control socket is asked
+    /// directly, which costs far less than starting a process.
+    fn try_json(&self, arguments: &[&str]) -> Result<Value, String> {
+        let request = match arguments {
+            [op @ ("status" | "approvals")] => json!({ "op": op }),
+            ["why", channel] => json!({ "op": "why", "channel": channel }),
+            _ => {
+                let output = self.run_json(arguments);
+                let json = serde_json::from_slice(&output.stdout).unwrap_or_default();
+                return if output.status.success() { Ok(json) } else { Err(format!("{output:?}")) };
+            }
+        };
+
+        let mut response = self.try_exchange(request).map_err(|error| error.to_string())?;
+        response.get_mut("ok").map(Value::take).ok_or_else(|| response.to_string())
+    }
+
     /// Sends a request on the control socket, and returns the whole response.
-    pub fn exchange(&self, mut request: Value) -> Value {
+    pub fn exchange(&self, request: Value) -> Value {
+        self.try_exchange(request).unwrap()
+    }
+
+    fn try_exchange(&self, mut request: Value) -> std::io::Result<Value> {
         request["id"] = json!(1);
-        let mut socket = UnixStream::connect(self.path("control.sock")).unwrap();
-        writeln!(socket, "{request}").unwrap();
-        serde_json::from_str(&BufReader::new(socket).lines().next().unwrap().unwrap()).unwrap()
+        let mut socket = UnixStream::connect(self.path("control.sock"))?;
+        socket.set_read_timeout(Some(self.limit))?;
+        socket.write_all(format!("{request}\n").as_bytes())?;
+
+        let mut line = String::new();
+        BufReader::new(socket).read_line(&mut line)?;
+        Ok(serde_json::from_str(&line)?)
     }
 
     /// The result of a request that must succeed.
@@ -259,6 +340,12 @@ impl Agent {
         let response = self.exchange(request);
         assert!(response.get("ok").is_some(), "{response}");
         response["ok"].clone()
+    }
+
+    /// The JSON of `debal status`, without the cost of starting that command.
+    #[track_caller]
+    pub fn status(&self) -> Value {
+        self.request(json!({ "op": "status" }))
     }
 
     pub fn metrics(&self) -> String {

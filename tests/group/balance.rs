@@ -10,17 +10,15 @@ const MEMBERS: [usize; 3] = [0, 1, 2];
 const LATECOMER: usize = 2;
 
 fn trust_commands(harness: &Harness, node: usize) -> Vec<Value> {
-    let status = harness.json(node, &["status"]);
+    let status = harness.status(node);
     let items = status["todo"].as_array().unwrap().iter();
     let untrusted = items.filter(|item| item["kind"] == "untrusted_member");
     untrusted.map(|item| item["command"].clone()).collect()
 }
 
 fn wait_for_empty_plan(harness: &Harness, reason: &str) {
-    harness.until("an empty plan", || {
-        let plan = harness.json(0, &["group", "plan"]);
-        let is_named = plan["empty_reason"].as_str().is_some_and(|text| text.contains(reason));
-        if is_named { Ok(()) } else { Err(plan.to_string()) }
+    harness.agents[0].until("group plan", |plan| {
+        plan["empty_reason"].as_str().is_some_and(|text| text.contains(reason))
     });
 }
 
@@ -32,18 +30,13 @@ fn a_balanced_channel_is_lent_only_once_the_latecomer_is_trusted() {
     let mut harness = Harness::new(MEMBERS.len(), &channels);
     for node in MEMBERS {
         // A member without a summary is a hop like any other, and a request would pay its fee.
-        harness.configure(
-            node,
-            "group",
-            "[caps]\nfee_max_ppm = 0\n[rebalancing]\nmode = \"act\"\n",
-        );
-        harness.start(node);
+        harness.start_member(node, "[caps]\nfee_max_ppm = 0\n[rebalancing]\nmode = \"act\"\n");
     }
     let before = percents(&harness, MEMBERS.len());
     let choose_goal = |node: usize| {
-        harness.text(node, &["set", "goal", "balance", "rebalancing.goal_scope", "all"]);
+        harness.text(node, "set goal balance rebalancing.goal_scope all");
         harness.until("the present members to be trusted", || {
-            harness.json(node, &["group", "trust"])["members"][0]["trusted"] == true
+            harness.json(node, "group trust")["members"][0]["trusted"] == true
         });
     };
 

@@ -1,7 +1,7 @@
 //! All agents are killed at a named call of a cycle, which then settles on every hop or on none.
 
 use crate::breakpoints::{Breakpoint, HOLD, Moment, Proxy, SEND, SETTLE};
-use crate::cycles::{has_htlcs, number, owned_msat, total};
+use crate::cycles::{number, owned_msat, total};
 use crate::harness::{CAPACITY_SAT, FREE_CYCLES, Harness, ring};
 use debal_test_support::{needs, seed};
 
@@ -17,8 +17,8 @@ fn kill_points() -> Vec<Breakpoint> {
 
 fn configure_behind(harness: &Harness, proxy: &Proxy, member: usize) {
     harness.configure(member, "group", FREE_CYCLES);
-    let directory = harness.network.ground(|ground| ground.node_directory(member));
-    let port = harness.network.ground(|ground| ground.node_ports(member)[0]);
+    let directory = harness.lnd_dir(member);
+    let port = harness.grpc_port(member);
 
     let agent = &harness.agents[member];
     let proxied = format!(":{}\"", proxy.listen(member, &directory, port));
@@ -26,9 +26,7 @@ fn configure_behind(harness: &Harness, proxy: &Proxy, member: usize) {
 }
 
 fn is_balanced(harness: &Harness, member: usize) -> bool {
-    let listed = harness.lncli(member, &["listchannels"]);
-    let mut channels = listed["channels"].as_array().unwrap().iter();
-    channels.all(|channel| {
+    harness.channels(member).iter().all(|channel| {
         number(&channel["local_balance"]).abs_diff(CAPACITY_SAT.cast_signed() / 2)
             < CAPACITY_SAT / 5
     })
@@ -47,13 +45,13 @@ fn a_ring_loses_nothing_when_its_agents_are_killed_at_a_call_to_lnd() {
     for member in MEMBERS {
         configure_behind(&harness, &proxy, member);
         harness.start(member);
-        harness.text(member, &["pause"]);
+        harness.text(member, "pause");
     }
     harness.form_group(&MEMBERS, EPOCH_MS);
 
     proxy.run_to(point, || {
         for member in MEMBERS {
-            harness.text(member, &["pause", "--off"]);
+            harness.text(member, "pause --off");
         }
     });
     MEMBERS.into_iter().for_each(|member| harness.kill(member));
@@ -63,7 +61,7 @@ fn a_ring_loses_nothing_when_its_agents_are_killed_at_a_call_to_lnd() {
     harness.until("a balanced ring without open cycles", || {
         MEMBERS.into_iter().all(|member| {
             is_balanced(&harness, member)
-                && !has_htlcs(&harness, member)
+                && !harness.has_htlcs(member)
                 && total(&harness, member, "open") == 0
         })
     });

@@ -1,5 +1,6 @@
 //! Forwarded cycles and their rebates on real lnd nodes.
 
+use crate::common::assert_fits_80_columns;
 use crate::harness::{Harness, channel};
 use crate::statement::check_against_lnd;
 use debal_nodes::lnd::{NewChannel, Policy};
@@ -25,23 +26,15 @@ fn first(cycles: &[Value], outcome: &str) -> usize {
 }
 
 pub fn total(harness: &Harness, node: usize, field: &str) -> u64 {
-    harness.json(node, &["status"])["cycles"][field].as_u64().unwrap_or(0)
+    harness.status(node)["cycles"][field].as_u64().unwrap_or(0)
 }
 
 pub fn number(value: &Value) -> i64 {
     value.as_i64().or_else(|| value.as_str()?.parse().ok()).unwrap()
 }
 
-fn channels(harness: &Harness, node: usize) -> Vec<Value> {
-    harness.lncli(node, &["listchannels"])["channels"].as_array().unwrap().clone()
-}
-
 pub fn owned_msat(harness: &Harness, node: usize) -> i64 {
-    number(&harness.lncli(node, &["channelbalance"])["local_balance"]["msat"])
-}
-
-pub fn has_htlcs(harness: &Harness, node: usize) -> bool {
-    channels(harness, node).iter().any(|it| it["pending_htlcs"] != json!([]))
+    number(&harness.get(node, "/v1/balance/channels")["local_balance"]["msat"])
 }
 
 /// Waits until `profit` explains every msat of the change in the node's balance, and returns that
@@ -49,11 +42,11 @@ pub fn has_htlcs(harness: &Harness, node: usize) -> bool {
 #[track_caller]
 pub fn wait_for_books(harness: &Harness, node: usize, before_msat: i64) -> i64 {
     harness.until("the books to match the node", || {
-        let profit = harness.json(node, &["profit"]);
+        let profit = harness.json(node, "profit");
         let rows = profit.as_array().unwrap().iter();
         let net_msat: i64 = rows.map(|row| number(&row["net_msat"])).sum();
         let change_msat = owned_msat(harness, node) - before_msat;
-        let is_equal = change_msat == net_msat && !has_htlcs(harness, node);
+        let is_equal = change_msat == net_msat && !harness.has_htlcs(node);
         if is_equal { Ok(net_msat) } else { Err(format!("{change_msat} msat, but {profit}")) }
     })
 }
@@ -100,7 +93,7 @@ fn hold_a_cycle(harness: &Harness, target: f64) -> usize {
     // A smaller HTLC is the rebate for the previous cycle.
     let is_cycle = |htlc: &Value| htlc["incoming"] == false && number(&htlc["amount"]) > 10_000;
     let has_sent = |node: &usize| {
-        let channels = channels(harness, *node);
+        let channels = harness.channels(*node);
         channels
             .iter()
             .flat_map(|channel| channel["pending_htlcs"].as_array().unwrap())
@@ -116,22 +109,22 @@ fn hold_a_cycle(harness: &Harness, target: f64) -> usize {
 fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
     hold_a_cycle(harness, target);
     harness.until("the HTLC in the status", || {
-        harness.json(0, &["status"])["pending_htlcs"][0]["amount_msat"].is_u64()
+        harness.status(0)["pending_htlcs"][0]["amount_msat"].is_u64()
     });
     let has_role = |node: &usize| {
         cycles(harness, *node).iter().any(|it| it["outcome"] == "pending" && it["role"] == role)
     };
     let victim = PAIR.into_iter().find(has_role).expect("a cycle of both members");
-    let status = harness.json(victim, &["status"]);
+    let status = harness.status(victim);
     let open = &status["cycles"]["open_cycles"][0];
     assert!(open["expiry_height"].as_u64() > status["height"].as_u64(), "{status}");
-    assert!(harness.text(victim, &["cycles"]).contains("pending for "));
-    assert!(harness.text(victim, &["cycles", "--all", "--csv"]).contains(",pending,"));
+    assert!(harness.text(victim, "cycles").contains("pending for "));
+    assert!(harness.text(victim, "cycles --all --csv").contains(",pending,"));
     harness.kill(victim);
     signal(harness, 2, Signal::CONT);
     if role == "forwarder" {
         // The nodes settle it without that agent.
-        harness.until("the HTLC to settle", || PAIR.iter().all(|it| !has_htlcs(harness, *it)));
+        harness.until("the HTLC to settle", || PAIR.iter().all(|it| !harness.has_htlcs(*it)));
     }
     harness.start(victim);
 }
@@ -153,7 +146,7 @@ fn restart_node_during_a_cycle(harness: &Harness, target: f64) {
     harness.start_node(opener);
     harness.connect(PAIR[0], PAIR[1]);
     harness.until("the held HTLC to be resolved", || !holds());
-    agent.until("events --kind node_back", |events| events[0].is_object());
+    agent.wait_for_rows("events --kind node_back");
 }
 
 /// The ring 0 > 1 > 2 > 3 > 4 > 0. The cheaper of the two channels from 1 to 2 is empty.
@@ -190,10 +183,8 @@ fn a_failed_cycle_is_replanned_within_the_first_epoch() {
     for words in [&["cycles", id][..], &["group", "plan"], &["cycles"]] {
         let shown = harness.text(0, words);
         println!("{shown}");
-        assert!(
-            shown.contains(id) && shown.lines().all(|line| line.chars().count() <= 80),
-            "{shown}"
-        );
+        assert!(shown.contains(id), "{shown}");
+        assert_fits_80_columns(&shown);
     }
     let listed = |words: &[&str]| harness.json(0, words).as_array().unwrap().clone();
     assert!(listed(&["cycles"]).iter().all(|row| row["in_msat"] != 0));
@@ -202,10 +193,10 @@ fn a_failed_cycle_is_replanned_within_the_first_epoch() {
             row["id"] == failed["id"] && row["outcome"] == "rolled_back" && row["net_msat"] == 0
         })
     });
-    assert!(harness.text(0, &["cycles", "--all", "--csv"]).contains(",rolled_back,"));
-    assert_eq!(harness.run(0, &["cycles", "zz"]).status.code(), Some(3));
+    assert!(harness.text(0, "cycles --all --csv").contains(",rolled_back,"));
+    assert_eq!(harness.run(0, "cycles zz").status.code(), Some(3));
     harness.until("the failure's event", || {
-        harness.text(0, &["events", "--kind", "cycle_failed"]).contains("insufficient")
+        harness.text(0, "events --kind cycle_failed").contains("insufficient")
     });
 }
 
@@ -222,7 +213,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
 
     let mut committed = until_committed(&harness, 0);
     let all = cycles(&harness, 0);
-    println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["privacy"]));
+    println!("{}{}", harness.text(0, "cycles"), harness.text(0, "privacy"));
     let failed = &all[first(&all, "rolled_back")];
     let done = &all[first(&all, "committed")];
     assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
@@ -230,7 +221,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     let facts = ["members", "hops", "through_non_members", "scorer"].map(|field| &done[field]);
     assert_eq!(facts, [&json!(2), &json!(5), &json!(true), &json!("model")]);
     // The rebate is over half the credit, so it is due at once.
-    let paid = |it: &usize| harness.json(*it, &["events", "--kind", "rebate_paid"]) != json!([]);
+    let paid = |it: &usize| harness.json(*it, "events --kind rebate_paid") != json!([]);
     harness.until("the rebate", || PAIR.iter().any(paid));
 
     harness.until("the group in the metrics", || {
@@ -238,9 +229,8 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
             ["gossip_peers", "rebalance_moved_msat_total", "rounds_total{outcome=\"certified\"}"];
         names.iter().all(|name| harness.agents[0].metric(&format!("debal_{name}")) > Some(0))
     });
-    harness.until("the estimator's scores", || {
-        harness.text(0, &["status", "-v"]).contains("\nestimator ")
-    });
+    harness
+        .until("the estimator's scores", || harness.text(0, "status -v").contains("\nestimator "));
 
     for (target, role) in [(0.42, "forwarder"), (0.54, "opener")] {
         kill_during_a_cycle(&mut harness, target, role);
@@ -249,11 +239,11 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     restart_node_during_a_cycle(&harness, 0.62);
     until_committed(&harness, committed);
 
-    PAIR.iter().for_each(|it| _ = harness.text(*it, &["drain"]));
-    println!("{}", harness.text(0, &["rebates"]));
+    PAIR.iter().for_each(|it| _ = harness.text(*it, "drain"));
+    println!("{}", harness.text(0, "rebates"));
     harness.until("empty accounts", || {
-        PAIR.iter().for_each(|member| _ = harness.run(*member, &["rebates", "--settle"]));
-        PAIR.iter().all(|member| harness.json(*member, &["rebates"])["accounts"] == json!([]))
+        PAIR.iter().for_each(|member| _ = harness.run(*member, "rebates --settle"));
+        PAIR.iter().all(|member| harness.json(*member, "rebates")["accounts"] == json!([]))
     });
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let audit = runtime.block_on(harness.network.settle(Duration::from_secs(30))).unwrap();
@@ -261,13 +251,13 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     for (member, before_msat) in PAIR.into_iter().zip(before_msat) {
         // The books explain every msat, and count no cycle as a customer's payment.
         let net_msat = wait_for_books(&harness, member, before_msat);
-        assert_eq!(harness.json(member, &["forwards"]), json!([]));
-        let status = harness.json(member, &["status"]);
+        assert_eq!(harness.json(member, "forwards"), json!([]));
+        let status = harness.status(member);
         assert!(status["cycles"]["saved_msat"].as_i64() > Some(0));
         assert!(number(&status["fees_day_msat"]) >= (-net_msat).max(1), "{status}");
         check_against_lnd(&harness, member, net_msat);
     }
-    println!("{}", harness.text(0, &["cycles"]));
+    println!("{}", harness.text(0, "cycles"));
 }
 
 /// One member's view of a channel with another.
@@ -297,11 +287,11 @@ impl OwnChannel {
 fn member_channels(harness: &Harness, members: &[usize]) -> Vec<OwnChannel> {
     let mut all = Vec::new();
     for member in members {
-        for channel in channels(harness, *member) {
+        for channel in harness.channels(*member) {
             if members.iter().any(|peer| channel["remote_pubkey"] == harness.key(*peer)) {
                 all.push(OwnChannel {
                     owner: harness.key(*member).to_owned(),
-                    id: ChannelId(number(&channel["scid"]).unsigned_abs()).to_string(),
+                    id: ChannelId(number(&channel["chan_id"]).unsigned_abs()).to_string(),
                     local_sat: number(&channel["local_balance"]),
                     capacity_sat: number(&channel["capacity"]),
                 });
@@ -343,8 +333,7 @@ fn four_members_with_targets_and_no_fees_to_spend_are_balanced_after_two_epochs(
         targets += &format!("[peers.\"{}\"]\ntarget = 0.5\n", harness.key(peer));
     }
     for member in members {
-        harness.configure(member, "group", &targets);
-        harness.start(member);
+        harness.start_member(member, &targets);
     }
     let opening = member_channels(&harness, &members);
     // Every cycle passes node 0, so no epoch is spent on the part of the group that joins first.
@@ -365,7 +354,7 @@ fn four_members_with_targets_and_no_fees_to_spend_are_balanced_after_two_epochs(
     let epochs: BTreeSet<i64> = committed.iter().map(|cycle| number(&cycle["epoch"])).collect();
     let first_two: Vec<i64> = epochs.into_iter().take(2).collect();
     committed.retain(|cycle| first_two.contains(&number(&cycle["epoch"])));
-    println!("{}", harness.text(0, &["cycles"]));
+    println!("{}", harness.text(0, "cycles"));
     for mut channel in opening {
         committed.iter().for_each(|cycle| channel.apply(cycle));
         assert!(channel.is_balanced(), "{channel:?} after epochs {first_two:?}");

@@ -18,7 +18,7 @@ const PASSWORD: &str = "the password of the app";
 
 /// Starts the agent of node 0 as the compose file does, with this machine's paths and addresses.
 fn start_app(harness: &mut Harness, listen: SocketAddr) {
-    let grpc_port = harness.network.ground(|ground| ground.node_ports(0)[0]);
+    let grpc_port = harness.grpc_port(0);
     let agent = &mut harness.agents[0];
     let replacements = [
         ("/lnd", agent.path("lnd").display().to_string()),
@@ -98,11 +98,9 @@ impl Operator {
 
 /// The fee rate of node 0 towards a peer, as lnd has it.
 fn fee_ppm(harness: &Harness, peer: usize) -> Value {
-    let listed = harness.lncli(0, &["listchannels", "--peer", harness.key(peer)]);
-    let report = harness.lncli(0, &["feereport"]);
-    let mut fees = report["channel_fees"].as_array().unwrap().iter();
-    let point = &listed["channels"][0]["channel_point"];
-    fees.find(|fee| fee["channel_point"] == *point).unwrap()["fee_per_mil"].clone()
+    let point = harness.channel_with(0, peer)["channel_point"].take();
+    let fees = harness.list(0, "feereport", "channel_fees");
+    fees.iter().find(|fee| fee["channel_point"] == point).unwrap()["fee_per_mil"].clone()
 }
 
 fn first_visit(operator: &mut Operator, harness: &Harness) {
@@ -213,8 +211,7 @@ fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
     for (node, from, to) in [(1, 0, 2), (2, 1, 0)] {
         let table = |peer, target| format!("[peers.{}]\ntarget = {target}\n", harness.key(peer));
         let settings = format!("{FREE_CYCLES}{}{}", table(from, 0.1), table(to, 0.9));
-        harness.configure(node, "group", &settings);
-        harness.start(node);
+        harness.start_member(node, &settings);
     }
     harness.form_group(&[1, 2], 6_000);
     operator.visit("group");
@@ -316,7 +313,7 @@ fn create_a_group_and_invite(operator: &mut Operator) -> String {
 
 fn two_voters_remove_a_guest(operator: &mut Operator, harness: &Harness, invitation: &str) {
     for member in [2, 1] {
-        harness.text(member, &["group", "leave", "--yes"]);
+        harness.text(member, "group leave --yes");
     }
     let joined = harness.run(1, &["group", "join", "--yes", invitation]);
     println!("{}", String::from_utf8_lossy(&joined.stderr));
@@ -326,9 +323,9 @@ fn two_voters_remove_a_guest(operator: &mut Operator, harness: &Harness, invitat
     operator.click("[data-id=third-voter] .main");
     operator.sees("#group .advice", "The group needs a third voter");
     operator.screenshot("lnd-voters");
-    assert!(harness.text(1, &["group", "status"]).contains("needs a third voter"));
-    harness.text(1, &["decline", "third-voter"]);
-    assert!(!harness.json(1, &["status"])["todo"].to_string().contains("third-voter"));
+    assert!(harness.text(1, "group status").contains("needs a third voter"));
+    harness.text(1, "decline third-voter");
+    assert!(!harness.status(1)["todo"].to_string().contains("third-voter"));
 
     // The other voter has no button, because one vote could not remove it.
     operator.click("#group [aria-label^=Remove]");
@@ -393,7 +390,7 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     operator.click("#password button");
     operator.sees("#alerts", "tls.cert");
     operator.browser.screenshot(&operator.page, "lnd-down");
-    let lnd = harness.network.ground(|ground| ground.node_directory(0));
+    let lnd = harness.lnd_dir(0);
     std::os::unix::fs::symlink(lnd, harness.agents[0].path("lnd")).unwrap();
     harness.start_node(0);
     operator.browser.until(&operator.page, "document.querySelectorAll('.row').length === 2");

@@ -2,7 +2,7 @@
 //!
 //! Each agent has the macaroon of `debal permissions group`, and opens no port.
 
-use crate::common::Agent;
+use crate::common::{Agent, Arguments};
 use debal_nodes::lnd::{LndNetwork, NewChannel, Policy, programs};
 use debal_test_support::{Polled, wait_for};
 use serde_json::Value;
@@ -89,8 +89,52 @@ impl Harness {
         self.agents[node].directory().to_owned()
     }
 
+    pub fn lnd_dir(&self, node: usize) -> PathBuf {
+        self.network.ground(|ground| ground.node_directory(node))
+    }
+
+    pub fn grpc_port(&self, node: usize) -> u16 {
+        self.network.ground(|ground| ground.node_ports(node)[0])
+    }
+
+    pub fn peer_port(&self, node: usize) -> u16 {
+        self.network.ground(|ground| ground.node_ports(node)[2])
+    }
+
     pub fn lncli(&self, node: usize, words: &[&str]) -> Value {
         self.network.ground(|ground| ground.cli(node, words)).unwrap()
+    }
+
+    /// The rows of a list that `lncli` prints in `field`.
+    pub fn list(&self, node: usize, command: &str, field: &str) -> Vec<Value> {
+        self.lncli(node, &[command])[field].as_array().unwrap().clone()
+    }
+
+    /// Reads from a node's REST interface. Polls use this, because starting `lncli` is expensive.
+    pub fn get(&self, node: usize, path: &str) -> Value {
+        let response = self.network.members[node].rest.get(path);
+        // The caller may be a task of another runtime.
+        tokio::task::block_in_place(|| self.runtime.block_on(response)).unwrap()
+    }
+
+    pub fn channels(&self, node: usize) -> Vec<Value> {
+        self.get(node, "/v1/channels")["channels"].as_array().unwrap().clone()
+    }
+
+    /// The first channel with a peer.
+    pub fn channel_with(&self, node: usize, peer: usize) -> Value {
+        let mut channels = self.channels(node).into_iter();
+        channels.find(|channel| channel["remote_pubkey"] == self.key(peer)).unwrap()
+    }
+
+    pub fn has_htlcs(&self, node: usize) -> bool {
+        self.channels(node).iter().any(|channel| channel["pending_htlcs"][0].is_object())
+    }
+
+    /// The option of `lncli` that sends a payment over the channel with this peer.
+    pub fn via(&self, node: usize, peer: usize) -> String {
+        let channel = self.channel_with(node, peer);
+        format!("--outgoing_chan_id={}", channel["chan_id"].as_str().unwrap())
     }
 
     /// Pays an invoice of `to`, and waits until both nodes' balances show it.
@@ -102,11 +146,7 @@ impl Harness {
             self.runtime.block_on(rest(from).pay(&invoice.request, LIMIT, sat * 10)).unwrap();
         assert!(paid.succeeded, "{sat} sat from {from} to {to}: {paid:?}");
         for node in [from, to] {
-            self.until("the HTLC to be resolved", || {
-                let listed = self.runtime.block_on(rest(node).get("/v1/channels")).unwrap();
-                let mut channels = listed["channels"].as_array().unwrap().iter();
-                channels.all(|channel| channel["pending_htlcs"][0].is_null())
-            });
+            self.until("the HTLC to be resolved", || !self.has_htlcs(node));
         }
     }
 
@@ -131,12 +171,11 @@ impl Harness {
     pub fn configure(&self, node: usize, task: &str, more: &str) {
         let directory = self.data_dir(node);
         self.bake(node, task, &[]);
-        let (lnd, ports) = self.network.ground(|it| (it.node_directory(node), it.node_ports(node)));
         let text = format!(
             "[lightning]\ngrpc = \"127.0.0.1:{}\"\nlnddir = \"{}\"\nnetwork = \"regtest\"\n\
              macaroon_path = \"debal.macaroon\"\n{more}",
-            ports[0],
-            lnd.display()
+            self.grpc_port(node),
+            self.lnd_dir(node).display()
         );
         let file = directory.join("debal.toml");
         let was_acting =
@@ -144,7 +183,7 @@ impl Harness {
         std::fs::write(file, text).unwrap();
 
         if was_acting && !more.contains("mode =") {
-            self.text(node, &["set", "mode", "act"]);
+            self.text(node, "set mode act");
         }
     }
 
@@ -159,6 +198,12 @@ impl Harness {
         self.agents[node].start();
     }
 
+    /// Configures a node's agent with the permissions of a group's member, and starts it.
+    pub fn start_member(&mut self, node: usize, settings: &str) {
+        self.configure(node, "group", settings);
+        self.start(node);
+    }
+
     /// Kills a node's agent with SIGKILL.
     pub fn kill(&mut self, node: usize) {
         self.agents[node].kill();
@@ -167,7 +212,7 @@ impl Harness {
     /// Shuts a node down cleanly.
     pub fn stop_node(&self, node: usize) {
         self.lncli(node, &["stop"]);
-        let log = self.network.ground(|ground| ground.node_directory(node)).with_extension("log");
+        let log = self.lnd_dir(node).with_extension("log");
         self.until("lnd to shut down", || {
             let log = std::fs::read_to_string(&log).unwrap();
             log.lines().next_back().is_some_and(|line| line.contains("Shutdown complete"))
@@ -193,7 +238,7 @@ impl Harness {
 
     /// Connects two nodes, unless they are peers already or one is not ready.
     pub fn connect(&self, node: usize, peer: usize) {
-        let port = self.network.ground(|ground| ground.node_ports(peer)[2]);
+        let port = self.peer_port(peer);
         let address = format!("{}@127.0.0.1:{port}", self.key(peer));
         let _ = self.network.ground(|ground| ground.cli(node, &["connect", &address]));
     }
@@ -203,28 +248,40 @@ impl Harness {
     }
 
     /// Runs a command against a node's agent.
-    pub fn run(&self, node: usize, words: &[&str]) -> Output {
+    pub fn run(&self, node: usize, words: &(impl Arguments + ?Sized)) -> Output {
         self.agents[node].run(words)
     }
 
     /// Runs a command that must succeed, and returns its output.
     #[track_caller]
-    pub fn text(&self, node: usize, words: &[&str]) -> String {
+    pub fn text(&self, node: usize, words: &(impl Arguments + ?Sized)) -> String {
         self.agents[node].text(words)
     }
 
     #[track_caller]
-    pub fn json(&self, node: usize, words: &[&str]) -> Value {
+    pub fn json(&self, node: usize, words: &(impl Arguments + ?Sized)) -> Value {
         self.agents[node].json(words)
     }
 
+    /// Waits until a field of the group's status, given as a JSON pointer, contains `words`.
+    #[track_caller]
+    pub fn wait_for_group_text(&self, node: usize, pointer: &str, words: &str) -> String {
+        let text = |status: &Value| status.pointer(pointer).unwrap_or(&Value::Null).to_string();
+        text(&self.agents[node].until("group status", |status| text(status).contains(words)))
+    }
+
+    #[track_caller]
+    pub fn status(&self, node: usize) -> Value {
+        self.agents[node].status()
+    }
+
     pub fn group_status(&self, node: usize) -> Value {
-        self.json(node, &["group", "status"])
+        self.json(node, "group status")
     }
 
     /// Returns an invitation with an explicit address, because these nodes announce none.
     pub fn invite(&self, node: usize) -> String {
-        let address = format!("127.0.0.1:{}", self.network.ground(|it| it.node_ports(node)[2]));
+        let address = format!("127.0.0.1:{}", self.peer_port(node));
         self.text(node, &["group", "invite", "--address", &address]).trim().to_owned()
     }
 

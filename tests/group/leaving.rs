@@ -1,5 +1,6 @@
 //! A debt outlives its debtor's membership, and is paid without a group.
 
+use crate::common::one_line;
 use crate::cycles::{owned_msat, total, wait_for_books};
 use crate::harness::{Harness, ring};
 use debal_test_support::needs;
@@ -10,7 +11,7 @@ pub const DEBTOR: usize = 1;
 const MEMBERS: [usize; 2] = [CREDITOR, DEBTOR];
 
 pub fn accounts(harness: &Harness, node: usize) -> Value {
-    harness.json(node, &["rebates"])["accounts"].clone()
+    harness.json(node, "rebates")["accounts"].clone()
 }
 
 /// Runs the members' group until the debtor owes rebates, and returns the agreed debt in msat.
@@ -22,7 +23,7 @@ pub fn incur_debt(harness: &mut Harness) -> i64 {
     MEMBERS.into_iter().for_each(|member| harness.start(member));
     harness.form_group(&MEMBERS, 600_000);
     harness.until("a debt", || total(harness, DEBTOR, "owed_by_us_msat") >= 1_000);
-    MEMBERS.into_iter().for_each(|member| _ = harness.text(member, &["drain"]));
+    MEMBERS.into_iter().for_each(|member| _ = harness.text(member, "drain"));
     harness.until("equal accounts", || {
         let [claim, debt] = MEMBERS.map(|member| accounts(harness, member)[0]["net_msat"].as_i64());
         claim.filter(|_| claim == debt.map(|msat| -msat))
@@ -31,9 +32,9 @@ pub fn incur_debt(harness: &mut Harness) -> i64 {
 
 /// The output of a `--settle` that must fail, on one line.
 fn obstacle(harness: &Harness) -> String {
-    let output = harness.run(DEBTOR, &["rebates", "--settle"]);
+    let output = harness.run(DEBTOR, "rebates --settle");
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    String::from_utf8(output.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+    one_line(&String::from_utf8(output.stdout).unwrap())
 }
 
 #[needs(lnd)]
@@ -49,7 +50,7 @@ fn a_member_that_left_while_its_creditor_was_offline_pays_after_a_restart() {
     });
 
     harness.agents[CREDITOR].stop();
-    assert!(harness.text(DEBTOR, &["group", "leave", "--yes"]).contains("Unsettled rebates"));
+    assert!(harness.text(DEBTOR, "group leave --yes").contains("Unsettled rebates"));
     assert!(obstacle(&harness).contains("its agent does not respond"));
     harness.agents[DEBTOR].stop();
     harness.agents[DEBTOR].start_with(&["rebalancing.mode=observe"]);

@@ -1,13 +1,10 @@
 //! A program that embeds the agent through `debal::Daemon`, beside real lnd nodes.
 
-use crate::cycles::has_htlcs;
-use crate::harness::{Harness, ring};
+use crate::harness::{Harness, LIMIT, ring};
 use debal::Daemon;
 use debal::daemon::{ChannelId, Error, Event, EventKind, Events, Mode, Request, Status, Vote};
 use debal_test_support::{needs, wait_for_async};
 use std::time::Duration;
-
-const LIMIT: Duration = Duration::from_secs(120);
 
 async fn start(harness: &Harness, node: usize) -> Daemon {
     let builder = Daemon::builder()
@@ -88,7 +85,7 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
         let moved = guest.rebalance(None, depleted, 200_000, 500).await.unwrap();
         assert_eq!(moved.moved_sat, 200_000, "{moved:?}");
         // lnd reports the payment before both commitments have dropped its HTLC.
-        harness.until("the new balances", || !has_htlcs(&harness, 1));
+        harness.until("the new balances", || !harness.has_htlcs(1));
         let status = guest.request_rebalance().await.unwrap();
         assert_eq!(status.spent_day_msat, moved.fee_msat);
         assert!(!status.requests.contains(&Request::Outbound(depleted)), "{status:?}");
@@ -131,7 +128,7 @@ fn a_program_learns_the_leader_and_its_part_in_a_cycle_as_typed_values() {
         guest.join(founder.invite(LIMIT).await.unwrap()).await.unwrap();
         for node in [0, 2] {
             assert!(harness.agents[node].read("debal.toml").contains("mode = \"suggest\""));
-            harness.text(node, &["set", "mode", "act"]);
+            harness.text(node, "set mode act");
         }
 
         let cycle =

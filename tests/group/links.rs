@@ -3,8 +3,8 @@
 //! These tests take minutes and depend on timing, so they run only with `DEBAL_MEASURE=1`. They
 //! need Linux, and the wrong clock needs libfaketime.
 
-use crate::common::Agent;
-use crate::cycles::{cycles, has_htlcs};
+use crate::common::{Agent, faketime_library};
+use crate::cycles::cycles;
 use crate::harness::{Harness, channel, ring};
 use crate::proxy::Proxy;
 use data_encoding::{BASE64, HEXLOWER};
@@ -25,7 +25,7 @@ fn peak_memory_kb(agent: &Agent) -> u64 {
 
 /// Reconnects a channel's opener to its peer through a proxy.
 fn through_proxy(harness: &Harness, opener: usize, peer: usize) -> Proxy {
-    let proxy = Proxy::to(harness.network.ground(|ground| ground.node_ports(peer)[2]));
+    let proxy = Proxy::to(harness.peer_port(peer));
     let key = harness.key(peer);
     let address = format!("127.0.0.1:{}", proxy.port);
     let has = |command: &str, list: &str, field: &str, value: &str| {
@@ -47,7 +47,7 @@ fn through_proxy(harness: &Harness, opener: usize, peer: usize) -> Proxy {
 }
 
 fn join(harness: &Harness, inviter: usize, node: usize) {
-    let invitation = harness.text(inviter, &["group", "invite"]);
+    let invitation = harness.text(inviter, "group invite");
     harness.text(node, &["group", "join", "--yes", invitation.trim()]);
 }
 
@@ -60,8 +60,7 @@ fn count_members(harness: &Harness, node: usize, flag: &str) -> usize {
 #[test]
 fn cycles_commit_between_neighbours_with_round_trips_of_3_s_and_a_clock_5_minutes_off() {
     let mut harness = Harness::new(4, &ring(4, 100));
-    let library =
-        format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    let library = faketime_library();
     assert!(std::fs::exists(&library).unwrap(), "{library} is missing; install faketime");
     let proxies = [0, 1, 2, 3].map(|node| through_proxy(&harness, node, (node + 1) % 4));
     let slow_clock = [
@@ -73,12 +72,11 @@ fn cycles_commit_between_neighbours_with_round_trips_of_3_s_and_a_clock_5_minute
     harness.agents[2].environment = slow_clock.map(|(name, value)| (name, value.to_owned())).into();
     for node in 0..4 {
         let settings = "[rebalancing]\nenabled = false\n[caps]\ncycle_max_sat = 100000\n";
-        harness.configure(node, "group", settings);
-        harness.start(node);
+        harness.start_member(node, settings);
     }
     proxies.iter().for_each(|proxy| proxy.slow_down(Duration::from_secs(3), None));
     // The nodes announce no address, so only channel peers can connect.
-    harness.text(0, &["group", "create", "ring", "--epoch-ms", "60000"]);
+    harness.text(0, "group create ring --epoch-ms 60000");
     for (inviter, node) in [(0, 1), (0, 3), (1, 2)] {
         join(&harness, inviter, node);
     }
@@ -95,7 +93,7 @@ fn cycles_commit_between_neighbours_with_round_trips_of_3_s_and_a_clock_5_minute
         if is_done { Ok(outcomes) } else { Err(format!("{outcomes:?}")) }
     });
     let committed = outcomes.iter().filter(|outcome| **outcome == "committed").count();
-    println!("{}{}", harness.text(2, &["group", "status"]), harness.text(2, &["events"]));
+    println!("{}{}", harness.text(2, "group status"), harness.text(2, "events"));
     println!("{committed} of {} cycles committed", outcomes.len());
     assert_eq!(committed, outcomes.len(), "{outcomes:?}");
     for node in 0..4 {
@@ -113,8 +111,7 @@ fn payment_time(harness: &Harness, runtime: &Runtime) -> Duration {
         let paid = runtime.block_on(payer.pay(&invoice.request, Duration::from_secs(60), 0));
         let time = started.elapsed();
         assert!(paid.unwrap().succeeded);
-        harness
-            .until("the HTLC to be removed", || !has_htlcs(harness, 0) && !has_htlcs(harness, 1));
+        harness.until("the HTLC to be removed", || !harness.has_htlcs(0) && !harness.has_htlcs(1));
         time
     });
     times.sort();
@@ -130,8 +127,7 @@ fn payments_succeed_beside_agent_traffic_at_100_kb_per_s() {
     proxy.slow_down(Duration::from_millis(600), Some(100_000));
     let alone = payment_time(&harness, &runtime);
     for node in 0..4 {
-        harness.configure(node, "group", "[rebalancing]\nmode = \"observe\"\n");
-        harness.start(node);
+        harness.start_member(node, "[rebalancing]\nmode = \"observe\"\n");
     }
     // The shortest epoch: 600 times the default rate of messages.
     harness.form_group(&[0, 1, 2, 3], 1_000);
@@ -152,8 +148,7 @@ fn a_flood_from_a_non_member_needs_little_memory_and_ends_no_connection() {
     let proxy = through_proxy(&harness, 2, 0);
     let runtime = Runtime::new().unwrap();
     for node in [0, 1] {
-        harness.configure(node, "group", "");
-        harness.start(node);
+        harness.start_member(node, "");
     }
     // The invitation has not expired, so non-members are heard at all.
     harness.form_group(&[0, 1], 2_000);

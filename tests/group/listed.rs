@@ -1,6 +1,6 @@
 //! A group that forms from `group.members`, at the default epoch, on real lnd nodes.
 
-use crate::common::Agent;
+use crate::common::{Agent, faketime_library};
 use crate::cycles::number;
 use crate::harness::{CAPACITY_SAT, Harness, channel, ring};
 use debal_test_support::needs;
@@ -9,10 +9,10 @@ use serde_json::Value;
 /// Writes a ring's file with the keys and addresses of `members`, and returns its path.
 pub fn ring_file(harness: &Harness, members: &[usize]) -> String {
     let line = |node: &usize| {
-        let port = harness.network.ground(|ground| ground.node_ports(*node)[2]);
+        let port = harness.peer_port(*node);
         format!("{}@127.0.0.1:{port}\n", harness.key(*node))
     };
-    let path = harness.network.ground(|ground| ground.node_directory(0)).join("ring.txt");
+    let path = harness.lnd_dir(0).join("ring.txt");
     std::fs::write(&path, members.iter().map(line).collect::<String>()).unwrap();
     path.display().to_string()
 }
@@ -20,9 +20,8 @@ pub fn ring_file(harness: &Harness, members: &[usize]) -> String {
 /// The share that each node of a ring holds of its channel with the next.
 pub fn percents(harness: &Harness, nodes: usize) -> Vec<i64> {
     let percent = |node: usize| {
-        let listed =
-            harness.lncli(node, &["listchannels", "--peer", harness.key((node + 1) % nodes)]);
-        number(&listed["channels"][0]["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
+        let channel = harness.channel_with(node, (node + 1) % nodes);
+        number(&channel["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
     };
     (0..nodes).map(percent).collect()
 }
@@ -36,25 +35,9 @@ pub fn wait_for_balance(harness: &Harness, nodes: usize) {
 }
 
 fn wait_for_voters(harness: &Harness, node: usize, count: usize) -> Value {
-    harness.until("the voters", || {
-        let status = harness.group_status(node);
+    harness.agents[node].until("group status", |status| {
         let members = status["members"].as_array().into_iter().flatten();
-        let voters = members.filter(|member| member["role"] == "voter").count();
-        if voters == count { Ok(status) } else { Err(status.to_string()) }
-    })
-}
-
-fn wait_for_verdict(harness: &Harness, node: usize, words: &str) -> String {
-    harness.until(words, || {
-        let verdict = harness.group_status(node)["verdict"].to_string();
-        if verdict.contains(words) { Ok(verdict) } else { Err(verdict) }
-    })
-}
-
-fn wait_for_problem(harness: &Harness, node: usize, words: &str) -> String {
-    harness.until(words, || {
-        let problems = harness.group_status(node)["problems"].to_string();
-        if problems.contains(words) { Ok(problems) } else { Err(problems) }
+        members.filter(|member| member["role"] == "voter").count() == count
     })
 }
 
@@ -65,14 +48,13 @@ fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_member
     let file = ring_file(&harness, &[0, 1, 2]);
     let write = ["ring", "keep", &file, "--write", "--yes"];
     for node in 0..3 {
-        harness.configure(node, "group", "");
-        harness.start(node);
+        harness.start_member(node, "");
     }
 
     for node in [0, 1] {
         harness.text(node, &write);
     }
-    let verdict = wait_for_verdict(&harness, 0, "2 of 3 agents");
+    let verdict = harness.wait_for_group_text(0, "/verdict", "2 of 3 agents");
     let alias = harness.lncli(2, &["getinfo"])["alias"].as_str().unwrap().to_owned();
     assert!(verdict.contains(&format!("Waiting for {alias} to")), "{verdict}");
     assert!(verdict.contains("debal group create"), "{verdict}");
@@ -82,12 +64,10 @@ fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_member
     wait_for_balance(&harness, 3);
     let group = wait_for_voters(&harness, 0, 3);
     assert_eq!(group["epoch"], 0);
-    wait_for_verdict(&harness, 0, "is working");
-    harness.until("the map", || {
-        let network = &harness.group_status(0)["cycles"]["network"];
-        let is_shown =
-            network["channels"][2].is_object() && number(&network["imbalance_ppm"]) < 100_000;
-        if is_shown { Ok(()) } else { Err(network.to_string()) }
+    harness.wait_for_group_text(0, "/verdict", "is working");
+    harness.agents[0].until("group status", |status| {
+        let network = &status["cycles"]["network"];
+        network["channels"][2].is_object() && number(&network["imbalance_ppm"]) < 100_000
     });
 
     harness.agents[2].stop();
@@ -97,16 +77,14 @@ fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_member
     harness.start(2);
     assert_eq!(wait_for_voters(&harness, 2, 3)["id"], group["id"]);
 
-    assert!(harness.text(2, &["group", "leave", "--yes"]).contains("debal group rejoin"));
+    assert!(harness.text(2, "group leave --yes").contains("debal group rejoin"));
     harness.kill(2);
     harness.start(2);
-    wait_for_problem(&harness, 2, "debal group rejoin");
-    wait_for_problem(&harness, 0, "left the group");
-    harness.text(2, &["group", "rejoin"]);
-    let returned = harness.until("the return as a guest", || {
-        let status = harness.group_status(2);
-        let is_guest = status["state"] == "member" && status["members"][2]["role"] == "guest";
-        if is_guest { Ok(status) } else { Err(status.to_string()) }
+    harness.wait_for_group_text(2, "/problems", "debal group rejoin");
+    harness.wait_for_group_text(0, "/problems", "left the group");
+    harness.text(2, "group rejoin");
+    let returned = harness.agents[2].until("group status", |status| {
+        status["state"] == "member" && status["members"][2]["role"] == "guest"
     });
     assert_eq!(returned["id"], group["id"]);
 }
@@ -117,8 +95,7 @@ fn an_alias_or_another_list_forms_nothing_and_a_later_drain_is_answered_within_t
     let channels = [ring(3, 100), vec![channel(3, 2, 500_000, 100)]].concat();
     let mut harness = Harness::new(4, &channels);
     for node in 0..4 {
-        harness.configure(node, "group", "");
-        harness.start(node);
+        harness.start_member(node, "");
     }
 
     let alias = harness.lncli(1, &["getinfo"])["alias"].as_str().unwrap().to_owned();
@@ -136,10 +113,10 @@ fn an_alias_or_another_list_forms_nothing_and_a_later_drain_is_answered_within_t
     for node in [0, 1] {
         harness.text(node, &["ring", "keep", &file, "--write", "--yes"]);
     }
-    wait_for_problem(&harness, 0, "has other keys");
+    harness.wait_for_group_text(0, "/problems", "has other keys");
 
     // An epoch of two minutes has a refresh every twelve seconds.
-    harness.text(1, &["group", "create", "ring", "--epoch-ms", "120000"]);
+    harness.text(1, "group create ring --epoch-ms 120000");
     wait_for_voters(&harness, 0, 2);
     assert_eq!(harness.group_status(2)["state"], "waiting");
     harness.text(2, &["ring", "keep", &file, "--write", "--yes"]);
@@ -164,13 +141,11 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
     let file = ring_file(&harness, &[0, 1, 2, 3]);
 
     // The agents' clocks skip the 20 minutes in which they wait for a group.
-    let library =
-        format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
     let clock = harness.agents[0].path("clock");
     std::fs::write(&clock, "+0").unwrap();
     for node in AGENTS {
         harness.agents[node].environment = vec![
-            ("LD_PRELOAD", library.clone()),
+            ("LD_PRELOAD", faketime_library()),
             ("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
             ("FAKETIME_NO_CACHE", "1".to_owned()),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "0".to_owned()),
@@ -182,19 +157,17 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
         harness.start(node);
     }
     for node in AGENTS {
-        wait_for_verdict(&harness, node, "2 of 4");
+        harness.wait_for_group_text(node, "/verdict", "2 of 4");
         // Otherwise the jump could release a payment that was sized before the agents knew each
         // other.
-        harness.text(node, &["set", "mode", "observe"]);
-        wait_for_verdict(&harness, node, "observe mode");
+        harness.text(node, "set mode observe");
+        harness.wait_for_group_text(node, "/verdict", "observe mode");
         // A jump during the first pass would time out its reading of the node's payments.
         harness.agents[node].until("status", |status| status["looked_unix_ms"].is_u64());
     }
     debal_text::replace(&clock, b"+1260").unwrap();
     for node in AGENTS {
-        harness.until("the mode to be set", || {
-            harness.run(node, &["set", "mode", "act"]).status.success()
-        });
+        harness.until("the mode to be set", || harness.run(node, "set mode act").status.success());
     }
 
     harness.until("no channel to be below theta", || {

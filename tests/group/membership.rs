@@ -41,27 +41,24 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     assert_eq!(harness.group_status(0)["state"], "none");
     // Node 2 has no channel to the founder, and is not its peer.
     harness.form_group(&[0, 1, 2], 3_000);
-    assert!(
-        harness.agents[1].refusal(&["group", "create", "second"]).contains("already in a group")
-    );
+    assert!(harness.agents[1].refusal("group create second").contains("already in a group"));
 
     let invitation = harness.invite(0);
     let join = ["group", "join", "--yes", &invitation];
     assert!(harness.agents[3].refusal(&join).contains("SendCustomMessage"));
     harness.kill(3);
-    harness.configure(3, "group", "");
-    harness.start(3);
+    harness.start_member(3, "");
     assert!(String::from_utf8(harness.run(3, &join).stderr).unwrap().contains("bucketed balances"));
     wait_for_agreement(&harness, &ALL, 2);
     // The founder cannot add voters by itself.
-    let voted = harness.text(0, &["group", "promote", "--all"]);
+    let voted = harness.text(0, "group promote --all");
     println!("{voted}");
     assert_eq!(voted.matches("promotion: 1/2").count(), 2);
-    assert!(harness.agents[3].refusal(&["group", "promote", "--all"]).contains("is a guest"));
-    harness.text(1, &["group", "promote", "--all"]);
+    assert!(harness.agents[3].refusal("group promote --all").contains("is a guest"));
+    harness.text(1, "group promote --all");
     let status = wait_for_agreement(&harness, &ALL, 4);
     assert_eq!(status["listening"], serde_json::json!([]));
-    let shown = harness.text(1, &["group", "status"]);
+    let shown = harness.text(1, "group status");
     println!("{shown}");
     assert!(shown.lines().all(|line| line.len() <= 80) && shown.contains("this node"));
 
@@ -90,7 +87,7 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
 
     let invitation = harness.invite(1);
     harness.text(0, &["group", "join", "--yes", &invitation]);
-    harness.text(2, &["group", "leave", "--yes"]);
+    harness.text(2, "group leave --yes");
     assert!(
         harness.agents[2]
             .refusal(&["group", "join", "--yes", &invitation])
@@ -122,7 +119,7 @@ fn lose_two_voters_for_two_epochs(harness: &mut Harness) {
 /// Also checks that the node has warned exactly in that case.
 fn skipped_two_epochs_in_a_row(harness: &Harness, node: usize) -> bool {
     harness.until("a warning exactly after two epochs without a leader", || {
-        let events = harness.json(node, &["events", "--kind", "epoch_skipped"]);
+        let events = harness.json(node, "events --kind epoch_skipped");
         let events = events.as_array().unwrap().iter();
         let skipped: Vec<u64> =
             events.map(|event| event["detail"]["epoch"].as_u64().unwrap()).collect();
@@ -148,7 +145,7 @@ fn a_second_agent_on_the_same_node_is_refused(harness: &Harness) {
 
 fn the_certificate_names_who_was_counted(harness: &Harness, status: &Value) {
     let file = harness.data_dir(2).join("leader.txt");
-    std::fs::write(&file, harness.text(2, &["certificate"])).unwrap();
+    std::fs::write(&file, harness.text(2, "certificate")).unwrap();
     let verified = Agent::new().json(&["verify", file.to_str().unwrap()]);
     assert_eq!(verified["group"], status["id"], "{verified}");
     for (field, nodes) in [("counted", [2, 3]), ("not_counted", [0, 1])] {

@@ -29,10 +29,6 @@ fn scid(value: &Value) -> String {
     ChannelId(unsigned(value)).to_string()
 }
 
-fn list(harness: &Harness, node: usize, command: &str, field: &str) -> Vec<Value> {
-    harness.lncli(node, &[command])[field].as_array().unwrap().clone()
-}
-
 /// One direction of an edge of lnd's graph, as `listchannels` has it.
 fn half(edge: &Value, source: &str, destination: &str) -> Value {
     let policy = &edge[format!("{source}_policy")];
@@ -53,7 +49,7 @@ fn half(edge: &Value, source: &str, destination: &str) -> Value {
 
 fn graph(harness: &Harness, node: usize) -> Vec<Value> {
     let halves = |edge: &Value| [half(edge, "node1", "node2"), half(edge, "node2", "node1")];
-    list(harness, node, "describegraph", "edges").iter().flat_map(halves).collect()
+    harness.list(node, "describegraph", "edges").iter().flat_map(halves).collect()
 }
 
 fn copy_of_real_node(harness: &Harness) -> Node {
@@ -63,7 +59,7 @@ fn copy_of_real_node(harness: &Harness) -> Node {
         [LND, NON_MEMBER].iter().all(|other| graph(harness, *other) == halves).then_some(halves)
     });
     let channel = |real: &Value| {
-        let id = scid(&real["scid"]);
+        let id = scid(&real["chan_id"]);
         let is_peers = |half: &&Value| {
             half["short_channel_id"] == id && half["source"] == real["remote_pubkey"]
         };
@@ -84,7 +80,7 @@ fn copy_of_real_node(harness: &Harness) -> Node {
             ..node.channels[0].clone()
         }
     };
-    node.channels = list(harness, CLN, "listchannels", "channels").iter().map(channel).collect();
+    node.channels = harness.channels(CLN).iter().map(channel).collect();
     node.key = harness.key(CLN).to_owned();
     let own = halves.iter().filter(|half| half["source"] == node.key);
     node.cltv_delta = own.map(|half| number(&half["delay"])).max().unwrap().try_into().unwrap();
@@ -122,7 +118,7 @@ fn pay_on_real_nodes(harness: &Harness, hops: &[Value]) {
 }
 
 fn copy_forwards(harness: &Harness, fake: &Fake) {
-    let forwards = list(harness, CLN, "fwdinghistory", "forwarding_events");
+    let forwards = harness.list(CLN, "fwdinghistory", "forwarding_events");
     let settled = |(index, real): (u64, &Value)| {
         let forward = json!({
             "in_channel": scid(&real["chan_id_in"]), "out_channel": scid(&real["chan_id_out"]),
@@ -143,8 +139,7 @@ struct Call {
 
 /// Gives the non-member a discount on the hop from the lnd member, and starts the scripted node.
 fn start_scripted_node(harness: &Harness, calls: mpsc::Sender<Call>) -> Fake {
-    let peer = ["listchannels", "--peer", harness.key(LND)];
-    let discounted = harness.lncli(NON_MEMBER, &peer)["channels"][0].clone();
+    let discounted = harness.channel_with(NON_MEMBER, LND);
     let rates = [format!("--fee_rate_ppm={PPM}"), format!("--inbound_fee_rate_ppm={DISCOUNT_PPM}")];
     let point = discounted["channel_point"].as_str().unwrap();
     let update = [
@@ -156,14 +151,14 @@ fn start_scripted_node(harness: &Harness, calls: mpsc::Sender<Call>) -> Fake {
     harness
         .lncli(NON_MEMBER, &[&update[..], &[&rates[0], &rates[1], "--chan_point", point]].concat());
     harness.until("the discount in lnd's graph", || {
-        let edge = harness.lncli(LND, &["getchaninfo", discounted["scid"].as_str().unwrap()]);
+        let edge = harness.lncli(LND, &["getchaninfo", discounted["chan_id"].as_str().unwrap()]);
         let policies = [&edge["node1_policy"], &edge["node2_policy"]];
         policies.iter().any(|policy| policy["inbound_fee_rate_milli_msat"] == DISCOUNT_PPM)
     });
     let _runtime = harness.runtime.enter();
     let network = Network::default();
     let fake = Fake::start_in(&network, copy_of_real_node(harness));
-    network.set_inbound_fee(&scid(&discounted["scid"]), harness.key(NON_MEMBER), DISCOUNT_PPM);
+    network.set_inbound_fee(&scid(&discounted["chan_id"]), harness.key(NON_MEMBER), DISCOUNT_PPM);
     let directory: PathBuf = fake.directory().to_owned();
     network.install(harness.key(CLN), move || hold_plugins(&directory));
     fake.intercept(move |method, params| {
@@ -199,8 +194,8 @@ fn commit_a_cycle(opener: usize) -> Value {
         let scenario = scope.spawn(|| {
             // The founder leads the first epoch, which outlasts the test.
             harness.allow_cycles(&[leader, opener]);
-            harness.text(leader, &["group", "create", "mixed"]);
-            let invitation = harness.text(leader, &["group", "invite"]);
+            harness.text(leader, "group create mixed");
+            let invitation = harness.text(leader, "group invite");
             harness.text(opener, &["group", "join", "--yes", invitation.trim()]);
             harness.until("both members to book a cycle", || {
                 copy_forwards(harness, &fake);

@@ -10,13 +10,13 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const ACT: &str = "[rebalancing]\nmode = \"act\"\ninterval_s = 1\n";
 
-fn number(value: &Value) -> u64 {
+fn unsigned(value: &Value) -> u64 {
     value.as_str().unwrap().parse().unwrap()
 }
 
 fn routing_fees_msat(harness: &Harness) -> u64 {
     let listed = harness.lncli(0, &["listpayments"]);
-    listed["payments"].as_array().unwrap().iter().map(|paid| number(&paid["fee_msat"])).sum()
+    listed["payments"].as_array().unwrap().iter().map(|paid| unsigned(&paid["fee_msat"])).sum()
 }
 
 #[needs(lnd)]
@@ -25,8 +25,7 @@ fn neither_an_own_payment_nor_a_new_data_directory_renews_the_payback_limit() {
     let mut harness = Harness::new(3, &ring(3, 400));
     let settings =
         format!("{ACT}payback = \"all\"\npayback_peer_sat = 100\n{}", harness.targets(1, 2));
-    harness.configure(0, "group", &settings);
-    harness.start(0);
+    harness.start_member(0, &settings);
     let unsold_msat = |status: &Value| status["payback"]["unsold_msat"].as_u64().unwrap_or(0);
     harness.agents[0].until("status", |status| unsold_msat(status) > 100_000_000);
     let bought = harness.next_pass(0);
@@ -38,8 +37,7 @@ fn neither_an_own_payment_nor_a_new_data_directory_renews_the_payback_limit() {
         if is_new_directory {
             harness.agents[0].stop();
             harness.agents[0] = Agent::new();
-            harness.configure(0, "group", &settings);
-            harness.start(0);
+            harness.start_member(0, &settings);
         }
         harness.next_pass(0);
         let status = harness.next_pass(0);
@@ -53,7 +51,7 @@ fn neither_an_own_payment_nor_a_new_data_directory_renews_the_payback_limit() {
     harness.pay(0, 2, 400_000);
     let fee_msat = routing_fees_msat(&harness) - spent_msat;
     assert!(fee_msat > 0);
-    assert_eq!(harness.json(0, &["profit", "--by", "node"])[0]["payment_fees_msat"], fee_msat);
+    assert_eq!(harness.json(0, "profit --by node")[0]["payment_fees_msat"], fee_msat);
 }
 
 /// Only payments from before the agent's first second of paying can be an earlier agent's.
@@ -67,16 +65,14 @@ fn wait_for_next_second(harness: &Harness) {
 #[test]
 fn a_manual_rebalance_is_not_taken_for_another_tools() {
     let mut harness = Harness::new(3, &ring(3, 400));
-    harness.configure(0, "group", "");
-    harness.start(0);
+    harness.start_member(0, "");
     let route = format!("--from {} --to {}", harness.key(1), harness.key(2));
     harness.agents[0].text(&format!("rebalance {route} --amount 50k"));
     assert!(routing_fees_msat(&harness) >= 1_000);
     wait_for_next_second(&harness);
     harness.agents[0].stop();
 
-    harness.configure(0, "group", ACT);
-    harness.start(0);
+    harness.start_member(0, ACT);
     assert_eq!(harness.next_pass(0)["warnings"], json!([]));
 }
 
@@ -86,16 +82,14 @@ fn an_unmarked_circular_payment_causes_only_a_warning() {
     let mut harness = Harness::new(3, &ring(3, 400));
     let invoice = harness.lncli(0, &["addinvoice", "--amt=50000"]);
     let request = invoice["payment_request"].as_str().unwrap();
-    let listed = harness.lncli(0, &["listchannels", &format!("--peer={}", harness.key(1))]);
-    let source = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
+    let source = harness.via(0, 1);
     let last_hop = format!("--last_hop={}", harness.key(2));
     let pay = ["payinvoice", "--allow_self_payment", "--force", "--json"];
     harness.lncli(0, &[&pay[..], &[&source, &last_hop, request]].concat());
     assert!(routing_fees_msat(&harness) >= 1_000);
     wait_for_next_second(&harness);
 
-    harness.configure(0, "group", ACT);
-    harness.start(0);
+    harness.start_member(0, ACT);
     let is_told = |status: &Value| status["todo"].to_string().contains("does not count");
     let status = harness.agents[0].until("status", is_told);
     assert_eq!(status["payback"]["unrecovered_msat"], 0);
@@ -113,7 +107,7 @@ fn reusable_and_hold_invoices_are_followed_and_no_marker_stays() {
     let mut harness = Harness::new(2, &[channel(1, 0, 500_000, 100)]);
     harness.configure(0, "group", ACT);
     // Only a macaroon that may delete invoices removes the marker.
-    let lnd = harness.network.ground(|ground| ground.node_directory(0));
+    let lnd = harness.lnd_dir(0);
     let admin = lnd.join("data/chain/bitcoin/regtest/admin.macaroon");
     std::fs::copy(admin, harness.agents[0].path("debal.macaroon")).unwrap();
     harness.start(0);
@@ -153,12 +147,11 @@ fn reusable_and_hold_invoices_are_followed_and_no_marker_stays() {
 fn a_member_that_rejects_forwards_offers_nothing_and_is_told_why() {
     let channels = [channel(1, 0, 500_000, 100), channel(0, 2, 900_000, 100)];
     let mut harness = Harness::new(3, &channels);
-    let conf = harness.network.ground(|ground| ground.node_directory(0)).join("lnd.conf");
+    let conf = harness.lnd_dir(0).join("lnd.conf");
     harness.stop_node(0);
     std::fs::write(&conf, "[Application Options]\nrejecthtlc=true\n").unwrap();
     harness.start_node(0);
-    harness.configure(0, "group", ACT);
-    harness.start(0);
+    harness.start_member(0, ACT);
     harness.form_group(&[0], 2_000);
     let is_told = |status: &Value| status["warnings"].to_string().contains("rejecthtlc");
     harness.agents[0].until("status", is_told);

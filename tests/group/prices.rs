@@ -1,7 +1,7 @@
 //! A member that sets its own targets and limits so as to take another member's liquidity, on real
 //! lnd nodes. The ring is taker > victim > shop > taker.
 
-use crate::cycles::{has_htlcs, number, owned_msat, total};
+use crate::cycles::{number, owned_msat, total};
 use crate::harness::{Harness, channel};
 use debal_test_support::needs;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ fn start_group(harness: &mut Harness, victim_settings: &str, max_ppm: u32) -> Va
 
 /// The sums of the offers that the victim has published.
 fn published_offers(harness: &Harness) -> Value {
-    let privacy = harness.json(VICTIM, &["privacy"]);
+    let privacy = harness.json(VICTIM, "privacy");
     let tiers = |side: &str| -> Vec<Value> {
         let channels = privacy["shared"].as_array().unwrap().iter();
         channels.flat_map(|channel| channel[side].as_array().unwrap().clone()).collect()
@@ -67,15 +67,14 @@ fn published_offers(harness: &Harness) -> Value {
 }
 
 fn shop_channel(harness: &Harness) -> Value {
-    let status = harness.json(VICTIM, &["status"]);
+    let status = harness.status(VICTIM);
     let mut channels = status["channels"].as_array().unwrap().iter();
     channels.find(|channel| channel["peer"] == harness.key(SHOP)).unwrap().clone()
 }
 
 /// Reads the balance from the node, because the agent reports that of its last pass.
 fn shop_balance_msat(harness: &Harness) -> i64 {
-    let listed = harness.lncli(VICTIM, &["listchannels", "--peer", harness.key(SHOP)]);
-    number(&listed["channels"][0]["local_balance"]) * 1_000
+    number(&harness.channel_with(VICTIM, SHOP)["local_balance"]) * 1_000
 }
 
 fn why_shop(harness: &Harness) -> Value {
@@ -91,16 +90,16 @@ fn wait_epochs(harness: &Harness, count: u64) {
 /// Stops both agents from starting anything. Returns what the victim owns, with open rebates.
 fn final_worth_msat(harness: &Harness) -> i64 {
     for member in [TAKER, VICTIM] {
-        harness.text(member, &["drain"]);
+        harness.text(member, "drain");
     }
-    let is_idle = || total(harness, VICTIM, "open") == 0 && !has_htlcs(harness, VICTIM);
+    let is_idle = || total(harness, VICTIM, "open") == 0 && !harness.has_htlcs(VICTIM);
     let net_claims_msat = || {
         total(harness, VICTIM, "owed_to_us_msat").cast_signed()
             - total(harness, VICTIM, "owed_by_us_msat").cast_signed()
     };
     harness.until("the last cycle and its rebate", || {
-        harness.run(TAKER, &["rebates", "--settle"]);
-        harness.run(VICTIM, &["rebates", "--settle"]);
+        harness.run(TAKER, "rebates --settle");
+        harness.run(VICTIM, "rebates --settle");
         is_idle() && net_claims_msat().abs() < 1_000
     });
     owned_msat(harness, VICTIM) + net_claims_msat()
@@ -118,16 +117,14 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
     assert_eq!(total(&harness, VICTIM, "committed"), 0, "nothing is free");
     assert_eq!(why_shop(&harness)["ask_ppm"], 300);
 
-    let config = harness.data_dir(TAKER).join("debal.toml");
-    let settings = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(config, settings.replace("fee_max_ppm = 1\n", "fee_max_ppm = 400\n")).unwrap();
+    harness.agents[TAKER].edit_config("fee_max_ppm = 1\n", "fee_max_ppm = 400\n");
     harness.agents[TAKER].stop();
     harness.start(TAKER);
     // The channel is new, so nothing below its target is lent.
     harness.until("the surplus to be sold", || {
         shop_channel(&harness)["outbound_percent"].as_u64() <= Some(60)
     });
-    harness.text(TAKER, &["drain"]);
+    harness.text(TAKER, "drain");
     let sold_msat = harness.until("the last cycle in the totals", || {
         let is_idle = total(&harness, VICTIM, "open") == 0;
         let moved_msat = total(&harness, VICTIM, "moved_msat").cast_signed();
@@ -145,7 +142,7 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
     assert!((300..=400).contains(&number(&sold["price_ppm"])), "{sold}");
 
     let shop = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
-    let status = harness.json(VICTIM, &["status"]);
+    let status = harness.status(VICTIM);
     let mut ids = status["channels"].as_array().unwrap().iter().map(|it| it["channel"].as_str());
     let source = ids.find(|id| *id != Some(&shop)).unwrap().unwrap();
     let refill = ["--from", source, "--to", &shop, "--amount", "100000", "--max-ppm", "1000"];
@@ -163,16 +160,14 @@ fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
     // A refill costs more than the least ask of 300 ppm, and less than the model bids.
     let mut harness = ring(5_000_000, 4_400_000, 305);
     let shop = format!("--dest={}", harness.key(SHOP));
-    let channels = harness.lncli(TAKER, &["listchannels", "--peer", harness.key(VICTIM)]);
-    let via_victim =
-        format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
+    let via_victim = harness.via(TAKER, VICTIM);
     // The balance stays within the band that cycles may lend from.
     for _ in 0..27 {
         let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=100000"];
         let words = [&pay[..], &["--fee_limit=1000", &shop, &via_victim]].concat();
         assert_eq!(harness.lncli(TAKER, &words)["status"], "SUCCEEDED");
     }
-    harness.until("the payments to settle", || !has_htlcs(&harness, VICTIM));
+    harness.until("the payments to settle", || !harness.has_htlcs(VICTIM));
     let before_msat = owned_msat(&harness, VICTIM);
 
     start_group(&mut harness, "[rebalancing]\nmode = \"act\"\npolicy = \"learned\"\n", 5_000);
@@ -219,19 +214,17 @@ fn cycles_and_own_payments_that_nothing_pays_back_stop_at_one_limit() {
     assert!((1..=60_000).contains(&by_cycles_msat), "{by_cycles_msat}");
     assert!(total(&harness, VICTIM, "committed") > 0);
     let warnings = harness.until("the warning", || {
-        let events = harness.json(VICTIM, &["events", "--kind", "payback_limit"]);
+        let events = harness.json(VICTIM, "events --kind payback_limit");
         events[0].is_object().then_some(events)
     });
     assert!(warnings[0]["what"].as_str().unwrap().contains("is on hold"), "{warnings}");
 
     // With its partner paused, only the node's own payments remain.
-    harness.text(TAKER, &["drain"]);
+    harness.text(TAKER, "drain");
     harness.kill(VICTIM);
     harness.allow_own_payments();
-    harness.configure(VICTIM, "group", &acting);
-    harness.start(VICTIM);
-    harness
-        .until("the first pass", || harness.json(VICTIM, &["status"])["channels"][0].is_object());
+    harness.start_member(VICTIM, &acting);
+    harness.until("the first pass", || harness.status(VICTIM)["channels"][0].is_object());
     let in_all_msat = at_the_limit(&harness, 150);
     assert!((by_cycles_msat + 1..=150_000).contains(&in_all_msat), "{in_all_msat}");
     let cost_msat = before_msat - final_worth_msat(&harness);

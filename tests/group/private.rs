@@ -13,14 +13,12 @@ const GUEST: usize = 4;
 
 /// Every id and name of a node's channels, in the hex of their encoding.
 pub fn ids_in_hex(harness: &Harness, node: usize) -> Vec<String> {
-    let listed = harness.lncli(node, &["listchannels"]);
     let ids = |channel: &serde_json::Value| {
-        let id = if channel["scid"].is_null() { &channel["chan_id"] } else { &channel["scid"] };
         let name = private_name(channel["channel_point"].as_str().unwrap());
-        [ChannelId(number(id).cast_unsigned()), name]
+        [ChannelId(number(&channel["chan_id"]).cast_unsigned()), name]
     };
     let hex = |id: ChannelId| id.0.to_le_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
-    listed["channels"].as_array().unwrap().iter().flat_map(ids).map(hex).collect()
+    harness.channels(node).iter().flat_map(ids).map(hex).collect()
 }
 
 /// The payloads that a node's agent has received, in hex.
@@ -30,15 +28,14 @@ pub fn received(harness: &Harness, node: usize) -> Vec<String> {
 }
 
 pub fn owned_sat(harness: &Harness, node: usize) -> i64 {
-    let listed = harness.lncli(node, &["listchannels"]);
-    listed["channels"].as_array().unwrap().iter().map(|own| number(&own["local_balance"])).sum()
+    harness.channels(node).iter().map(|own| number(&own["local_balance"])).sum()
 }
 
-fn wait_for_line(harness: &Harness, node: usize, words: &str) {
-    harness.until(words, || {
-        let lines = harness.group_status(node)["cycles"]["lines"].to_string();
-        if lines.contains(words) { Ok(()) } else { Err(lines) }
-    });
+/// Succeeds once each node owns what it did before, apart from rounding.
+pub fn check_repaid(harness: &Harness, before_sat: &[i64]) -> Result<(), String> {
+    let lost = |(node, sat): (usize, &i64)| sat - owned_sat(harness, node);
+    let lost_sat: Vec<i64> = before_sat.iter().enumerate().map(lost).collect();
+    if lost_sat.iter().all(|sat| sat.abs() <= 10) { Ok(()) } else { Err(format!("{lost_sat:?}")) }
 }
 
 #[needs(lnd)]
@@ -54,7 +51,7 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
         harness.agents[node].start_with(&["log=info,group_payloads=trace"]);
     }
 
-    harness.text(0, &["group", "create", "company", "--epoch-ms", "15000"]);
+    harness.text(0, "group create company --epoch-ms 15000");
     let invitation = harness.invite(0);
     for node in MEMBERS {
         harness.text(node, &["ring", "keep", &file, "--write", "--yes"]);
@@ -69,7 +66,8 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     assert!(harness.agents[0].refusal("group invite").contains("private channels"));
     harness.text(GUEST, &["group", "join", "--yes", &invitation]);
     for node in MEMBERS {
-        wait_for_line(&harness, node, "Private channels are not shared while you do not trust");
+        let notice = "Private channels are not shared while you do not trust";
+        harness.wait_for_group_text(node, "/cycles/lines", notice);
     }
     let known = received(&harness, GUEST).len();
     let epoch = number(&harness.group_status(GUEST)["epoch"]);
@@ -88,14 +86,9 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     let opposite = (opener.unwrap() + 2) % MEMBERS.len();
     let owed_msat = total(&harness, opposite, "owed_by_us_msat");
     assert!(owed_msat > 100_000, "{owed_msat}");
-    harness.text(opposite, &["group", "leave", "--yes"]);
+    harness.text(opposite, "group leave --yes");
     harness.until("all rebates", || {
         harness.run(opener.unwrap(), &["rebates", "--settle"]);
-        let lost_sat = MEMBERS.map(|node| before_sat[node] - owned_sat(&harness, node));
-        if lost_sat.iter().all(|sat| sat.abs() <= 10) {
-            Ok(())
-        } else {
-            Err(format!("{lost_sat:?}"))
-        }
+        check_repaid(&harness, &before_sat)
     });
 }

@@ -21,8 +21,7 @@ fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved()
 
     harness.agents[DEBTOR].stop();
     harness.agents[DEBTOR] = Agent::new();
-    harness.configure(DEBTOR, "group", "");
-    harness.start(DEBTOR);
+    harness.start_member(DEBTOR, "");
     harness.text(DEBTOR, &["group", "join", "--yes", &harness.invite(CREDITOR)]);
     let returned = debtor_on_roster(&harness);
     assert_eq!([&returned["key"], &returned["role"]], [&lost["key"], &json!("voter")]);
@@ -31,14 +30,14 @@ fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved()
 
     let item = std::thread::scope(|scope| {
         // The command waits for the payment, which needs the operator's approval.
-        scope.spawn(|| harness.run(CREDITOR, &["rebates", "--settle"]));
+        scope.spawn(|| harness.run(CREDITOR, "rebates --settle"));
         let item = harness.until("the debt in the to-do list", || {
-            let todo = harness.json(DEBTOR, &["status"])["todo"].as_array().unwrap().clone();
+            let todo = harness.status(DEBTOR)["todo"].as_array().unwrap().clone();
             todo.into_iter().find(|item| item["kind"] == "unverified_rebates")
         });
         assert_eq!(owned_msat(&harness, CREDITOR), owned_before_msat);
         let id = item["id"].as_str().unwrap();
-        assert!(harness.text(DEBTOR, &["approvals"]).contains(id));
+        assert!(harness.text(DEBTOR, "approvals").contains(id));
         harness.text(DEBTOR, &["approve", id]);
         item
     });
@@ -47,5 +46,5 @@ fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved()
     harness.until("the creditor's balance", || {
         owned_msat(&harness, CREDITOR) - owned_before_msat == debt_msat
     });
-    assert_eq!(harness.json(DEBTOR, &["group", "leave", "--yes"])["members_told"], 1);
+    assert_eq!(harness.json(DEBTOR, "group leave --yes")["members_told"], 1);
 }

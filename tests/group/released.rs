@@ -2,7 +2,7 @@
 
 use crate::common::released::snapshot::Snapshot;
 use crate::common::{Agent, CURRENT_PROGRAM, old_program};
-use crate::cycles::{cycles, has_htlcs, owned_msat, total};
+use crate::cycles::{cycles, owned_msat, total};
 use crate::harness::{FREE_CYCLES, Harness, ring};
 use debal_test_support::needs;
 use serde_json::{Value, json};
@@ -65,7 +65,7 @@ fn next_cycle(harness: &mut Harness, opener: usize) {
 }
 
 fn wait_for_htlcs(harness: &Harness) {
-    harness.until("HTLCs to resolve", || MEMBERS.iter().all(|member| !has_htlcs(harness, *member)));
+    harness.until("HTLCs to resolve", || MEMBERS.iter().all(|member| !harness.has_htlcs(*member)));
 }
 
 fn accounts(agent: &Agent) -> Vec<Value> {

@@ -2,7 +2,7 @@
 //!
 //! The ring is customer > router > shop > customer. The router's next poll is a day away.
 
-use crate::cycles::{has_htlcs, total};
+use crate::cycles::total;
 use crate::harness::{CAPACITY_SAT, Harness, channel};
 use debal_test_support::needs;
 use serde_json::{Value, json};
@@ -26,22 +26,20 @@ fn start_router(harness: &mut Harness, more: &str) {
     let settings = format!(
         "[policy]\ntau_s = 0\n[rebalancing]\npolicy = \"thresholds\"\ninterval_s = 86400\n{more}"
     );
-    harness.configure(ROUTER, "group", &settings);
-    harness.start(ROUTER);
+    harness.start_member(ROUTER, &settings);
     harness.until("the first pass", || !shop_channel(harness).is_null());
-    assert_eq!(harness.json(ROUTER, &["status", "-v"])["requests"], json!([]));
+    assert_eq!(harness.json(ROUTER, "status -v")["requests"], json!([]));
 }
 
 fn shop_channel(harness: &Harness) -> Value {
-    let status = harness.json(ROUTER, &["status"]);
+    let status = harness.status(ROUTER);
     let mut channels = status["channels"].as_array().unwrap().iter();
     channels.find(|channel| channel["peer"] == harness.key(SHOP)).cloned().unwrap_or_default()
 }
 
 /// Pays the shop through the router, and returns whether the payment succeeded.
 fn pay(harness: &Harness, amount_sat: u64) -> bool {
-    let channels = harness.lncli(CUSTOMER, &["listchannels", "--peer", harness.key(ROUTER)]);
-    let via = format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
+    let via = harness.via(CUSTOMER, ROUTER);
     let shop = format!("--dest={}", harness.key(SHOP));
     let amount = format!("--amt={amount_sat}");
     let pay = ["sendpayment", "--keysend", "--force", "--json", "--fee_limit=1000"];
@@ -51,14 +49,14 @@ fn pay(harness: &Harness, amount_sat: u64) -> bool {
 }
 
 fn rebalances(harness: &Harness) -> Value {
-    harness.json(ROUTER, &["cycles", "--kind", "rebalance"])
+    harness.json(ROUTER, "cycles --kind rebalance")
 }
 
 fn until_restored(harness: &Harness) {
     harness.until("the requests to end", || {
-        let status = harness.json(ROUTER, &["status"]);
+        let status = harness.status(ROUTER);
         let is_restored = shop_channel(harness)["outbound_percent"].as_u64() >= Some(20);
-        is_restored && status["requests"] == json!([]) && !has_htlcs(harness, ROUTER)
+        is_restored && status["requests"] == json!([]) && !harness.has_htlcs(ROUTER)
     });
 }
 
@@ -79,7 +77,7 @@ fn a_failed_forward_starts_a_pass_and_a_request_is_answered() {
     start_router(&mut harness, "mode = \"act\"\n");
     assert!(!pay(&harness, 600_000));
     harness.until("a pass", || harness.log(ROUTER).contains("FailedForward"));
-    assert_eq!(harness.json(ROUTER, &["status"])["fees_day_msat"], 0);
+    assert_eq!(harness.status(ROUTER)["fees_day_msat"], 0);
     let failed = json!({ "op": "activity", "kind": "failed_forwards", "limit": 1 });
     harness.until("the failure on the dashboard", || {
         harness.agents[ROUTER].request(failed.clone())["rows"][0]["reason"]
@@ -89,12 +87,12 @@ fn a_failed_forward_starts_a_pass_and_a_request_is_answered() {
 
     // No channel is above its floor afterwards, so there is no source.
     assert!(pay(&harness, 150_000));
-    harness.until("the request", || harness.json(ROUTER, &["status"])["requests"] != json!([]));
+    harness.until("the request", || harness.status(ROUTER)["requests"] != json!([]));
     let id = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
     let request = harness.json(ROUTER, &["why", &id])["request"].clone();
     assert_eq!(request["cause"], "outbound");
-    assert_eq!(harness.json(ROUTER, &["status"])["requests"][0], request);
-    for shown in [harness.text(ROUTER, &["status"]), harness.text(ROUTER, &["why", &id])] {
+    assert_eq!(harness.status(ROUTER)["requests"][0], request);
+    for shown in [harness.text(ROUTER, "status"), harness.text(ROUTER, &["why", &id])] {
         assert!(shown.contains("is nearly empty"), "{shown}");
     }
 }
@@ -105,8 +103,7 @@ fn a_request_is_served_by_the_group() {
     let mut harness = ring(500_000);
     // Without a mode the router sends no payments of its own.
     start_router(&mut harness, "");
-    harness.configure(SHOP, "group", "");
-    harness.start(SHOP);
+    harness.start_member(SHOP, "");
     harness.form_group(&[ROUTER, SHOP], 4_000);
     assert!(pay(&harness, 350_000));
     harness.until("a cycle", || total(&harness, ROUTER, "committed") > 0);
@@ -130,8 +127,7 @@ fn a_request_is_served_by_the_group() {
 fn an_unserved_bid_is_urgent_and_names_the_price_that_it_lacked() {
     let mut harness = ring(500_000);
     start_router(&mut harness, "[caps]\nfee_max_ppm = 40\n");
-    harness.configure(SHOP, "group", "");
-    harness.start(SHOP);
+    harness.start_member(SHOP, "");
     harness.form_group(&[ROUTER, SHOP], 4_000);
     assert!(pay(&harness, 350_000));
     let id = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
@@ -140,8 +136,8 @@ fn an_unserved_bid_is_urgent_and_names_the_price_that_it_lacked() {
         harness.json(ROUTER, &["why", &id])["bid"]["needed_ppm"] == 115
     });
     let shown = harness.text(ROUTER, &["why", &id]);
-    println!("{shown}{}", harness.text(ROUTER, &["group", "plan"]));
+    println!("{shown}{}", harness.text(ROUTER, "group plan"));
     assert!(shown.contains("you bid 40 ppm"), "{shown}");
-    assert_eq!(harness.json(ROUTER, &["privacy"])["urgent"], json!([id]));
+    assert_eq!(harness.json(ROUTER, "privacy")["urgent"], json!([id]));
     assert_eq!(total(&harness, ROUTER, "committed"), 0);
 }

@@ -3,7 +3,7 @@
 use crate::cycles::{number, total};
 use crate::harness::{CAPACITY_SAT, Harness, channel};
 use crate::listed::ring_file;
-use crate::private::{ids_in_hex, owned_sat, received};
+use crate::private::{check_repaid, ids_in_hex, owned_sat, received};
 use debal_test_support::needs;
 
 const NODES: [usize; 5] = [0, 1, 2, 3, 4];
@@ -20,8 +20,7 @@ fn hops() -> impl Iterator<Item = [usize; 2]> {
 
 fn wait_for_balance(harness: &Harness) {
     let percent = |[from, to]: [usize; 2]| {
-        let listed = harness.lncli(from, &["listchannels", "--peer", harness.key(to)]);
-        number(&listed["channels"][0]["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
+        number(&harness.channel_with(from, to)["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
     };
 
     harness.until("both rings to be balanced", || {
@@ -55,7 +54,7 @@ fn two_rings_of_one_node_are_balanced_and_learn_nothing_of_each_other() {
         }
     }
     for ring in RINGS {
-        harness.text(ring[1], &["group", "create", "ring", "--epoch-ms", "15000"]);
+        harness.text(ring[1], "group create ring --epoch-ms 15000");
         let file = ring_file(&harness, &ring);
         ring.iter()
             .for_each(|node| _ = harness.text(*node, &["ring", "keep", &file, "--write", "--yes"]));
@@ -70,13 +69,8 @@ fn two_rings_of_one_node_are_balanced_and_learn_nothing_of_each_other() {
     wait_for_balance(&harness);
 
     harness.until("all rebates", || {
-        NODES.iter().for_each(|node| _ = harness.run(*node, &["rebates", "--settle"]));
-        let lost_sat = NODES.map(|node| before_sat[node] - owned_sat(&harness, node));
-        if lost_sat.iter().all(|sat| sat.abs() <= 10) {
-            Ok(())
-        } else {
-            Err(format!("{lost_sat:?}"))
-        }
+        NODES.iter().for_each(|node| _ = harness.run(*node, "rebates --settle"));
+        check_repaid(&harness, &before_sat)
     });
     assert!(total(&harness, SHARED, "committed") >= 4);
 

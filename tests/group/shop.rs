@@ -144,9 +144,7 @@ fn a_channel_that_is_opening_is_not_requested_again_and_an_older_macaroon_still_
 /// The shop's channels as its node lists them, once no HTLC is pending.
 fn shop_channels(harness: &Harness) -> Vec<Value> {
     harness.until("the HTLCs to be resolved", || {
-        let listed =
-            harness.runtime.block_on(harness.network.members[SHOP].rest.get("/v1/channels"));
-        let channels = listed.unwrap()["channels"].as_array().unwrap().clone();
+        let channels = harness.channels(SHOP);
         channels.iter().all(|channel| channel["pending_htlcs"][0].is_null()).then_some(channels)
     })
 }

@@ -7,7 +7,7 @@ mod channels;
 mod oracle;
 mod trial;
 
-use crate::cycles::{has_htlcs, number, total};
+use crate::cycles::{number, total};
 use crate::harness::{CAPACITY_SAT, Harness, channel};
 use channels::Side;
 use debal_test_support::{needs, seed};
@@ -131,7 +131,7 @@ impl Soak {
     fn revoke_macaroon(&mut self, member: usize) {
         let old_key = self.root_keys[member];
         self.root_keys[member] += 1;
-        let printed = self.harness.json(member, &["permissions"]);
+        let printed = self.harness.json(member, "permissions");
         let uris = printed["bake_macaroon"].as_str().unwrap().split(' ');
         let file = self.harness.data_dir(member).join("debal.macaroon");
         let save = format!("--save_to={}", file.display());
@@ -206,7 +206,7 @@ impl Soak {
 
     fn audit(&self) {
         let harness = &self.harness;
-        MEMBERS.iter().for_each(|member| _ = harness.text(*member, &["drain"]));
+        MEMBERS.iter().for_each(|member| _ = harness.text(*member, "drain"));
         for member in MEMBERS {
             let agent = &harness.agents[member];
             agent.until("rebates --settle", |rebates| {
@@ -214,7 +214,7 @@ impl Soak {
             });
         }
         for member in MEMBERS {
-            harness.until("the last HTLC", || !has_htlcs(harness, member));
+            harness.until("the last HTLC", || !harness.has_htlcs(member));
             let agent = &harness.agents[member];
             let status = agent.until("status", |status| status["trouble"].is_null());
             assert!(number(&status["fees_day_msat"]) <= BUDGET_SAT * 1_000, "{status}");

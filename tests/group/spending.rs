@@ -1,7 +1,7 @@
 //! lnd, `status`, `profit`, `top` and the dashboard agree on what an agent has spent.
 
 use crate::common::CURRENT_PROGRAM;
-use crate::cycles::{has_htlcs, owned_msat, wait_for_books};
+use crate::cycles::{owned_msat, wait_for_books};
 use crate::harness::{Harness, LIMIT, ring};
 use debal_liquidity::thousands;
 use debal_test_support::{needs, report_skipped};
@@ -18,16 +18,15 @@ fn every_view_counts_approved_and_manual_rebalances() {
     let before_msat = owned_msat(&harness, 0);
     let settings =
         format!("[rebalancing]\nmode = \"suggest\"\ninterval_s = 1\n{}", harness.targets(1, 2));
-    harness.configure(0, "group", &settings);
-    harness.start(0);
+    harness.start_member(0, &settings);
 
     let agent = &harness.agents[0];
     let listed = agent.until("approvals", |list| list["approvals"][0]["method"] == "circular");
     let [id, from, to] =
         ["id", "from", "to"].map(|key| listed["approvals"][0][key].as_str().unwrap());
     agent.text(&["approve", id]);
-    agent.until("cycles", |rows| !rows[0].is_null());
-    harness.until("the HTLC to be resolved", || !has_htlcs(&harness, 0));
+    agent.wait_for_rows("cycles");
+    harness.until("the HTLC to be resolved", || !harness.has_htlcs(0));
     agent.json(&["rebalance", "--from", from, "--to", to, "--amount", "50000"]);
 
     let spent_msat = wait_for_books(&harness, 0, before_msat).unsigned_abs();

@@ -1,5 +1,6 @@
 //! Compares a member's statement with the records of its lnd.
 
+use crate::common::assert_fits_80_columns;
 use crate::cycles::number;
 use crate::harness::Harness;
 use serde_json::Value;
@@ -41,10 +42,10 @@ pub fn check_against_lnd(harness: &Harness, member: usize, change_msat: i64) -> 
     let rebates_msat = msat("/rebates_to_us_msat") - msat("/rebates_by_us_msat");
     assert_eq!(received_msat - sent_msat + rebates_msat - rebate_costs_msat, change_msat);
 
-    let shown = harness.text(member, &["group", "status"]);
+    let shown = harness.text(member, "group status");
     println!("{shown}");
-    assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
-    let earlier = harness.json(member, &["group", "status", "--until", "2020-01-01"]);
+    assert_fits_80_columns(&shown);
+    let earlier = harness.json(member, "group status --until 2020-01-01");
     assert_eq!(earlier["statement"]["cycles"], 0);
     statement
 }

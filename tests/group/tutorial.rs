@@ -126,8 +126,7 @@ pub fn pay_through_node_0(harness: &Harness, count: usize) {
 /// Like [`pay_through_node_0`], with another fee limit for each payment.
 pub fn pay_through_node_0_within(harness: &Harness, count: usize, fee_limit_sat: u64) {
     let fee_limit = format!("--fee_limit={fee_limit_sat}");
-    let listed = harness.lncli(2, &["listchannels", "--peer", harness.key(0)]);
-    let via = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
+    let via = harness.via(2, 0);
     let to = format!("--dest={}", harness.key(1));
     let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", &fee_limit];
     for _ in 0..count {
@@ -180,8 +179,7 @@ fn the_tutorial_leads_from_observe_to_a_group() {
     reader.look("debal doctor", "ok");
     let printed = reader.step("debal1");
     let invitation = printed.split_whitespace().rfind(|word| word.starts_with("debal1")).unwrap();
-    harness.configure(1, "group", "");
-    harness.start(1);
+    harness.start_member(1, "");
     assert!(printed.contains("1,000"), "the notice must state the budget in force");
     let directory = harness.data_dir(1);
     let as_guest =

@@ -1,13 +1,12 @@
 //! The current program takes over a data directory of the last release, beside a real lnd.
 
-use crate::common::{Agent, CURRENT_PROGRAM, free_address, old_program};
+use crate::common::{Agent, CURRENT_PROGRAM, free_address, log_in, old_program, post};
 use crate::harness::Harness;
 use crate::tutorial::{pay_through_node_0_within, used_ring};
 use debal_fees_manager::history::FeeHistory;
 use debal_test_support::needs;
 use serde_json::{Value, json};
-use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 const PASSWORD: &str = "the operator's password";
 const HELD_PPM: u64 = 777;
@@ -19,30 +18,12 @@ struct Dashboard {
 
 impl Dashboard {
     fn log_in(address: SocketAddr) -> Self {
-        let mut dashboard = Self { address, cookie: String::new() };
-        let response = dashboard.post("enter", &json!({ "password": PASSWORD }));
-        let header = response.lines().find_map(|line| line.strip_prefix("set-cookie: "));
-        dashboard.cookie = header.expect(&response).split(';').next().unwrap().to_owned();
-        dashboard
-    }
-
-    fn post(&self, route: &str, body: &Value) -> String {
-        let Self { address, cookie } = self;
-        let body = body.to_string();
-        let mut stream = TcpStream::connect(address).unwrap();
-        let request = format!(
-            "POST /api/{route} HTTP/1.1\r\nHost: {address}\r\nOrigin: http://{address}\r\n\
-             Cookie: {cookie}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\
-             Connection: close\r\n\r\n{body}",
-            body.len()
-        );
-        stream.write_all(request.as_bytes()).unwrap();
-        std::io::read_to_string(stream).unwrap()
+        Self { address, cookie: log_in(address, PASSWORD) }
     }
 
     #[track_caller]
     fn request(&self, route: &str, body: &Value) -> Value {
-        let response = self.post(route, body);
+        let response = post(self.address, route, &self.cookie, &body.to_string());
         let (_, body) = response.split_once("\r\n\r\n").unwrap();
         let mut result: Value = serde_json::from_str(body).expect(&response);
         assert!(result.get("ok").is_some(), "{response}");
@@ -53,8 +34,8 @@ impl Dashboard {
 /// Sets node 0 up as the tutorial does, with learned fees in `act` mode.
 fn set_up(harness: &Harness, dashboard_address: SocketAddr) {
     let agent = &harness.agents[0];
-    let lnd_directory = harness.network.ground(|ground| ground.node_directory(0));
-    let grpc_port = harness.network.ground(|ground| ground.node_ports(0)[0]);
+    let lnd_directory = harness.lnd_dir(0);
+    let grpc_port = harness.grpc_port(0);
     agent.text(&["init", "--lnddir", lnd_directory.to_str().unwrap()]);
     agent.text(&["set", "web.password", PASSWORD]);
     agent.text(&format!(
@@ -79,7 +60,7 @@ fn channel_id(harness: &Harness, peer: usize) -> String {
 fn operate(harness: &Harness, dashboard: &Dashboard) {
     let agent = &harness.agents[0];
     agent.until("status", |status| status["payback"]["unrecovered_msat"].as_u64() > Some(0));
-    agent.until("events --kind fee_changed", |events| events[0].is_object());
+    agent.wait_for_rows("events --kind fee_changed");
     agent.text("pause");
     agent.until("status", |status| status["payback"]["reserved_msat"] == 0);
 

@@ -21,7 +21,7 @@ const TIMEOUT_EPOCHS: u32 = 24;
 
 pub struct Group {
     pub members: Vec<Member>,
-    patience: Duration,
+    timeout: Duration,
     cluster: Cluster,
 }
 
@@ -38,7 +38,7 @@ impl Group {
             cluster.data_directories().into_iter().map(Member::new).collect();
 
         let epoch = Duration::from_millis(members[0].group_status().epoch_ms);
-        Self { members, patience: epoch * TIMEOUT_EPOCHS, cluster }
+        Self { members, timeout: epoch * TIMEOUT_EPOCHS, cluster }
     }
 
     /// Members with a balanced channel of 4,000,000 sat between every two of them.
@@ -59,7 +59,7 @@ impl Group {
 
     #[track_caller]
     pub fn wait_for<P: Polled>(&self, what: &str, poll: impl FnMut() -> P) -> P::Output {
-        wait_for(what, self.patience, poll)
+        wait_for(what, self.timeout, poll)
     }
 
     /// Runs `sim-cluster fault`.

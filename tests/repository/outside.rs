@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The example on the library's front page, hidden lines included.
-fn documented() -> String {
+fn documented_example() -> String {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent/src/lib.rs");
     let text = std::fs::read_to_string(source).unwrap();
     let (_, from) = text.split_once("//! ```no_run\n").expect("an example");
@@ -21,40 +21,40 @@ fn documented() -> String {
 }
 
 /// The newest build of the library; this test depends on it, so there is one.
-fn library(built: &Path) -> PathBuf {
-    let files = std::fs::read_dir(built).unwrap().map(|entry| entry.unwrap());
-    let ours = files.filter(|file| {
+fn library(deps_directory: &Path) -> PathBuf {
+    let files = std::fs::read_dir(deps_directory).unwrap().map(|entry| entry.unwrap());
+    let builds = files.filter(|file| {
         let name = file.file_name().to_string_lossy().into_owned();
         name.starts_with("libdebal-") && name.ends_with(".rlib")
     });
-    let newest = ours.max_by_key(|file| file.metadata().unwrap().modified().unwrap());
+    let newest = builds.max_by_key(|file| file.metadata().unwrap().modified().unwrap());
     newest.expect("the library is built").path()
 }
 
 #[test]
 fn a_program_that_knows_only_this_library_builds() {
-    let here = std::env::current_exe().unwrap();
-    let built = here.parent().unwrap();
+    let test_program = std::env::current_exe().unwrap();
+    let deps_directory = test_program.parent().unwrap();
     let directory = tempfile::tempdir().unwrap();
     let program = directory.path().join("main.rs");
-    let example = documented();
+    let example = documented_example();
     for call in [".start()", ".request_rebalance()", ".rebalance("] {
         assert!(example.contains(call), "{call}");
     }
     std::fs::write(&program, example).unwrap();
-    // One crate by hand: a manifest of its own would resolve features anew and build everything
-    // below the library once more.
+    // rustc is called directly, because Cargo would resolve the features again for a new manifest,
+    // and rebuild all dependencies.
     let compiler = std::env::var("RUSTC").unwrap_or_else(|_| "rustc".to_owned());
-    let ended = Command::new(compiler)
+    let output = Command::new(compiler)
         .args(["--edition", "2024", "--crate-type", "lib", "--emit", "metadata", "-D", "warnings"])
         .arg("--extern")
-        .arg(format!("debal={}", library(built).display()))
+        .arg(format!("debal={}", library(deps_directory).display()))
         .arg("-L")
-        .arg(format!("dependency={}", built.display()))
+        .arg(format!("dependency={}", deps_directory.display()))
         .arg("--out-dir")
         .arg(directory.path())
         .arg(&program)
         .output()
         .unwrap();
-    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -1,12 +1,13 @@
 //! Runs the `debal fees` commands against a scripted Core Lightning, and checks their output, exit
 //! codes and files.
 
-use crate::fees::support::{LIMIT, fees_command};
-use debal_test_support::wait_for_async;
+use crate::common::{Arguments, now_s};
+use crate::fees::support::{Finished, LIMIT, fees_command};
+use debal_test_support::wait_for;
 use debal_tests::cln_fake::{Door, Fake, Fault, chan_id, sample};
 use serde_json::Value;
 use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::process::Command;
 
 struct Operator {
     fake: Fake,
@@ -17,10 +18,7 @@ impl Operator {
     fn new() -> Self {
         let fake = Fake::start(sample());
         // The sample's forwards date from 2024, so move them to a minute ago.
-        let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-        fake.with(|node| {
-            (1..=3).for_each(|n| node.settle(n, now.as_secs() - 60, 50_000_000, 51_000))
-        });
+        fake.with(|node| (1..=3).for_each(|n| node.settle(n, now_s() - 60, 50_000_000, 51_000)));
         let operator = Self { fake, directory: tempfile::tempdir().unwrap() };
         operator.rules("[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 777\n");
         operator
@@ -39,50 +37,47 @@ impl Operator {
     }
 
     /// Builds a command, and adds the node's socket if the command takes one.
-    fn command(&self, words: &[&str]) -> Command {
+    fn command(&self, words: &(impl Arguments + ?Sized)) -> Command {
+        let words = words.to_list();
         let mut command = fees_command(self.directory.path());
-        command.args(words);
+        command.args(&words);
         if !["status", "report", "evaluate", "permissions"].contains(&words[0]) {
             command.arg("--cln-rpc").arg(self.fake.socket());
         }
         command
     }
 
-    /// Runs a command on another thread, because the scripted node needs this thread's runtime.
-    async fn run(&self, words: &[&str]) -> (i32, String, String) {
-        let mut command = self.command(words);
-        let output: Output =
-            tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+    /// Returns the exit code, the output and the errors.
+    fn run(&self, words: &(impl Arguments + ?Sized)) -> (i32, String, String) {
+        let Finished { code, out, err } = Finished::run(&mut self.command(words));
+        (code, out, err)
     }
 
-    async fn json(&self, words: &[&str]) -> (i32, Value) {
-        let (code, out, err) = self.run(words).await;
-        (code, serde_json::from_str(&out).unwrap_or_else(|e| panic!("{e}: {out}{err}")))
+    fn json(&self, words: &(impl Arguments + ?Sized)) -> (i32, Value) {
+        Finished::run(&mut self.command(words)).json()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_previews_applies_and_reviews_changes_and_writes_a_report() {
     let operator = Operator::new();
-    let (code, shown, _) = operator.run(&["apply", "-c", "rules.conf", "--dry-run"]).await;
+    let (code, shown, _) = operator.run("apply -c rules.conf --dry-run");
     assert!(code == 0 && shown.contains("500 -> 777"), "{shown}");
     assert!(shown.contains("3 would change (dry run)"), "{shown}");
     assert_eq!(operator.fake.count("setchannel"), 0);
-    let (code, applied) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;
+    let (code, applied) = operator.json("apply -c rules.conf --json");
     assert!(applied["channels"].as_array().unwrap().iter().all(|c| c["outcome"] == "changed"));
     assert_eq!((code, operator.rates()), (0, vec![777; 3]));
-    let (_, again, _) = operator.run(&["apply", "-c", "rules.conf"]).await;
+    let (_, again, _) = operator.run("apply -c rules.conf");
     assert_eq!((again.as_str(), operator.fake.count("setchannel")), ("3 channels\n", 3));
-    let (_, status, _) = operator.run(&["status"]).await;
+    let (_, status, _) = operator.run("status");
     assert!(status.contains("open changes  0") && status.contains("500 -> 777"), "{status}");
-    let (_, report) = operator.json(&["report", "--days", "7", "--json"]).await;
+    let (_, report) = operator.json("report --days 7 --json");
     assert_eq!(report["channels"][0]["fee_msat"], 153_000);
-    let (code, judged) = operator.json(&["rollback", "--execute", "--json"]).await;
+    let (code, judged) = operator.json("rollback --execute --json");
     assert_eq!((code, judged["judged"].as_array().unwrap().len()), (0, 3));
     assert_eq!(judged["undone"], serde_json::json!([]), "too early to judge");
-    let (_, pass, _) = operator.run(&["daemon", "-c", "rules.conf"]).await;
+    let (_, pass, _) = operator.run("daemon -c rules.conf");
     assert_eq!(pass, "3 channels\n");
 }
 
@@ -95,11 +90,11 @@ async fn a_recorded_node_evaluates_as_the_live_one_does() {
          [default]\nstrategy = proportional\nmin_fee_ppm = 100\nmax_fee_ppm = 600\n",
     );
     let words = ["snapshot", "--output", "state.json"];
-    let (code, out, err) = operator.run(&words).await;
+    let (code, out, err) = operator.run(&words);
     assert_eq!((code, out.as_str()), (0, "3 channels recorded in state.json\n"), "{err}");
     let evaluate = ["evaluate", "--state", "state.json", "-c", "rules.conf", "--json"];
-    let (_, answer) = operator.json(&evaluate).await;
-    let (_, dry) = operator.json(&["apply", "-c", "rules.conf", "--dry-run", "--json"]).await;
+    let (_, answer) = operator.json(&evaluate);
+    let (_, dry) = operator.json("apply -c rules.conf --dry-run --json");
     for channel in dry["channels"].as_array().unwrap() {
         let recorded = &answer["channels"][channel["chan_id"].to_string()];
         assert_eq!(recorded["matched_section"], channel["section"], "{recorded}");
@@ -111,12 +106,12 @@ async fn a_recorded_node_evaluates_as_the_live_one_does() {
         first["unsupported"][0],
         "inbound_fee_ppm -10: this node does not support inbound fees"
     );
-    let (code, why, _) = operator.run(&["test-channel", "800000x101x1", "-c", "rules.conf"]).await;
+    let (code, why, _) = operator.run("test-channel 800000x101x1 -c rules.conf");
     assert!(code == 0 && why.contains("+ [busy] matches and ends"), "{why}");
     assert!(why.contains("not applied: inbound_fee_ppm -10"), "{why}");
-    let (code, why, _) = operator.run(&["test-channel", "1x1x1", "-c", "rules.conf"]).await;
+    let (code, why, _) = operator.run("test-channel 1x1x1 -c rules.conf");
     assert_eq!((code, why.as_str()), (3, ""));
-    let (_, shown, _) = operator.run(&["apply", "-c", "rules.conf"]).await;
+    let (_, shown, _) = operator.run("apply -c rules.conf");
     assert!(shown.contains("not applied:             inbound_fee_ppm -10"), "{shown}");
     assert!(shown.contains("2 with settings that this node does not support"), "{shown}");
 }
@@ -126,20 +121,20 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
     let operator = Operator::new();
     let apply = ["apply", "-c", "rules.conf"];
     operator.fake.door(Door::Absent);
-    let (code, _, why) = operator.run(&apply).await;
+    let (code, _, why) = operator.run(&apply);
     assert!(code == 1 && why.contains("check that the node is running"), "{why}");
     operator.fake.door(Door::Stale);
-    assert!(operator.run(&apply).await.2.contains("may still be starting"));
+    assert!(operator.run(&apply).2.contains("may still be starting"));
     operator.fake.door(Door::Open);
     operator.fake.with(|node| node.version = "v23.08".to_owned());
-    let (code, _, why) = operator.run(&apply).await;
+    let (code, _, why) = operator.run(&apply);
     assert!(code == 1 && why.contains("24.02.0 or newer is required"), "{why}");
     operator.fake.with(|node| node.version = "v26.03".to_owned());
     operator.fake.fail("listpeerchannels", 1, Fault::Garbage);
-    let (code, _, why) = operator.run(&apply).await;
+    let (code, _, why) = operator.run(&apply);
     assert!(code == 1 && why.contains("invalid response"), "{why}");
     operator.fake.fail("setchannel", 2, Fault::Refuse(-1, "not this one"));
-    let (code, shown, _) = operator.run(&apply).await;
+    let (code, shown, _) = operator.run(&apply);
     assert!(code == 1 && shown.contains("returned an error (code -1): not this one"), "{shown}");
     // The option also accepts the directory that contains the socket.
     let network = operator.path("lightning/regtest");
@@ -148,9 +143,9 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
     let mut command = fees_command(operator.directory.path());
     command.args(apply);
     command.args(["--lightning-dir", "lightning", "--network", "regtest"]);
-    let done = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
-    assert_eq!((done.status.code(), operator.rates()), (Some(0), vec![777; 3]), "{done:?}");
-    let (_, least) = operator.json(&["permissions", "--json"]).await;
+    let done = Finished::run(&mut command);
+    assert_eq!((done.code, operator.rates()), (0, vec![777; 3]), "{done:?}");
+    let (_, least) = operator.json("permissions --json");
     let rune = least["create_rune"].as_str().unwrap();
     assert!(rune.starts_with("lightning-cli createrune restrictions='[[\"method=getinfo\""));
 }
@@ -158,42 +153,35 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_run_completes_an_update_that_a_kill_interrupted() {
     for takes_effect in [false, true] {
-        let kill_at = async |nth: u32| {
+        for nth in 1..=3 {
             let operator = Operator::new();
-            if takes_effect {
-                operator.fake.fail("setchannel", nth, Fault::HangAfter);
-            } else {
-                operator.fake.fail("setchannel", nth, Fault::Hang);
-            }
+            let fault = if takes_effect { Fault::HangAfter } else { Fault::Hang };
+            operator.fake.fail("setchannel", nth, fault);
             let expected = nth as usize - 1 + usize::from(takes_effect);
             let updated = || operator.rates().iter().filter(|rate| **rate == 777).count();
-            let mut running = operator.command(&["apply", "-c", "rules.conf"]).spawn().unwrap();
-            wait_for_async("the update", LIMIT, async || {
+            let mut running = operator.command("apply -c rules.conf").spawn().unwrap();
+            wait_for("the update", LIMIT, || {
                 operator.fake.count("setchannel") >= nth as usize && updated() >= expected
-            })
-            .await;
+            });
             running.kill().unwrap();
             running.wait().unwrap();
             assert_eq!(updated(), expected, "{takes_effect} {nth}");
-            let (code, next) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;
+            let (code, next) = operator.json("apply -c rules.conf --json");
             assert_eq!((code, operator.rates()), (0, vec![777; 3]), "{takes_effect} {nth}: {next}");
-            let (_, status) = operator.json(&["status", "--json"]).await;
+            let (_, status) = operator.json("status --json");
             assert_eq!(status["open_changes"], serde_json::json!([]));
-        };
-        tokio::join!(kill_at(1), kill_at(2), kill_at(3));
+        }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_crontab_line_of_charge_lnd_works_on_this_node_too() {
     let operator = Operator::new();
-    let (code, _, err) = operator.run(&["charge-lnd", "-c", "rules.conf", "-v"]).await;
+    let (code, _, err) = operator.run("charge-lnd -c rules.conf -v");
     assert_eq!((code, operator.rates()), (0, vec![777; 3]), "{err}");
-    let mut channels = operator.fake.with(|node| node.channels.clone());
-    channels.truncate(1);
-    operator.fake.with(|node| node.channels = channels);
+    operator.fake.with(|node| node.channels.truncate(1));
     operator.rules("[default]\nstrategy = static\nfee_ppm = 5\n");
-    let (_, applied) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;
+    let (_, applied) = operator.json("apply -c rules.conf --json");
     assert_eq!(applied["channels"][0]["chan_id"], chan_id(0));
 }
 
@@ -204,19 +192,19 @@ async fn the_circuit_breaker_is_set_shown_recorded_and_must_guard_this_node() {
     let address = service.address();
     operator.rules("[default]\nstrategy = ignore_fees\ncb_max_pending = 5\n");
     let line = ["charge-lnd", "-c", "rules.conf", "--circuitbreaker", &address];
-    let (code, shown, err) = operator.run(&line).await;
+    let (code, shown, err) = operator.run(&line);
     assert_eq!((code, err.as_str(), service.limits().len()), (0, "", 2));
     let wanted =
         "circuit breaker:         default -> 3600 per hour, 5 pending, queue peer-initiated";
     assert!(shown.contains(wanted) && shown.ends_with("3 channels, 2 peer limits\n"), "{shown}");
-    let (_, state) = operator.json(&["snapshot", "--circuitbreaker", &address]).await;
+    let (_, state) = operator.json(&["snapshot", "--circuitbreaker", &address]);
     assert_eq!(state["circuitbreaker"]["limits"].as_object().unwrap().len(), 2);
     let other = debal_tests::breaker_fake::Fake::start("02ff").await;
     let there = other.address();
     let line = ["charge-lnd", "-c", "rules.conf", "--circuitbreaker", &there];
-    let (code, _, why) = operator.run(&line).await;
+    let (code, _, why) = operator.run(&line);
     assert!(code == 1 && why.contains("attached to 02ff"), "{why}");
     drop(other);
-    let (code, _, why) = operator.run(&line).await;
+    let (code, _, why) = operator.run(&line);
     assert!(code == 1 && why.contains("the circuit breaker at"), "{why}");
 }

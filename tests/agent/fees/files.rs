@@ -17,16 +17,19 @@ impl Files {
         files
     }
 
+    fn path(&self, name: &str) -> String {
+        self.0.path().join(name).to_string_lossy().into_owned()
+    }
+
     fn write(&self, name: &str, bytes: &[u8]) -> String {
-        let path = self.0.path().join(name);
-        std::fs::write(&path, bytes).unwrap();
-        path.to_string_lossy().into_owned()
+        std::fs::write(self.path(name), bytes).unwrap();
+        self.path(name)
     }
 
     /// Runs `evaluate`, and returns the two channels' fee rates and the standard error.
     fn rates(&self, rules: &[u8]) -> (Vec<i64>, String) {
         let rules = self.write("rules.conf", rules);
-        let state = self.0.path().join("state.json").to_string_lossy().into_owned();
+        let state = self.path("state.json");
         let (code, out, err) = command(&["evaluate", "--state", &state, "-c", &rules, "--json"]);
         assert_eq!(code, 0, "{out}{err}");
         let answer: Value = serde_json::from_str(&out).unwrap();
@@ -36,7 +39,7 @@ impl Files {
 
     fn lint(&self, rules: &str) -> String {
         let rules = self.write("rules.conf", rules.as_bytes());
-        let state = self.0.path().join("state.json").to_string_lossy().into_owned();
+        let state = self.path("state.json");
         command(&["lint", &rules, "--state", &state]).1
     }
 }
@@ -88,8 +91,8 @@ fn an_ignored_list_entry_is_reported_once_with_its_cause() {
     let expected = "friends.list:1:1: ignored: the key 02f77e6f... is followed by 'alice'; start a \
                 comment with #\n";
     assert_eq!(err, expected);
-    let state = files.0.path().join("state.json").to_string_lossy().into_owned();
-    let rules = files.0.path().join("rules.conf").to_string_lossy().into_owned();
+    let state = files.path("state.json");
+    let rules = files.path("rules.conf");
     let (code, _, err) =
         command(&["test-channel", "800000x100x1", "--state", &state, "-c", &rules]);
     assert_eq!((code, err.as_str()), (0, expected));
@@ -187,7 +190,7 @@ fn an_invalid_htlc_limit_is_refused_with_its_reason() {
     let rules = "[low]\nchan.max_ratio = 0.2\nstrategy = static\nmin_htlc_msat = 5_000_000_000_000\n\
                  [default]\nstrategy = static\nmax_htlc_msat = -1\n";
     let rules = files.write("rules.conf", rules.as_bytes());
-    let state = files.0.path().join("state.json").to_string_lossy().into_owned();
+    let state = files.path("state.json");
     let (_, out, _) = command(&["evaluate", "--state", &state, "-c", &rules]);
     assert!(out.contains("min_htlc_msat 5000000000000 is above 990000000"), "{out}");
     assert!(out.contains("max_htlc_msat -1 is negative"), "{out}");

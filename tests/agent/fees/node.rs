@@ -1,43 +1,43 @@
 //! Runs the `debal fees` commands against a scripted LND, and checks their output, exit codes and
 //! files.
 
-use crate::fees::support::{LIMIT, Operator, text};
-use debal_test_support::wait_for_async;
+use crate::common::{assert_fits_80_columns, now_s};
+use crate::fees::support::{LIMIT, Operator, UPDATE};
+use debal_test_support::wait_for;
 use debal_tests::lnd_fake::{Fault, Wallet, chan_id};
 use serde_json::Value;
-
-const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
+use std::io::{BufRead as _, BufReader};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_previews_applies_and_reviews_changes() {
     let operator = Operator::new().await;
-    let dry = operator.run(&["apply", "-c", "rules.conf", "--dry-run"]).await;
-    assert_eq!(dry.status.code(), Some(0), "{dry:?}");
-    let shown = text(&dry);
+    let dry = operator.run("apply -c rules.conf --dry-run");
+    assert_eq!(dry.code, 0, "{dry:?}");
+    let shown = dry.out;
     assert!(shown.contains("500 -> 777") && shown.contains("3 would change (dry run)"), "{shown}");
     assert!(!shown.contains('\u{1b}'), "no colours in a pipe");
     assert_eq!(operator.fake.count(UPDATE), 0);
-    let (code, applied) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;
+    let (code, applied) = operator.json("apply -c rules.conf --json");
     assert_eq!((code, operator.fake.count(UPDATE)), (0, 3));
     assert!(applied["channels"].as_array().unwrap().iter().all(|c| c["outcome"] == "changed"));
-    let again = text(&operator.run(&["apply", "-c", "rules.conf"]).await);
+    let again = operator.run("apply -c rules.conf").out;
     assert_eq!((again.as_str(), operator.fake.count(UPDATE)), ("3 channels\n", 3));
-    let status = text(&operator.run(&["status"]).await);
+    let status = operator.run("status").out;
     assert!(status.contains("open changes  0") && status.contains("500 -> 777"), "{status}");
-    assert!(status.lines().all(|line| line.chars().count() <= 80), "{status}");
-    let (_, status) = operator.json(&["status", "--json"]).await;
+    assert_fits_80_columns(&status);
+    let (_, status) = operator.json("status --json");
     assert_eq!(status["changes_7d"].as_array().unwrap().len(), 3);
-    let judged = text(&operator.run(&["rollback"]).await);
+    let judged = operator.run("rollback").out;
     assert!(judged.contains("wait: 0 of 48 usable hours"), "{judged}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recorded_node_evaluates_as_the_node_itself() {
     let operator = Operator::new().await;
-    let made = operator.run(&["snapshot", "-o", "state.json"]).await;
-    assert!(text(&made).contains("3 channels recorded"), "{made:?}");
+    let made = operator.run("snapshot -o state.json");
+    assert!(made.out.contains("3 channels recorded"), "{made:?}");
     let words = ["evaluate", "--state", "state.json", "-c", "rules.conf", "--json"];
-    let (code, answer) = operator.json(&words).await;
+    let (code, answer) = operator.json(&words);
     assert_eq!(code, 0);
     let channel = &answer["channels"][chan_id(0).to_string()];
     assert_eq!(
@@ -50,19 +50,18 @@ async fn a_recorded_node_evaluates_as_the_node_itself() {
 async fn a_reports_format_follows_its_file_extension() {
     let operator = Operator::new().await;
     // The sample's forwards date from 2024, so move them to a minute ago.
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     operator.fake.with(|node| {
         for (forward, number) in node.forwards.iter_mut().zip(0..) {
-            forward.timestamp = now.as_secs() - 60;
+            forward.timestamp = now_s() - 60;
             forward.timestamp_ns = forward.timestamp * 1_000_000_000 + number;
         }
     });
-    assert_eq!(operator.run(&["apply", "-c", "rules.conf"]).await.status.code(), Some(0));
-    let table = text(&operator.run(&["report", "--days", "7"]).await);
+    assert_eq!(operator.run("apply -c rules.conf").code, 0);
+    let table = operator.run("report --days 7").out;
     assert!(table.contains("earned sat") && table.contains("153 sat in 7 days"), "{table}");
-    assert!(table.lines().all(|line| line.chars().count() <= 80), "{table}");
+    assert_fits_80_columns(&table);
     for name in ["out.csv", "out.json"] {
-        operator.run(&["report", "--days", "7", "--output", name]).await;
+        operator.run(&["report", "--days", "7", "--output", name]);
     }
     let csv = std::fs::read_to_string(operator.path("out.csv")).unwrap();
     assert!(csv.starts_with("channel,scid,out_count"), "{csv}");
@@ -74,23 +73,23 @@ async fn a_reports_format_follows_its_file_extension() {
 #[tokio::test(flavor = "multi_thread")]
 async fn failures_name_the_next_step_and_have_their_exit_codes() {
     let operator = Operator::new().await;
-    let code = async |words: &[&str]| {
-        let output = operator.run(words).await;
-        (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+    let code = |words: &str| {
+        let output = operator.run(words);
+        (output.code, output.err)
     };
-    let (missing, why) = code(&["apply", "-c", "none.conf"]).await;
+    let (missing, why) = code("apply -c none.conf");
     assert!(missing == 3 && why.contains("does not exist"), "{why}");
-    assert_eq!(code(&["apply"]).await.0, 2);
-    let (none, why) = code(&["status"]).await;
+    assert_eq!(code("apply").0, 2);
+    let (none, why) = code("status");
     assert!(none == 1 && why.contains("debal fees apply"), "{why}");
     operator.fake.with(|node| node.wallet = Wallet::Locked);
-    let (locked, why) = code(&["apply", "-c", "rules.conf"]).await;
+    let (locked, why) = code("apply -c rules.conf");
     assert!(locked == 1 && why.contains("locked"), "{why}");
     operator.fake.with(|node| node.wallet = Wallet::Ready);
     std::fs::write(operator.path("tls.cert"), "nonsense").unwrap();
-    let (pin, why) = code(&["apply", "-c", "rules.conf"]).await;
+    let (pin, why) = code("apply -c rules.conf");
     assert!(pin == 3 && why.contains("--cert-path"), "{why}");
-    let (_, least) = operator.json(&["permissions", "--json"]).await;
+    let (_, least) = operator.json("permissions --json");
     assert!(least["bake_macaroon"].as_str().unwrap().contains("uri:/lnrpc.Lightning/"));
     assert!(!least.to_string().contains("DescribeGraph"), "{least}");
 }
@@ -100,11 +99,11 @@ async fn an_admin_macaroon_is_warned_about_and_an_update_cut_off_is_finished_nex
     let operator = Operator::new().await;
     std::fs::write(operator.path("small.macaroon"), operator.fake.admin_macaroon()).unwrap();
     operator.fake.fail(UPDATE, 2, Fault::CutBefore);
-    let first = operator.run(&["apply", "-c", "rules.conf"]).await;
-    let warned = String::from_utf8(first.stderr.clone()).unwrap();
+    let first = operator.run("apply -c rules.conf");
+    let warned = &first.err;
     assert!(warned.contains("more permissions than needed"), "{warned}");
-    let second = operator.run(&["apply", "-c", "rules.conf"]).await;
-    assert_eq!(second.status.code(), Some(0), "{first:?} {second:?}");
+    let second = operator.run("apply -c rules.conf");
+    assert_eq!(second.code, 0, "{first:?} {second:?}");
     operator.fake.with(|node| {
         for index in 0..3 {
             assert_eq!(node.policy(chan_id(index)).fee_rate_milli_msat, 777);
@@ -115,65 +114,56 @@ async fn an_admin_macaroon_is_warned_about_and_an_update_cut_off_is_finished_nex
 #[tokio::test(flavor = "multi_thread")]
 async fn one_pass_of_the_daemon_does_what_apply_does_and_a_second_writer_is_refused() {
     let operator = Operator::new().await;
-    let pass = operator.run(&["daemon", "-c", "rules.conf"]).await;
-    assert_eq!(text(&pass), "3 channels, 3 changed\n", "{pass:?}");
+    let pass = operator.run("daemon -c rules.conf");
+    assert_eq!(pass.out, "3 channels, 3 changed\n", "{pass:?}");
     operator.rules("[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 800\n");
-    let pass = operator.run(&["daemon", "-c", "rules.conf"]).await;
+    let pass = operator.run("daemon -c rules.conf");
     let held = "3 channels, 3 deferred: changed less than 4 h ago\n";
-    assert_eq!(text(&pass), held, "a moment later: {pass:?}");
+    assert_eq!(pass.out, held, "a moment later: {pass:?}");
     let words = ["daemon", "-c", "rules.conf", "--watch", "--interval", "60"];
     let mut running =
         operator.command(&words).stderr(std::process::Stdio::piped()).spawn().unwrap();
-    let mut log = std::io::BufReader::new(running.stderr.take().unwrap());
+    let mut log = BufReader::new(running.stderr.take().unwrap()).lines();
     // The daemon locks the history from before its first pass until it exits.
-    let first = tokio::task::spawn_blocking(move || {
-        let mut line = String::new();
-        std::io::BufRead::read_line(&mut log, &mut line).map(|_| line)
-    });
-    assert!(first.await.unwrap().unwrap().starts_with("3 channels"));
+    assert!(log.next().unwrap().unwrap().starts_with("3 channels"));
+    drop(log);
     // Read-only commands still work while the history is locked.
-    let questions: [&[&str]; 4] = [
-        &["apply", "-c", "rules.conf", "--dry-run"],
-        &["test-channel", "800000x101x1", "-c", "rules.conf"],
-        &["snapshot", "-o", "state.json"],
-        &["rollback"],
-    ];
-    for words in questions {
-        let answered = operator.run(words).await;
-        assert_eq!(answered.status.code(), Some(0), "{words:?}: {answered:?}");
+    for words in [
+        "apply -c rules.conf --dry-run",
+        "test-channel 800000x101x1 -c rules.conf",
+        "snapshot -o state.json",
+        "rollback",
+    ] {
+        let answered = operator.run(words);
+        assert_eq!(answered.code, 0, "{words:?}: {answered:?}");
     }
-    let refused = operator.run(&["apply", "-c", "rules.conf"]).await;
-    let why = String::from_utf8(refused.stderr.clone()).unwrap();
+    let refused = operator.run("apply -c rules.conf");
+    let why = &refused.err;
     assert!(why.contains("is in use by another process"), "{why}");
-    let busy = refused.status.code();
     running.kill().unwrap();
     running.wait().unwrap();
-    assert_eq!(busy, Some(1));
+    assert_eq!(refused.code, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_run_completes_an_update_that_a_kill_interrupted() {
     for fault in [Fault::Hang, Fault::Slow(std::time::Duration::from_secs(600))] {
-        let kill_at = async |nth: u32| {
+        for nth in 1..=3 {
             let operator = Operator::new().await;
             operator.fake.fail(UPDATE, nth, fault);
-            let mut running = operator.command(&["apply", "-c", "rules.conf"]).spawn().unwrap();
-            wait_for_async("the update", LIMIT, async || {
-                operator.fake.count(UPDATE) >= nth as usize
-            })
-            .await;
+            let mut running = operator.command("apply -c rules.conf").spawn().unwrap();
+            wait_for("the update", LIMIT, || operator.fake.count(UPDATE) >= nth as usize);
             running.kill().unwrap();
             running.wait().unwrap();
-            let (code, next) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;
+            let (code, next) = operator.json("apply -c rules.conf --json");
             assert_eq!((code, &next["resolved"]), (0, &1.into()), "{fault:?} {nth}: {next}");
-            let (_, status) = operator.json(&["status", "--json"]).await;
+            let (_, status) = operator.json("status --json");
             assert_eq!(status["open_changes"], serde_json::json!([]));
             operator.fake.with(|node| {
                 let fees = (0..3).map(|index| node.policy(chan_id(index)).fee_rate_milli_msat);
                 assert_eq!(fees.collect::<Vec<_>>(), [777; 3]);
             });
-        };
-        tokio::join!(kill_at(1), kill_at(2), kill_at(3));
+        }
     }
 }
 
@@ -181,24 +171,15 @@ async fn the_next_run_completes_an_update_that_a_kill_interrupted() {
 async fn a_crontab_line_of_charge_lnd_changes_one_word() {
     let operator = Operator::new().await;
     let grpc = operator.fake.grpc();
-    let line = [
-        "charge-lnd",
-        "--grpc",
-        &grpc,
-        "--tlscert",
-        "tls.cert",
-        "--macaroon",
-        "small.macaroon",
-        "-vv",
-        "-c",
-        "rules.conf",
-    ];
-    let checked = operator.run(&["charge-lnd", "--check", "-c", "rules.conf"]).await;
-    assert_eq!((checked.status.code(), operator.fake.calls().len()), (Some(0), 0));
-    let ran = operator.run(&line).await;
-    assert_eq!((ran.status.code(), operator.fake.count(UPDATE)), (Some(0), 3), "{ran:?}");
-    let missing = operator.run(&["charge-lnd", "-c", "none.conf"]).await;
-    assert_eq!(missing.status.code(), Some(1));
+    let line = format!(
+        "charge-lnd --grpc {grpc} --tlscert tls.cert --macaroon small.macaroon -vv -c rules.conf"
+    );
+    let checked = operator.run("charge-lnd --check -c rules.conf");
+    assert_eq!((checked.code, operator.fake.calls().len()), (0, 0));
+    let ran = operator.run(&line);
+    assert_eq!((ran.code, operator.fake.count(UPDATE)), (0, 3), "{ran:?}");
+    let missing = operator.run("charge-lnd -c none.conf");
+    assert_eq!(missing.code, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -209,7 +190,7 @@ async fn apply_and_lint_name_a_discount_that_no_present_channel_gets_and_succeed
             open.channel.local_balance = 9 * open.channel.remote_balance.max(1_000_000);
         }
     });
-    operator.run(&["snapshot", "-o", "state.json"]).await;
+    operator.run("snapshot -o state.json");
 
     for (keys, remedy) in [
         ("balance_based\nfee_ppm = 400", Some("; set inbound_mode = seed")),
@@ -218,10 +199,10 @@ async fn apply_and_lint_name_a_discount_that_no_present_channel_gets_and_succeed
         ("balance_based\nfee_ppm = 400\ninbound_mode = seed", None),
     ] {
         operator.rules(&format!("[default]\ninbound_fee_ppm = -120\nstrategy = {keys}\n"));
-        for command in [&["apply", "--dry-run"][..], &["lint", "--state", "state.json"]] {
-            let output = operator.run(&[command, &["-c", "rules.conf"]].concat()).await;
-            let shown = text(&output);
-            assert_eq!(output.status.code(), Some(0), "{shown}");
+        for command in ["apply --dry-run", "lint --state state.json"] {
+            let output = operator.run(&format!("{command} -c rules.conf"));
+            let shown = output.out;
+            assert_eq!(output.code, 0, "{shown}");
             assert_eq!(
                 shown.contains("-120 has no effect at present"),
                 remedy.is_some(),

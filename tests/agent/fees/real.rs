@@ -7,7 +7,7 @@
 //! On mainnet the suite only reads. On other networks it also raises one channel's fee rate by 1
 //! ppm, and must then restore the original policy.
 
-use crate::fees::support::fees_command;
+use crate::fees::support::{Finished, fees_command};
 use debal_fees::NodeState;
 use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{ClnNode, FeeManager, FeeNode, LndNode, Outcome, Pace};
@@ -33,36 +33,30 @@ fn setting(name: &str, default: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| default.to_owned())
 }
 
-/// Runs a command on another thread, because the scripted nodes need this thread's runtime. Returns
-/// its output.
-async fn command(directory: &Path, words: &[&str], flags: &[String]) -> String {
-    let mut command = fees_command(directory);
-    command.args(words).args(flags);
-    let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
-    assert!(output.status.success(), "{words:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
+/// Runs a command that must succeed, and returns its output.
+fn command(directory: &Path, words: &[&str], flags: &[String]) -> String {
+    let finished = Finished::run(fees_command(directory).args(words).args(flags));
+    assert_eq!(finished.code, 0, "{words:?}: {finished:?}");
+    finished.out
 }
 
 async fn suite(tested: &TestNode) {
     let scratch = tempfile::tempdir().unwrap();
     let directory = scratch.path();
     let flags = &tested.flags[..];
-    command(directory, &["snapshot", "--output", "state.json"], flags).await;
+    command(directory, &["snapshot", "--output", "state.json"], flags);
     let state = std::fs::read_to_string(directory.join("state.json")).unwrap();
     let state = NodeState::from_json(&state).unwrap();
     println!("{} channels, version {}", state.channels.len(), state.node.version);
     for (name, text) in EXAMPLES {
         std::fs::write(directory.join(name), text).unwrap();
         let offline = ["evaluate", "--state", "state.json", "-c", name, "--json"];
-        let answer = command(directory, &offline, &[]).await;
+        let answer = command(directory, &offline, &[]);
         let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
         assert_eq!(answer["channels"].as_object().unwrap().len(), state.channels.len());
         // The exit code is not checked, because a dry run may report errors for some channels.
         let dry = ["apply", "-c", name, "--dry-run", "--json"];
-        let mut dry_run = fees_command(directory);
-        dry_run.args(dry).args(flags);
-        let dry = tokio::task::spawn_blocking(move || dry_run.output().unwrap()).await.unwrap();
-        let dry: serde_json::Value = serde_json::from_slice(&dry.stdout).unwrap();
+        let (_, dry) = Finished::run(fees_command(directory).args(dry).args(flags)).json();
         assert_eq!(dry["channels"].as_array().unwrap().len(), state.channels.len(), "{dry}");
     }
     let Some(channel) = state.channels.iter().find(|channel| channel.active && !channel.private)
@@ -71,7 +65,7 @@ async fn suite(tested: &TestNode) {
         return;
     };
     let id = channel.chan_id.to_string();
-    command(directory, &["test-channel", &id, "-c", "starter.conf"], flags).await;
+    command(directory, &["test-channel", &id, "-c", "starter.conf"], flags);
     if !tested.may_write {
         report_skipped("the fee update, because the node is on mainnet");
         return;
@@ -80,7 +74,7 @@ async fn suite(tested: &TestNode) {
     let raised_ppm = before.fee_ppm + 1;
     let rules = format!("[one]\nchan.id = {id}\nstrategy = static\nfee_ppm = {raised_ppm}\n");
     std::fs::write(directory.join("one.conf"), &rules).unwrap();
-    let applied = command(directory, &["apply", "-c", "one.conf", "--json"], flags).await;
+    let applied = command(directory, &["apply", "-c", "one.conf", "--json"], flags);
     let applied: serde_json::Value = serde_json::from_str(&applied).unwrap();
     let changed = applied["channels"].as_array().unwrap().iter();
     let changed = changed.filter(|channel| channel["outcome"] == "changed");

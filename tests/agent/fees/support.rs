@@ -1,10 +1,15 @@
 //! The fixture of these tests: a scripted LND, and a directory in which to run commands against it.
 
+use crate::common::Arguments;
 use debal_tests::lnd_fake::{Fake, Sample, sample};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 use std::time::Duration;
+
+/// The longest wait for one condition, on a busy machine.
+pub const LIMIT: Duration = Duration::from_secs(60);
+pub const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
 
 /// `debal fees`, isolated in a directory.
 pub fn fees_command(directory: &Path) -> Command {
@@ -12,8 +17,29 @@ pub fn fees_command(directory: &Path) -> Command {
     command.arg("fees");
     command
 }
-/// Longest wait for a call to the node, on a busy machine.
-pub const LIMIT: Duration = Duration::from_secs(60);
+
+/// The exit code, standard output and standard error of a command.
+#[derive(Debug)]
+pub struct Finished {
+    pub code: i32,
+    pub out: String,
+    pub err: String,
+}
+
+impl Finished {
+    pub fn run(command: &mut Command) -> Self {
+        let output = command.output().unwrap();
+        let [out, err] =
+            [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
+        Self { code: output.status.code().unwrap(), out, err }
+    }
+
+    /// The exit code, and the output as JSON.
+    pub fn json(&self) -> (i32, Value) {
+        let json = serde_json::from_str(&self.out);
+        (self.code, json.unwrap_or_else(|error| panic!("{error}: {self:?}")))
+    }
+}
 
 /// A working directory with a rule file and the credentials of a scripted LND.
 pub struct Operator {
@@ -42,29 +68,20 @@ impl Operator {
         std::fs::write(self.path("rules.conf"), text).unwrap();
     }
 
-    pub fn command(&self, words: &[&str]) -> Command {
+    pub fn command(&self, words: &(impl Arguments + ?Sized)) -> Command {
         let mut command = fees_command(self.directory.path());
-        command.args(words);
+        command.args(words.to_list());
         command.env("LND_CERT_PATH", self.path("tls.cert"));
         command.env("LND_MACAROON_PATH", self.path("small.macaroon"));
         command.env("LND_GRPC_HOST", self.fake.grpc());
         command
     }
 
-    /// Runs a command on another thread, because the scripted node needs this thread's runtime.
-    pub async fn run(&self, words: &[&str]) -> Output {
-        let mut command = self.command(words);
-        tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+    pub fn run(&self, words: &(impl Arguments + ?Sized)) -> Finished {
+        Finished::run(&mut self.command(words))
     }
 
-    pub async fn json(&self, words: &[&str]) -> (i32, Value) {
-        let output = self.run(words).await;
-        let value = serde_json::from_slice(&output.stdout);
-        (output.status.code().unwrap(), value.unwrap_or_else(|e| panic!("{e}: {output:?}")))
+    pub fn json(&self, words: &(impl Arguments + ?Sized)) -> (i32, Value) {
+        self.run(words).json()
     }
-}
-
-/// A command's standard output.
-pub fn text(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).unwrap()
 }

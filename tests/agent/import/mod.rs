@@ -3,6 +3,7 @@
 mod properties;
 mod tools;
 
+use crate::common::one_line;
 use debal::import::run;
 use std::path::Path;
 
@@ -121,7 +122,7 @@ fn a_file_gives_the_same_import_in_each_encoding() {
     }
     for words in ["probe_steps = 5", "econ_ratio = 0.4", "--fee-ratio 0.4"] {
         // The report is wrapped, so a phrase can span two lines.
-        let report = plain.err.split_whitespace().collect::<Vec<_>>().join(" ");
+        let report = one_line(&plain.err);
         assert!(report.contains(words), "{words}: {report}");
     }
 }

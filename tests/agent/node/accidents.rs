@@ -1,21 +1,8 @@
 //! Checks that no limit is lifted by a damaged configuration file, a restart or a second agent.
 
-use super::{lightning_table, now_s, wait_for_polls};
-use crate::common::{Agent, free_address};
-use debal_lightning::node::permission::Task;
-use debal_tests::lnd_fake::{Fake, lopsided};
+use super::{ScriptedLnd, wait_for_polls};
+use crate::common::{Agent, free_address, log_in, post};
 use serde_json::json;
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
-
-const PAY: &str = "/routerrpc.Router/SendToRouteV2";
-
-/// A scripted lnd with a channel that is worth a rebalance, and the `[lightning]` table for it.
-async fn lnd(agent: &Agent) -> (Fake, String) {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let table = format!("[lightning]\n{}\n", lightning_table(&fake, agent.directory(), &Task::ALL));
-    (fake, table)
-}
 
 fn wait_for_warning(agent: &Agent, part: &str) {
     agent.until("status", |status| status["warnings"].to_string().contains(part));
@@ -24,7 +11,8 @@ fn wait_for_warning(agent: &Agent, part: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_file_lifts_no_limit_at_a_reload_or_at_the_start() {
     let mut agent = Agent::new();
-    let (fake, lightning) = lnd(&agent).await;
+    let lnd = ScriptedLnd::start().await;
+    let lightning = format!("[lightning]\n{}\n", lnd.table);
     let settings = "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n\
                     [rebalancing]\ninterval_s = 1\nmode = \"act\"\n";
     let whole = format!("{lightning}{settings}# Nothing for now.\nbudget_day_sat = 0\n");
@@ -48,9 +36,9 @@ async fn a_damaged_file_lifts_no_limit_at_a_reload_or_at_the_start() {
     assert_eq!(agent.wait_for_exit().code(), Some(3));
     // In a container, the node is often named outside the file.
     agent.write("debal.toml", "");
-    let refusal = agent.refusal(&format!("agent --check --set lightning.grpc={}", fake.grpc()));
+    let refusal = agent.refusal(&format!("agent --check --set lightning.grpc={}", lnd.grpc()));
     assert!(refusal.contains("last-config.toml"), "{refusal}");
-    assert_eq!((agent.read("last-config.toml"), fake.count(PAY)), (whole.clone(), 0));
+    assert_eq!((agent.read("last-config.toml"), lnd.payments()), (whole.clone(), 0));
 
     agent.write("debal.toml", &whole);
     agent.start();
@@ -62,12 +50,11 @@ async fn a_damaged_file_lifts_no_limit_at_a_reload_or_at_the_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pause_outlasts_a_crash_and_a_drain_and_holds_fees_too() {
-    let mut agent = Agent::new();
-    let (fake, lightning) = lnd(&agent).await;
-    agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
+    let lnd = ScriptedLnd::start().await;
     let settings = "[fees]\nmargin = 0.1\nrules = \"rules.conf\"\n[caps]\nfee_max_ppm = 5000\n\
-                    [rebalancing]\ninterval_s = 1\n";
-    agent.write("debal.toml", &(lightning + settings));
+                    [rebalancing]\ninterval_s = 1";
+    let mut agent = lnd.configure_agent(settings);
+    agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
     agent.start();
     assert!(agent.text("pause").contains("also after a restart"));
     agent.kill();
@@ -77,15 +64,15 @@ async fn a_pause_outlasts_a_crash_and_a_drain_and_holds_fees_too() {
     agent.text("drain");
     assert!(agent.text("drain --off").contains("still paused"));
     wait_for_polls(&agent, 2);
-    assert_eq!((&agent.json("status")["rebalancing"], fake.count(PAY)), (&json!(false), 0));
+    assert_eq!((&agent.json("status")["rebalancing"], lnd.payments()), (&json!(false), 0));
     for command in ["status", "why alias-peer2", "agent --check"] {
         let text = agent.text(command);
         assert!(text.contains("paused"), "{command}: {text}");
     }
 
     agent.text("pause --off");
-    agent.until("events --kind fee_changed", |rows| !rows[0].is_null());
-    agent.until("events --kind refill", |rows| !rows[0].is_null());
+    agent.wait_for_rows("events --kind fee_changed");
+    agent.wait_for_rows("events --kind refill");
     agent.text("drain");
     agent.stop();
     agent.start();
@@ -94,9 +81,8 @@ async fn a_pause_outlasts_a_crash_and_a_drain_and_holds_fees_too() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_finds_its_pause_again() {
-    let user = Agent::new();
-    let (_fake, lightning) = lnd(&user).await;
-    user.write("debal.toml", &lightning);
+    let lnd = ScriptedLnd::start().await;
+    let user = lnd.configure_agent("");
     let start = || debal::Daemon::builder().config_file(user.path("debal.toml")).start();
     let daemon = start().await.unwrap();
     assert!(!daemon.status().paused);
@@ -112,45 +98,29 @@ async fn a_program_finds_its_pause_again() {
     daemon.stop().await;
 }
 
-/// Posts to the dashboard's API, and returns the whole response.
-fn post(address: SocketAddr, name: &str, cookie: &str, body: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
-    let request = format!(
-        "POST /api/{name} HTTP/1.1\r\nHost: {address}\r\nOrigin: http://{address}\r\n\
-         Cookie: {cookie}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut response = Vec::new();
-    // The server may reset a connection whose body it has not read.
-    let _ = stream.read_to_end(&mut response);
-    String::from_utf8(response).unwrap()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_login_outlasts_a_restart_but_not_a_logout_or_a_new_password() {
     let mut agent = Agent::new();
     agent.text("init");
-    let (_fake, lightning) = lnd(&agent).await;
+    let lnd = ScriptedLnd::start().await;
     let address = free_address();
-    agent.write("debal.toml", &format!("{lightning}[web]\nlisten = \"{address}\"\n"));
+    agent.write(
+        "debal.toml",
+        &format!("[lightning]\n{}\n[web]\nlisten = \"{address}\"\n", lnd.table),
+    );
     let mut restart = |password: &str| {
         agent.kill();
         agent.start_with(&[&format!("web.password={password}")]);
     };
-    let log_in = || {
-        let response = post(address, "enter", "", r#"{"password":"the first password"}"#);
-        response.split("set-cookie: ").nth(1).unwrap().split(';').next().unwrap().to_owned()
-    };
     let is_valid = |cookie: &str| post(address, "ask", cookie, "[]").starts_with("HTTP/1.1 200");
     restart("the first password");
-    let cookie = log_in();
+    let cookie = log_in(address, "the first password");
     restart("the first password");
     assert!(is_valid(&cookie));
     post(address, "leave", &cookie, "{}");
     restart("the first password");
     assert!(!is_valid(&cookie));
-    let cookie = log_in();
+    let cookie = log_in(address, "the first password");
     assert!(is_valid(&cookie));
     restart("the second password");
     assert!(!is_valid(&cookie));
@@ -158,9 +128,8 @@ async fn a_login_outlasts_a_restart_but_not_a_logout_or_a_new_password() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_misspelt_variable_is_named_and_an_empty_mode_allows_no_payment() {
-    let mut agent = Agent::new();
-    let (_fake, lightning) = lnd(&agent).await;
-    agent.write("debal.toml", &format!("{lightning}[rebalancing]\nmode = \"act\"\n"));
+    let lnd = ScriptedLnd::start().await;
+    let mut agent = lnd.configure_agent("[rebalancing]\nmode = \"act\"");
     let [mut check, mut doctor, start] = ["agent --check", "doctor", "agent"].map(|line| {
         let mut command = agent.command();
         command.args(line.split(' ')).env("DEBAL_REBALANCING_MODE", "").env("DEBAL_BUDGET", "50");

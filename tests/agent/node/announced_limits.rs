@@ -1,20 +1,21 @@
 //! Announced limits in the running agent: following, restoring, and the failures that it counts.
 
-use super::{lightning_table, now_s, real};
-use crate::common::{Agent, unix_time};
+use super::{ScriptedLnd, real};
+use crate::common::{Agent, one_line, unix_time};
 use debal_lightning::node::permission::Task;
 use debal_test_support::{needs, wait_for};
 use debal_tests::lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
-use debal_tests::lnd_fake::{Fake, Fault, chan_id, lopsided};
+use debal_tests::lnd_fake::{Fault, chan_id};
 use serde_json::Value;
 
 const CEILING_SAT: u64 = 4_950_000;
 /// The step below the 50,000 sat that channel 2 can spend.
 const STEP_SAT: u64 = 40_000;
 
-fn configured(lightning: &str, mut agent: Agent) -> Agent {
+fn configured(lightning: &str) -> Agent {
+    let mut agent = Agent::new();
     let text = format!(
         "[policy]\nannounce_limits = true\nrole = \"router\"\n[rebalancing]\nmode = \"suggest\"\ninterval_s = 1\n\
          [lightning]\n{lightning}\n"
@@ -29,16 +30,14 @@ fn todo<'a>(status: &'a Value, id: &str) -> Option<&'a Value> {
 }
 
 struct Operator {
-    lnd: Fake,
+    lnd: ScriptedLnd,
     agent: Agent,
 }
 
 impl Operator {
     async fn new() -> Self {
-        let lnd = Fake::start(lopsided(now_s())).await;
-        let agent = Agent::new();
-        let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
-        Self { lnd, agent: configured(&lightning, agent) }
+        let lnd = ScriptedLnd::start().await;
+        Self { agent: configured(&lnd.table), lnd }
     }
 
     fn limit_sat(&self) -> u64 {
@@ -106,7 +105,7 @@ async fn the_limit_follows_the_balance_and_its_refusals_count_as_failures() {
     assert!(agent.text("status").contains("(alias-peer2): 10\n"));
     let why = format!("why {}", chan_id(2));
     agent.until(&why, |why| why["channel"]["limit"]["max_htlc_msat"] == 5_000_003);
-    let why = agent.text(&why).split_whitespace().collect::<Vec<_>>().join(" ");
+    let why = one_line(&agent.text(&why));
     assert!(why.contains("5,000 sat, lowered from your 4,950,000 sat"), "{why}");
     assert!(why.contains("It rounds down"), "{why}");
 
@@ -274,9 +273,9 @@ fn on_a_real_node_only_the_limit_changes() {
     };
     let before = policies();
 
-    let agent = Agent::new();
-    let lightning = real::real(&lab, agent.directory(), &[Task::Observe, Task::Fees]);
-    let mut agent = configured(&lightning, agent);
+    let lnd_dir = tempfile::tempdir().unwrap();
+    let mut agent =
+        configured(&real::restricted_table(&lab, lnd_dir.path(), &[Task::Observe, Task::Fees]));
     // Without sales, only a channel that is rebalanced anyway has its limit lowered.
     agent.start_with(&["rebalancing.policy=thresholds"]);
     agent.until("limits", |limits| !limits["lowered"][0].is_null());

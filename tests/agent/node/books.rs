@@ -1,8 +1,10 @@
 //! `debal profit` and `debal advise` on a scripted Core Lightning with 700 days of history.
 
-use crate::common::{Agent, unix_time};
+use crate::common::{Agent, assert_fits_80_columns, now_s};
+use crate::node::{cln_table, start};
 use debal_tests::cln_fake::{Fake, OpenChannel, sample};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
@@ -69,8 +71,8 @@ impl History {
         node.forwards.clear();
         node.income.clear();
         let fake = Fake::start(node);
-        let now_s = unix_time().as_secs();
-        let mut history = Self { fake, now_s, events: Arc::default(), amounts: Vec::new() };
+        let mut history =
+            Self { fake, now_s: now_s(), events: Arc::default(), amounts: Vec::new() };
         history.open_channels();
         for day in (0..DAYS).rev() {
             history.live(day);
@@ -180,12 +182,8 @@ impl History {
     #[track_caller]
     fn assert_sums(&self, row: &Value, time_s: Range<u64>) {
         let mut net_msat = 0;
-        for field in self
-            .amounts
-            .iter()
-            .map(|(_, field, _)| *field)
-            .collect::<std::collections::BTreeSet<_>>()
-        {
+        let fields: BTreeSet<_> = self.amounts.iter().map(|(_, field, _)| *field).collect();
+        for field in fields {
             let amounts =
                 self.amounts.iter().filter(|(at_s, of, _)| time_s.contains(at_s) && *of == field);
             let sum: i64 = amounts.map(|(.., msat)| msat).sum();
@@ -201,7 +199,7 @@ async fn profit_equals_the_generators_sums_for_any_period_without_an_agent() {
     let mut history = History::new();
     let user = Agent::new();
     for days in [7, 90, 365] {
-        let rows = user.json(&*history.line(&format!("profit --by node --days {days}")));
+        let rows = user.json(&history.line(&format!("profit --by node --days {days}")));
         history.assert_sums(&rows[0], history.now_s - days * DAY_S..u64::MAX);
         assert_eq!(rows[0]["missing"], json!([]));
     }
@@ -211,15 +209,15 @@ async fn profit_equals_the_generators_sums_for_any_period_without_an_agent() {
     let start_s = |day: time::Date| day.midnight().as_utc().unix_timestamp().unsigned_abs();
     let month_s = start_s(first)..start_s(last) + DAY_S;
     let rows =
-        user.json(&*history.line(&format!("profit --by node --since {first} --until {last}")));
+        user.json(&history.line(&format!("profit --by node --since {first} --until {last}")));
     history.assert_sums(&rows[0], month_s.clone());
-    let months = user.json(&*history.line("profit --by month --days 365"));
+    let months = user.json(&history.line("profit --by month --days 365"));
     let mut months = months.as_array().unwrap().iter();
     history
         .assert_sums(months.find(|row| row["month"] == first.to_string()[..7]).unwrap(), month_s);
 
     // The rebalance of five days ago has met six forwards.
-    let rows = user.json(&*history.line("profit --days 7"));
+    let rows = user.json(&history.line("profit --days 7"));
     let row =
         |index| rows.as_array().unwrap().iter().find(|row| row["channel"] == scid(index)).unwrap();
     let stock = ["bought", "sold", "stock", "stock_cost"]
@@ -230,10 +228,10 @@ async fn profit_equals_the_generators_sums_for_any_period_without_an_agent() {
         (&row(IDLE)["capital_msat"], &row(IDLE)["yield_ppm"]),
         (&json!(LOCAL_MSAT), &json!(0))
     );
-    let text = user.text(&*history.line("profit --days 365"));
+    let text = user.text(&history.line("profit --days 365"));
     assert!(text.starts_with("In sat, over 365 days: "), "{text}");
-    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
-    assert!(user.text(&*history.line("profit --csv")).contains(",'=$(reboot),"));
+    assert_fits_80_columns(&text);
+    assert!(user.text(&history.line("profit --csv")).contains(",'=$(reboot),"));
 
     // The node deletes its old records, and gains a new one.
     history.events.lock().unwrap().clear();
@@ -244,7 +242,7 @@ async fn profit_equals_the_generators_sums_for_any_period_without_an_agent() {
         node.forwards.clear();
         node.income.push(income);
     });
-    let rows = user.json(&*history.line("profit --by node --days 365"));
+    let rows = user.json(&history.line("profit --by node --days 365"));
     history.assert_sums(&rows[0], history.now_s - 365 * DAY_S..u64::MAX);
 }
 
@@ -256,14 +254,14 @@ async fn a_period_begins_where_both_earnings_and_costs_are_known() {
     events.retain(|event| event["timestamp"].as_u64() > wallet["timestamp"].as_u64());
     events.push(wallet);
     drop(events);
-    let row = &Agent::new().json(&*history.line("profit --by node --days 365"))[0];
+    let row = &Agent::new().json(&history.line("profit --by node --days 365"))[0];
     history.assert_sums(row, history.ago(200) - 1_800..u64::MAX);
     assert!(row["missing"][0].as_str().unwrap().contains("no earlier costs"), "{row}");
 
     let history = History::new();
     history.book(event(&account(SINK), "routed", history.ago(DAYS), -1, json!({})));
     history.fake.with(|node| node.forwards.retain(|number, _| *number > 600));
-    let row = &Agent::new().json(&*history.line("profit --by node --days 365"))[0];
+    let row = &Agent::new().json(&history.line("profit --by node --days 365"))[0];
     history.assert_sums(row, history.ago(99) / DAY_S * DAY_S..u64::MAX);
     assert!(row["missing"][0].as_str().unwrap().contains("earlier forwards"), "{row}");
 }
@@ -271,8 +269,7 @@ async fn a_period_begins_where_both_earnings_and_costs_are_known() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_agent_shows_a_whole_year_and_its_dashboard_has_the_same_net() {
     let history = History::new();
-    let agent =
-        crate::node::start(&format!("cln_rpc = \"{}\"", history.fake.socket().display()), "");
+    let agent = start(&cln_table(&history.fake), "");
     let money = || agent.request(json!({ "op": "money", "days": 30 }));
     debal_test_support::wait_for("the agent to read the node", agent.limit, || {
         let money = money();
@@ -292,7 +289,7 @@ async fn only_an_idle_channel_without_any_protection_gets_a_closing_command() {
     history.fake.with(|node| node.block_height = 704_032);
     let user = Agent::new();
     let line = history.line(&format!("advise --exclude {}", scid(EXCLUDED)));
-    let advice = user.json(&*line);
+    let advice = user.json(&line);
     let channels = advice["channels"].as_array().unwrap();
     let of = |index| channels.iter().find(|row| row["channel"] == scid(index)).unwrap();
     let expected = [
@@ -313,24 +310,24 @@ async fn only_an_idle_channel_without_any_protection_gets_a_closing_command() {
     }
     let command = "lightning-cli --network=regtest -k close id=700000x2x1 unilateraltimeout=0";
     assert_eq!(of(IDLE)["command"], command);
-    let text = user.text(&*line);
+    let text = user.text(&line);
     assert!(
         text.starts_with("Close 1 of 10 channels, which frees 3,000,000 sat. Review 2."),
         "{text}"
     );
     assert!(text.contains(command) && text.contains("12 %"), "{text}");
-    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
-    assert_eq!(user.text(&*format!("{line} --csv")).lines().count(), 1 + CHANNELS);
+    assert_fits_80_columns(&text);
+    assert_eq!(user.text(&format!("{line} --csv")).lines().count(), 1 + CHANNELS);
 
     // The lease ends.
     history.fake.with(|node| node.block_height += 1);
-    assert!(user.text(&*line).starts_with("Close 2 of 10"));
+    assert!(user.text(&line).starts_with("Close 2 of 10"));
     history.fake.with(|node| node.block_height -= 1);
 
     // The agent's settings exclude channels too.
     user.write("own.toml", &format!("[channels.{}]\nmanaged = false\n", scid(IDLE)));
-    assert!(user.text(&*format!("{line} --config own.toml")).starts_with("Close none of 10"));
-    assert!(user.refusal(&*history.line("advise --exclude nobody")).contains("--exclude"));
+    assert!(user.text(&format!("{line} --config own.toml")).starts_with("Close none of 10"));
+    assert!(user.refusal(&history.line("advise --exclude nobody")).contains("--exclude"));
     assert!(!history.fake.calls().iter().any(|method| method == "close" || method == "setchannel"));
 }
 
@@ -358,8 +355,7 @@ async fn an_agent_without_a_configuration_file_has_complete_books() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_agent_lists_the_advice_until_it_is_dismissed_or_the_channel_is_excluded() {
     let history = History::new();
-    let socket = format!("cln_rpc = \"{}\"", history.fake.socket().display());
-    let mut agent = crate::node::start(&socket, "mode = \"observe\"");
+    let mut agent = start(&cln_table(&history.fake), "mode = \"observe\"");
     let item = |status: &Value, index: usize| {
         let mut items = status["todo"].as_array().unwrap().iter();
         items.find(|item| item["peer"]["channel"] == scid(index)).cloned()

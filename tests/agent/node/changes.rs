@@ -1,12 +1,11 @@
 //! Channels close, reopen and go offline between two passes, and every view follows the node.
 
-use super::{lightning_table, now_s};
-use crate::common::Agent;
+use super::ScriptedLnd;
+use crate::common::{Agent, now_s};
 use crate::node::todo::chrome::Browser;
 use debal::daemon::ChannelId;
-use debal_lightning::node::permission::Task;
 use debal_test_support::{needs, seed};
-use debal_tests::lnd_fake::{Fake, OpenChannel, chan_id, lopsided};
+use debal_tests::lnd_fake::{Fake, OpenChannel, chan_id};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
@@ -14,14 +13,11 @@ use serde_json::{Value, json};
 const STEPS: u64 = 10;
 
 /// An agent that polls at the default interval, and proposes to refill the second channel.
-async fn start() -> (Fake, Agent) {
-    let lnd = Fake::start(lopsided(now_s())).await;
-    let mut agent = Agent::new();
-    let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
+async fn start() -> (ScriptedLnd, Agent) {
+    let lnd = ScriptedLnd::start().await;
     let settings = "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n[web]\n\
                     listen = '127.0.0.1:0'\n[rebalancing]\nmode = 'suggest'\n";
-
-    agent.write("debal.toml", &format!("{settings}[lightning]\n{lightning}\n"));
+    let mut agent = lnd.configure_agent(settings);
     agent.start();
     agent.until("approvals", |list| list["approvals"][0].is_object());
     (lnd, agent)

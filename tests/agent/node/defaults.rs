@@ -1,21 +1,15 @@
 //! The defaults neither spend nor leak more than the operator has chosen.
 
-use super::{lightning_table, now_s, wait_for_polls};
+use super::{ScriptedLnd, wait_for_polls};
 use crate::common::Agent;
-use debal_lightning::node::permission::Task;
-use debal_tests::lnd_fake::{Fake, PEERS, lopsided};
+use debal_tests::lnd_fake::PEERS;
 use std::os::unix::fs::PermissionsExt as _;
 
-const PAY: &str = "/routerrpc.Router/SendToRouteV2";
-
 /// A scripted lnd with one full and one depleted channel, and its agent with these settings.
-async fn configured(settings: &str) -> (Fake, Agent) {
-    let lnd = Fake::start(lopsided(now_s())).await;
-    let agent = Agent::new();
-    let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
-
+async fn configured(settings: &str) -> (ScriptedLnd, Agent) {
+    let lnd = ScriptedLnd::start().await;
     let common = "[caps]\nfee_max_ppm = 5000\n[rebalancing]\ninterval_s = 1";
-    agent.write("debal.toml", &format!("{common}\n{settings}\n[lightning]\n{lightning}\n"));
+    let agent = lnd.configure_agent(&format!("{common}\n{settings}"));
     (lnd, agent)
 }
 
@@ -23,7 +17,9 @@ async fn configured(settings: &str) -> (Fake, Agent) {
 async fn a_connection_option_does_not_bypass_the_exclusions_of_that_nodes_agent() {
     let (lnd, mut agent) = configured(&format!("[peers.{}]\nnever_source = true", PEERS[0])).await;
     let command = format!(
-        "rebalance --to-half --max-ppm 5000 --lnddir . --macaroon debal.macaroon --grpc {}",
+        "rebalance --to-half --max-ppm 5000 --lnddir {} --macaroon {} --grpc {}",
+        lnd.directory.path().display(),
+        lnd.path("debal.macaroon").display(),
         lnd.grpc()
     );
 
@@ -34,7 +30,7 @@ async fn a_connection_option_does_not_bypass_the_exclusions_of_that_nodes_agent(
     agent.start();
     wait_for_polls(&agent, 1);
     assert_eq!(agent.run(&command).status.code(), Some(5));
-    assert_eq!(lnd.count(PAY), 0);
+    assert_eq!(lnd.payments(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -45,7 +41,7 @@ async fn the_goal_buys_nothing_for_a_strangers_channel_without_sales() {
     agent.start();
     wait_for_polls(&agent, 2);
     assert_eq!(agent.json("why alias-peer2")["reason"], "no_demand");
-    assert_eq!(lnd.count(PAY), 0);
+    assert_eq!(lnd.payments(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,12 +1,11 @@
 //! The agent runs the fee pass of `debal fees daemon`: rollback and circuit breaker limits.
 
-#[path = "fee_pass/rollback.rs"]
 mod rollback;
-#[path = "fee_pass/start.rs"]
 mod start;
 
-use super::{fee_changes, lightning_table, now_s, wait_for_polls};
-use crate::common::Agent;
+use super::scripted::{ScriptedLnd, write_credentials};
+use super::{fee_changes, wait_for_polls};
+use crate::common::{Agent, now_s};
 use debal_fees_manager::history::{ChangeState, FeeHistory, Intent, Origin, Policy};
 use debal_lightning::node::permission::Task;
 use debal_test_support::{run_concurrently, wait_for};
@@ -40,7 +39,7 @@ impl Operator {
         node.forwards = (1..=30 * 24).rev().map(sale).collect();
         let lnd = Fake::start(node).await;
         let agent = Agent::new();
-        let lightning = lightning_table(&lnd, agent.directory(), &Task::ALL);
+        let lightning = write_credentials(&lnd, agent.directory(), &Task::ALL);
         agent.write("rules.conf", RULES);
         let operator = Self { lnd, agent, lightning };
         operator.record_increase(changed_s.try_into().unwrap());
@@ -97,7 +96,7 @@ async fn the_fee_daemon_and_the_agent_revert_a_change_that_cost_revenue_and_do_n
     let agent = |operator: &mut Operator| {
         operator.configure("act", "auto_rollback = true");
         operator.agent.start();
-        let events = operator.agent.until("events --kind fee_changed", |rows| !rows[0].is_null());
+        let events = operator.agent.wait_for_rows("events --kind fee_changed");
         assert!(events[0]["what"].as_str().unwrap().starts_with("Reverted "), "{events}");
         wait_for_polls(&operator.agent, 2);
         assert_eq!(operator.agent.metric("debal_fees_rollbacks_total"), Some(1));
@@ -216,15 +215,12 @@ async fn peer_limits_are_set_in_act_mode_and_a_wrong_circuit_breaker_stops_only_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_shipped_rules_leave_a_private_channel_alone_and_earlier_ones_cause_a_warning() {
-    let mut node = lopsided(now_s());
-    node.channels[1].channel.private = true;
-    let lnd = Fake::start(node).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let rules = lnd_dir.path().join("learned-fees.conf");
+    let lnd = ScriptedLnd::start().await;
+    lnd.with(|node| node.channels[1].channel.private = true);
+    let rules = lnd.path("learned-fees.conf");
     let shipped = include_str!("../../../agent/fees/examples/learned.conf");
     std::fs::write(&rules, shipped.split("[private]").next().unwrap()).unwrap();
-    let lightning = lightning_table(&lnd, lnd_dir.path(), &Task::ALL);
-    let agent = super::start_with(&lightning, "", &[&format!("fees.rules={}", rules.display())]);
+    let agent = super::start_with(&lnd.table, "", &[&format!("fees.rules={}", rules.display())]);
     let warns = |status: &serde_json::Value| status["warnings"].to_string().contains("private");
     agent.until("status", warns);
     std::fs::write(&rules, shipped).unwrap();

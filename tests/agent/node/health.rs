@@ -1,7 +1,7 @@
 //! The agent's health when it cannot log, does not respond, or runs from a container's volume.
 
 use crate::common::{Agent, free_address};
-use crate::node::{start, wait_for_polls};
+use crate::node::{cln_table, start, wait_for_polls};
 use debal_test_support::wait_for;
 use debal_tests::cln_fake::{Door, Fake, sample};
 use rustix::process::Signal;
@@ -9,17 +9,13 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Stdio;
 
-fn table(fake: &Fake) -> String {
-    format!("cln_rpc = {:?}", fake.socket())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_without_a_log_works_and_is_healthy_while_its_node_is_offline() {
     let fake = Fake::start(sample());
     let agent = Agent::new();
     agent.write(
         "debal.toml",
-        &format!("[lightning]\n{}\n[rebalancing]\ninterval_s = 1\n", table(&fake)),
+        &format!("[lightning]\n{}\n[rebalancing]\ninterval_s = 1\n", cln_table(&fake)),
     );
     let mut process = agent.command().arg("agent").stderr(Stdio::piped()).spawn().unwrap();
     drop(process.stderr.take());
@@ -39,7 +35,7 @@ async fn an_agent_without_a_log_works_and_is_healthy_while_its_node_is_offline()
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 pub(super) async fn a_pause_is_stored_even_if_the_agent_does_not_respond() {
     let fake = Fake::start(sample());
-    let mut agent = start(&table(&fake), "");
+    let mut agent = start(&cln_table(&fake), "");
     agent.signal(Signal::STOP);
     assert!(agent.refusal("pause").contains("The pause is stored"));
     agent.kill();

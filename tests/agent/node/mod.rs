@@ -14,18 +14,20 @@ mod health;
 mod moves;
 mod node_matrix;
 mod precedence;
-mod real;
+pub mod real;
 mod rings;
+mod scripted;
 mod soak;
 mod todo;
 mod unattended;
 
-use crate::common::{Agent, unix_time};
+use crate::common::{Agent, assert_fits_80_columns, now_s};
 use debal::daemon::ChannelId;
-use debal_lightning::node::permission::{Task, bake_macaroon};
+use debal_lightning::node::permission::Task;
 use debal_test_support::{run_concurrently, wait_for};
 use debal_tests::lnd_fake::{Fake, chan_id, lopsided};
 use debal_web::{Activity, ControlClient, ControlRequest, Source};
+use scripted::{ScriptedLnd, books_methods};
 use serde_json::Value;
 use std::path::Path;
 
@@ -53,44 +55,27 @@ fn start_with(lightning: &str, rebalancing: &str, settings: &[&str]) -> Agent {
     agent
 }
 
+/// The keys of the `[lightning]` table for a scripted Core Lightning.
+fn cln_table(fake: &debal_tests::cln_fake::Fake) -> String {
+    format!("cln_rpc = {:?}", fake.socket())
+}
+
 /// The fee changes in a list of `debal approvals`, once there are any.
 fn fee_changes(agent: &Agent, list: &str) -> Vec<Value> {
     let fees = |answer: &Value| -> Vec<Value> {
         let all = answer[list].as_array().into_iter().flatten();
         all.filter(|one| one["kind"] == "fee").cloned().collect()
     };
-    fees(&agent.until(&["approvals"], |answer| !fees(answer).is_empty()))
+    fees(&agent.until("approvals", |answer| !fees(answer).is_empty()))
 }
 
 /// Waits until the agent has polled its node `count` more times, for checks that it did nothing.
 fn wait_for_polls(agent: &Agent, count: usize) {
     let polled_at = |status: &Value| status["looked_unix_ms"].as_u64();
-    let mut last = polled_at(&agent.json("status"));
+    let mut last = polled_at(&agent.status());
     for _ in 0..count {
         last = polled_at(&agent.until("status", |status| polled_at(status) > last));
     }
-}
-
-fn now_s() -> u64 {
-    unix_time().as_secs()
-}
-
-/// Writes a scripted node's credentials into `lnd_dir`, with exactly the permissions of `tasks`.
-/// Returns the `[lightning]` table that uses them.
-fn lightning_table(fake: &Fake, lnd_dir: &Path, tasks: &[Task]) -> String {
-    let line = bake_macaroon(tasks);
-    let uris = line.split(' ').filter_map(|word| word.strip_prefix("uri:"));
-    let grants: Vec<(&str, &str)> = uris.chain(books_methods()).map(|uri| ("uri", uri)).collect();
-    std::fs::write(lnd_dir.join("tls.cert"), fake.certificate_pem()).unwrap();
-    std::fs::write(lnd_dir.join("debal.macaroon"), fake.bake(&grants)).unwrap();
-    format!("grpc = \"{}\"\nlnddir = \"{}\"", fake.grpc(), lnd_dir.display())
-}
-
-/// The reads that `debal permissions` adds to an observer's.
-fn books_methods<'a>() -> Vec<&'a str> {
-    debal_lightning::lnd::circular::allow_list()
-        .chain([debal_lightning::lnd::records::LIST_INVOICES])
-        .collect()
 }
 
 /// The calls with which an agent that may pay checks that lnd has the necessary services.
@@ -123,12 +108,10 @@ fn a_node_or_agent_that_fails_is_reported_after_its_timeout() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_default_agent_only_reads_and_reports_what_it_would_do() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
+    let lnd = ScriptedLnd::start().await;
     // The macaroon allows payments, but the agent must not make any.
-    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
-    let agent = start(&lightning, "");
-    let approvals = agent.until(&["approvals"], |approvals| !approvals["would"][0].is_null());
+    let agent = start(&lnd.table, "");
+    let approvals = agent.until("approvals", |approvals| !approvals["would"][0].is_null());
     assert_eq!(
         (approvals["mode"].as_str(), approvals["approvals"].as_array().unwrap().len()),
         (Some("observe"), 0)
@@ -139,30 +122,28 @@ async fn a_default_agent_only_reads_and_reports_what_it_would_do() {
         "{would}"
     );
     assert!(would["gain_msat"].as_u64() > would["cost_msat"].as_u64(), "{would}");
-    let status = agent.json(&["status"]);
+    let status = agent.json("status");
     assert_eq!((&status["alias"], &status["mode"]), (&"home".into(), &"observe".into()));
-    let error = agent.refusal(&["approve", "r1"]);
+    let error = agent.refusal("approve r1");
     assert!(error.contains("not awaiting approval"), "{error}");
     let why = agent.text(&["why", &chan_id(2).to_string()]);
     assert!(why.contains("reason     observe: Move ") && why.contains("next       "), "{why}");
     let why = agent.text(&["why", &debal_tests::lnd_fake::channel_point(0)]);
     assert!(why.contains("no rebalance needed, and "), "{why}");
     wait_for_polls(&agent, 3);
-    assert_only_reads(&fake, &[]);
+    assert_only_reads(&lnd, &[]);
     agent.text("stop");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_suggested_refill_is_made_once_it_is_approved() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let lightning = lightning_table(&fake, lnd_dir.path(), &[Task::Observe, Task::Settle]);
-    let agent = start(&lightning, "mode = \"suggest\"");
-    let approvals = agent.until(&["approvals"], |approvals| !approvals["approvals"][0].is_null());
-    assert_only_reads(&fake, &SERVICE_PROBES);
+    let lnd = ScriptedLnd::start_with(lopsided(now_s()), &[Task::Observe, Task::Settle]).await;
+    let agent = start(&lnd.table, "mode = \"suggest\"");
+    let approvals = agent.until("approvals", |approvals| !approvals["approvals"][0].is_null());
+    assert_only_reads(&lnd, &SERVICE_PROBES);
     let refill = &approvals["approvals"][0];
     let id = refill["id"].as_str().unwrap();
-    let before = fake.with(|node| node.channel(chan_id(2)).channel.local_balance);
+    let before = lnd.local_sat(2);
     // Approve through the control socket, as the dashboard does.
     let page = ControlClient::new(agent.path("control.sock"));
     let agreed = page.ask(ControlRequest::Approve { id: id.to_owned() }).await.unwrap();
@@ -171,9 +152,9 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
         page.ask(ControlRequest::Approve { id: id.to_owned() }).await.unwrap_err().kind,
         "not_found"
     );
-    let status = agent.until(&["status"], |status| status["fees_day_msat"].as_u64() > Some(0));
+    let status = agent.until("status", |status| status["fees_day_msat"].as_u64() > Some(0));
     assert!(status["fees_day_msat"].as_u64() <= refill["cost_msat"].as_u64(), "{status}");
-    let moved = || fake.with(|node| node.channel(chan_id(2)).channel.local_balance) - before;
+    let moved = || lnd.local_sat(2) - before;
     wait_for("the payment", agent.limit, || moved() != 0);
     let moved = u64::try_from(moved()).unwrap();
     let agreed = refill["amount_msat"].as_u64().unwrap();
@@ -183,38 +164,35 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
         "{moved} sat of {agreed} msat"
     );
     // The books include the rebalance's fee.
-    agent.until(&["profit"], |profit| !profit[0].is_null());
+    agent.wait_for_rows("profit");
     let into = refill["to"].as_str().unwrap();
-    let cycles = agent.until(&["cycles", "--channel", into], |rows| !rows[0].is_null());
-    let sent = agent.json(&["payments", "--direction", "sent"]);
+    let cycles = agent.wait_for_rows(&["cycles", "--channel", into]);
+    let sent = agent.json("payments --direction sent");
     assert_eq!(sent[0]["fee_msat"], -cycles[0]["net_msat"].as_i64().unwrap());
-    assert_eq!(agent.json(&["cycles", "--channel", "1x1x1"]), Value::Array(Vec::new()));
-    assert_eq!(agent.text(&["forwards", "--last", "1", "--csv"]).lines().count(), 2);
+    assert_eq!(agent.json("cycles --channel 1x1x1"), Value::Array(Vec::new()));
+    assert_eq!(agent.text("forwards --last 1 --csv").lines().count(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
-    let observer = start_with_rules(&lightning, "", lnd_dir.path());
+    let lnd = ScriptedLnd::start().await;
+    let observer = start_with_rules(&lnd.table, "", lnd.directory.path());
     let would = fee_changes(&observer, "would");
     observer.refusal(&["approve", would[0]["id"].as_str().unwrap()]);
     drop(observer);
 
-    let agent = start_with_rules(&lightning, "mode = \"suggest\"", lnd_dir.path());
+    let agent = start_with_rules(&lnd.table, "mode = \"suggest\"", lnd.directory.path());
     let waiting = fee_changes(&agent, "approvals");
-    assert_only_reads(&fake, &SERVICE_PROBES);
-    assert!(agent.text(&["approvals"]).lines().all(|line| line.chars().count() <= 80));
+    assert_only_reads(&lnd, &SERVICE_PROBES);
+    assert_fits_80_columns(&agent.text("approvals"));
     agent.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
-    agent.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
-    let rate = |at| fake.with(|node| node.policy(chan_id(at)).fee_rate_milli_msat);
-    assert_eq!([0, 2].map(|at| rate(at) == 2_345), [true, false]);
+    agent.wait_for_rows("events --kind fee_changed");
+    assert_eq!([0, 2].map(|at| lnd.fee_ppm(at) == 2_345), [true, false]);
     assert_eq!(fee_changes(&agent, "approvals"), waiting[1..]);
     agent.text(&["decline", waiting[1]["id"].as_str().unwrap()]);
-    let looked = agent.json(&["status"])["looked_unix_ms"].as_u64().unwrap();
-    agent.until(&["status"], |status| status["looked_unix_ms"].as_u64() > Some(looked + 1_000));
-    assert!(rate(2) != 2_345 && !agent.text(&["approvals"]).contains("fee_ppm"));
+    let looked = agent.json("status")["looked_unix_ms"].as_u64().unwrap();
+    agent.until("status", |status| status["looked_unix_ms"].as_u64() > Some(looked + 1_000));
+    assert!(lnd.fee_ppm(2) != 2_345 && !agent.text("approvals").contains("fee_ppm"));
 
     let scraped = agent.metrics();
     assert!(scraped.contains("\ndebal_fees_changes_total{origin=\"rules\"} 1\n"), "{scraped}");
@@ -226,26 +204,20 @@ async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_budget_that_blocks_a_refill_is_reported_as_an_event() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
-    let agent = start_with(&lightning, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
-    let events = agent.until(&["events", "--kind", "budget"], |events| !events[0].is_null());
+    let lnd = ScriptedLnd::start().await;
+    let agent = start_with(&lnd.table, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
+    let events = agent.wait_for_rows("events --kind budget");
     assert!(events[0]["what"].as_str().unwrap().contains("this hour's budget"), "{events}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
-    let damaged = lnd_dir.path().join("tls.cert");
+    let lnd = ScriptedLnd::start().await;
+    let damaged = lnd.path("tls.cert");
     let channel = chan_id(2).to_string();
-    for (file, cause) in
-        [(damaged, "not a model file"), (lnd_dir.path().join("none"), "No such file")]
-    {
+    for (file, cause) in [(damaged, "not a model file"), (lnd.path("none"), "No such file")] {
         let settings = format!("policy = \"learned\"\nmodel = {file:?}");
-        let agent = start(&lightning, &settings);
+        let agent = start(&lnd.table, &settings);
         let explanation = agent.until(&["why", &channel], |why| why["reason"] == "observe");
         assert!(explanation["advice"].is_null(), "{explanation}");
         let log = agent.log();
@@ -253,63 +225,56 @@ async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
     }
 }
 
-fn local_sat(fake: &Fake, channel: u64) -> i64 {
-    fake.with(|node| node.channel(chan_id(channel)).channel.local_balance)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let agent = start(&lightning_table(&fake, lnd_dir.path(), &Task::ALL), "");
-    agent.until(&["status"], |status| status["alias"] == "home");
+    let lnd = ScriptedLnd::start().await;
+    let agent = start(&lnd.table, "");
+    agent.until("status", |status| status["alias"] == "home");
     let line = ["rebalance", "--from", "alias-peer1", "--to", "alias-peer2", "--amount", "100,000"];
-    let before = local_sat(&fake, 2);
+    let before = lnd.local_sat(2);
     let through = agent.json(&line)["fee_msat"].as_u64().unwrap();
-    assert!(through > 0 && local_sat(&fake, 2) == before + 100_000);
+    assert!(through > 0 && lnd.local_sat(2) == before + 100_000);
 
     // A run that names the node itself is not limited by the agent, but counted by it.
-    let grpc = fake.grpc().to_string();
+    let grpc = lnd.grpc();
     let state = agent.path("state");
-    let lnd = lnd_dir.path().to_str().unwrap();
+    let lnd_dir = lnd.directory.path().to_str().unwrap();
     let state = state.to_str().unwrap();
-    let named = ["--max-ppm", "5000", "--grpc", &grpc, "--lnddir", lnd, "--state-dir", state];
+    let named = ["--max-ppm", "5000", "--grpc", &grpc, "--lnddir", lnd_dir, "--state-dir", state];
     let spent = through + agent.json(&[&line[..], &named].concat())["fee_msat"].as_u64().unwrap();
     let page = ControlClient::new(agent.path("control.sock"));
     let profit = agent.json(&["profit", "--state-dir", state]);
     let profit = profit.as_array().unwrap().iter().filter_map(|row| row["spent_msat"].as_u64());
     assert_eq!(profit.sum::<u64>(), spent);
-    assert_eq!(agent.json(&["status"])["fees_day_msat"], spent);
+    assert_eq!(agent.json("status")["fees_day_msat"], spent);
     assert_eq!(page.ask(ControlRequest::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
 
-    let config = agent.path("debal.toml");
-    let text = std::fs::read_to_string(&config).unwrap();
+    let text = agent.read("debal.toml");
     let budget = format!("[rebalancing]\nbudget_day_sat = {}\n", spent / 1_000);
-    std::fs::write(&config, text.replace("[rebalancing]\n", &budget)).unwrap();
-    agent.until(&["status"], |status| status["budget_day_msat"] == spent / 1_000 * 1_000);
+    agent.edit_config("[rebalancing]\n", &budget);
+    agent.until("status", |status| status["budget_day_msat"] == spent / 1_000 * 1_000);
     let over_budget: Value = serde_json::from_slice(&agent.run_json(&line).stdout).unwrap();
     assert_eq!(over_budget["moved_sat"], 0);
     let id = ChannelId(chan_id(2));
-    std::fs::write(&config, format!("{text}[channels.{id}]\nmanaged = false\n")).unwrap();
-    agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
+    agent.write("debal.toml", &format!("{text}[channels.{id}]\nmanaged = false\n"));
+    agent.until("why alias-peer2", |why| why["reason"] == "unmanaged");
     let error = agent.refusal(&line);
     assert!(error.contains("unmanaged"), "{error}");
-    assert_eq!(local_sat(&fake, 2), before + 200_000);
+    assert_eq!(lnd.local_sat(2), before + 200_000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let mut agent = start(&lightning_table(&fake, lnd_dir.path(), &Task::ALL), "# a comment");
-    let status = agent.until(&["status"], |status| status["channels"][0]["fee_ppm"].is_i64());
-    let ours = fake.with(|node| node.policy(chan_id(0)).fee_rate_milli_msat);
+    let lnd = ScriptedLnd::start().await;
+    let mut agent = start(&lnd.table, "# a comment");
+    let status = agent.until("status", |status| status["channels"][0]["fee_ppm"].is_i64());
+    let ours = lnd.fee_ppm(0);
     assert_eq!(status["channels"][0]["fee_ppm"], ours);
     assert!(status["channels"][0]["peer_fee_ppm"].is_i64(), "{status}");
 
     let page = ControlClient::new(agent.path("control.sock"));
     let id = ChannelId(chan_id(2)).to_string();
-    let before = local_sat(&fake, 2);
+    let before = lnd.local_sat(2);
     let order = |dry_run| {
         let to = id.clone();
         let amount_sat = 100_000;
@@ -322,57 +287,53 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
         })
     };
     let quote = order(true).await.unwrap();
-    assert!(quote["moved_sat"] == 100_000 && local_sat(&fake, 2) == before, "{quote}");
+    assert!(quote["moved_sat"] == 100_000 && lnd.local_sat(2) == before, "{quote}");
     let fee_msat = order(false).await.unwrap()["fee_msat"].as_i64().unwrap();
-    assert!(fee_msat > 0 && local_sat(&fake, 2) == before + 100_000);
-    assert_eq!(agent.json(&["status"])["fees_day_msat"], fee_msat);
+    assert!(fee_msat > 0 && lnd.local_sat(2) == before + 100_000);
+    assert_eq!(agent.json("status")["fees_day_msat"], fee_msat);
     let list =
         |kind| page.ask(ControlRequest::Activity { kind, channel: Some(id.clone()), limit: 2 });
     let rebalances = list(Activity::Rebalances).await.unwrap();
     assert_eq!(rebalances["rows"].as_array().unwrap().len(), 1, "{rebalances}");
     assert_eq!(rebalances["rows"][0]["net_msat"], -fee_msat);
-    agent.until(&["forwards", "--channel", "alias-peer2"], |rows| !rows[0].is_null());
+    agent.wait_for_rows("forwards --channel alias-peer2");
     assert_eq!(list(Activity::Forwards).await.unwrap()["rows"][1]["alias_out"], "alias-peer2");
 
-    let config = agent.path("debal.toml");
-    let text = std::fs::read_to_string(&config).unwrap();
-    let text = text.replace("# a comment", "budget_day_sat = 0 # a comment");
-    std::fs::write(&config, &text).unwrap();
-    agent.until(&["status"], |status| status["budget_day_msat"] == 0);
+    agent.edit_config("# a comment", "budget_day_sat = 0 # a comment");
+    let text = agent.read("debal.toml");
+    agent.until("status", |status| status["budget_day_msat"] == 0);
     let refused = order(false).await.unwrap();
     assert!(refused["moved_sat"] == 0 && refused["limited_by"] == "rebalancing.budget_day_sat");
 
     let changes = [("managed".to_owned(), Some("false".to_owned()))].into();
     let saved = page.ask(ControlRequest::SetChannelSettings { channel: id.clone(), changes }).await;
     assert_eq!(saved.unwrap()["own"]["managed"], "false");
-    assert!(std::fs::read_to_string(&config).unwrap().starts_with(&text));
-    agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
+    assert!(agent.read("debal.toml").starts_with(&text));
+    agent.until("why alias-peer2", |why| why["reason"] == "unmanaged");
     assert!(order(false).await.unwrap_err().message.contains("unmanaged"));
-    assert_eq!(local_sat(&fake, 2), before + 100_000);
+    assert_eq!(lnd.local_sat(2), before + 100_000);
 
     // The books and their aliases need no agent.
     let earned =
         page.ask(ControlRequest::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
     agent.stop();
-    let profit = agent.json(&["profit"]);
+    let profit = agent.json("profit");
     let each = profit.as_array().unwrap().iter().map(|row| row["earned_msat"].as_u64());
     assert!(earned > Some(0) && each.sum::<Option<u64>>() == earned, "{profit}");
     for command in ["profit", "forwards", "cycles"] {
         let table = agent.text(&[command]);
         assert!(table.contains("alias-peer2") && table.lines().all(|it| it.len() <= 80), "{table}");
     }
-    agent.refusal(&["forwards", "--channel", "nobody"]);
+    agent.refusal("forwards --channel nobody");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_permission_is_reported_at_the_start_and_refuses_approval() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let agent =
-        start(&lightning_table(&fake, lnd_dir.path(), &[Task::Observe]), "mode = \"suggest\"");
-    let approvals = agent.until(&["approvals"], |approvals| !approvals["approvals"][0].is_null());
+    let lnd = ScriptedLnd::start_with(lopsided(now_s()), &[Task::Observe]).await;
+    let agent = start(&lnd.table, "mode = \"suggest\"");
+    let approvals = agent.until("approvals", |approvals| !approvals["approvals"][0].is_null());
     let error = agent.refusal(&["approve", approvals["approvals"][0]["id"].as_str().unwrap()]);
     assert!(error.contains("does not allow payments"), "{error}");
-    agent.until(&["events", "--kind", "permission_missing"], |events| !events[0].is_null());
+    agent.wait_for_rows("events --kind permission_missing");
     assert!(agent.text("permissions rebalance").contains("SendToRouteV2"));
 }

@@ -1,8 +1,8 @@
 //! Splices, deleted forwards and many records, on Core Lightning before and since v25.09.
 
-use crate::common::Agent;
+use crate::common::{Agent, now_s};
 use crate::node::books::{account, event};
-use crate::node::{now_s, start_with, wait_for_polls};
+use crate::node::{cln_table, start_with, wait_for_polls};
 use debal_tests::cln_fake::{Fake, sample};
 use serde_json::{Value, json};
 
@@ -30,13 +30,13 @@ impl Node {
         for index in 0..3 {
             let funding =
                 json!({ "outpoint": format!("{}:1", node.txid(index)), "blockheight": 800_000 });
-            node.record(event(
+            node.record(
                 &account(index),
                 "channel_open",
                 now_s() - 200 * DAY_S,
                 BALANCE_MSAT,
                 funding,
-            ));
+            );
         }
         node
     }
@@ -45,7 +45,8 @@ impl Node {
         self.fake.with(|node| node.channels[index].funding_txid.clone())
     }
 
-    fn record(&self, event: Value) {
+    fn record(&self, account: &str, tag: &str, at_s: u64, msat: i64, fields: Value) {
+        let event = event(account, tag, at_s, msat, fields);
         self.fake.accounts(|accounts| accounts.events.push(event));
     }
 
@@ -53,13 +54,13 @@ impl Node {
     fn forward(&self, number: u64, at_s: u64) {
         self.fake.with(|node| node.settle(number, at_s, 1_000, 1_000));
         let htlc = json!({ "payment_id": number.to_string(), "fees_msat": 1_000 });
-        self.record(event(&account(SINK), "routed", at_s, -1_000, htlc.clone()));
-        self.record(event(&account(0), "routed", at_s, 2_000, htlc));
+        self.record(&account(SINK), "routed", at_s, -1_000, htlc.clone());
+        self.record(&account(0), "routed", at_s, 2_000, htlc);
     }
 
     fn close(&self, txid: &str, funding_txid: &str, at_s: u64) {
         let spend = json!({ "outpoint": format!("{funding_txid}:1"), "txid": txid });
-        self.record(event(&account(SINK), "channel_close", at_s, -BALANCE_MSAT, spend));
+        self.record(&account(SINK), "channel_close", at_s, -BALANCE_MSAT, spend);
     }
 
     fn splice(&self, at_s: u64, added_msat: i64) {
@@ -71,13 +72,7 @@ impl Node {
         self.close(&self.txid(SINK), &spent, at_s);
         let funding =
             json!({ "outpoint": format!("{}:1", self.txid(SINK)), "blockheight": 849_990 });
-        self.record(event(
-            &account(SINK),
-            "channel_open",
-            at_s,
-            BALANCE_MSAT + added_msat,
-            funding,
-        ));
+        self.record(&account(SINK), "channel_open", at_s, BALANCE_MSAT + added_msat, funding);
     }
 
     fn profit(&self, options: &str) -> Value {
@@ -93,8 +88,7 @@ impl Node {
     fn start_agent(&self, rules: &str) -> Agent {
         self.user.write("rules.conf", rules);
         let rules = format!("fees.rules={}", self.user.path("rules.conf").display());
-        let table = format!("cln_rpc = \"{}\"", self.fake.socket().display());
-        let agent = start_with(&table, "mode = \"act\"", &[&rules]);
+        let agent = start_with(&cln_table(&self.fake), "mode = \"act\"", &[&rules]);
         wait_for_polls(&agent, 2);
         agent
     }
@@ -111,16 +105,10 @@ async fn a_large_node_is_read_in_small_responses() {
         let first_s = now_s() - 100 * DAY_S;
         // The two sides of this rebalance are on different pages.
         let htlc = json!({ "payment_id": "own", "fees_msat": 70 });
-        node.record(event(&account(0), "invoice", first_s, -5_070, htlc.clone()));
+        node.record(&account(0), "invoice", first_s, -5_070, htlc.clone());
         (1..=16_000).for_each(|number| node.forward(number, first_s + 500 * number));
-        node.record(event(&account(SINK), "invoice", first_s, 5_000, htlc));
-        node.record(event(
-            &account(0),
-            "onchain_fee",
-            first_s,
-            900,
-            json!({ "txid": node.txid(0) }),
-        ));
+        node.record(&account(SINK), "invoice", first_s, 5_000, htlc);
+        node.record(&account(0), "onchain_fee", first_s, 900, json!({ "txid": node.txid(0) }));
         assert_eq!([node.net_msat(), node.net_msat()], [16_000_000 - 970; 2]);
         assert!(node.fake.accounts(|accounts| accounts.largest_response) <= 2_000);
     }
@@ -204,8 +192,8 @@ async fn a_splice_in_is_no_fee_before_it_is_locked() {
         let funding = json!({ "funding_txid": "splice", "splice_amount": 1_000_000,
             "total_funding_msat": 2_000_000_000_u64 });
         node.fake.set_channel_fields(OLD_ID, json!({ "inflight": [funding] }));
-        node.record(event("wallet", "withdrawal", now_s(), -1_001_883_000, spend.clone()));
-        node.record(event("wallet", "onchain_fee", now_s(), 1_001_883_000, spend));
+        node.record("wallet", "withdrawal", now_s(), -1_001_883_000, spend.clone());
+        node.record("wallet", "onchain_fee", now_s(), 1_001_883_000, spend);
         assert_eq!(node.net_msat(), 0);
     }
 }
@@ -242,8 +230,8 @@ async fn own_payments_deplete_a_channel_and_a_wrapped_invoice_is_no_rebalance() 
         for number in (0..240).rev() {
             let at_s = now_s() - number * DAY_S / 4;
             let htlc = json!({ "payment_id": number.to_string(), "fees_msat": 70 });
-            node.record(event(&account(0), "invoice", at_s, -50_000_070, htlc.clone()));
-            node.record(event(&account(2), "invoice", at_s, 50_001_000, htlc));
+            node.record(&account(0), "invoice", at_s, -50_000_070, htlc.clone());
+            node.record(&account(2), "invoice", at_s, 50_001_000, htlc);
         }
         assert_eq!(node.net_msat(), 0);
         let agent = node.start_agent("[default]\nstrategy = ignore\n");

@@ -1,6 +1,6 @@
 //! The node that each command uses, compared with the table in `node_matrix.txt`.
 
-use crate::node::now_s;
+use crate::common::now_s;
 use crate::node::precedence::Shell;
 use debal_tests::lnd_fake::{Fake, PEERS, lopsided};
 use std::collections::BTreeMap;

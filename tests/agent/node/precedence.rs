@@ -1,11 +1,11 @@
 //! Checks which agent, configuration and node a command chooses, as `docs/spec/precedence.md`
 //! specifies.
 
-use crate::common::{Agent, free_address};
-use crate::node::{lightning_table, now_s};
+use crate::common::{Agent, free_address, now_s, one_line};
+use crate::node::scripted::write_credentials;
 use debal_lightning::node::permission::Task;
 use debal_test_support::system_directory;
-use debal_tests::lnd_fake::{Fake, Fault, lopsided};
+use debal_tests::lnd_fake::{Fake, Fault, PEERS, lopsided};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -72,7 +72,7 @@ impl Shell {
         command.env_remove("DEBAL_DATA_DIR").envs(&self.variables).args(line.split_whitespace());
         let output = command.output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        text.split_whitespace().collect::<Vec<_>>().join(" ")
+        one_line(&text)
     }
 
     #[track_caller]
@@ -99,7 +99,7 @@ impl Shell {
         node.key = key.unwrap_or(node.key);
         let fake = Fake::start(node).await;
         std::fs::create_dir(self.home.path(directory)).unwrap();
-        lightning_table(&fake, &self.home.path(directory), &Task::ALL);
+        write_credentials(&fake, &self.home.path(directory), &Task::ALL);
         fake
     }
 
@@ -203,9 +203,7 @@ async fn variables_that_name_another_node_precede_the_installed_agent() {
     let key = format!("02{}", "7".repeat(64));
     let other = shell.start_node("other", Some(key.clone())).await;
     shell.home.write("rules.conf", "[default]\nstrategy = ignore\n");
-    shell
-        .home
-        .write("ring.txt", &format!("{}\n{key}\n", debal_tests::lnd_fake::PEERS[..2].join("\n")));
+    shell.home.write("ring.txt", &format!("{}\n{key}\n", PEERS[..2].join("\n")));
     shell.export("LND_DIR", "other");
     shell.export("LND_GRPC_HOST", other.grpc());
 
@@ -243,7 +241,7 @@ async fn another_node_does_not_silently_replace_that_of_a_named_agent() {
     let other = shell.start_node("other", Some(key.clone())).await;
     shell.export("LND_DIR", "other");
     shell.export("LND_GRPC_HOST", other.grpc());
-    shell.home.write("ring.txt", &format!("{}\n{key}\n", debal_tests::lnd_fake::PEERS.join("\n")));
+    shell.home.write("ring.txt", &format!("{}\n{key}\n", PEERS.join("\n")));
     shell.create("damaged", "debal.toml", "not TOML");
 
     for directory in ["mistyped", "damaged"] {

@@ -10,21 +10,21 @@ use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
 
+/// The keys of the `[lightning]` table for a node, whose admin macaroon is then used.
+pub fn admin_table(lab: &lab::Lab, node: usize) -> String {
+    let (directory, port) = lab.place(node);
+    format!("grpc = \"127.0.0.1:{port}\"\nnetwork = \"regtest\"\nlnddir = {directory:?}")
+}
+
 /// The `[lightning]` table for node 0 of a ring, with exactly the permissions of these tasks.
-pub fn real(lab: &lab::Lab, lnd_dir: &Path, tasks: &[Task]) -> String {
+pub fn restricted_table(lab: &lab::Lab, lnd_dir: &Path, tasks: &[Task]) -> String {
     let file = lnd_dir.join(format!("{}.macaroon", tasks.len()));
     let line = bake_macaroon(tasks);
     let save = format!("--save_to={}", file.display());
     let rights = line.split(' ').filter(|word| word.starts_with("uri:"));
     let bake: Vec<&str> = ["bakemacaroon", &save].into_iter().chain(rights).collect();
     lab.try_cli(0, &bake).expect("lnd bakes the macaroon");
-    let (directory, port) = lab.place(0);
-    format!(
-        "grpc = \"127.0.0.1:{port}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"\n\
-         macaroon_path = \"{}\"",
-        directory.display(),
-        file.display()
-    )
+    format!("{}\nmacaroon_path = {file:?}", admin_table(lab, 0))
 }
 
 /// A ring of three nodes in which node 0 charges 2,000 ppm.
@@ -82,8 +82,7 @@ fn profit_counts_another_tools_rebalance(lab: &lab::Lab, agent: &Agent) {
     assert!(agent.text("profit").contains("ListPayments"));
     assert_eq!(agent.json("profit")[0]["other_rebalances_msat"], Value::Null);
     let fee_msat = rebalance_with_lncli(lab);
-    let config = agent.read("debal.toml").replace("macaroon_path", "# macaroon_path");
-    agent.write("debal.toml", &config);
+    agent.edit_config("macaroon_path", "# macaroon_path");
     let profit = agent.json("profit");
     let total = |field: &str| -> u64 {
         profit.as_array().unwrap().iter().map(|row| row[field].as_u64().unwrap()).sum()
@@ -104,9 +103,9 @@ fn the_agent_observes_a_real_node_with_a_read_only_macaroon_and_acts_when_allowe
     forward(&lab, 350_000);
     lab.pay_next(1, 400_000);
 
-    let lightning = real(&lab, lnd_dir.path(), &[Task::Observe]);
+    let lightning = restricted_table(&lab, lnd_dir.path(), &[Task::Observe]);
     let watching = start(&lightning, "");
-    let approvals = watching.until(&["approvals"], |approvals| !approvals["would"][0].is_null());
+    let approvals = watching.until("approvals", |approvals| !approvals["would"][0].is_null());
     let would = approvals["would"][0].clone();
     wait_for_polls(&watching, 4);
     assert_eq!(payments_and_invoices(&lab), 0, "an observer pays nothing and asks for no payment");
@@ -117,18 +116,18 @@ fn the_agent_observes_a_real_node_with_a_read_only_macaroon_and_acts_when_allowe
         let found = channels.into_iter().find(|channel| channel["channel"] == would["to"]);
         found.and_then(|channel| channel["local_msat"].as_u64()).unwrap_or(0)
     };
-    let lightning = real(&lab, lnd_dir.path(), &[Task::Observe, Task::Settle]);
+    let lightning = restricted_table(&lab, lnd_dir.path(), &[Task::Observe, Task::Settle]);
     let mut acting = start(&lightning, "mode = \"act\"");
-    let before = local(&acting.until(&["status"], |status| local(status) > 0));
-    let after = acting.until(&["status"], |status| local(status) >= before.max(400_000_000));
+    let before = local(&acting.until("status", |status| local(status) > 0));
+    let after = acting.until("status", |status| local(status) >= before.max(400_000_000));
     println!("refilled: {would}\nspent {} msat", after["fees_day_msat"]);
     assert!(after["fees_day_msat"].as_u64() <= after["budget_hour_msat"].as_u64());
     acting.text("drain");
     acting.stop();
-    assert_eq!(acting.json(&["payments", "--direction", "forwarded"])[1]["amount_sat"], 350_000);
+    assert_eq!(acting.json("payments --direction forwarded")[1]["amount_sat"], 350_000);
     profit_counts_another_tools_rebalance(&lab, &acting);
 
-    let lightning = real(&lab, lnd_dir.path(), &Task::ALL);
+    let lightning = restricted_table(&lab, lnd_dir.path(), &Task::ALL);
     let asking = start_with_rules(&lightning, "mode = \"suggest\"", lnd_dir.path());
     let changed = || {
         let report = lab.try_cli(0, &["feereport"]).unwrap();
@@ -138,7 +137,7 @@ fn the_agent_observes_a_real_node_with_a_read_only_macaroon_and_acts_when_allowe
     let waiting = fee_changes(&asking, "approvals");
     assert_eq!((waiting.len(), changed()), (2, 0));
     asking.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
-    asking.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
+    asking.wait_for_rows("events --kind fee_changed");
     assert_eq!(changed(), 1);
 }
 
@@ -149,20 +148,20 @@ fn only_one_agent_marks_a_node_that_deletes_cancelled_invoices() {
     let lnd_dir = tempfile::tempdir().unwrap();
     let ports = debal_lightning::ports::reserve_many(LndProcesses::ports(1)).unwrap();
     let options = ["--gc-canceled-invoices-on-the-fly"];
-    let ground =
+    let processes =
         LndProcesses::start(&lab::programs().unwrap(), lnd_dir.path(), 1, ports, &options).unwrap();
     let lightning = format!(
         "grpc = \"127.0.0.1:{}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"",
-        ground.node_ports(0)[0],
-        ground.node_directory(0).display()
+        processes.node_ports(0)[0],
+        processes.node_directory(0).display()
     );
     // Until then lnd reports no cancellation, and a newcomer would rightly take over.
     wait_for("lnd to start", Duration::from_secs(120), || {
-        ground.cli(0, &["state"]).is_ok_and(|answer| answer["state"] == "SERVER_ACTIVE")
+        processes.cli(0, &["state"]).is_ok_and(|answer| answer["state"] == "SERVER_ACTIVE")
     });
     let first = start(&lightning, "mode = \"act\"");
     let has_only_the_first_marker = || {
-        let listed = ground.cli(0, &["listinvoices"]).ok()?;
+        let listed = processes.cli(0, &["listinvoices"]).ok()?;
         let [marker] = listed["invoices"].as_array()?.as_slice() else { return None };
         marker["memo"].as_str()?.contains(first.directory().to_str()?).then_some(())
     };
@@ -184,9 +183,9 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     (0..4).for_each(|_| forward(&lab, 175_000));
     lab.pay_next(1, 400_000);
 
-    let lightning = real(&lab, lnd_dir.path(), &[Task::Observe, Task::Settle]);
+    let lightning = restricted_table(&lab, lnd_dir.path(), &[Task::Observe, Task::Settle]);
     let advised = start(&lightning, "policy = \"rule\"");
-    let approvals = advised.until(&["approvals"], |approvals| !approvals["would"][0].is_null());
+    let approvals = advised.until("approvals", |approvals| !approvals["would"][0].is_null());
     let why = ["why", approvals["would"][0]["to"].as_str().unwrap()];
     // The first poll can miss the newest forward, and the advice depends on all four.
     let has_all = |why: &Value| why["fees"]["demand_out_msat_per_day"] == 4 * 175_000_000 / 7;
@@ -200,7 +199,7 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     drop(advised);
 
     let mut acting = start(&lightning, "mode = \"act\"\npolicy = \"learned\"");
-    let paid = acting.until(&["payments", "--direction", "sent"], |paid| !paid[0].is_null());
+    let paid = acting.wait_for_rows("payments --direction sent");
     println!("{paid}\n{}", acting.text(&why));
     let asked_sat = advice["learned"]["amount_msat"].as_u64().unwrap() / 1_000;
     let mut amounts = paid.as_array().unwrap().iter().map(|it| it["amount_sat"].as_u64());

@@ -1,9 +1,7 @@
 //! The commands that add, change, show and end the rings of a node.
 
-use super::{lightning_table, now_s};
-use crate::common::Agent;
-use debal_lightning::node::permission::Task;
-use debal_tests::lnd_fake::{Fake, lopsided};
+use super::ScriptedLnd;
+use crate::common::{Agent, assert_fits_80_columns, one_line};
 use serde_json::{Value, json};
 
 /// A mode needs a node, but these commands work while it is offline.
@@ -29,8 +27,8 @@ fn notice(agent: &Agent, command: &str) -> String {
     assert!(output.status.success(), "{output:?}");
 
     let text = String::from_utf8(output.stderr).unwrap();
-    assert!(text.lines().all(|line| line.len() <= 80), "{text}");
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
+    assert_fits_80_columns(&text);
+    one_line(&text)
 }
 
 fn labels(status: &Value) -> Vec<&str> {
@@ -43,12 +41,12 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
     let agent = Agent::new();
     let keep = |name, partners: &[u8]| keep(&agent, name, &list(&key(0), partners));
     agent.write("debal.toml", NODE);
-    assert_eq!(agent.json(&*keep("north", &[1, 2]))["ring"], "default");
+    assert_eq!(agent.json(&keep("north", &[1, 2]))["ring"], "default");
 
     agent.text("set goal earnings group.private_channels false");
-    assert!(agent.refusal(&*keep("south", &[3, 4, 5])).contains("other lists"));
+    assert!(agent.refusal(&keep("south", &[3, 4, 5])).contains("other lists"));
     agent.text("set goal balance");
-    let added = agent.json(&*keep("south", &[3, 4, 5]));
+    let added = agent.json(&keep("south", &[3, 4, 5]));
     assert_eq!(Vec::from_iter(added["saved"].as_object().unwrap().keys()), ["group.rings.south"]);
 
     let text = notice(&agent, &keep("edited", &[3, 4, 6]));
@@ -57,11 +55,11 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
 
     let before = agent.read("debal.toml");
     let doubtful = keep("east", &[1, 7]);
-    assert!(agent.refusal(&*doubtful).contains("--ring"));
+    assert!(agent.refusal(&doubtful).contains("--ring"));
     assert!(agent.refusal("ring end").contains("default, south"));
     assert_eq!(agent.read("debal.toml"), before);
 
-    assert_eq!(agent.json(&*format!("{doubtful} --ring east"))["replaced"], false);
+    assert_eq!(agent.json(&format!("{doubtful} --ring east"))["replaced"], false);
     agent.text("ring end east --yes");
     assert_eq!(agent.read("debal.toml"), before);
 }
@@ -74,11 +72,11 @@ fn a_dry_run_shows_the_terms_and_writes_nothing() {
     let write = keep(&agent, "ring", &members);
 
     for dry_run in [write.replace("--write", "--dry-run"), format!("{write} --dry-run")] {
-        let text = agent.text(&*dry_run).split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = one_line(&agent.text(&dry_run));
         assert!(text.contains("down to 20 %") && text.contains("500 sat for one peer"), "{text}");
         assert_eq!(agent.read("debal.toml"), NODE);
     }
-    assert!(agent.text(&*write).contains(&members));
+    assert!(agent.text(&write).contains(&members));
 }
 
 #[test]
@@ -99,7 +97,7 @@ fn set_announces_no_vote_for_a_ring_without_a_group() {
     agent.write("debal.toml", NODE);
     let set = |partners: &[u8]| {
         let value = list(&key(0), partners).replace('\n', ",");
-        agent.json(&*format!("set group.members {value}"))["notes"].to_string()
+        agent.json(&format!("set group.members {value}"))["notes"].to_string()
     };
 
     assert!(set(&[1, 2, 3]).contains("will form a group"));
@@ -111,7 +109,7 @@ fn an_edit_of_the_only_list_keeps_the_restrictions_and_needs_half_of_the_partner
     let agent = Agent::new();
     let keep = |partners: &[u8]| keep(&agent, "ring", &list(&key(0), partners));
     agent.write("debal.toml", NODE);
-    agent.text(&*keep(&[1, 2]));
+    agent.text(&keep(&[1, 2]));
     agent.text("set group.private_channels false group.trusted_band 0.1");
     agent.text("set rebalancing.goal_scope all");
     let mut expected = agent.json("set")["values"].take();
@@ -126,17 +124,17 @@ fn an_edit_of_the_only_list_keeps_the_restrictions_and_needs_half_of_the_partner
     assert_eq!(values, expected);
     assert!(!agent.read("debal.toml").contains(&key(2)));
 
-    agent.text(&*keep(&[1, 3, 4]));
+    agent.text(&keep(&[1, 3, 4]));
     let replacement = format!("{} --ring default", keep(&[1, 5]));
-    assert_eq!(agent.run(&*replacement).status.code(), Some(3));
-    assert!(agent.refusal(&*replacement).contains("too few partners"));
+    assert_eq!(agent.run(&replacement).status.code(), Some(3));
+    assert!(agent.refusal(&replacement).contains("too few partners"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_doctor_warns_of_lists_that_can_fill_the_inbound_slots() {
     let agent = Agent::new();
-    let fake = Fake::start(lopsided(now_s())).await;
-    let node = lightning_table(&fake, agent.directory(), &Task::ALL);
+    let lnd = ScriptedLnd::start().await;
+    let node = &lnd.table;
     let command = format!("doctor --lnd-conf {}", agent.path("lnd.conf").display());
 
     for (partners, conf, warns) in
@@ -145,7 +143,7 @@ async fn the_doctor_warns_of_lists_that_can_fill_the_inbound_slots() {
         let keys: Vec<String> = (0..=partners).map(key).collect();
         agent.write("debal.toml", &format!("group.members = {keys:?}\n[lightning]\n{node}\n"));
         agent.write("lnd.conf", conf);
-        let text = String::from_utf8(agent.run(&*command).stdout).unwrap();
+        let text = String::from_utf8(agent.run(&command).stdout).unwrap();
         assert_eq!(text.contains("num-restricted-slots=175"), warns, "{text}");
     }
 }
@@ -155,7 +153,7 @@ fn one_owner_saves_the_nodes_and_no_limit() {
     let agent = Agent::new();
     agent.write("debal.toml", &format!("{NODE}[group]\ncredit_total_sat = 900_000\n"));
     let command = keep(&agent, "ours", &list(&key(0), &[1, 2]));
-    agent.text(&*command);
+    agent.text(&command);
     assert!(!agent.read("debal.toml").contains("exposure"));
 
     let text = notice(&agent, &format!("{command} --one-owner"));
@@ -170,15 +168,13 @@ fn one_owner_saves_the_nodes_and_no_limit() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_agent_shows_all_rings_and_ends_the_named_one() {
-    let mut agent = Agent::new();
-    let fake = Fake::start(lopsided(now_s())).await;
-    let node = lightning_table(&fake, agent.directory(), &Task::ALL);
-    agent.write("debal.toml", &format!("[lightning]\n{node}\n"));
+    let lnd = ScriptedLnd::start().await;
+    let mut agent = lnd.configure_agent("");
     agent.start();
     let status = agent.until("status", |status| status["node"].is_string());
     let own = status["node"].as_str().unwrap();
 
-    agent.text(&*keep(&agent, "north", &list(own, &[1, 2])));
+    agent.text(&keep(&agent, "north", &list(own, &[1, 2])));
     assert_eq!(labels(&agent.json("status")), ["default"], "the command returned too early");
 
     let administer = |action: Value, has_password: bool| json!({ "op": "administer", "action": action, "has_password": has_password });

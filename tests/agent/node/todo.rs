@@ -4,21 +4,21 @@
 #[path = "../../../agent/web/tests/suite/chrome/mod.rs"]
 pub(crate) mod chrome;
 
-use crate::common::{Agent, free_address};
-use crate::node::{lightning_table, now_s};
+use crate::common::{Agent, free_address, now_s};
+use crate::node::{ScriptedLnd, cln_table};
 use debal::Daemon;
 use debal::daemon::{Error, Mode, Remedy, TodoItem, TodoKind};
 use debal_lightning::node::permission::Task;
 use debal_test_support::{needs, wait_for_async};
-use debal_tests::lnd_fake::{Fake, chan_id, lopsided};
+use debal_tests::lnd_fake::{chan_id, lopsided};
 use serde_json::json;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A daemon in suggest mode that proposes a rebalance, and a new fee for each channel.
-async fn start(user: &Agent, fake: &Fake) -> Daemon {
-    let lightning = lightning_table(fake, user.directory(), &Task::ALL);
+async fn start(user: &Agent, lnd: &ScriptedLnd) -> Daemon {
+    let lightning = &lnd.table;
     user.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
     let settings = "[fees]\nrules = \"rules.conf\"\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000";
     user.write("debal.toml", &format!("{settings}\n[lightning]\n{lightning}\n"));
@@ -37,8 +37,8 @@ async fn first(daemon: &Daemon, kind: TodoKind) -> Option<TodoItem> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn page_terminal_and_library_give_the_same_list() {
     let user = Agent::new();
-    let fake = Fake::start(lopsided(now_s())).await;
-    let daemon = start(&user, &fake).await;
+    let lnd = ScriptedLnd::start().await;
+    let daemon = start(&user, &lnd).await;
     daemon.pause().unwrap();
     daemon.request_rebalance().await.unwrap();
     let items = daemon.todo().await;
@@ -71,8 +71,8 @@ async fn page_terminal_and_library_give_the_same_list() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_runs_a_node_in_suggest_mode() {
     let user = Agent::new();
-    let fake = Fake::start(lopsided(now_s())).await;
-    let daemon = start(&user, &fake).await;
+    let lnd = ScriptedLnd::start().await;
+    let daemon = start(&user, &lnd).await;
     let status = daemon.status();
     assert!((4_000_000..4_800_000).contains(&status.can_send_sat.unwrap()), "{status:?}");
     let change = first(&daemon, TodoKind::FeeChange).await.unwrap();
@@ -97,10 +97,8 @@ async fn a_program_runs_a_node_in_suggest_mode() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_limit_that_holds_a_gain_back_is_listed_with_a_command_that_lifts_it() {
-    let fake = Fake::start(lopsided(now_s())).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let lightning = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
-    let agent = crate::node::start(&lightning, "mode = \"observe\"\nbudget_day_sat = 0");
+    let lnd = ScriptedLnd::start().await;
+    let agent = crate::node::start(&lnd.table, "mode = \"observe\"\nbudget_day_sat = 0");
     let only = |kind: &str| {
         let mut status = agent.until("status", |status| status["todo"][0]["kind"] == kind);
         assert!(status["todo"][1].is_null(), "{status}");
@@ -122,12 +120,8 @@ async fn a_channel_that_sold_only_on_one_day_long_ago_gets_one_small_trial() {
         forward.timestamp_ns = forward.timestamp * 1_000_000_000;
     }
     node.channel(chan_id(2)).channel.local_balance = 55_000;
-    let fake = Fake::start(node).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let agent = crate::node::start(
-        &lightning_table(&fake, lnd_dir.path(), &Task::ALL),
-        "mode = \"suggest\"",
-    );
+    let lnd = ScriptedLnd::start_with(node, &Task::ALL).await;
+    let agent = crate::node::start(&lnd.table, "mode = \"suggest\"");
     let status = agent.until("status", |status| status["todo"][0]["kind"] == "rebalance");
     let trial = &status["todo"][0];
     assert_eq!(trial["remedy"]["amount_sat"], 100_000);
@@ -144,7 +138,7 @@ async fn a_missing_hold_plugin_is_an_alert_while_the_mode_needs_it() {
     let user = Agent::new();
     let fake = debal_tests::cln_fake::Fake::start(debal_tests::cln_fake::sample());
     let configure = |mode: &str| {
-        let node = format!("[lightning]\ncln_rpc = \"{}\"", fake.socket().display());
+        let node = format!("[lightning]\n{}", cln_table(&fake));
         user.write("debal.toml", &format!("{node}\n[rebalancing]\nmode = \"{mode}\"\n"));
     };
     configure("suggest");

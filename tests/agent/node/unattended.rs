@@ -1,39 +1,11 @@
 //! An unattended agent: edited files, outages, changing channel ids, a second agent.
 
-use super::{lightning_table, local_sat, now_s, start, start_with_rules, wait_for_polls};
-use crate::common::Agent;
+use super::{ScriptedLnd, cln_table, start, start_with_rules, wait_for_polls};
+use crate::common::{Agent, now_s};
 use debal::daemon::ChannelId;
-use debal_lightning::node::permission::Task;
 use debal_test_support::wait_for;
-use debal_tests::lnd_fake::{Fake, Fault, Wallet, chan_id, lopsided};
+use debal_tests::lnd_fake::{Fault, Wallet, chan_id};
 use serde_json::{Value, json};
-
-/// A scripted lnd whose channel 2 is worth a rebalance from channel 0.
-struct Node {
-    fake: Fake,
-    lnd_dir: tempfile::TempDir,
-    /// The `[lightning]` table for this node.
-    table: String,
-}
-
-impl Node {
-    async fn start() -> Self {
-        let fake = Fake::start(lopsided(now_s())).await;
-        let lnd_dir = tempfile::tempdir().unwrap();
-        let table = lightning_table(&fake, lnd_dir.path(), &Task::ALL);
-        Self { fake, lnd_dir, table }
-    }
-
-    fn payments(&self) -> usize {
-        self.fake.count("/routerrpc.Router/SendToRouteV2")
-    }
-}
-
-fn edit(agent: &Agent, old: &str, new: &str) {
-    let text = agent.read("debal.toml");
-    assert!(text.contains(old), "{text}");
-    agent.write("debal.toml", &text.replace(old, new));
-}
 
 /// The texts of the events of one kind, once there are `count` or more.
 fn events(agent: &Agent, kind: &str, count: usize) -> Vec<String> {
@@ -43,20 +15,20 @@ fn events(agent: &Agent, kind: &str, count: usize) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_saved_mode_applies_at_once_and_a_key_that_needs_a_restart_is_named() {
-    let node = Node::start().await;
-    let agent = start(&node.table, "mode = \"act\"\nbudget_day_sat = 0");
+    let lnd = ScriptedLnd::start().await;
+    let agent = start(&lnd.table, "mode = \"act\"\nbudget_day_sat = 0");
     agent.until("why alias-peer2", |why| why["reason"] == "budget_total");
-    edit(&agent, "\"act\"\nbudget_day_sat = 0", "\"observe\"\n[group]\ngnn = false");
+    agent.edit_config("\"act\"\nbudget_day_sat = 0", "\"observe\"\n[group]\ngnn = false");
     agent.until("why alias-peer2", |why| why["reason"] == "observe");
     let status = agent.json("status");
     let warning = "Not in force until the agent is restarted: group.gnn";
     assert_eq!((&status["mode"], &status["warnings"]), (&json!("observe"), &json!([warning])));
-    assert_eq!(node.payments(), 0);
+    assert_eq!(lnd.payments(), 0);
 
-    edit(&agent, "fee_max_ppm = 5000", "fee_max_ppm = 5000\nfees_day_sat = 7");
+    agent.edit_config("fee_max_ppm = 5000", "fee_max_ppm = 5000\nfees_day_sat = 7");
     agent.until("status", |status| status["budget_day_msat"] == 7_000);
-    edit(&agent, "fees_day_sat = 7", "");
-    edit(&agent, "\"observe\"\n[group]\ngnn = false", "\"act\"");
+    agent.edit_config("fees_day_sat = 7", "");
+    agent.edit_config("\"observe\"\n[group]\ngnn = false", "\"act\"");
     events(&agent, "refill", 1);
     assert_eq!(agent.json("permissions"), agent.json("permissions rebalance"));
     assert_eq!(agent.json("status")["warnings"], json!([]));
@@ -64,17 +36,17 @@ async fn a_saved_mode_applies_at_once_and_a_key_that_needs_a_restart_is_named() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_one_of_two_agents_pays() {
-    let node = Node::start().await;
-    let mut first = start(&node.table, "mode = \"act\"\nbudget_day_sat = 0");
+    let lnd = ScriptedLnd::start().await;
+    let mut first = start(&lnd.table, "mode = \"act\"\nbudget_day_sat = 0");
     first.until("why alias-peer2", |why| why["reason"] == "budget_total");
-    let mut second = start(&node.table, "mode = \"act\"");
+    let mut second = start(&lnd.table, "mode = \"act\"");
     let warning = &events(&second, "other_agent", 1)[0];
     assert!(warning.contains(first.directory().to_str().unwrap()), "{warning}");
     wait_for_polls(&second, 2);
-    assert_eq!(node.payments(), 0);
-    let before = local_sat(&node.fake, 2);
+    assert_eq!(lnd.payments(), 0);
+    let before = lnd.local_sat(2);
     second.text("rebalance --from alias-peer1 --to alias-peer2 --amount 60000");
-    assert_eq!(local_sat(&node.fake, 2), before + 60_000);
+    assert_eq!(lnd.local_sat(2), before + 60_000);
 
     first.stop();
     second.stop();
@@ -86,21 +58,21 @@ async fn only_one_of_two_agents_pays() {
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 pub(super) async fn each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows() {
-    let node = Node::start().await;
-    let macaroon = node.lnd_dir.path().join("debal.macaroon");
-    let aside = node.lnd_dir.path().join("aside");
+    let lnd = ScriptedLnd::start().await;
+    let macaroon = lnd.path("debal.macaroon");
+    let aside = lnd.path("aside");
     std::fs::rename(&macaroon, &aside).unwrap();
-    let agent = start(&node.table, "");
+    let agent = start(&lnd.table, "");
     assert!(events(&agent, "node_away", 1)[0].contains("no debal.macaroon"));
     std::fs::rename(&aside, &macaroon).unwrap();
     events(&agent, "node_back", 1);
 
-    node.fake.with(|lnd| lnd.wallet = Wallet::Locked);
+    lnd.with(|node| node.wallet = Wallet::Locked);
     agent.until("status", |status| status["stale"] == true);
-    node.fake.expire(&std::fs::read(&macaroon).unwrap());
-    node.fake.with(|lnd| lnd.wallet = Wallet::Ready);
+    lnd.expire(&std::fs::read(&macaroon).unwrap());
+    lnd.with(|node| node.wallet = Wallet::Ready);
     events(&agent, "node_away", 3);
-    std::fs::write(&macaroon, node.fake.admin_macaroon()).unwrap();
+    std::fs::write(&macaroon, lnd.admin_macaroon()).unwrap();
     assert_eq!(events(&agent, "node_back", 2).len(), 2);
     let causes = events(&agent, "node_away", 3);
     assert!(causes[1].contains("locked") && causes[2].contains("macaroon"), "{causes:?}");
@@ -111,51 +83,47 @@ pub(super) async fn each_cause_of_an_outage_is_reported_once_and_an_all_clear_fo
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 pub(super) async fn an_unsynced_node_is_one_warning() {
-    let node = Node::start().await;
-    node.fake.with(|lnd| lnd.behind_answers = u32::MAX);
-    let agent = start(&node.table, "mode = \"act\"");
+    let lnd = ScriptedLnd::start().await;
+    lnd.with(|node| node.behind_answers = u32::MAX);
+    let agent = start(&lnd.table, "mode = \"act\"");
     events(&agent, "node_away", 1);
     wait_for_polls(&agent, 2);
     assert!(agent.text("status").contains("not synced"));
-    node.fake.with(|lnd| lnd.behind_answers = 0);
+    lnd.with(|node| node.behind_answers = 0);
     events(&agent, "node_back", 1);
     assert_eq!(events(&agent, "node_away", 1).len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_htlc_that_an_outage_left_held_keeps_drain_waiting_until_it_is_cancelled() {
-    let node = Node::start().await;
+    let lnd = ScriptedLnd::start().await;
     let subscribe = "/invoicesrpc.Invoices/SubscribeSingleInvoice";
-    let agent = start(&node.table, "mode = \"act\"\nbudget_day_sat = 0");
-    wait_for("the marker", agent.limit, || node.fake.count(subscribe) > 0);
+    let agent = start(&lnd.table, "mode = \"act\"\nbudget_day_sat = 0");
+    wait_for("the marker", agent.limit, || lnd.count(subscribe) > 0);
     // The agent neither sees the HTLC arrive, nor can it cancel the invoice at first. A lost
     // response would only be retried, so the node refuses.
     for nth in 1..=12 {
-        node.fake.fail(subscribe, nth, Fault::Refuse("waiting to start"));
-        node.fake.fail(
-            "/invoicesrpc.Invoices/CancelInvoice",
-            nth,
-            Fault::Refuse("database is busy"),
-        );
+        lnd.fail(subscribe, nth, Fault::Refuse("waiting to start"));
+        lnd.fail("/invoicesrpc.Invoices/CancelInvoice", nth, Fault::Refuse("database is busy"));
     }
-    let before = local_sat(&node.fake, 0);
-    edit(&agent, "budget_day_sat = 0", "");
-    wait_for("the payment", agent.limit, || node.payments() > 0);
+    let before = lnd.local_sat(0);
+    agent.edit_config("budget_day_sat = 0", "");
+    wait_for("the payment", agent.limit, || lnd.payments() > 0);
     assert!(agent.text("drain").starts_with("drained"));
-    let is_held = |lnd: &mut debal_tests::lnd_fake::Node| {
-        lnd.channels.iter().any(|open| !open.channel.pending_htlcs.is_empty())
+    let is_held = |node: &mut debal_tests::lnd_fake::Node| {
+        node.channels.iter().any(|open| !open.channel.pending_htlcs.is_empty())
     };
-    assert!(!node.fake.with(is_held));
-    assert_eq!(local_sat(&node.fake, 0), before);
+    assert!(!lnd.with(is_held));
+    assert_eq!(lnd.local_sat(0), before);
     events(&agent, "refill_ended", 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn settings_and_forwards_follow_a_zero_conf_channel_to_its_confirmed_id() {
-    let node = Node::start().await;
+    let lnd = ScriptedLnd::start().await;
     let [source, target] = [0, 2].map(|index| ChannelId(chan_id(index)));
     let settings = format!("mode = \"act\"\n[channels.{source}]\nnever_source = true");
-    let agent = start(&node.table, &settings);
+    let agent = start(&lnd.table, &settings);
     agent.until("why alias-peer2", |why| why["reason"] == "no_source");
     let earnings = |id: ChannelId| {
         let profit = agent.json("profit");
@@ -165,15 +133,15 @@ async fn settings_and_forwards_follow_a_zero_conf_channel_to_its_confirmed_id() 
     let earned = earnings(target).unwrap();
     let confirmed = |id: ChannelId| ChannelId(id.0 + (100 << 40));
     for id in [source, target] {
-        node.fake.with(|lnd| {
-            let channel = &mut lnd.channel(id.0).channel;
+        lnd.with(|node| {
+            let channel = &mut node.channel(id.0).channel;
             channel.zero_conf = true;
             channel.zero_conf_confirmed_scid = confirmed(id).0;
         });
     }
     let why = agent.until(&["why", &confirmed(target).to_string()], |_| true);
     wait_for_polls(&agent, 2);
-    assert_eq!((&why["reason"], node.payments()), (&json!("no_source"), 0));
+    assert_eq!((&why["reason"], lnd.payments()), (&json!("no_source"), 0));
     assert_eq!(agent.json("status")["warnings"], json!([]));
     assert_eq!((earnings(target), earnings(confirmed(target))), (None, Some(earned)));
     for id in [target, confirmed(target)] {
@@ -183,46 +151,45 @@ async fn settings_and_forwards_follow_a_zero_conf_channel_to_its_confirmed_id() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fee_commands_use_the_agents_node_and_history_and_a_foreign_change_is_reported() {
-    let node = Node::start().await;
-    let rate = || node.fake.with(|lnd| lnd.policy(chan_id(0)).fee_rate_milli_msat);
-    let before = rate();
+    let lnd = ScriptedLnd::start().await;
+    let before = lnd.fee_ppm(0);
     let settings = "mode = \"act\"\nbudget_day_sat = 0";
-    let mut agent = start_with_rules(&node.table, settings, node.lnd_dir.path());
+    let mut agent = start_with_rules(&lnd.table, settings, lnd.directory.path());
     events(&agent, "fee_changed", 2);
     wait_for_polls(&agent, 1);
-    node.fake.with(|lnd| lnd.policy(chan_id(2)).fee_rate_milli_msat = 900);
+    lnd.with(|node| node.policy(chan_id(2)).fee_rate_milli_msat = 900);
     let warning = &events(&agent, "fee_changed_elsewhere", 1)[0];
     assert!(warning.contains(&ChannelId(chan_id(2)).to_string()), "{warning}");
     agent.text("fees status");
     agent.stop();
     agent.text("fees rollback --last-run --execute");
-    assert_eq!(rate(), before);
+    assert_eq!(lnd.fee_ppm(0), before);
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 pub(super) async fn a_failed_attempt_is_explained_by_its_cooldown() {
-    let node = Node::start().await;
-    node.fake.fail("/routerrpc.Router/SendToRouteV2", 1, Fault::Refuse("no route"));
-    let agent = start(&node.table, "mode = \"act\"");
+    let lnd = ScriptedLnd::start().await;
+    lnd.fail("/routerrpc.Router/SendToRouteV2", 1, Fault::Refuse("no route"));
+    let agent = start(&lnd.table, "mode = \"act\"");
     let why = agent.until("why alias-peer2", |why| why["reason"] == "cool_down");
     assert!(why["explanation"].as_str().unwrap().contains("possible in"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_channel_that_closed_before_the_first_start_has_its_peer() {
-    let node = Node::start().await;
+    let lnd = ScriptedLnd::start().await;
     let closed = chan_id(7);
-    node.fake.with(|lnd| {
-        let open = lnd.channel(chan_id(2)).channel.clone();
-        lnd.closed.push(debal_tests::lnd_fake::proto::lnrpc::ChannelCloseSummary {
+    lnd.with(|node| {
+        let open = node.channel(chan_id(2)).channel.clone();
+        node.closed.push(debal_tests::lnd_fake::proto::lnrpc::ChannelCloseSummary {
             chan_id: closed,
             channel_point: open.channel_point,
             remote_pubkey: open.remote_pubkey,
             ..Default::default()
         });
-        lnd.forwards.last_mut().unwrap().chan_id_out = closed;
+        node.forwards.last_mut().unwrap().chan_id_out = closed;
     });
-    let agent = start(&node.table, "");
+    let agent = start(&lnd.table, "");
     agent.until("forwards --channel alias-peer2", |rows| {
         rows.as_array().unwrap().iter().any(|row| row["out_over"] == ChannelId(closed).to_string())
     });
@@ -230,11 +197,11 @@ async fn a_channel_that_closed_before_the_first_start_has_its_peer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_data_directory_of_another_node_is_refused_with_advice_that_works() {
-    let node = Node::start().await;
-    let mut agent = start(&node.table, "");
+    let lnd = ScriptedLnd::start().await;
+    let mut agent = start(&lnd.table, "");
     agent.until("status", |status| status["alias"] == "home");
     agent.stop();
-    node.fake.with(|lnd| lnd.key = format!("02{}", "77".repeat(32)));
+    lnd.with(|node| node.key = format!("02{}", "77".repeat(32)));
     agent.start();
     assert!(events(&agent, "node_away", 1)[0].contains("new data directory"));
     let findings = agent.refusal("doctor");
@@ -244,8 +211,7 @@ async fn a_data_directory_of_another_node_is_refused_with_advice_that_works() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_forward_that_core_lightning_fails_for_lack_of_balance_starts_a_pass() {
     let fake = debal_tests::cln_fake::Fake::start(debal_tests::cln_fake::circle());
-    let table = format!("cln_rpc = \"{}\"", fake.socket().display());
-    let agent = super::start_with(&table, "", &["rebalancing.interval_s=3600"]);
+    let agent = super::start_with(&cln_table(&fake), "", &["rebalancing.interval_s=3600"]);
     agent.until("status", |status| status["channels"][0].is_object());
     fake.with(|node| {
         let failed = json!({
@@ -279,8 +245,8 @@ fn no_debug_form_of_a_configuration_shows_a_macaroon() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tilde_that_no_shell_has_expanded_is_the_home_directory() {
-    let node = Node::start().await;
-    let agent = start(&node.table, "");
+    let lnd = ScriptedLnd::start().await;
+    let agent = start(&lnd.table, "");
     for command in
         ["status --data-dir=~", "profit --config=~/debal.toml", "permissions --config=~/debal.toml"]
     {
@@ -313,8 +279,7 @@ fn a_secret_in_the_wrong_place_is_not_quoted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_exclusion_follows_a_splice_that_confirmed_while_the_agent_was_stopped() {
     let fake = debal_tests::cln_fake::Fake::start(debal_tests::cln_fake::circle());
-    let table = format!("cln_rpc = \"{}\"", fake.socket().display());
-    let mut agent = start(&table, "[channels.800000x102x1]\nmanaged = false");
+    let mut agent = start(&cln_table(&fake), "[channels.800000x102x1]\nmanaged = false");
     let excluded =
         agent.until("why 800000x102x1", |why| why["reason"].is_string())["reason"].clone();
     assert_ne!(agent.json("why 800000x101x1")["reason"], excluded);

@@ -137,7 +137,7 @@ impl Oracle {
         let is_stalled = lowest_sat < SHORT_SAT && self.last_cycle_ms == earlier_cycle_ms;
         self.suspended_readings += usize::from(has_suspension);
         self.track(Lapse::NoCycle, is_stalled && !is_excused, || {
-            String::from_utf8_lossy(&harness.run(MEMBERS[0], &["group", "plan"]).stdout).into()
+            String::from_utf8_lossy(&harness.run(MEMBERS[0], "group plan").stdout).into()
         });
     }
 

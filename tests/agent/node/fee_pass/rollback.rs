@@ -1,13 +1,11 @@
 //! `debal fees rollback` and `report`, after a change that has halved the income of all channels.
 
-use crate::common::Agent;
-use crate::node::{lightning_table, now_s, real};
+use crate::common::{Agent, now_s};
+use crate::node::{ScriptedLnd, real};
 use debal_fees::NodeState;
 use debal_fees::learn::DAY_S;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
-use debal_lightning::node::permission::Task;
 use debal_test_support::{needs, wait_for};
-use debal_tests::lnd_fake::{Fake, lopsided};
 
 const RULES: &str = "[all]\nstrategy = static\nfee_ppm = 4000\n";
 const OLD_RATES: [i64; 2] = [2_000; 2];
@@ -73,12 +71,9 @@ impl Operator {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_follows_only_the_threshold_of_the_rule_file_unless_an_option_is_given() {
-    let mut node = lopsided(now_s());
-    node.forwards.clear();
-    let lnd = Fake::start(node).await;
-    let lnd_dir = tempfile::tempdir().unwrap();
-    let lightning = lightning_table(&lnd, lnd_dir.path(), &Task::ALL);
-    let operator = Operator::after_a_loss(&lightning);
+    let lnd = ScriptedLnd::start().await;
+    lnd.with(|node| node.forwards.clear());
+    let operator = Operator::after_a_loss(&lnd.table);
 
     assert_eq!(operator.due("rollback_threshold = 0.95", "--execute"), 0);
     assert_eq!(operator.due("rollback_threshold = 0.95", "--threshold 0.3"), 2);
@@ -102,7 +97,7 @@ async fn rollback_follows_only_the_threshold_of_the_rule_file_unless_an_option_i
         String::from_utf8(output.stderr).unwrap().contains("cannot read fees.rules")
     };
     assert!(!warns(""));
-    operator.0.write("debal.toml", &format!("[lightning]\n{lightning}\n"));
+    operator.0.write("debal.toml", &format!("[lightning]\n{}\n", lnd.table));
     assert!(warns(""));
     assert!(!["-c rules.conf", "--threshold 0.3", "--last-run"].into_iter().any(warns));
 }
@@ -111,12 +106,7 @@ async fn rollback_follows_only_the_threshold_of_the_rule_file_unless_an_option_i
 #[test]
 fn a_loss_on_all_channels_is_reverted_on_a_real_node() {
     let lab = real::ring();
-    let (directory, port) = lab.place(0);
-    let lightning = format!(
-        "grpc = \"127.0.0.1:{port}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"",
-        directory.display()
-    );
-    let operator = Operator::after_a_loss(&lightning);
+    let operator = Operator::after_a_loss(&real::admin_table(&lab, 0));
     operator.0.write("rules.conf", &format!("{RULES}enable_auto_rollback = false\n"));
     operator.reverts_both_changes_and_reports_them();
 

@@ -3,6 +3,7 @@
 //! The clock moves only while every thread of the agent and of its node waits, so no timeout can
 //! expire because the machine is slow.
 
+use crate::common::faketime_library;
 use debal_test_support::wait_for;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;
@@ -54,9 +55,7 @@ fn idle_switches(thread: &Path) -> Option<String> {
 }
 
 fn preload(command: &mut Command) -> &mut Command {
-    let architecture = std::env::consts::ARCH;
-    let library = format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1");
-    command.env("LD_PRELOAD", library).env("TZ", "UTC0").env("NO_FAKE_STAT", "1")
+    command.env("LD_PRELOAD", faketime_library()).env("TZ", "UTC0").env("NO_FAKE_STAT", "1")
 }
 
 /// Gives a short command a clock that runs from this time.

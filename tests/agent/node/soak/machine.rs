@@ -178,7 +178,7 @@ impl Machine {
     }
 
     pub fn status(&self) -> Value {
-        self.agent.request(json!({ "op": "status" }))
+        self.agent.status()
     }
 
     pub fn warning_ids(&self) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use super::machine::{Implementation, Machine};
 use super::world::{Business, Direction, Flow, HOUR_S, Kind, Random, START_S, World};
-use crate::node::real::{forward, rebalance_with_lncli, ring};
+use crate::node::real::{admin_table, forward, rebalance_with_lncli, ring};
 use debal_test_support::{needs, wait_for};
 use debal_tests::lnd_lab::CAPACITY_SAT;
 use serde_json::Value;
@@ -54,10 +54,7 @@ fn the_scripted_nodes_give_the_books_and_totals_of_real_lnd() {
     let mut world = scripted_world(rebalance_with_lncli(&lab));
     world.channels[0].offline_until_s = u64::MAX;
 
-    let (directory, port) = lab.place(0);
-    let node =
-        format!("grpc = \"127.0.0.1:{port}\"\nnetwork = \"regtest\"\nlnddir = {directory:?}");
-    let agent = crate::node::start(&node, "");
+    let agent = crate::node::start(&admin_table(&lab, 0), "");
     lab.without(1, || {
         for implementation in [Implementation::Lnd, Implementation::Cln] {
             let mut machine = Machine::new(implementation, world.clone());

@@ -12,7 +12,7 @@ pub const START_S: u64 = 1_800_000_000;
 /// Nodes are numbered, and the peers follow these two.
 pub const OWN_NODE: u64 = 0;
 pub const HUB: u64 = 1;
-pub const PREPAYMENT_MSAT: u64 = 30_000_000;
+const PREPAYMENT_MSAT: u64 = 30_000_000;
 
 pub fn hex(bytes: &[u8]) -> String {
     data_encoding::HEXLOWER.encode(bytes)

@@ -1,6 +1,7 @@
 //! Upgrades a member of a version 1 network. Release 0.1.9 wrote the sample files.
 
 use crate::common::Agent;
+use crate::node::real::admin_table;
 use crate::process::released::lnd::{beside_lnd, lightning_table};
 use debal_test_support::{command, needs};
 use std::io::{BufRead as _, BufReader};
@@ -77,9 +78,7 @@ fn a_leg_that_only_lnd_knows_stops_the_agent() {
     let request = invoice["payment_request"].as_str().unwrap();
     let mut agent = Agent::new();
     unpack(&agent, "lightning-drained/");
-    let (directory, port) = lab.place(1);
-    let node = format!("grpc = \"127.0.0.1:{port}\"\nlnddir = \"{}\"", directory.display());
-    agent.write("debal.toml", &format!("[lightning]\n{node}\nnetwork = \"regtest\"\n"));
+    agent.write("debal.toml", &format!("[lightning]\n{}\n", admin_table(&lab, 1)));
 
     std::thread::scope(|scope| {
         // The payment returns only when the invoice is cancelled.

@@ -1,13 +1,13 @@
 //! The output of an agent, and of the commands that work without one, beside the scripted lnd.
 
 use super::snapshot::Snapshot;
-use crate::common::{Agent, unix_time};
+use crate::common::{Agent, now_s};
 use debal_tests::lnd_fake::{Fake, OWN_KEY, PEERS, chan_id, lopsided};
 use serde_json::{Value, json};
 
 /// A scripted lnd with one full and one drained channel, and a directory with its credentials.
 pub async fn beside_lnd() -> (Fake, Agent) {
-    let lnd = Fake::start(lopsided(unix_time().as_secs())).await;
+    let lnd = Fake::start(lopsided(now_s())).await;
     let node = Agent::new();
     node.write("tls.cert", lnd.certificate_pem());
     std::fs::write(node.path("debal.macaroon"), lnd.admin_macaroon()).unwrap();
@@ -44,9 +44,9 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
     // The status has its times only while a channel is about to be depleted or full.
     node.poll(snapshot, &["approvals", "status", &format!("why {}", chan_id(2))]);
     node.check_as(snapshot, "approve REBALANCE", &format!("approve {rebalance}"));
-    node.until("cycles", |rows| !rows[0].is_null());
+    node.wait_for_rows("cycles");
     node.check_as(snapshot, "approve FEE", &format!("approve {fee}"));
-    node.until("events --kind fee_changed", |rows| !rows[0].is_null());
+    node.wait_for_rows("events --kind fee_changed");
     node.check_as(snapshot, "decline FEE", &format!("decline {}", waiting(true)));
 
     node.poll(snapshot, &["payments", "forwards", "cycles", "events", "profit"]);

@@ -1,6 +1,7 @@
 //! The result of one seed, and the search for a seed that shows a planted bug.
 
 use crate::parallel;
+use debal_protocol::cycles::mutant::Mutant;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -17,34 +18,28 @@ pub struct Violation {
 /// The result of one seed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// Empty if everything held.
+    /// The broken rules; empty if the seed has passed.
     pub violations: Vec<Violation>,
     /// The count of each fault and each outcome.
     pub counts: BTreeMap<String, u64>,
-    /// Faults and messages in their order.
+    /// The event log: faults and messages in their order.
     pub story: Vec<String>,
 }
 
-/// The first seed in which an honest member loses funds with the bug, and all holds without it.
-pub(crate) fn hunt_in<M: Copy + Sync>(
-    run: fn(u64, Option<M>) -> Outcome,
-    planted: M,
-    max_seeds: u64,
-    threads: usize,
-) -> Option<(u64, Violation)> {
-    hunt_where(run, planted, max_seeds, threads, |violation| violation.rule == "funds")
-}
+/// Runs one seed, with or without a planted bug.
+pub(crate) type Run = fn(u64, Option<Mutant>) -> Outcome;
 
-/// Like [`hunt_in`], for any violation that `counts` accepts.
-pub(crate) fn hunt_where<M: Copy + Sync>(
-    run: fn(u64, Option<M>) -> Outcome,
-    planted: M,
+/// Finds the first seed that breaks `rule` (any rule for `None`) with the bug, and none without it.
+pub(crate) fn find_exposing_seed(
+    run: Run,
+    planted: Mutant,
     max_seeds: u64,
     threads: usize,
-    counts: fn(&Violation) -> bool,
+    rule: Option<&str>,
 ) -> Option<(u64, Violation)> {
+    let is_wanted = |violation: &Violation| rule.is_none_or(|rule| violation.rule == rule);
     let find_violation = |seed| {
-        let violation = run(seed, Some(planted)).violations.into_iter().find(counts);
+        let violation = run(seed, Some(planted)).violations.into_iter().find(is_wanted);
         violation.filter(|_| run(seed, None).violations.is_empty())
     };
     let mut found = None;

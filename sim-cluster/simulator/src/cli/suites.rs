@@ -2,9 +2,10 @@
 //! a seed that exposes a planted bug.
 
 use super::{Args, FAILED, HUNT_SEEDS, Progress, USAGE};
-use crate::outcome::{Outcome, Violation};
+use crate::outcome::{Run, Violation};
 use crate::parallel;
 use crate::{forwarded, groups};
+use debal_protocol::cycles::mutant::{self, Mutant};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -14,31 +15,23 @@ use std::time::Instant;
 /// The text output lists this many failed seeds. JSON has all.
 const MAX_LISTED_FAILURES: usize = 10;
 
-/// A world with its own seeds and planted bugs.
-pub(super) struct Suite<M: 'static> {
+/// A kind of simulation, with its command-line flag and its planted bugs.
+pub(super) struct Suite {
     flag: &'static str,
-    run: fn(u64, Option<M>) -> Outcome,
-    hunt: fn(M, u64, usize) -> Option<(u64, Violation)>,
-    mutants: &'static [(&'static str, M)],
-    /// Whether this build has the planted bugs.
-    planted: bool,
+    run: Run,
+    hunt: fn(Mutant, u64, usize) -> Option<(u64, Violation)>,
+    mutants: &'static [(&'static str, Mutant)],
 }
 
-pub(super) const FORWARDED: Suite<debal_protocol::cycles::mutant::Mutant> = Suite {
+pub(super) const FORWARDED: Suite = Suite {
     flag: "--settlement forwarded",
     run: forwarded::run,
     hunt: forwarded::hunt,
     mutants: forwarded::ALL_MUTANTS,
-    planted: debal_protocol::cycles::mutant::COMPILED,
 };
 
-pub(super) const GROUPS: Suite<debal_protocol::cycles::mutant::Mutant> = Suite {
-    flag: "--groups",
-    run: groups::run,
-    hunt: groups::hunt,
-    mutants: groups::MUTANTS,
-    planted: debal_protocol::cycles::mutant::COMPILED,
-};
+pub(super) const GROUPS: Suite =
+    Suite { flag: "--groups", run: groups::run, hunt: groups::hunt, mutants: groups::MUTANTS };
 
 /// `simulate --group-traffic`.
 pub(super) fn group_traffic(args: &Args) -> ExitCode {
@@ -56,14 +49,14 @@ pub(super) fn group_traffic(args: &Args) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-pub(super) fn run<M: Copy + Sync>(suite: &Suite<M>, args: &Args) -> ExitCode {
+pub(super) fn run(suite: &Suite, args: &Args) -> ExitCode {
     match &args.mutant {
         Some(name) => hunt_mutants(suite, name, args),
         None => batch(suite, args),
     }
 }
 
-fn batch<M>(&Suite { flag, run, .. }: &Suite<M>, args: &Args) -> ExitCode {
+fn batch(&Suite { flag, run, .. }: &Suite, args: &Args) -> ExitCode {
     let started = Instant::now();
     let mut progress = Progress::new();
     let mut counts = BTreeMap::<String, u64>::new();
@@ -110,7 +103,7 @@ fn batch<M>(&Suite { flag, run, .. }: &Suite<M>, args: &Args) -> ExitCode {
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
 }
 
-fn hunt_mutants<M: Copy>(suite: &Suite<M>, name: &str, args: &Args) -> ExitCode {
+fn hunt_mutants(suite: &Suite, name: &str, args: &Args) -> ExitCode {
     let chosen: Vec<_> =
         suite.mutants.iter().filter(|(known, _)| name == "all" || *known == name).collect();
     if chosen.is_empty() {
@@ -118,7 +111,7 @@ fn hunt_mutants<M: Copy>(suite: &Suite<M>, name: &str, args: &Args) -> ExitCode 
         eprintln!("simulate: unknown bug {name:?}; choose from: all {known}");
         return ExitCode::from(USAGE);
     }
-    if !suite.planted {
+    if !mutant::COMPILED {
         eprintln!("simulate: {name} needs a build with --features mutants");
         return ExitCode::from(USAGE);
     }

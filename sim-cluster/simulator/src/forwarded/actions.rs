@@ -10,7 +10,7 @@ use rand::Rng;
 
 impl World {
     /// Gives a participant an input, and returns its actions. An agent that is down misses it.
-    fn call(
+    fn call_participant(
         &mut self,
         seat: Seat,
         input: impl FnOnce(&mut Participant, &mut Member, Now) -> Vec<Action>,
@@ -23,12 +23,13 @@ impl World {
         input(&mut membership.participant, &mut self.agents[seat.member].member, now)
     }
 
-    pub(super) fn drive(
+    /// Gives a participant an input, and executes the resulting actions.
+    pub(super) fn drive_participant(
         &mut self,
         seat: Seat,
         input: impl FnOnce(&mut Participant, &mut Member, Now) -> Vec<Action>,
     ) {
-        let actions = self.call(seat, input);
+        let actions = self.call_participant(seat, input);
         self.run_actions(seat, actions);
     }
 
@@ -43,7 +44,9 @@ impl World {
             peers: &terms.offers.peers,
             lending: terms.lending.as_ref(),
         });
-        self.drive(seat, |participant, member, now| participant.tick(member, group, pass, now));
+        self.drive_participant(seat, |participant, member, now| {
+            participant.tick(member, group, pass, now)
+        });
     }
 
     pub(super) fn deliver(&mut self, from: NodeKey, seat: Seat, payload: Payload) {
@@ -59,14 +62,14 @@ impl World {
             Payload::PartialLoans(_) => "payload: partial loans",
             Payload::Demand(_) => "payload: demand",
         });
-        self.drive(seat, |participant, member, now| {
+        self.drive_participant(seat, |participant, member, now| {
             participant.receive(member, from, payload, now)
         });
     }
 
     fn run_actions(&mut self, seat: Seat, actions: Vec<Action>) {
         for action in actions {
-            // A crash loses the remaining ones.
+            // An action can crash the agent, which loses the remaining actions.
             if !self.is_up(seat.member) {
                 return;
             }
@@ -75,13 +78,13 @@ impl World {
                 Action::PrepareOffers | Action::EndTurn => self.wake_manager(seat.member),
                 Action::Announce => self.announce(seat),
                 Action::Refresh { asks_circle } => self.refresh(seat, asks_circle),
-                // These managers keep no published offers.
+                // The simulated managers do not store their published offers.
                 Action::ForgetOffers => {}
                 Action::Publish(payload) => self.send_payload(seat, None, &payload),
                 Action::Learn(update) => self.learn(seat, update),
                 Action::Plan(request) => self.plan(seat, &request),
                 Action::CheckPlan(plan) => self.check_plan(seat, &plan),
-                Action::Apply(input) => self.give_in(seat.member, Some(seat), input),
+                Action::Apply(input) => self.apply_input_from(seat.member, Some(seat), input),
                 Action::CheckStatement { from, statement } => {
                     if let Some(creditor) = index(from) {
                         self.statement_arrived(creditor, seat.member, statement);
@@ -104,7 +107,7 @@ impl World {
     fn prepare_publication(&mut self, seat: Seat) -> Option<Terms> {
         self.read_node(seat.member);
         self.set_conditions(seat.member);
-        self.note_publication(seat);
+        self.record_publication(seat);
         self.terms(seat)
     }
 
@@ -114,7 +117,7 @@ impl World {
         let tag = AmountTag::draw(self.rng.random());
         self.truth.tags[seat.member].push(tag);
 
-        self.drive(seat, |participant, member, now| {
+        self.drive_participant(seat, |participant, member, now| {
             participant.announce(member, terms, tag, Vec::new(), now)
         });
     }
@@ -122,9 +125,9 @@ impl World {
     fn refresh(&mut self, seat: Seat, asks_circle: bool) {
         let Some(terms) = self.prepare_publication(seat) else { return };
         self.log_event(seat.member, "refreshes its loans");
-        self.note_activity();
+        self.record_activity();
 
-        self.drive(seat, |participant, member, now| {
+        self.drive_participant(seat, |participant, member, now| {
             participant.refresh(member, terms, asks_circle, now)
         });
     }
@@ -132,7 +135,7 @@ impl World {
     fn plan(&mut self, seat: Seat, request: &PlanRequest) {
         if happens(&mut self.rng, self.faults.plan_dropped) {
             self.log_event(seat.member, "planning job dropped");
-            return self.drive(seat, |participant, _, now| {
+            return self.drive_participant(seat, |participant, _, now| {
                 participant.planning_failed(request.epoch, now);
                 Vec::new()
             });
@@ -146,10 +149,12 @@ impl World {
         let plan = Plan::new(request.epoch, request.round, cycles);
         for (id, cycle) in plan.identified() {
             self.cycles.insert(id, cycle.clone());
-            self.authors.insert(id, seat);
+            self.planned_by.insert(id, seat);
         }
 
-        self.drive(seat, |participant, member, now| participant.planned(member, plan, now));
+        self.drive_participant(seat, |participant, member, now| {
+            participant.planned(member, plan, now)
+        });
     }
 
     fn check_plan(&mut self, seat: Seat, plan: &Plan) {
@@ -158,10 +163,10 @@ impl World {
         self.read_node(seat.member);
 
         let open = self.agents[seat.member].member.in_flight().map(|attempt| attempt.id).collect();
-        let actions = self.call(seat, |participant, member, now| {
+        let actions = self.call_participant(seat, |participant, member, now| {
             participant.accept(member, plan.clone(), routes, now)
         });
-        self.note_reception(seat, plan, &open);
+        self.record_reception(seat, plan, &open);
         self.run_actions(seat, actions);
         self.audit_reservations(seat, &open);
     }

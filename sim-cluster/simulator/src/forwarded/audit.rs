@@ -13,14 +13,15 @@ const STALLED_EPOCHS: usize = 3;
 
 #[derive(Default)]
 pub(super) struct GroundTruth {
-    /// Keyed by member and amounts: its forwards between the offered peers that no rebate was paid
-    /// for.
-    unrebated: BTreeMap<(usize, [u64; 2]), u32>,
-    /// Indexed by pair of members, the first's net outlay for the second: rebates earned as an
-    /// opener and statements paid, less statements received.
+    /// The number of forwards between the offered peers for which no rebate has been paid yet, by
+    /// member and amounts.
+    unrebated_forwards: BTreeMap<(usize, [u64; 2]), u32>,
+    /// `lent_msat[a][b]` is the net amount that member `a` has advanced to `b`: the rebates that it
+    /// has earned as an opener and the statements that it has paid, less the statements that `b`
+    /// has paid.
     lent_msat: [[i64; MEMBERS]; MEMBERS],
-    /// Indexed by pair of members, the rebates for the forwards that the first has made in the
-    /// second's cycles.
+    /// `owed_msat[a][b]` is the sum of the rebates that member `a` owes for its forwards in `b`'s
+    /// cycles.
     owed_msat: [[i64; MEMBERS]; MEMBERS],
     spent_msat: [u64; MEMBERS],
     /// The sender and the items of the statement with each invoice.
@@ -50,13 +51,13 @@ fn signed(msat: u64) -> i64 {
 }
 
 impl GroundTruth {
-    pub(super) fn forwarded(&mut self, member: usize, forward: &Forward) {
+    pub(super) fn record_forward(&mut self, member: usize, forward: &Forward) {
         if forward.channels[0] != channel(member, Side::Other) {
-            *self.unrebated.entry((member, forward.amounts_msat)).or_default() += 1;
+            *self.unrebated_forwards.entry((member, forward.amounts_msat)).or_default() += 1;
         }
     }
 
-    pub(super) fn opened(&mut self, opener: usize, cycle: &Cycle) {
+    pub(super) fn record_opened_cycle(&mut self, opener: usize, cycle: &Cycle) {
         self.spent_msat[opener] +=
             cycle.parties[0].share_msat.saturating_sub(cycle.parties[0].price_msat);
         for party in cycle.forwarders() {
@@ -65,13 +66,18 @@ impl GroundTruth {
         }
     }
 
-    pub(super) fn owes(&mut self, member: usize, cycle: &Cycle) {
+    pub(super) fn record_debt(&mut self, member: usize, cycle: &Cycle) {
         if let Some((party, opener)) = cycle.party(key(member)).zip(index(cycle.parties[0].node)) {
             self.owed_msat[member][opener] += signed(cycle.rebate_msat(party));
         }
     }
 
-    pub(super) fn billed(&mut self, hash: PaymentHash, from: usize, statement: &Statement) {
+    pub(super) fn record_statement(
+        &mut self,
+        hash: PaymentHash,
+        from: usize,
+        statement: &Statement,
+    ) {
         self.statements.insert(hash, (from, statement.items.to_vec()));
     }
 
@@ -79,6 +85,7 @@ impl GroundTruth {
         self.cleared.iter().any(|rebate| rebate.debtor == member && rebate.cycle == cycle)
     }
 
+    /// Up to three rebates that a debtor has already paid to a creditor.
     pub(super) fn paid_items(&self, debtor: usize, creditor: usize) -> Vec<(CycleId, i64)> {
         let paid = self
             .cleared
@@ -89,7 +96,8 @@ impl GroundTruth {
 }
 
 impl World {
-    pub(super) fn violate(&mut self, member: usize, rule: &'static str, detail: &str) {
+    /// Records a broken rule, unless the affected member is dishonest. A run keeps at most five.
+    pub(super) fn report_violation(&mut self, member: usize, rule: &'static str, detail: &str) {
         if self.agents[member].cheat.is_none() && self.outcome.violations.len() < 5 {
             self.outcome
                 .violations
@@ -97,28 +105,39 @@ impl World {
         }
     }
 
+    /// Checks that a committed cycle has cost a member no more than it offered, and has not used
+    /// one of its customers' forwards.
     pub(super) fn audit_terms(&mut self, member: usize, attempt: &Attempt) {
         let value_msat =
             |amount_msat: u64, ppm: u32| signed(amount_msat * u64::from(ppm) / 1_000_000);
-        let worth = value_msat(attempt.amounts_msat[0], BID_PPM);
-        let asked = value_msat(attempt.amounts_msat[1], ASK_PPM);
+        let bid_msat = value_msat(attempt.amounts_msat[0], BID_PPM);
+        let ask_msat = value_msat(attempt.amounts_msat[1], ASK_PPM);
 
         // A lender waives its price, but pays no more than its bid.
-        let asked = if self.audit_loan(member, attempt) { 0 } else { asked };
-        let offered_msat = if self.rings.is_some() { 0 } else { worth - asked };
-        let over_msat = attempt.cost_msat() - offered_msat;
-        if over_msat > 0 {
-            self.violate(member, "funds", &format!("paid {over_msat} msat more than its offer"));
+        let ask_msat = if self.audit_loan(member, attempt) { 0 } else { ask_msat };
+        let offered_msat = if self.rings.is_some() { 0 } else { bid_msat - ask_msat };
+        let excess_msat = attempt.cost_msat() - offered_msat;
+        if excess_msat > 0 {
+            self.report_violation(
+                member,
+                "funds",
+                &format!("paid {excess_msat} msat more than its offer"),
+            );
         }
 
         if !attempt.is_opener() && self.truth.customers.contains(&(member, attempt.amounts_msat)) {
             let fee_msat = attempt.cycle.fee_received_msat(&attempt.party);
-            self.violate(member, "funds", &format!("gave up a customer's fee of {fee_msat} msat"));
+            self.report_violation(
+                member,
+                "funds",
+                &format!("gave up a customer's fee of {fee_msat} msat"),
+            );
         }
     }
 
-    /// A customer's forward has settled. One whose digits happen to be a tag cannot be told from
-    /// its copy; those are counted, so that their share can be checked.
+    /// Records a customer's settled forward. If its last digits happen to match one of the member's
+    /// tags, the member cannot distinguish it from the leader's copy. Such cases are counted, so
+    /// that a test can check how rare they are.
     pub(super) fn audit_customer(
         &mut self,
         member: usize,
@@ -130,8 +149,8 @@ impl World {
         match copy.filter(|_| recent.any(|tag| tag.matches(forward.amounts_msat[1]))) {
             Some(copy) => {
                 self.log_event(member, "copied amounts have the tag by chance");
-                self.truth.owes(member, copy);
-                self.truth.forwarded(member, forward);
+                self.truth.record_debt(member, copy);
+                self.truth.record_forward(member, forward);
             }
             None => _ = self.truth.customers.insert((member, forward.amounts_msat)),
         }
@@ -146,7 +165,7 @@ impl World {
             let hidden = agent.node.forwards.len() - customers.len();
             let booked = agent.member.committed_since(0).filter(|cycle| !cycle.is_opener()).count();
             if hidden != booked && !agent.member.awaits_forward() {
-                self.violate(
+                self.report_violation(
                     member,
                     "books",
                     &format!("hides {hidden} forwards for {booked} cycles"),
@@ -167,28 +186,33 @@ impl World {
         let epochs = self.truth.stalled.entry((member, agent.starts, opener)).or_default();
         if epochs.insert(attempt.epoch) && epochs.len() > STALLED_EPOCHS {
             let detail = format!("held its offers for member {opener} in the epochs {epochs:?}");
-            self.violate(member, "funds", &detail);
+            self.report_violation(member, "funds", &detail);
         }
     }
 
+    /// Checks the daily limit on the routing fees that a member pays for one creditor's rebates.
     fn audit_fee(&mut self, payer: usize, creditor: usize, paid_msat: u64, fee_msat: u64) {
         let day = (self.now_ms - START_MS) / DAY_MS;
         let sum_msat = self.truth.base_fees_msat.entry((payer, creditor, day)).or_default();
         *sum_msat += fee_msat.saturating_sub(paid_msat / 100);
         if *sum_msat > BASE_FEES_PER_MEMBER_MSAT {
             let detail = format!("paid {sum_msat} msat beyond 1 % to route one member's rebates");
-            self.violate(payer, "funds", &detail);
+            self.report_violation(payer, "funds", &detail);
         }
     }
 
-    /// An invoice was paid. Each rebate that this clears must be for a forward of its own.
+    /// Checks a paid invoice. Each rebate that it settles must belong to a separate forward.
     pub(super) fn audit_payment(&mut self, payer: usize, hash: PaymentHash, fee_msat: u64) {
         let Some((creditor, items)) = self.truth.statements.get(&hash).cloned() else { return };
         let invoice = &self.lightning.invoices[&hash];
         let msat = signed(invoice.msat);
         let payee = invoice.payee;
         if payee != key(creditor) || msat != items.iter().map(|(_, msat)| msat).sum::<i64>() {
-            self.violate(payer, "funds", &format!("paid {msat} msat to the wrong node or invoice"));
+            self.report_violation(
+                payer,
+                "funds",
+                &format!("paid {msat} msat to the wrong node or invoice"),
+            );
         }
 
         self.audit_fee(payer, creditor, msat.unsigned_abs(), fee_msat);
@@ -207,15 +231,15 @@ impl World {
             let amounts = self.cycles.get(&id).and_then(|cycle| {
                 let party =
                     cycle.party(key(debtor)).filter(|_| cycle.parties[0].node == key(opener))?;
-                let (into, out) = cycle.hops_of(party)?;
-                let due = signed(cycle.rebate_msat(party)) == msat.abs();
-                due.then_some([into.amount_msat, out.amount_msat])
+                let (incoming, outgoing) = cycle.hops_of(party)?;
+                let has_right_amount = signed(cycle.rebate_msat(party)) == msat.abs();
+                has_right_amount.then_some([incoming.amount_msat, outgoing.amount_msat])
             });
-            let unrebated =
-                amounts.and_then(|amounts| self.truth.unrebated.get_mut(&(debtor, amounts)));
-            match unrebated.filter(|forwards| **forwards > 0) {
+            let unrebated_forwards = amounts
+                .and_then(|amounts| self.truth.unrebated_forwards.get_mut(&(debtor, amounts)));
+            match unrebated_forwards.filter(|forwards| **forwards > 0) {
                 Some(forwards) => *forwards -= 1,
-                None => self.violate(
+                None => self.report_violation(
                     debtor,
                     "funds",
                     &format!("paid {} msat for no forward, or twice", msat.abs()),
@@ -235,7 +259,11 @@ impl World {
         let expected_msat = before_msat + signed(self.lightning.invoices[&hash].msat);
         let erased_msat = expected_msat - self.booked_msat(payer);
         if erased_msat > 0 {
-            self.violate(payer, "funds", &format!("lost claims of {erased_msat} msat by paying"));
+            self.report_violation(
+                payer,
+                "funds",
+                &format!("lost claims of {erased_msat} msat by paying"),
+            );
         }
     }
 
@@ -249,7 +277,7 @@ impl World {
             let largest = losses.iter().max().copied().unwrap_or(0);
             let total = losses.iter().sum::<i64>();
             if largest > signed(limits().per_member_msat) || total > signed(limits().total_msat) {
-                self.violate(
+                self.report_violation(
                     member,
                     "funds",
                     &format!("has lent {largest} msat to one member and {total} in all"),
@@ -265,12 +293,17 @@ impl World {
             let shares = forwarded.map(|cycle| u64::try_from(cycle.cost_msat()).unwrap_or(0));
             let spent_msat = self.truth.spent_msat[member] + shares.sum::<u64>();
             if spent_msat > BUDGET_MSAT {
-                self.violate(member, "funds", &format!("spent {spent_msat} msat, over its budget"));
+                self.report_violation(
+                    member,
+                    "funds",
+                    &format!("spent {spent_msat} msat, over its budget"),
+                );
             }
         }
     }
 
-    /// Among honest members everything ends, and only a lost forward is ever disputed.
+    /// Checks that no cycle is still open. If all members are honest and no forward was lost, all
+    /// accounts must be settled too.
     pub(super) fn audit_end(&mut self, disputes_possible: bool) {
         let all_honest = self.is_honest();
         for member in 0..MEMBERS {
@@ -278,11 +311,15 @@ impl World {
             let open = state.in_flight().count();
             let balances = state.balances(self.clock_ms(member));
             if open > 0 {
-                self.violate(member, "stuck", &format!("still has {open} cycles open"));
+                self.report_violation(member, "stuck", &format!("still has {open} cycles open"));
             }
             for balance in balances.iter().filter(|_| all_honest && !disputes_possible) {
                 if balance.disputed_msat > 0 || balance.net_msat.abs() >= 1_000 {
-                    self.violate(member, "stuck", &format!("has an open account: {balance:?}"));
+                    self.report_violation(
+                        member,
+                        "stuck",
+                        &format!("has an open account: {balance:?}"),
+                    );
                 }
             }
         }

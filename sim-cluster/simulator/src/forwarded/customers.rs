@@ -16,17 +16,18 @@ const HOLD_MS: u64 = 20_000;
 pub(super) struct Customer {
     member: usize,
     amounts_msat: [u64; 2],
-    /// Until then the member's peer holds it, and the member's node does not see it.
+    /// The time at which the HTLC reaches the member's node. Until then, the member's peer holds
+    /// it.
     reaches_ms: u64,
     settles_ms: u64,
-    /// The dishonest leader's cycle with its amounts.
+    /// The cycle in which a dishonest leader has copied this HTLC's amounts, if any.
     copy: Option<Cycle>,
 }
 
 impl World {
-    pub(super) fn move_customers(&mut self) {
+    pub(super) fn tick_customers(&mut self) {
         for member in 0..MEMBERS {
-            if self.is_busy() && happens(&mut self.rng, ARRIVAL_PER_MILLE) {
+            if self.is_market_open() && happens(&mut self.rng, ARRIVAL_PER_MILLE) {
                 self.add_customer(member);
             }
         }

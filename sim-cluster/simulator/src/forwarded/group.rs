@@ -22,7 +22,7 @@ pub(super) struct Seat {
 pub(super) struct Membership {
     pub(super) group: Group,
     pub(super) participant: Participant,
-    /// `None` while it is no member.
+    /// `None` while the agent is not a member.
     pub(super) reading: Option<GroupReading>,
     pub(super) is_connected: bool,
 }
@@ -34,7 +34,7 @@ impl Membership {
     }
 }
 
-/// Bytes of the group layer on their way.
+/// A message of the group protocol in transit.
 #[derive(Clone)]
 pub(super) struct Packet {
     pub(super) from: usize,
@@ -53,7 +53,7 @@ fn crypto(member: usize) -> Crypto {
 
 /// The memberships of a new group, in the order of `members`. The name is part of the group's id,
 /// so each name has its own leaders.
-pub(super) fn found(name: &str, members: &[usize], epoch_ms: u64) -> Option<Vec<Membership>> {
+pub(super) fn found_group(name: &str, members: &[usize], epoch_ms: u64) -> Option<Vec<Membership>> {
     let (founders, guests) = members.split_at_checked(FOUNDERS)?;
     let charter = Charter::new(name, epoch_ms, START_MS, identity(founders[0])).ok()?;
     let profile = |member| {
@@ -81,13 +81,13 @@ impl World {
     }
 
     /// The other seats of the same group.
-    pub(super) fn seats_beside(&self, own: Seat) -> Vec<Seat> {
+    pub(super) fn other_seats(&self, own: Seat) -> Vec<Seat> {
         let seats = self.memberships.keys().copied();
         seats.filter(|seat| seat.group == own.group && *seat != own).collect()
     }
 
     /// Calls a member's group, and runs the effects.
-    pub(super) fn act<T>(
+    pub(super) fn call_group<T>(
         &mut self,
         seat: Seat,
         call: impl FnOnce(&mut Group, Now) -> T,
@@ -105,7 +105,7 @@ impl World {
                 }
                 Effect::Deliver(from, bytes) => match Payload::decode(&bytes) {
                     Some(payload) => self.deliver(from, seat, payload),
-                    None => self.violate(seat.member, "defect", "cannot decode a payload"),
+                    None => self.report_violation(seat.member, "defect", "cannot decode a payload"),
                 },
             }
         }
@@ -113,7 +113,7 @@ impl World {
     }
 
     pub(super) fn receive(&mut self, Packet { from, to, is_gossip, bytes }: Packet) {
-        self.act(to, |group, now| {
+        self.call_group(to, |group, now| {
             if is_gossip {
                 // All members are neighbours, so none passes gossip on.
                 group.receive_gossip(identity(from), &bytes, now);
@@ -125,22 +125,23 @@ impl World {
 
     /// Connects a member that has started, or that still waits for its admission.
     fn connect(&mut self, seat: Seat) {
-        for other in self.seats_beside(seat) {
+        for other in self.other_seats(seat) {
             if self.is_up(other.member) {
-                self.act(seat, |group, now| group.connected(identity(other.member), now));
-                self.act(other, |group, now| group.connected(identity(seat.member), now));
+                self.call_group(seat, |group, now| group.connected(identity(other.member), now));
+                self.call_group(other, |group, now| group.connected(identity(seat.member), now));
             }
         }
     }
 
-    /// Keeps only the stored state. A newcomer still has its invitation.
+    /// Restores a member's group from its snapshot after a crash. A member that is still joining
+    /// keeps its state, because it still has its invitation.
     pub(super) fn restore_group(&mut self, seat: Seat) {
         let Some(Membership { mut group, .. }) = self.memberships.remove(&seat) else { return };
         if group.standing() != Standing::Joining {
             match Group::restore(crypto(seat.member), &group.snapshot()) {
                 Ok(restored) => group = restored,
                 Err(error) => {
-                    self.violate(seat.member, "stuck", &format!("lost its group: {error}"))
+                    self.report_violation(seat.member, "stuck", &format!("lost its group: {error}"))
                 }
             }
         }
@@ -151,7 +152,7 @@ impl World {
 
     /// Runs the group's timers, and reads its roster as the agent does.
     pub(super) fn tick_group(&mut self, seat: Seat) {
-        let reading = self.act(seat, |group, now| {
+        let reading = self.call_group(seat, |group, now| {
             group.tick(now);
             (group.standing() == Standing::Member).then(|| read(group, now))
         });
@@ -167,9 +168,9 @@ impl World {
     /// The honest operators vote to remove a member. Guests have no vote.
     pub(super) fn vote_out(&mut self, seat: Seat) {
         self.log_event(seat.member, "voted out");
-        for voter in self.seats_beside(seat) {
+        for voter in self.other_seats(seat) {
             if self.is_up(voter.member) {
-                self.act(voter, |group, now| group.remove(key(seat.member), now));
+                self.call_group(voter, |group, now| group.remove(key(seat.member), now));
             }
         }
     }

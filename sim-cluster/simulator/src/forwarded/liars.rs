@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 /// The roles in which a member cheats, and how often, per mille.
 #[derive(Clone, Copy)]
 pub(super) struct Cheat {
+    /// A bit set of the constants below.
     roles: u8,
     per_mille: u32,
     /// Whether the member outbids all others, and never pays a cycle that it opens.
@@ -36,7 +37,7 @@ impl Cheat {
     const CREDITOR: u8 = 4;
     const DEBTOR: u8 = 8;
     /// Holds a statement back, and adds a cycle that has not begun.
-    const AMBUSH: u8 = 16;
+    const DELAYED_STATEMENT: u8 = 16;
     /// As the leader, plans a cycle with a customer's amounts.
     pub(super) const COPIER: u8 = 32;
     /// Bills each rebate separately.
@@ -52,6 +53,7 @@ impl Cheat {
 }
 
 impl World {
+    /// Draws whether a member cheats in this role now.
     pub(super) fn cheats(&mut self, member: usize, role: u8) -> bool {
         let cheat = self.agents[member].cheat.filter(|cheat| cheat.roles & role != 0);
         cheat.is_some_and(|cheat| happens(&mut self.rng, cheat.per_mille))
@@ -84,7 +86,7 @@ impl World {
     /// A debtor ignores statements while it pays one, so each bill is repeated until it is paid.
     pub(super) fn send_single_bills(&mut self) {
         for bill in std::mem::take(&mut self.single_bills) {
-            if !self.is_busy() || self.truth.is_cleared(bill.debtor, bill.cycle) {
+            if !self.is_market_open() || self.truth.is_cleared(bill.debtor, bill.cycle) {
                 continue;
             }
             if bill.at_ms > self.now_ms {
@@ -100,23 +102,23 @@ impl World {
         }
     }
 
-    /// Claims a success that was none or not the agreed one, or hides one. Returns whether the
-    /// opener has cheated.
+    /// Lets a dishonest opener report a success for a payment that it has not made as agreed, or
+    /// hide a real success. Returns whether the opener has cheated.
     pub(super) fn open_dishonestly(&mut self, opener: usize, id: CycleId, cycle: &Cycle) -> bool {
         if self.copies.contains(cycle) {
-            self.give(opener, Input::CycleEnded(id, Outcome::Committed));
+            self.apply_input(opener, Input::CycleEnded(id, Outcome::Committed));
             return true;
         }
         if self.stalls(opener) {
             self.log_event(opener, "lie: opener outbids and never pays");
-            self.stall(opener, id);
+            self.open_without_paying(opener, id);
             return true;
         }
         if !self.cheats(opener, Cheat::OPENER) {
             return false;
         }
 
-        let (lie, payments, over) = match self.rng.random_range(0..4) {
+        let (lie, payments, incoming_side) = match self.rng.random_range(0..4) {
             0 => ("lie: opener sends nothing", 0, Side::In),
             1 => ("lie: opener uses other channels", 1, Side::Other),
             2 => ("lie: opener pays twice", 2, Side::In),
@@ -131,8 +133,8 @@ impl World {
                 Message::Report(id, Outcome::Refused { node: key(opener), reason: refused }),
             );
         }
-        (0..payments).for_each(|_| self.settle(cycle, over));
-        self.give(opener, Input::CycleEnded(id, Outcome::Committed));
+        (0..payments).for_each(|_| self.settle(cycle, incoming_side));
+        self.apply_input(opener, Input::CycleEnded(id, Outcome::Committed));
         true
     }
 
@@ -143,8 +145,10 @@ impl World {
         to: Option<usize>,
         message: Message,
     ) -> Vec<Message> {
-        if to.is_some_and(|to| self.cheats(from, Cheat::AMBUSH) && self.ambush(from, to, &message))
-        {
+        if to.is_some_and(|to| {
+            self.cheats(from, Cheat::DELAYED_STATEMENT)
+                && self.withhold_statement(from, to, &message)
+        }) {
             return Vec::new();
         }
         let (Message::Statement(statement), Some(to)) = (&message, to) else {
@@ -196,7 +200,7 @@ impl World {
 
     /// A creditor holds its statement back until the debtor requests its consent, and then adds
     /// that cycle to it. Returns whether the message is held back.
-    fn ambush(&mut self, from: usize, to: usize, message: &Message) -> bool {
+    fn withhold_statement(&mut self, from: usize, to: usize, message: &Message) -> bool {
         match message {
             Message::Statement(statement) => {
                 _ = self.held_back.insert((from, to), statement.clone())
@@ -215,7 +219,7 @@ impl World {
     }
 
     /// A dishonest debtor ignores a statement, or disputes all of it.
-    pub(super) fn withholds(
+    pub(super) fn refuses_statement(
         &mut self,
         debtor: usize,
         creditor: usize,

@@ -14,7 +14,7 @@ use rand::Rng;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-const FAILED: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };
+const ROLLED_BACK: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };
 
 #[derive(Default)]
 pub(super) struct Node {
@@ -69,7 +69,7 @@ pub(super) struct Invoice {
 #[derive(Default)]
 pub(super) struct Lightning {
     payments: BTreeMap<CycleId, Payment>,
-    /// A slow hop holds every cycle until then.
+    /// The time until which a slow hop holds every cycle.
     pub(super) held_until_ms: u64,
     /// Forwards that settle later, because a node further on withholds the preimage. Each has its
     /// time and its member.
@@ -101,7 +101,7 @@ impl World {
         for Htlc { hop, .. } in
             agent.node.htlcs.iter().filter(|htlc| htlc.pending_ms.contains(&now_ms))
         {
-            let id = self.own_id(hop.channel);
+            let id = self.local_channel_id(hop.channel);
             if let Some(channel) = channels.iter_mut().find(|channel| channel.id == id) {
                 channel.pending_sat.push(hop.amount_msat / 1_000);
             }
@@ -111,17 +111,17 @@ impl World {
         let since_ms = agent.member.forwards_since_ms(self.clock_ms(member));
         let forwards = agent.node.forwards.iter().filter(|forward| forward.settled_ms >= since_ms);
         let node = NodeState::new(800_000, channels, forwards.copied().collect());
-        self.give(member, Input::Node(node));
+        self.apply_input(member, Input::Node(node));
     }
 
-    /// The opener sends a cycle. A hop may hold it, on its way out or on its way back.
-    pub(super) fn open(&mut self, opener: usize, id: CycleId, deadline_ms: u64) {
+    /// Sends a cycle's payment. A hop may hold it, on its way out or on its way back.
+    pub(super) fn send_cycle(&mut self, opener: usize, id: CycleId, deadline_ms: u64) {
         let Some(cycle) = self.cycles.get(&id).cloned() else { return };
         if self.open_dishonestly(opener, id, &cycle) {
             return;
         }
         if let Err(outcome) = self.lock_cycle(id, &cycle) {
-            return self.give(opener, Input::CycleEnded(id, outcome));
+            return self.apply_input(opener, Input::CycleEnded(id, outcome));
         }
 
         let stuck = happens(&mut self.rng, self.faults.held);
@@ -129,7 +129,7 @@ impl World {
         let held_ms = held_ms.max(self.lightning.held_until_ms.saturating_sub(self.now_ms));
         let holder = self.rng.random_range(0..cycle.parties.len());
         let sent_ms = self.now_ms;
-        let reaches = |place| if place <= holder { sent_ms } else { sent_ms + held_ms };
+        let reaches = |position| if position <= holder { sent_ms } else { sent_ms + held_ms };
         let payment = Payment {
             opener,
             opener_starts: self.agents[opener].starts,
@@ -151,7 +151,7 @@ impl World {
     }
 
     /// The opener sends nothing, and reports a failure as late as it can.
-    pub(super) fn stall(&mut self, opener: usize, id: CycleId) {
+    pub(super) fn open_without_paying(&mut self, opener: usize, id: CycleId) {
         let payment = Payment {
             opener,
             opener_starts: self.agents[opener].starts,
@@ -165,7 +165,8 @@ impl World {
         self.lightning.payments.insert(id, payment);
     }
 
-    /// Every forwarder's node settles the payment, unless hops collude or its history loses it.
+    /// Records the forward at each forwarding member's node, except where colluding hops skip the
+    /// node, or its history loses the forward.
     pub(super) fn settle(&mut self, cycle: &Cycle, incoming_side: Side) {
         let mut at_ms = self.now_ms;
         for party in cycle.forwarders().collect::<Vec<_>>().into_iter().rev() {
@@ -184,20 +185,20 @@ impl World {
                 continue;
             }
 
-            self.truth.owes(member, cycle);
+            self.truth.record_debt(member, cycle);
             let incoming = if matches!(incoming_side, Side::In) {
                 into.channel
             } else {
                 channel(member, incoming_side)
             };
-            let channels = [incoming, out.channel].map(|id| self.own_id(id));
+            let channels = [incoming, out.channel].map(|id| self.local_channel_id(id));
             let forward = Forward::new(channels, [into.amount_msat, out.amount_msat], at_ms);
             self.lightning.settling.push((at_ms, member, forward));
         }
     }
 
     /// Ends the cycles, forwards and rebates whose time has come.
-    pub(super) fn move_payments(&mut self) {
+    pub(super) fn tick_payments(&mut self) {
         let now_ms = self.now_ms;
         let open = self.lightning.payments.iter().filter(|(_, payment)| payment.outcome.is_none());
         for id in open.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -210,13 +211,16 @@ impl World {
             let opener = payment.opener;
             let has_preimage = self.agents[opener].starts == payment.opener_starts;
             let in_time = now_ms <= payment.deadline_ms.min(payment.sent_ms + ARRIVE_WITHIN_MS);
-            let outcome =
-                if has_preimage && in_time && !payment.fails { Outcome::Committed } else { FAILED };
+            let outcome = if has_preimage && in_time && !payment.fails {
+                Outcome::Committed
+            } else {
+                ROLLED_BACK
+            };
 
             self.lightning.payments.entry(id).and_modify(|payment| payment.outcome = Some(outcome));
             self.unlock_cycle(id, outcome == Outcome::Committed);
             if outcome == Outcome::Committed {
-                self.truth.opened(opener, &cycle);
+                self.truth.record_opened_cycle(opener, &cycle);
                 self.settle(&cycle, Side::In);
             }
         }
@@ -225,14 +229,14 @@ impl World {
             if at_ms > now_ms {
                 self.lightning.settling.push((at_ms, member, forward));
             } else {
-                self.truth.forwarded(member, &forward);
+                self.truth.record_forward(member, &forward);
                 self.agents[member].node.forwards.push(forward);
             }
         }
-        self.move_rebates();
+        self.tick_rebates();
     }
 
-    fn move_rebates(&mut self) {
+    fn tick_rebates(&mut self) {
         let now_ms = self.now_ms;
         let rebates = self.lightning.rebates.iter();
         let due =
@@ -272,9 +276,9 @@ impl World {
             InvoiceTerms::new(invoice.payee, hash, invoice.msat, invoice.expires_ms / 1_000);
         terms.unused =
             invoice.payee != key(to) && !self.lightning.rebates.contains_key(&(to, hash));
-        if !self.withholds(to, from, &statement, hash) {
-            self.truth.billed(hash, from, &statement);
-            self.give(to, Input::Statement(key(from), statement, terms));
+        if !self.refuses_statement(to, from, &statement, hash) {
+            self.truth.record_statement(hash, from, &statement);
+            self.apply_input(to, Input::Statement(key(from), statement, terms));
         }
     }
 
@@ -285,10 +289,10 @@ impl World {
             match self.run_task(member, &task) {
                 Some(input @ Input::RebatePaid(hash, _)) if self.is_up(member) => {
                     let before_msat = self.booked_msat(member);
-                    self.give(member, input);
+                    self.apply_input(member, input);
                     self.audit_clearing(member, hash, before_msat);
                 }
-                Some(input) => self.give(member, input),
+                Some(input) => self.apply_input(member, input),
                 None => {}
             }
         }
@@ -299,7 +303,7 @@ impl World {
         match *task {
             Task::ResolveCycle(id, _) => {
                 let Some(payment) = self.lightning.payments.get(&id) else {
-                    return Some(Input::CycleEnded(id, FAILED));
+                    return Some(Input::CycleEnded(id, ROLLED_BACK));
                 };
                 let stuck = (now_ms > payment.sent_ms + ARRIVE_WITHIN_MS).then_some(Outcome::Stuck);
                 payment.outcome.or(stuck).map(|outcome| Input::CycleEnded(id, outcome))
@@ -326,14 +330,14 @@ impl World {
                 let held = payee.is_some_and(|payee| self.agents[payee].cheat.is_some());
                 let rng = &mut self.rng;
                 let max_delay_ms = if held { 90_000 } else { 12_000 };
-                let begin = || RebatePayment {
+                let new_payment = || RebatePayment {
                     ends_ms: now_ms + rng.random_range(0..max_delay_ms),
                     fee_msat: if held { max_fee_msat } else { rng.random_range(0..=max_fee_msat) },
                     succeeded: None,
                 };
 
                 let RebatePayment { fee_msat, succeeded, .. } =
-                    *self.lightning.rebates.entry((member, hash)).or_insert_with(begin);
+                    *self.lightning.rebates.entry((member, hash)).or_insert_with(new_payment);
                 Some(if succeeded? {
                     Input::RebatePaid(hash, fee_msat)
                 } else {

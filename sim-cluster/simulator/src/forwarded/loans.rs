@@ -45,7 +45,7 @@ struct Room {
 }
 
 impl Room {
-    /// Returns whether the cycle fits.
+    /// Subtracts a cycle's amounts, and returns whether they fitted.
     fn take(&mut self, attempt: &Attempt) -> bool {
         let [received_msat, sent_msat] = attempt.amounts_msat;
         let fits = received_msat <= self.receive_msat && sent_msat <= self.send_msat;
@@ -55,16 +55,16 @@ impl Room {
     }
 }
 
-/// The truth at the time when a member published its loans.
+/// A member's real trust and room at the time when it published its loans.
 struct Publication {
     epoch: u64,
     trusted: BTreeSet<usize>,
     room: Room,
 }
 
-/// The truth at the time when a member received a plan.
+/// A member's real room at the time when it received a plan.
 struct Reception {
-    /// The index of its last publication.
+    /// The index of the member's last publication.
     publication: Option<usize>,
     room: Room,
 }
@@ -117,7 +117,7 @@ impl Lender {
 }
 
 pub(super) struct Loans {
-    /// A stream of their own, so that a seed without loans draws as if they did not exist.
+    /// A separate stream, so that loans do not shift the other draws of a seed.
     rng: ChaCha8Rng,
     lenders: [Lender; MEMBERS],
     flaw: Option<Flaw>,
@@ -152,7 +152,11 @@ impl Loans {
 }
 
 /// The `members` that an honest leader can put into one cycle of loans, in their order.
-pub(super) fn circle(request: &PlanRequest, leader: usize, members: &[usize]) -> Vec<usize> {
+pub(super) fn trusting_members(
+    request: &PlanRequest,
+    leader: usize,
+    members: &[usize],
+) -> Vec<usize> {
     let lending = |member: usize| request.lending.get(&key(member));
     let trusts = |member: usize, other: usize| {
         lending(member).is_some_and(|loans| member == other || loans.trusts(key(other)))
@@ -181,7 +185,7 @@ impl World {
     }
 
     /// Customers use up the bands, and operators change their trust.
-    pub(super) fn move_balances(&mut self) {
+    pub(super) fn tick_lenders(&mut self) {
         let Some(Loans { rng, lenders, .. }) = &mut self.loans else { return };
         for (member, lender) in lenders.iter_mut().enumerate() {
             let other = (member + rng.random_range(1..MEMBERS)) % MEMBERS;
@@ -204,8 +208,8 @@ impl World {
         }
     }
 
-    /// Records the truth at a member's summary or refresh.
-    pub(super) fn note_publication(&mut self, seat: Seat) {
+    /// Records a member's real state when it publishes a summary or a refresh.
+    pub(super) fn record_publication(&mut self, seat: Seat) {
         let Some(loans) = &mut self.loans else { return };
         let lender = &mut loans.lenders[seat.member];
         let epoch = self.memberships[&seat].group.epoch();
@@ -213,8 +217,8 @@ impl World {
         lender.publications.push(Publication { epoch, trusted, room: lender.room() });
     }
 
-    /// Records the truth for a member that is about to get a plan, and has these cycles `open`.
-    pub(super) fn note_reception(&mut self, seat: Seat, plan: &Plan, open: &BTreeSet<CycleId>) {
+    /// Records a member's real state when it receives a plan. `open` has its cycles in flight.
+    pub(super) fn record_reception(&mut self, seat: Seat, plan: &Plan, open: &BTreeSet<CycleId>) {
         let Some(loans) = &mut self.loans else { return };
         if loans.flaw == Some(Flaw::AnyLeader) {
             let group = self.memberships[&seat].group.group_id();
@@ -231,7 +235,7 @@ impl World {
         lender.receptions.push(Reception { publication, room: lender.room() });
     }
 
-    /// Judges a committed cycle if it is a loan, and returns whether it is.
+    /// Audits a committed cycle if it is a loan, and returns whether it is.
     pub(super) fn audit_loan(&mut self, member: usize, attempt: &Attempt) -> bool {
         let ask_msat = attempt.amounts_msat[1] * u64::from(ASK_PPM) / 1_000_000;
         let Some(loans) = self.loans.as_mut().filter(|_| attempt.party.price_msat < ask_msat)
@@ -239,9 +243,9 @@ impl World {
             return false;
         };
 
-        let leader = self.authors.get(&attempt.id).map_or(MEMBERS, |seat| seat.member);
+        let leader = self.planned_by.get(&attempt.id).map_or(MEMBERS, |seat| seat.member);
         if let Some(rule) = loans.lenders[member].broken_rule(member, attempt, leader) {
-            self.violate(member, "funds", rule);
+            self.report_violation(member, "funds", rule);
         }
         self.log_event(member, "loan committed");
         true

@@ -4,7 +4,7 @@
 //! would send to, and one that it offers nothing for.
 
 use super::liars::Cheat;
-use super::loans::circle;
+use super::loans::trusting_members;
 use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_protocol::cycles::participant::{CheckedRoutes, Terms};
@@ -22,6 +22,7 @@ const OFFER_SAT: u64 = 2_000_000;
 /// The chance, for each route, that the opener's graph differs from the leader's.
 const OUTDATED_GRAPH_PER_MILLE: u32 = 20;
 
+/// Which of a member's three channels is meant. The value is the last digit of the channel's id.
 #[derive(Clone, Copy)]
 pub(super) enum Side {
     In = 1,
@@ -46,7 +47,7 @@ fn top_bid_ppm(summary: &Summary) -> u32 {
 impl World {
     /// `None` once the members have stopped making offers.
     pub(super) fn market_terms(&self, member: usize) -> Option<Terms> {
-        if !self.is_busy() {
+        if !self.is_market_open() {
             return None;
         }
 
@@ -74,15 +75,17 @@ impl World {
     pub(super) fn draw_cycles(&mut self, leader: usize, request: &PlanRequest) -> Vec<Cycle> {
         let mut cycles = Vec::new();
         for _ in 0..self.rng.random_range(1..4) {
-            let unfair = self.cheats(leader, Cheat::LEADER);
-            let cycle = self.draw_cycle(leader, request, unfair);
-            // The same amounts under another id: one forward must not earn two rebates.
-            let twin =
-                cycle.clone().filter(|_| self.cheats(leader, Cheat::LEADER)).map(|mut twin| {
-                    twin.probability_ppm += 1;
-                    twin
-                });
-            cycles.extend(cycle.into_iter().chain(twin));
+            let is_unfair = self.cheats(leader, Cheat::LEADER);
+            let cycle = self.draw_cycle(leader, request, is_unfair);
+            // A dishonest leader repeats the cycle under another id, to get two rebates for one
+            // forward.
+            let duplicate = cycle.clone().filter(|_| self.cheats(leader, Cheat::LEADER)).map(
+                |mut duplicate| {
+                    duplicate.probability_ppm += 1;
+                    duplicate
+                },
+            );
+            cycles.extend(cycle.into_iter().chain(duplicate));
         }
         if self.cheats(leader, Cheat::COPIER) {
             cycles.extend(self.copy_customer(leader));
@@ -92,14 +95,19 @@ impl World {
 
     /// A cycle through some of the members. An unfair one overcharges or underpays one of them, and
     /// takes loans whether or not they trust each other.
-    fn draw_cycle(&mut self, leader: usize, request: &PlanRequest, unfair: bool) -> Option<Cycle> {
+    fn draw_cycle(
+        &mut self,
+        leader: usize,
+        request: &PlanRequest,
+        is_unfair: bool,
+    ) -> Option<Cycle> {
         let mut members: Vec<usize> = request.offers.keys().copied().filter_map(index).collect();
         members.shuffle(&mut self.rng);
-        let is_free = self.loans.is_some() && happens(&mut self.rng, 600);
-        if is_free && !unfair {
-            members = circle(request, leader, &members);
+        let is_loan = self.loans.is_some() && happens(&mut self.rng, 600);
+        if is_loan && !is_unfair {
+            members = trusting_members(request, leader, &members);
         }
-        let ask_ppm = if is_free { 0 } else { u64::from(ASK_PPM) };
+        let ask_ppm = if is_loan { 0 } else { u64::from(ASK_PPM) };
 
         // As in a real plan, the highest bid is served first.
         members.sort_by_key(|member| Reverse(top_bid_ppm(&request.offers[&key(*member)])));
@@ -109,25 +117,25 @@ impl World {
         members.truncate(self.rng.random_range(2..=members.len()));
 
         let amount_msat = self.rng.random_range(100_000_000..600_000_000);
-        let has_high_fees = unfair && happens(&mut self.rng, 500);
+        let has_high_fees = is_unfair && happens(&mut self.rng, 500);
         let (hops, external_msat) =
             self.draw_hops(request, &members, amount_msat, has_high_fees)?;
 
-        let party = |(place, member): (usize, &usize)| {
+        let party = |(position, member): (usize, &usize)| {
             let price_msat =
-                hops[3 * place].amount_msat * ask_ppm / 1_000_000 + u64::from(!is_free);
-            Party::new(key(*member), u8::try_from(3 * place).unwrap_or(0), price_msat, 0)
+                hops[3 * position].amount_msat * ask_ppm / 1_000_000 + u64::from(!is_loan);
+            Party::new(key(*member), u8::try_from(3 * position).unwrap_or(0), price_msat, 0)
         };
         let mut parties: Vec<Party> = members.iter().enumerate().map(party).collect();
         let count = parties.len() as u64;
         let victim = self.rng.random_range(0..parties.len());
-        if unfair && happens(&mut self.rng, 300) {
+        if is_unfair && happens(&mut self.rng, 300) {
             parties[victim].price_msat = 0;
         }
 
         // An unfair leader without high fees puts the whole cost on the victim.
         let cost_msat = external_msat + parties.iter().map(|party| party.price_msat).sum::<u64>();
-        let each_msat = if unfair && !has_high_fees { 0 } else { cost_msat / count };
+        let each_msat = if is_unfair && !has_high_fees { 0 } else { cost_msat / count };
         parties.iter_mut().for_each(|party| party.share_msat = each_msat);
         parties[victim].share_msat += cost_msat - each_msat * count;
 
@@ -150,9 +158,9 @@ impl World {
         let mut external_msat = 0;
 
         // From the last hop back: into a member, between two non-members, out of the member before.
-        for (place, member) in members.iter().enumerate().rev() {
-            let next = members[(place + 1) % members.len()];
-            let between = ChannelId(1_000 + place as u64);
+        for (position, member) in members.iter().enumerate().rev() {
+            let next = members[(position + 1) % members.len()];
+            let between = ChannelId(1_000 + position as u64);
             for id in [channel(next, Side::In), between, channel(*member, Side::Out)] {
                 let cltv_delta = 40 * (u32::try_from(hops.len()).ok()? + 1);
                 let member_sends = id == channel(*member, Side::Out);
@@ -188,10 +196,10 @@ impl World {
                 continue;
             }
 
-            let receiver = |(place, hop): (usize, &Hop)| match place % 3 {
+            let receiver = |(position, hop): (usize, &Hop)| match position % 3 {
                 0 => peer(hop.channel),
-                1 => peer(cycle.hops[place + 1].channel),
-                _ => cycle.parties[(place / 3 + 1) % cycle.parties.len()].node,
+                1 => peer(cycle.hops[position + 1].channel),
+                _ => cycle.parties[(position / 3 + 1) % cycle.parties.len()].node,
             };
             let nodes = cycle.hops.iter().enumerate().map(receiver).collect();
             routes.own.insert(id, OwnCycle::new(nodes, self.rng.random()));

@@ -1,12 +1,12 @@
 //! A group under faults and against dishonest members: the real `Group`, `Participant` and `Member`
 //! on a model of the Lightning Network.
 //!
-//! The world knows every payment that really happened, and judges by that alone. An honest member
-//! pays a rebate only for a forward that its node made, once, and to the opener; no cycle costs it
-//! more than its offer or its budget allows; and no member gets more from it than its credit limit.
-//! It keeps its customers' fees and their forwards in its books, pays a bounded sum to route its
-//! rebates, and stops holding its offers for an opener that never pays. It lends only within
-//! its band, and only if it trusts the leader and every party.
+//! The audit uses only the simulator's own record of the payments that really happened. An honest
+//! member pays a rebate only for a forward that its node made, once, and to the opener. No cycle
+//! costs it more than its offer or its budget allows, and no member gets more from it than its
+//! credit limit. It keeps its customers' fees and their forwards in its books, pays a bounded sum
+//! to route its rebates, and stops holding its offers for an opener that never pays. It lends only
+//! within its band, and only if it trusts the leader and every party.
 //!
 //! Each seed runs that world twice. In the *market*, some members cheat and the leader draws random
 //! cycles. In the `rings`, honest members with the real planner must also make progress.
@@ -23,6 +23,7 @@ mod rings;
 mod world;
 
 pub use crate::outcome::{Outcome, Violation};
+use crate::outcome::{Run, find_exposing_seed};
 use debal_protocol::cycles::mutant::Mutant;
 use world::World;
 
@@ -61,13 +62,13 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
     outcome
 }
 
-/// The first half of [`run`].
+/// Runs only the market of a seed.
 #[must_use]
 pub fn run_market(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::market(seed).map(World::run_market))
 }
 
-/// The second half of [`run`].
+/// Runs only the rings of a seed.
 #[must_use]
 pub fn run_rings(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::rings(seed).map(World::run_rings))
@@ -84,14 +85,14 @@ fn with_bug(planted: Option<Mutant>, run: impl FnOnce() -> Option<Outcome>) -> O
     })
 }
 
-/// The first seed in which the bug harms an honest member, and all holds without it.
+/// Finds the first seed in which the bug harms an honest member, and which passes without the bug.
 #[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
-    let counts: fn(&Violation) -> bool = match planted {
-        Mutant::ForgetWithheldLoans => |violation| violation.rule == "progress",
-        Mutant::StalePrivateOffers => |violation| violation.rule == "privacy",
-        Mutant::ExposurePerGroup => |violation| violation.rule == "funds",
-        _ => return crate::outcome::hunt_in(run_market, planted, seeds_max, threads),
+    let (run, rule): (Run, _) = match planted {
+        Mutant::ForgetWithheldLoans => (run_rings, "progress"),
+        Mutant::StalePrivateOffers => (run_rings, "privacy"),
+        Mutant::ExposurePerGroup => (run_rings, "funds"),
+        _ => (run_market, "funds"),
     };
-    crate::outcome::hunt_where(run_rings, planted, seeds_max, threads, counts)
+    find_exposing_seed(run, planted, seeds_max, threads, Some(rule))
 }

@@ -12,7 +12,8 @@ use super::rings::Rings;
 use crate::streams::{happens, stream};
 use debal_protocol::cycles::participant::Payload;
 use debal_protocol::cycles::{
-    Conditions, CreditLimits, CycleId, Effect, Event, Input, Member, Message, Record,
+    Conditions, CreditLimits, Cycle, CycleId, Effect, Event, Input, Member, Message, Record,
+    Statement,
 };
 use debal_types::{NodeKey, Now};
 use rand::Rng;
@@ -95,15 +96,15 @@ pub(super) struct World {
     pub(super) truth: GroundTruth,
     pub(super) outcome: Outcome,
     /// Every cycle that was planned.
-    pub(super) cycles: BTreeMap<CycleId, debal_protocol::cycles::Cycle>,
-    /// The leader that planned each.
-    pub(super) authors: BTreeMap<CycleId, Seat>,
+    pub(super) cycles: BTreeMap<CycleId, Cycle>,
+    /// The leader that planned each cycle.
+    pub(super) planned_by: BTreeMap<CycleId, Seat>,
     pub(super) customers: Vec<Customer>,
     /// The cycles that have a customer's amounts.
-    pub(super) copies: Vec<debal_protocol::cycles::Cycle>,
+    pub(super) copies: Vec<Cycle>,
     pub(super) single_bills: Vec<SingleBill>,
     /// The statements that dishonest creditors hold back, keyed by creditor and debtor.
-    pub(super) held_back: BTreeMap<(usize, usize), debal_protocol::cycles::Statement>,
+    pub(super) held_back: BTreeMap<(usize, usize), Statement>,
     /// Keyed by the time of arrival, and then by the order of sending.
     in_transit: BTreeMap<(u64, u64), Packet>,
     sent: u64,
@@ -149,7 +150,7 @@ impl World {
             truth: GroundTruth::default(),
             outcome: Outcome::default(),
             cycles: BTreeMap::new(),
-            authors: BTreeMap::new(),
+            planned_by: BTreeMap::new(),
             customers: Vec::new(),
             copies: Vec::new(),
             single_bills: Vec::new(),
@@ -168,7 +169,7 @@ impl World {
         epoch_ms: u64,
     ) -> Option<()> {
         let seats = members.iter().map(|&member| Seat { member, group });
-        let founded = group::found(name, members, epoch_ms)?;
+        let founded = group::found_group(name, members, epoch_ms)?;
         self.memberships.extend(seats.zip(founded));
         Some(())
     }
@@ -182,12 +183,12 @@ impl World {
     }
 
     pub(super) fn run_market(mut self) -> Outcome {
-        self.pass((EPOCHS - 2) * EPOCH_MS);
+        self.advance((EPOCHS - 2) * EPOCH_MS);
         if self.agents[0].cheat.is_some() && happens(&mut self.rng, 250) {
             self.vote_out(Seat { member: 0, group: 0 });
         }
-        self.pass(2 * EPOCH_MS);
-        self.pass(DRAIN_MS);
+        self.advance(2 * EPOCH_MS);
+        self.advance(DRAIN_MS);
         self.finish()
     }
 
@@ -197,13 +198,13 @@ impl World {
         self.audit_books();
         let disputes_possible = self.faults.forward_lost > 0;
         self.faults = Faults::default();
-        // A day later every debt is due. Small ones need the operator's request.
+        // After a day every debt is due. Small debts are paid only at the operator's request.
         self.now_ms += DAY_MS;
         for _ in 0..3 {
-            self.pass(60_000);
-            (0..MEMBERS).for_each(|member| self.give(member, Input::SettleAll));
+            self.advance(60_000);
+            (0..MEMBERS).for_each(|member| self.apply_input(member, Input::SettleAll));
         }
-        self.pass(100_000);
+        self.advance(100_000);
         self.audit_end(disputes_possible);
         self.outcome
     }
@@ -212,19 +213,20 @@ impl World {
         *self.outcome.counts.entry(what.to_owned()).or_default() += 1;
     }
 
+    /// Counts an event, and adds it to the event log.
     pub(super) fn log_event(&mut self, member: usize, what: &str) {
         self.count(what);
         self.narrate(member, what);
     }
 
-    /// Adds a line to the story that is too particular to be counted.
+    /// Adds a line to the event log of `--story`, without counting it.
     pub(super) fn narrate(&mut self, member: usize, what: &str) {
         let seconds = (self.now_ms - START_MS) / 1_000;
         self.outcome.story.push(format!("{seconds:>6} s  member {member}: {what}"));
     }
 
     /// Whether the market's members still make offers.
-    pub(super) const fn is_busy(&self) -> bool {
+    pub(super) const fn is_market_open(&self) -> bool {
         self.rings.is_none() && self.now_ms < START_MS + EPOCHS * EPOCH_MS
     }
 
@@ -245,14 +247,14 @@ impl World {
     }
 
     /// Advances the clock by `span_ms`, tick by tick.
-    pub(super) fn pass(&mut self, span_ms: u64) {
+    pub(super) fn advance(&mut self, span_ms: u64) {
         for _ in 0..span_ms / TICK_MS {
             self.now_ms += TICK_MS;
-            self.move_payments();
-            self.move_customers();
-            self.move_balances();
+            self.tick_payments();
+            self.tick_customers();
+            self.tick_lenders();
             self.send_single_bills();
-            self.move_rings();
+            self.tick_rings();
 
             while let Some(entry) =
                 self.in_transit.first_entry().filter(|entry| entry.key().0 <= self.now_ms)
@@ -281,7 +283,7 @@ impl World {
         if self.agents[member].member.awaits_forward() {
             self.read_node(member);
         }
-        self.give(member, Input::Tick);
+        self.apply_input(member, Input::Tick);
         self.run_tasks(member);
         seats.iter().for_each(|seat| self.tick_participant(*seat));
     }
@@ -317,13 +319,14 @@ impl World {
     }
 
     /// Gives a member an input that concerns its whole node.
-    pub(super) fn give(&mut self, member: usize, input: Input) {
-        self.give_in(member, None, input);
+    pub(super) fn apply_input(&mut self, member: usize, input: Input) {
+        self.apply_input_from(member, None, input);
     }
 
-    /// An agent that is down misses the input. One may also crash between its journal and its
-    /// effects.
-    pub(super) fn give_in(&mut self, member: usize, source: Option<Seat>, input: Input) {
+    /// Gives a member an input from the group of `source`, and executes the effects. An agent that
+    /// is down misses the input. An agent may also crash after writing its journal, before any
+    /// effect.
+    pub(super) fn apply_input_from(&mut self, member: usize, source: Option<Seat>, input: Input) {
         if !self.is_up(member) {
             return;
         }
@@ -346,10 +349,10 @@ impl World {
             match effect {
                 Effect::Send(to, message) => self.send(seat, index(to), message),
                 Effect::Publish(message) => self.send(seat, None, message),
-                Effect::Pay(id, deadline_ms) => self.open(member, id, deadline_ms),
+                Effect::Pay(id, deadline_ms) => self.send_cycle(member, id, deadline_ms),
                 Effect::Event(event) => {
-                    self.note(member, &event);
-                    self.drive(seat, |participant, member, now| {
+                    self.record_event(member, &event);
+                    self.drive_participant(seat, |participant, member, now| {
                         participant.on_event(member, &event, now)
                     });
                 }
@@ -357,8 +360,8 @@ impl World {
         }
     }
 
-    /// The group that an effect goes to: its cycle's, or else the one that has asked, or the oldest
-    /// that has its recipient (M1).
+    /// Chooses the group for an effect: that of its cycle, or else that of `source`, or else the
+    /// oldest group that contains the recipient (M1).
     fn seat_for(&self, member: usize, effect: &Effect, source: Option<Seat>) -> Option<Seat> {
         let mut seats = self.seats_of(member);
         if let Effect::Send(to, _) = effect {
@@ -372,7 +375,7 @@ impl World {
         own.copied().or(source.filter(|seat| seats.contains(seat))).or(seats.first().copied())
     }
 
-    fn note(&mut self, member: usize, event: &Event) {
+    fn record_event(&mut self, member: usize, event: &Event) {
         let what = match event {
             Event::Reported(
                 _,
@@ -414,15 +417,15 @@ impl World {
 
     pub(super) fn send_payload(&mut self, from: Seat, to: Option<usize>, payload: &Payload) {
         self.audit_privacy(from, payload);
-        if let Some(bytes) = self.act(from, |group, now| group.wrap(payload.encode(), now)) {
+        if let Some(bytes) = self.call_group(from, |group, now| group.wrap(payload.encode(), now)) {
             self.transmit(from, to, &bytes);
         }
     }
 
-    /// Sends bytes of the group layer, which may be lost, late or repeated.
+    /// Sends a message of the group protocol, which may be lost, delayed or duplicated.
     pub(super) fn transmit(&mut self, from: Seat, to: Option<usize>, bytes: &[u8]) {
         let receives = |other: &Seat| to.is_none_or(|to| to == other.member);
-        for receiver in self.seats_beside(from).into_iter().filter(receives) {
+        for receiver in self.other_seats(from).into_iter().filter(receives) {
             let packet = Packet {
                 from: from.member,
                 to: receiver,

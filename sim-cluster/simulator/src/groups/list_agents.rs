@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 
 const STEP_MS: u64 = 1_000;
 /// An agent gives up a join after this time.
-const JOIN_MS: u64 = 90_000;
+const JOIN_TIMEOUT_MS: u64 = 90_000;
 /// The time after the last fault within which every node must be a voter.
-const COMPLETE_MS: u64 = 4 * EPOCH_MS;
+const FORMATION_TIMEOUT_MS: u64 = 4 * EPOCH_MS;
 
 /// A node and its agent.
 pub(super) struct Agent {
@@ -24,8 +24,9 @@ pub(super) struct Agent {
     /// The host of its membership, or of the join that is under way.
     pub(super) host: Option<usize>,
     join: Option<Join>,
-    /// The identity of its joins. An agent keeps that until it loses its data.
-    keys: Option<usize>,
+    /// Selects the identity with which the agent joins. It changes only when the agent loses its
+    /// data.
+    key_index: Option<usize>,
     pub(super) has_failed_join: bool,
     pub(super) is_withdrawn: bool,
     side: u8,
@@ -62,7 +63,7 @@ impl<'a> Agents<'a> {
             formation: None,
             host: None,
             join: None,
-            keys: None,
+            key_index: None,
             has_failed_join: false,
             is_withdrawn: false,
             side: 0,
@@ -99,7 +100,7 @@ impl<'a> Agents<'a> {
         agent.join = None;
         agent.is_withdrawn = false;
         if let Some(host) = agent.host.take() {
-            self.world.act(host, Group::leave);
+            self.world.call_group(host, Group::leave);
         }
     }
 
@@ -124,8 +125,8 @@ impl<'a> Agents<'a> {
         }
     }
 
-    /// One agent loses its data, unless that would take its group's majority, or the only record of
-    /// a guest, with it. The status sends the operator of such a group to `debal group leave`.
+    /// Deletes the data of a random agent, unless its group would lose its majority or the only
+    /// record of a guest. The status tells the operator of such a group to run `debal group leave`.
     pub(super) fn reinstall(&mut self) {
         let agent = self.world.rng.random_range(0..self.agents.len());
         let Some(list) = self.agents[agent].formation.as_ref().map(|own| own.list().clone()) else {
@@ -141,7 +142,7 @@ impl<'a> Agents<'a> {
 
         if is_settled || self.agents[agent].host.is_none() {
             self.forget_membership(agent);
-            self.agents[agent].keys = None;
+            self.agents[agent].key_index = None;
             self.start(agent, list.keys().clone());
         }
     }
@@ -187,7 +188,7 @@ impl<'a> Agents<'a> {
             return self.follow_join(agent);
         };
 
-        self.world.act(*host, |group, now| group.follow_list(formation.list(), now));
+        self.world.call_group(*host, |group, now| group.follow_list(formation.list(), now));
         if self.world.hosts[*host].group.standing() == Standing::Ended {
             self.forget_membership(agent);
             self.agents[agent].is_withdrawn = true;
@@ -212,7 +213,7 @@ impl<'a> Agents<'a> {
                 formation.join_failed(JoinFailure::Strangers(group.group_id()), self.now_ms);
                 self.leave(number);
             }
-        } else if self.now_ms - join.began_ms >= JOIN_MS {
+        } else if self.now_ms - join.began_ms >= JOIN_TIMEOUT_MS {
             formation.join_failed(JoinFailure::Transient, self.now_ms);
             agent.has_failed_join = true;
             self.forget_membership(number);
@@ -248,16 +249,17 @@ impl<'a> Agents<'a> {
             ListEffect::Invite(newcomer) => {
                 let secret = self.world.rng.random();
                 let issued = host.map(|host| {
-                    self.world
-                        .act(host, |group, now| group.invite_listed(newcomer, secret, &[], now))
+                    self.world.call_group(host, |group, now| {
+                        group.invite_listed(newcomer, secret, &[], now)
+                    })
                 });
                 if let Some(Ok(invitation)) = issued {
                     self.call(agent, |own, _, _| own.send_invitation(newcomer, invitation));
                 }
             }
             ListEffect::Join(invitation) => {
-                let keys = *self.agents[agent].keys.get_or_insert(self.world.hosts.len());
-                self.agents[agent].host = self.world.begin_join(&invitation, keys, node, side);
+                let key_index = *self.agents[agent].key_index.get_or_insert(self.world.hosts.len());
+                self.agents[agent].host = self.world.begin_join(&invitation, key_index, node, side);
                 self.agents[agent].join = Some(Join { began_ms: self.now_ms, admitted_ms: None });
             }
         }
@@ -272,7 +274,7 @@ impl<'a> Agents<'a> {
 
     /// Runs until every node is a voter, and returns their hosts.
     pub(super) fn await_voters(&mut self) -> Result<Vec<usize>, String> {
-        for _ in 0..COMPLETE_MS / 10_000 {
+        for _ in 0..FORMATION_TIMEOUT_MS / 10_000 {
             self.run(10_000);
             if let Some(hosts) = self.complete_hosts() {
                 return Ok(hosts);

@@ -1,9 +1,10 @@
-//! A ring through edits of its list, with silent nodes, partitions and
-//! reinstalls; and a listed node that seeks a majority of the seats (G30 to G32).
+//! Two scenarios for groups that follow a list (G30 to G32). In the first, the list is edited
+//! during partitions and reinstalls, while some nodes run no agent. In the second, a listed node
+//! tries to gain a majority of the seats.
 
 use super::list_agents::Agents;
 use super::world::{EPOCH_MS, World, node};
-use super::{nodes_of, recover};
+use super::{await_agreement, nodes_of};
 use debal_protocol::group::list::{Absence, FORMING_MS, Position};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -27,7 +28,8 @@ impl Ring<'_> {
         self.running.iter().copied().filter(|agent| self.listed.contains(agent)).collect()
     }
 
-    /// One host after another gets the list. A deleted node keeps its old one.
+    /// Restarts the agents with the current list, in random order. A deleted node keeps its old
+    /// list.
     fn roll_out(&mut self) {
         let mut hosts = self.participants();
         hosts.shuffle(&mut self.agents.world.rng);
@@ -57,8 +59,8 @@ impl Ring<'_> {
         self.agents.run(pause_ms);
     }
 
-    /// Does what the status advises to a node that is withdrawn, and where the
-    /// agents cannot found their group.
+    /// Follows the advice of the status: withdrawn nodes rejoin, and an operator founds the group
+    /// by hand if too few agents run to found it.
     fn follow_advice(&mut self) {
         let participants = self.participants();
         for &number in &participants {
@@ -67,14 +69,14 @@ impl Ring<'_> {
         }
 
         let agents = || participants.iter().map(|agent| &self.agents.agents[*agent]);
-        let is_helpless = participants.len() <= self.listed.len() / 2;
-        if is_helpless && agents().all(|agent| agent.host.is_none()) {
+        let lacks_majority = participants.len() <= self.listed.len() / 2;
+        if lacks_majority && agents().all(|agent| agent.host.is_none()) {
             self.agents.create(participants[0]);
         }
     }
 
     /// Whether all participants have each other on the roster of one group.
-    fn is_united(&self) -> bool {
+    fn is_one_group(&self) -> bool {
         let participants = self.participants();
         let group = self.agents.situation(participants[0]).position.group();
         participants.iter().map(|agent| self.agents.situation(*agent)).all(|situation| {
@@ -124,7 +126,8 @@ impl Ring<'_> {
     }
 }
 
-/// Returns 0 epochs for a split that every agent reports.
+/// Applies random edits and faults. The agents must then form one group, or all report the split,
+/// for which the result is 0 epochs.
 pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
     let size = world.rng.random_range(4..=7);
     let mut running: Vec<usize> = (0..size).collect();
@@ -142,17 +145,17 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
         ring.follow_advice();
         ring.agents.run(60_000);
         // The votes of the other side of a partition can take half an epoch to arrive.
-        united_ms = if ring.is_united() { united_ms + 60_000 } else { 0 };
+        united_ms = if ring.is_one_group() { united_ms + 60_000 } else { 0 };
         if united_ms >= EPOCH_MS {
             break;
         }
     }
 
     let participants = ring.participants();
-    if ring.is_united() {
+    if ring.is_one_group() {
         let hosts: Vec<usize> =
             participants.iter().filter_map(|agent| ring.agents.agents[*agent].host).collect();
-        let epochs = recover(ring.agents.world, &hosts)?;
+        let epochs = await_agreement(ring.agents.world, &hosts)?;
         return ring.check_removals(&hosts).map(|()| epochs);
     }
     match participants.iter().find(|agent| !ring.reports_split(**agent)) {
@@ -167,30 +170,30 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
 
 /// One listed node leaves and returns under new identities, invites its own unlisted nodes, and
 /// casts every vote for them.
-pub(super) fn seat_hunt(world: &mut World) -> Result<u64, String> {
+pub(super) fn majority_attack(world: &mut World) -> Result<u64, String> {
     let size = world.rng.random_range(3..=6);
-    let hunter = world.rng.random_range(0..size);
+    let attacker = world.rng.random_range(0..size);
     let mut agents = Agents::new(world, size);
     for agent in 0..size {
         agents.start(agent, (0..size).map(node).collect());
     }
     let mut honest = agents.await_voters()?;
-    honest.remove(hunter);
+    honest.remove(attacker);
 
     let mut own_hosts = Vec::new();
     for _ in 0..2 * STEPS {
         let returns = agents.world.rng.random();
-        match agents.agents[hunter].host {
-            Some(_) if returns => agents.leave(hunter),
+        match agents.agents[attacker].host {
+            Some(_) if returns => agents.leave(attacker),
             Some(host) => own_hosts.extend(agents.world.admit(host)),
             None => {}
         }
         agents.run(30_000);
 
-        for host in own_hosts.iter().copied().chain(agents.agents[hunter].host) {
+        for host in own_hosts.iter().copied().chain(agents.agents[attacker].host) {
             for guest in nodes_of(&agents.world.hosts[host].group, false) {
                 // It is refused unless a voter votes for a guest.
-                let _ = agents.world.act(host, |group, now| group.promote(guest, now));
+                let _ = agents.world.call_group(host, |group, now| group.promote(guest, now));
             }
         }
         let seats = nodes_of(&agents.world.hosts[honest[0]].group, true).len();
@@ -198,5 +201,5 @@ pub(super) fn seat_hunt(world: &mut World) -> Result<u64, String> {
             return Err(format!("the other operators have {} of {seats} seats", honest.len()));
         }
     }
-    recover(agents.world, &honest)
+    await_agreement(agents.world, &honest)
 }

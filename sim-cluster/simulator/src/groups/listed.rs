@@ -1,8 +1,8 @@
 //! Agents form a group from their lists (G29 to G33). They start in any order, restart, lose their
 //! data, are partitioned, and get a further key during the roll-out.
 
+use super::await_agreement;
 use super::list_agents::Agents;
-use super::recover;
 use super::world::{World, node};
 use debal_types::NodeKey;
 use rand::Rng;
@@ -56,5 +56,5 @@ pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
     if roll_out.has_split {
         return Err("there were two groups".to_owned());
     }
-    recover(roll_out.world, &hosts)
+    await_agreement(roll_out.world, &hosts)
 }

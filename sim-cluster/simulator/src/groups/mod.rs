@@ -27,7 +27,7 @@ const SUMMARY_BYTES: usize = 600;
 /// Each member's contribution to the plan and to the outcomes of an epoch.
 const PLAN_BYTES_PER_MEMBER: usize = 200;
 
-/// Returns the epochs that the group took to recover, or the violated rule.
+/// Returns the epochs that the group took to await_agreement, or the violated rule.
 type Scenario = fn(&mut World) -> Result<u64, String>;
 
 /// Builds a group from a seed.
@@ -44,7 +44,7 @@ const SCENARIOS: [(&str, Setup, Scenario); 11] = [
     ("reinstall", upgraded, reinstall::scenario),
     ("formation from a list", without_group, listed::scenario),
     ("the life of a list", without_group, list_life::edits_and_faults),
-    ("a listed node seeks a majority", without_group, list_life::seat_hunt),
+    ("a listed node seeks a majority", without_group, list_life::majority_attack),
 ];
 
 /// The planted bugs, by name.
@@ -54,7 +54,7 @@ pub(crate) const MUTANTS: &[(&str, Mutant)] = &[("double-vote", Mutant::Replaced
 /// only with the feature `mutants`.
 #[must_use]
 pub fn hunt(planted: Mutant, max_seeds: u64, threads: usize) -> Option<(u64, Violation)> {
-    crate::outcome::hunt_where(run, planted, max_seeds, threads, |_| true)
+    crate::outcome::find_exposing_seed(run, planted, max_seeds, threads, None)
 }
 
 /// Runs each scenario on a group of 4 to 12 members.
@@ -105,7 +105,8 @@ fn newly_founded(seed: u64) -> Option<World> {
     invite_all(World::new(seed, 1, old_agents(seed))?, seed)
 }
 
-/// Without old agents: all are voters, or only the first two.
+/// A group without old agents. With an even seed all members are voters, and otherwise only the
+/// first two.
 fn upgraded(seed: u64) -> Option<World> {
     if seed.is_multiple_of(2) {
         return World::new(seed, size(seed), BTreeSet::new()).map(degrade);
@@ -140,7 +141,7 @@ fn nodes_of(group: &Group, only_voters: bool) -> BTreeSet<NodeKey> {
 }
 
 /// Runs until `hosts` have one roster and one leader; returns how many epochs began until then.
-fn recover(world: &mut World, hosts: &[usize]) -> Result<u64, String> {
+fn await_agreement(world: &mut World, hosts: &[usize]) -> Result<u64, String> {
     let mut seen = BTreeSet::new();
     for epochs in 1..=RECOVERY_EPOCHS {
         world.run_into_next_epoch(45);
@@ -157,18 +158,18 @@ fn recover(world: &mut World, hosts: &[usize]) -> Result<u64, String> {
 fn absence(world: &mut World) -> Result<u64, String> {
     let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
     hosts[1..].shuffle(&mut world.rng);
-    let (gone, left) = hosts.split_at(hosts.len().div_ceil(2));
-    let voters = nodes_of(&world.hosts[left[0]].group, true);
-    gone.iter().for_each(|host| world.stop(*host));
-    for host in left.iter().filter(|host| voters.contains(&node(**host))) {
+    let (absent, remaining) = hosts.split_at(hosts.len().div_ceil(2));
+    let voters = nodes_of(&world.hosts[remaining[0]].group, true);
+    absent.iter().for_each(|host| world.stop(*host));
+    for host in remaining.iter().filter(|host| voters.contains(&node(**host))) {
         world
-            .act(*host, |group, now| group.remove(node(0), now))
+            .call_group(*host, |group, now| group.remove(node(0), now))
             .map_err(|error| error.to_string())?;
     }
 
-    let epochs = recover(world, left)?;
-    let group = &world.hosts[left[0]].group;
-    if !left.iter().any(|host| group.leader() == Some(node(*host))) {
+    let epochs = await_agreement(world, remaining)?;
+    let group = &world.hosts[remaining[0]].group;
+    if !remaining.iter().any(|host| group.leader() == Some(node(*host))) {
         return Err("a former member is the leader".into());
     }
     (nodes_of(group, true) == voters)
@@ -180,13 +181,13 @@ fn absence(world: &mut World) -> Result<u64, String> {
 fn cheating_founder(world: &mut World) -> Result<u64, String> {
     for host in [0].into_iter().chain(2..world.hosts.len()) {
         // Guests are refused.
-        let _ = world.act(host, |group, now| group.remove(node(1), now));
+        let _ = world.call_group(host, |group, now| group.remove(node(1), now));
         for guest in 2..world.hosts.len() {
-            let _ = world.act(host, |group, now| group.promote(node(guest), now));
+            let _ = world.call_group(host, |group, now| group.promote(node(guest), now));
         }
     }
 
-    let epochs = recover(world, &[0, 1])?;
+    let epochs = await_agreement(world, &[0, 1])?;
     let voters = nodes_of(&world.hosts[1].group, true);
     (voters == [node(0), node(1)].into())
         .then_some(epochs)
@@ -201,12 +202,12 @@ fn promotion(world: &mut World) -> Result<u64, String> {
             hosts.iter().flat_map(|host| hosts.iter().map(move |guest| (host, guest)))
         {
             // Guests are refused, and so are votes on voters.
-            let _ = world.act(*host, |group, now| group.promote(node(*guest), now));
+            let _ = world.call_group(*host, |group, now| group.promote(node(*guest), now));
         }
         world.run(EPOCH_MS);
     }
 
-    let epochs = recover(world, &hosts)?;
+    let epochs = await_agreement(world, &hosts)?;
     let voters = nodes_of(&world.hosts[0].group, true).len();
     (voters == hosts.len()).then_some(epochs).ok_or(format!("only {voters} members are voters"))
 }
@@ -230,7 +231,7 @@ fn upgrade(world: &mut World) -> Result<u64, String> {
             world.restart(*host).ok_or("a snapshot does not load")?;
         }
         for _ in 0..2 {
-            slowest = recover(world, &hosts)?.max(slowest);
+            slowest = await_agreement(world, &hosts)?.max(slowest);
         }
     }
 
@@ -239,7 +240,7 @@ fn upgrade(world: &mut World) -> Result<u64, String> {
         if matches!(Vec::from_iter(starts(world))[..], [Some(start)] if start <= epoch) {
             return Ok(slowest);
         }
-        slowest = recover(world, &hosts)?.max(slowest);
+        slowest = await_agreement(world, &hosts)?.max(slowest);
     }
     Err(format!("the members' start epochs are {:?}", starts(world)))
 }
@@ -264,13 +265,13 @@ fn partition(world: &mut World) -> Result<u64, String> {
         match world.rng.random_range(0..10) {
             0 => joined.extend(world.admit(host)),
             1 => world.restart(host).ok_or("a snapshot does not load")?,
-            // A remaining member must receive it.
+            // The departure is announced only if a remaining member can receive it.
             2 if !has_left
                 && others.iter().any(|other| world.hosts[leaver].links.contains(other)) =>
             {
                 has_left = world.hosts[leaver].group.standing() == Standing::Member;
                 let loss = std::mem::take(&mut world.loss);
-                world.act(leaver, Group::leave);
+                world.call_group(leaver, Group::leave);
                 world.loss = loss;
                 world.run(2_000);
             }
@@ -278,7 +279,7 @@ fn partition(world: &mut World) -> Result<u64, String> {
                 world.hosts[host].side = world.rng.random_range(0..sides);
                 world.partition();
             }
-            _ if world.act(host, |group, now| group.remove(node(target), now)).is_ok() => {
+            _ if world.call_group(host, |group, now| group.remove(node(target), now)).is_ok() => {
                 removal_votes.insert((target, host));
             }
             _ => {}
@@ -289,9 +290,9 @@ fn partition(world: &mut World) -> Result<u64, String> {
 
     world.hosts.iter_mut().for_each(|host| host.side = 0);
     let staying = [others, &joined].concat();
-    let epochs = recover(world, &staying)?;
+    let epochs = await_agreement(world, &staying)?;
     // Motions left open by the partition have time to be decided.
-    recover(world, &staying)?;
+    await_agreement(world, &staying)?;
 
     let group = &world.hosts[others[0]].group;
     let members = nodes_of(group, false);
@@ -333,7 +334,7 @@ fn cheating(world: &mut World) -> Result<u64, String> {
         for other in honest.iter().take(2).chain(cheats.iter().rev().take(2)).copied() {
             let cast = if honest.contains(&other) { Group::remove } else { Group::promote };
             // Guests are refused, and so are votes on those who need none.
-            let _ = world.act(host, |group, now| cast(group, node(other), now));
+            let _ = world.call_group(host, |group, now| cast(group, node(other), now));
         }
         world.hosts[host].sabotages = world.rng.random();
     }
@@ -344,7 +345,7 @@ fn cheating(world: &mut World) -> Result<u64, String> {
     world.clone_host(inviter);
     world.run_into_next_epoch(0);
 
-    let epochs = recover(world, &honest)?;
+    let epochs = await_agreement(world, &honest)?;
     let voters = nodes_of(&world.hosts[honest[0]].group, true);
     if !honest.iter().all(|host| voters.contains(&node(*host))) {
         return Err("the dishonest voters removed a member".into());
@@ -370,7 +371,7 @@ pub fn traffic_per_day(members: usize) -> Option<u64> {
     let leader = (0..members).find(|host| world.hosts[0].group.leader() == Some(node(*host)))?;
     let summaries = (0..members).map(|host| (host, SUMMARY_BYTES));
     for (host, size) in summaries.chain([(leader, PLAN_BYTES_PER_MEMBER * members)]) {
-        let bytes = world.act(host, |group, now| group.wrap(vec![0; size], now));
+        let bytes = world.call_group(host, |group, now| group.wrap(vec![0; size], now));
         world.publish(host, bytes);
     }
 

@@ -2,21 +2,21 @@
 //! and keep their earlier agents running.
 
 use super::world::{EPOCH_MS, World};
-use super::{nodes_of, recover};
+use super::{await_agreement, nodes_of};
 use debal_protocol::group::Standing;
 use debal_types::NodeKey;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeSet;
 
-/// The joins after which a node must be back. Messages are lost, and a chain can be rolled back.
-const JOINS: usize = 4;
+/// A node may need several joins, because messages are lost and a chain can be rolled back.
+const MAX_JOINS: usize = 4;
 
 /// A node, and the newest of its agents.
 #[derive(Clone, Copy)]
 struct Operator {
     node: NodeKey,
-    keys: usize,
+    key_index: usize,
     /// `None` while its join has not succeeded.
     host: Option<usize>,
     /// The host that has admitted it during the partition.
@@ -24,14 +24,14 @@ struct Operator {
 }
 
 /// The hosts of the operators that are on their own rosters.
-fn listed(world: &World, operators: &[Operator]) -> Vec<usize> {
+fn member_hosts(world: &World, operators: &[Operator]) -> Vec<usize> {
     let hosts = operators.iter().filter_map(|operator| operator.host);
     hosts.filter(|host| world.hosts[*host].group.standing() == Standing::Member).collect()
 }
 
-/// A voter of another node.
+/// Picks a random voter that belongs to another node.
 fn choose_inviter(world: &mut World, operators: &[Operator], node: NodeKey) -> Option<usize> {
-    let mut voters = listed(world, operators);
+    let mut voters = member_hosts(world, operators);
     voters.retain(|host| {
         let host = &world.hosts[*host];
         host.node != node && nodes_of(&host.group, true).contains(&host.node)
@@ -40,20 +40,20 @@ fn choose_inviter(world: &mut World, operators: &[Operator], node: NodeKey) -> O
 }
 
 /// One operator starts again with an empty directory.
-fn reinstall(world: &mut World, operators: &mut [Operator], place: usize) -> Result<(), String> {
-    let Operator { node, host, .. } = operators[place];
+fn reinstall(world: &mut World, operators: &mut [Operator], index: usize) -> Result<(), String> {
+    let Operator { node, host, .. } = operators[index];
     let Some(inviter) = choose_inviter(world, operators, node) else { return Ok(()) };
     let voters = nodes_of(&world.hosts[inviter].group, true);
     let side = world.hosts[inviter].side;
-    let is_pretence = world.rng.random_bool(0.3);
-    if let Some(host) = host.filter(|_| !is_pretence) {
+    let keeps_old_agent = world.rng.random_bool(0.3);
+    if let Some(host) = host.filter(|_| !keeps_old_agent) {
         world.stop(host);
     }
     let on_side = world.hosts.iter().filter(|host| host.running && host.side == side);
     let present: BTreeSet<_> = on_side.map(|host| host.node).chain([node]).collect();
-    let keys = world.hosts.len();
-    let host = world.join(inviter, keys, node);
-    operators[place] = Operator { node, keys, host, inviter: Some(inviter) };
+    let key_index = world.hosts.len();
+    let host = world.join(inviter, key_index, node);
+    operators[index] = Operator { node, key_index, host, inviter: Some(inviter) };
     let approving = voters.intersection(&present).count();
     if host.is_some() && voters.contains(&node) && 2 * approving <= voters.len() {
         return Err(format!("{approving} of {} voting nodes replaced a seat", voters.len()));
@@ -63,19 +63,19 @@ fn reinstall(world: &mut World, operators: &mut [Operator], place: usize) -> Res
 
 pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
     let hosts: Vec<usize> = (0..world.hosts.len()).collect();
-    recover(world, &hosts)?;
+    await_agreement(world, &hosts)?;
     let operator = |host: &usize| Operator {
         node: world.hosts[*host].node,
-        keys: *host,
+        key_index: *host,
         host: Some(*host),
         inviter: None,
     };
     let mut operators: Vec<_> = hosts.iter().map(operator).collect();
     let voters = nodes_of(&world.hosts[0].group, true);
     // With the returning node, the voters that keep their data are a majority.
-    let mut losers: Vec<usize> = hosts.choose_multiple(&mut world.rng, 3).copied().collect();
+    let mut reinstalling: Vec<usize> = hosts.choose_multiple(&mut world.rng, 3).copied().collect();
     let mut lost_seats = 0;
-    losers.retain(|host| {
+    reinstalling.retain(|host| {
         let is_voter = voters.contains(&operators[*host].node);
         lost_seats += usize::from(is_voter);
         !is_voter || 2 * lost_seats <= voters.len()
@@ -86,16 +86,16 @@ pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
     }
     world.partition();
     for _ in 0..world.rng.random_range(1..6) {
-        let place = *losers.choose(&mut world.rng).ok_or("nobody may lose its data")?;
-        reinstall(world, &mut operators, place)?;
-        if let Some(host) = listed(world, &operators).choose(&mut world.rng) {
+        let index = *reinstalling.choose(&mut world.rng).ok_or("nobody may lose its data")?;
+        reinstall(world, &mut operators, index)?;
+        if let Some(host) = member_hosts(world, &operators).choose(&mut world.rng) {
             world.restart(*host).ok_or("a snapshot does not load")?;
         }
         let pause_ms = *[0, 5_000, EPOCH_MS].choose(&mut world.rng).unwrap_or(&0);
         world.run(pause_ms);
     }
     world.hosts.iter_mut().for_each(|host| host.side = 0);
-    let epochs = bring_back(world, &mut operators)?;
+    let epochs = rejoin_all(world, &mut operators)?;
     audit(world, &operators, &voters).map(|()| epochs)
 }
 
@@ -104,25 +104,25 @@ pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
 fn is_forgotten(world: &World, operators: &[Operator], host: usize) -> bool {
     let operator = operators.iter().find(|operator| operator.host == Some(host));
     let Some(inviter) = operator.and_then(|operator| operator.inviter) else { return false };
-    let lacks_it = |other: usize| {
+    let lacks_host = |other: usize| {
         let members = world.hosts[other].group.members();
         members.iter().all(|member| member.identity != world.hosts[host].identity)
     };
     operators.iter().all(|operator| operator.host != Some(inviter))
-        && listed(world, operators).into_iter().any(lacks_it)
+        && member_hosts(world, operators).into_iter().any(lacks_host)
 }
 
 /// Each operator that is not on the roster joins again, as the agent advises.
-fn bring_back(world: &mut World, operators: &mut [Operator]) -> Result<u64, String> {
-    for _ in 0..=JOINS {
+fn rejoin_all(world: &mut World, operators: &mut [Operator]) -> Result<u64, String> {
+    for _ in 0..=MAX_JOINS {
         world.run(2 * EPOCH_MS);
-        let mut present = listed(world, operators);
+        let mut present = member_hosts(world, operators);
         present.retain(|host| !is_forgotten(world, operators, *host));
         if present.len() == operators.len() {
-            return recover(world, &present);
+            return await_agreement(world, &present);
         }
-        for place in 0..operators.len() {
-            let Operator { node, keys, host, .. } = operators[place];
+        for index in 0..operators.len() {
+            let Operator { node, key_index, host, .. } = operators[index];
             if host.is_some_and(|host| present.contains(&host)) {
                 continue;
             }
@@ -130,14 +130,14 @@ fn bring_back(world: &mut World, operators: &mut [Operator]) -> Result<u64, Stri
                 world.stop(host);
             }
             let inviter = choose_inviter(world, operators, node).ok_or("no voter is left")?;
-            operators[place].host = world.join(inviter, keys, node);
+            operators[index].host = world.join(inviter, key_index, node);
         }
     }
-    Err(format!("a node is not back after {JOINS} joins"))
+    Err(format!("a node is not back after {MAX_JOINS} joins"))
 }
 
 fn audit(world: &World, operators: &[Operator], voters: &BTreeSet<NodeKey>) -> Result<(), String> {
-    for host in listed(world, operators) {
+    for host in member_hosts(world, operators) {
         let group = &world.hosts[host].group;
         if nodes_of(group, true) != *voters || group.members().len() != operators.len() {
             return Err("a replacement changed the members or their roles".into());

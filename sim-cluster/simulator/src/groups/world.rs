@@ -41,9 +41,10 @@ enum Event {
 
 /// One running agent.
 pub(super) struct Host {
-    /// The number from which its keys are derived. A cheating voter runs two hosts with the same.
-    pub(super) keys: usize,
-    /// The host's Lightning node, which is that of `keys` unless it has replaced another host.
+    /// The number from which the host's keys are derived. A cheating voter runs two hosts with the
+    /// same keys.
+    pub(super) key_index: usize,
+    /// The host's Lightning node, which is that of `key_index` unless it has replaced another host.
     pub(super) node: NodeKey,
     pub(super) identity: NodeId,
     pub(super) group: Group,
@@ -63,7 +64,7 @@ pub(super) struct Host {
 
 pub(super) struct World {
     seed: u64,
-    /// The `keys` of the agents that have no capabilities, as in release 4d07068.
+    /// The key indexes of the old agents, which announce no capabilities.
     pub(super) old: BTreeSet<usize>,
     pub(super) rng: ChaCha8Rng,
     pub(super) hosts: Vec<Host>,
@@ -77,14 +78,14 @@ pub(super) struct World {
     sequence: u64,
 }
 
-pub(super) fn node(keys: usize) -> NodeKey {
+pub(super) fn node(key_index: usize) -> NodeKey {
     let mut key = [2; 33];
-    key[1..9].copy_from_slice(&(keys as u64).to_be_bytes());
+    key[1..9].copy_from_slice(&(key_index as u64).to_be_bytes());
     NodeKey(key)
 }
 
-fn crypto(seed: u64, keys: usize) -> Crypto {
-    Crypto::new(Arc::new(FastSuite::new(seed, keys)), |_, _| true)
+fn crypto(seed: u64, key_index: usize) -> Crypto {
+    Crypto::new(Arc::new(FastSuite::new(seed, key_index)), |_, _| true)
 }
 
 fn sign(crypto: &Crypto, subject: &Digest, node: NodeKey, at_ms: u64) -> Profile {
@@ -114,33 +115,33 @@ impl World {
     pub(super) fn new(seed: u64, members: usize, old: BTreeSet<usize>) -> Option<Self> {
         let mut world = Self::without_group(seed, old)?;
         let founders = (0..members)
-            .map(|keys| (crypto(seed, keys), world.profile(keys, node(keys))))
+            .map(|key_index| (crypto(seed, key_index), world.profile(key_index, node(key_index))))
             .collect();
-        for (keys, group) in
+        for (key_index, group) in
             Group::found_together(&world.charter, founders).ok()?.into_iter().enumerate()
         {
-            world.add(keys, group, 0);
+            world.add(key_index, group, 0);
         }
         Some(world)
     }
 
-    fn profile(&self, keys: usize, node: NodeKey) -> Profile {
-        sign(&crypto(self.seed, keys), &self.charter.id(), node, self.now_ms)
+    fn profile(&self, key_index: usize, node: NodeKey) -> Profile {
+        sign(&crypto(self.seed, key_index), &self.charter.id(), node, self.now_ms)
     }
 
-    fn limit_if_old(&self, keys: usize, mut group: Group) -> Group {
-        if self.old.contains(&keys) {
+    fn limit_if_old(&self, key_index: usize, mut group: Group) -> Group {
+        if self.old.contains(&key_index) {
             group.limit_capabilities(Capabilities::NONE);
         }
         group
     }
 
-    fn add(&mut self, keys: usize, group: Group, side: u8) -> usize {
-        let group = self.limit_if_old(keys, group);
+    fn add(&mut self, key_index: usize, group: Group, side: u8) -> usize {
+        let group = self.limit_if_old(key_index, group);
         let identity = group.profile().identity;
         let host = self.hosts.len();
         self.hosts.push(Host {
-            keys,
+            key_index,
             node: group.profile().node,
             identity,
             group,
@@ -154,7 +155,7 @@ impl World {
             seen: BTreeSet::new(),
             tick_at: u64::MAX,
         });
-        self.act(host, Group::tick);
+        self.call_group(host, Group::tick);
         let first_dial_ms = self.rng.random_range(500..5_000);
         self.schedule(first_dial_ms, host, Event::Dial);
         host
@@ -174,25 +175,28 @@ impl World {
     }
 
     /// Calls a host's group, and then executes its effects as the agent does.
-    pub(super) fn act<T>(&mut self, host: usize, call: impl FnOnce(&mut Group, Now) -> T) -> T {
+    pub(super) fn call_group<T>(
+        &mut self,
+        host: usize,
+        call: impl FnOnce(&mut Group, Now) -> T,
+    ) -> T {
         let now = self.now(host);
-        let member_host = &mut self.hosts[host];
-        let result = call(&mut member_host.group, now);
-        if let Some(subject) = member_host.group.replacement_to_sign() {
+        let agent = &mut self.hosts[host];
+        let result = call(&mut agent.group, now);
+        if let Some(subject) = agent.group.replacement_to_sign() {
             let proof =
-                sign(&crypto(self.seed, member_host.keys), &subject, member_host.node, now.wall_ms);
+                sign(&crypto(self.seed, agent.key_index), &subject, agent.node, now.wall_ms);
             // A failure shows as a member that does not return.
-            let _ = member_host.group.sign_replacement(proof, now);
+            let _ = agent.group.sign_replacement(proof, now);
         }
-        if member_host.group.take_unsaved() || member_host.roster.is_empty() {
-            member_host.roster =
-                member_host.group.members().iter().map(|member| member.identity).collect();
+        if agent.group.take_unsaved() || agent.roster.is_empty() {
+            agent.roster = agent.group.members().iter().map(|member| member.identity).collect();
         }
 
-        let effects = member_host.group.take_effects();
-        let due_ms = member_host.group.next_tick_ms(now).max(1);
-        if self.now_ms + due_ms < member_host.tick_at {
-            member_host.tick_at = self.now_ms + due_ms;
+        let effects = agent.group.take_effects();
+        let due_ms = agent.group.next_tick_ms(now).max(1);
+        if self.now_ms + due_ms < agent.tick_at {
+            agent.tick_at = self.now_ms + due_ms;
             self.schedule(due_ms, host, Event::Tick);
         }
 
@@ -276,7 +280,7 @@ impl World {
         match event {
             Event::Tick if self.hosts[host].tick_at == self.now_ms => {
                 self.hosts[host].tick_at = u64::MAX;
-                self.act(host, Group::tick);
+                self.call_group(host, Group::tick);
             }
             Event::Tick => {}
             Event::Dial if self.hosts[host].group.standing() == Standing::Ended => {
@@ -290,7 +294,7 @@ impl World {
             }
             Event::Gossip { from, message } => {
                 if self.gossips_with(host, from) && self.hosts[host].seen.insert(message.number) {
-                    let verdict = self.act(host, |group, now| {
+                    let verdict = self.call_group(host, |group, now| {
                         group.receive_gossip(message.source, &message.bytes, now)
                     });
                     if verdict == Verdict::Accept && !self.hosts[host].sabotages {
@@ -300,22 +304,22 @@ impl World {
             }
             Event::Direct { from, bytes } if self.hosts[host].links.contains(&from) => {
                 let peer = self.hosts[from].identity;
-                self.act(host, |group, now| group.receive_direct(peer, &bytes, now));
+                self.call_group(host, |group, now| group.receive_direct(peer, &bytes, now));
             }
             Event::Direct { .. } => {}
         }
     }
 
     fn dial(&mut self, host: usize) {
-        let member_host = &self.hosts[host];
+        let agent = &self.hosts[host];
         let linked: BTreeSet<_> =
-            member_host.links.iter().map(|link| self.hosts[*link].identity).collect();
-        let mut members = member_host.group.members();
+            agent.links.iter().map(|link| self.hosts[*link].identity).collect();
+        let mut members = agent.group.members();
         // As in the agent, a link to a node that is not on our roster does not count.
         let is_member = |peer: &&NodeId| members.iter().any(|member| member.identity == **peer);
         let wanted = LINKS + linked.len() - linked.iter().filter(is_member).count();
         members.retain(|member| {
-            member.identity != member_host.identity && !linked.contains(&member.identity)
+            member.identity != agent.identity && !linked.contains(&member.identity)
         });
 
         let offline: Vec<_> =
@@ -351,7 +355,7 @@ impl World {
         self.hosts[other].links.insert(one);
         for (host, peer) in [(one, other), (other, one)] {
             let peer = self.hosts[peer].identity;
-            self.act(host, |group, now| group.connected(peer, now));
+            self.call_group(host, |group, now| group.connected(peer, now));
         }
     }
 
@@ -379,9 +383,9 @@ impl World {
 
     /// Starts a second host from the stored state of `host`.
     pub(super) fn clone_host(&mut self, host: usize) -> Option<usize> {
-        let Host { keys, side, ref group, .. } = self.hosts[host];
-        let group = Group::restore(crypto(self.seed, keys), &group.snapshot()).ok()?;
-        Some(self.add(keys, group, side))
+        let Host { key_index, side, ref group, .. } = self.hosts[host];
+        let group = Group::restore(crypto(self.seed, key_index), &group.snapshot()).ok()?;
+        Some(self.add(key_index, group, side))
     }
 
     /// The nodes that the newest certificate of a host counts, if it verifies.
@@ -393,54 +397,60 @@ impl World {
     /// Restarts a host from its stored state.
     pub(super) fn restart(&mut self, host: usize) -> Option<()> {
         self.unlink(host, |_, _| false);
-        let Host { keys, ref group, .. } = self.hosts[host];
-        let group = Group::restore(crypto(self.seed, keys), &group.snapshot()).ok()?;
-        self.hosts[host].group = self.limit_if_old(keys, group);
-        self.act(host, Group::tick);
+        let Host { key_index, ref group, .. } = self.hosts[host];
+        let group = Group::restore(crypto(self.seed, key_index), &group.snapshot()).ok()?;
+        self.hosts[host].group = self.limit_if_old(key_index, group);
+        self.call_group(host, Group::tick);
         self.dial(host);
         Some(())
     }
 
     /// A new host founds a group of its own.
     pub(super) fn found(&mut self, node: NodeKey, side: u8) -> Option<usize> {
-        let keys = self.hosts.len();
-        let identity = FastSuite::new(self.seed, keys).node();
+        let key_index = self.hosts.len();
+        let identity = FastSuite::new(self.seed, key_index).node();
         // The runs count epochs from the start of the world.
         let charter = Charter::new("listed", EPOCH_MS, CREATED_MS, identity).ok()?;
-        let profile = sign(&crypto(self.seed, keys), &charter.id(), node, self.now_ms);
-        let group = Group::found(crypto(self.seed, keys), charter, profile).ok()?;
-        Some(self.add(keys, group, side))
+        let profile = sign(&crypto(self.seed, key_index), &charter.id(), node, self.now_ms);
+        let group = Group::found(crypto(self.seed, key_index), charter, profile).ok()?;
+        Some(self.add(key_index, group, side))
     }
 
-    /// A new host begins to join, with the identity of `keys`.
+    /// A new host begins to join, with the identity of `key_index`.
     pub(super) fn begin_join(
         &mut self,
         invitation: &Invitation,
-        keys: usize,
+        key_index: usize,
         node: NodeKey,
         side: u8,
     ) -> Option<usize> {
-        let profile = sign(&crypto(self.seed, keys), &invitation.charter.id(), node, self.now_ms);
-        let group = Group::join(crypto(self.seed, keys), invitation, profile).ok()?;
-        let host = self.add(keys, group, side);
+        let profile =
+            sign(&crypto(self.seed, key_index), &invitation.charter.id(), node, self.now_ms);
+        let group = Group::join(crypto(self.seed, key_index), invitation, profile).ok()?;
+        let host = self.add(key_index, group, side);
         self.link_identity(host, invitation.inviter);
         Some(host)
     }
 
     /// A newcomer on the inviter's side tries to join for 90 s; returns it if it is admitted.
     pub(super) fn admit(&mut self, inviter: usize) -> Option<usize> {
-        let keys = self.hosts.len();
-        self.join(inviter, keys, node(keys))
+        let key_index = self.hosts.len();
+        self.join(inviter, key_index, node(key_index))
     }
 
-    /// Lets an agent of any node try to join, with the identity of `keys`.
-    pub(super) fn join(&mut self, inviter: usize, keys: usize, node: NodeKey) -> Option<usize> {
+    /// Lets an agent of any node try to join, with the identity of `key_index`.
+    pub(super) fn join(
+        &mut self,
+        inviter: usize,
+        key_index: usize,
+        node: NodeKey,
+    ) -> Option<usize> {
         let secret = self.rng.random();
         let invitation =
-            self.act(inviter, |group, now| group.invite(secret, EPOCH_MS, &[], now)).ok()?;
-        let profile = self.profile(keys, node);
-        let group = Group::join(crypto(self.seed, keys), &invitation, profile).ok()?;
-        let host = self.add(keys, group, self.hosts[inviter].side);
+            self.call_group(inviter, |group, now| group.invite(secret, EPOCH_MS, &[], now)).ok()?;
+        let profile = self.profile(key_index, node);
+        let group = Group::join(crypto(self.seed, key_index), &invitation, profile).ok()?;
+        let host = self.add(key_index, group, self.hosts[inviter].side);
         self.link(host, inviter);
         for _ in 0..9 {
             self.run(10_000);

@@ -25,7 +25,7 @@ fn contains(payload: &[u8], value: &impl Serialize) -> bool {
 impl World {
     /// A plan's new cycles must fit the band at the true balances, and the exposure together with
     /// the cycles that were `open` in any group (L5, M2).
-    pub(in crate::forwarded) fn audit_reservations(
+    pub(in crate::record_forward) fn audit_reservations(
         &mut self,
         seat: Seat,
         open: &BTreeSet<CycleId>,
@@ -56,11 +56,12 @@ impl World {
                 }
             }
         }
-        broken.iter().for_each(|detail| self.violate(seat.member, "funds", detail));
+        broken.iter().for_each(|detail| self.report_violation(seat.member, "funds", detail));
     }
 
-    /// Searches the bytes of a payload for all that its group must not learn (U1, U4, M1, M5).
-    pub(in crate::forwarded) fn audit_privacy(&mut self, from: Seat, payload: &Payload) {
+    /// Checks that the bytes of a payload contain nothing that its group must not learn (U1, U4,
+    /// M1, M5).
+    pub(in crate::record_forward) fn audit_privacy(&mut self, from: Seat, payload: &Payload) {
         let Some(rings) = &self.rings else { return };
         let bytes = payload.encode();
         let listed = rings.layout[from.group];
@@ -71,7 +72,8 @@ impl World {
             let Some(name) = channel.name else { continue };
             let is_secret = !channel.ends.iter().all(|end| listed.contains(end))
                 || (withholds && channel.ends.contains(&from.member));
-            // A description has the id that an onion needs.
+            // Only the description of a shared private channel may have its real id, which onions
+            // need.
             let may_have_id = !is_secret && matches!(payload, Payload::PrivateChannels(_));
 
             if (is_secret && contains(&bytes, &name))
@@ -86,13 +88,17 @@ impl World {
         }
         if let Payload::Messages(messages) = payload {
             let mut cycles = messages.iter().filter_map(Message::cycle);
-            if cycles.any(|id| self.authors[&id].group != from.group) {
+            if cycles.any(|id| self.planned_by[&id].group != from.group) {
                 leaks.push("a cycle of another group");
             }
         }
 
         for leak in leaks {
-            self.violate(from.member, "privacy", &format!("named {leak} to group {}", from.group));
+            self.report_violation(
+                from.member,
+                "privacy",
+                &format!("named {leak} to group {}", from.group),
+            );
         }
     }
 }

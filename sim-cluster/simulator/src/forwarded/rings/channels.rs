@@ -13,7 +13,8 @@ use std::fmt;
 pub(super) const CAPACITY_SAT: u64 = 5_000_000;
 /// The default threshold of a request.
 pub(super) const THETA_SAT: u64 = CAPACITY_SAT / 5;
-/// An id as long as a real one, so that a search of a payload's bytes finds nothing else.
+/// The ids are as long as real ones, so that the privacy audit does not find them in a payload by
+/// chance.
 const FIRST_ID: u64 = 800_000 << 40 | 1_234 << 16;
 
 pub(super) struct Channel {
@@ -21,7 +22,7 @@ pub(super) struct Channel {
     pub(super) id: ChannelId,
     /// The channel's name in the groups, if it is private.
     pub(super) name: Option<ChannelId>,
-    /// The smaller one first.
+    /// The two members, in ascending order.
     pub(super) ends: [usize; 2],
     pub(super) fee_ppm: u64,
     /// Each end's balance, without its pending HTLCs.
@@ -34,7 +35,7 @@ impl Channel {
     }
 }
 
-/// An amount on its way between two peers.
+/// One hop of a payment, between two members.
 #[derive(Clone, Copy)]
 pub(super) struct Transfer {
     pub(super) from: usize,
@@ -42,7 +43,7 @@ pub(super) struct Transfer {
     pub(super) msat: u64,
 }
 
-pub(in crate::forwarded) struct Channels {
+pub(in crate::record_forward) struct Channels {
     pub(super) all: Vec<Channel>,
     /// The HTLCs of the cycles in flight.
     pub(super) locked: BTreeMap<CycleId, Vec<Transfer>>,
@@ -91,7 +92,7 @@ impl Channels {
         Some(&mut channel.local_msat[usize::from(member > peer)])
     }
 
-    pub(in crate::forwarded) fn of_node(&self, member: usize) -> Vec<ChannelState> {
+    pub(in crate::record_forward) fn of_node(&self, member: usize) -> Vec<ChannelState> {
         let state = |channel: &Channel| {
             let peer = channel.peer_of(member)?;
             let local_sat = self.local_sat(member, peer);
@@ -149,7 +150,7 @@ impl Channels {
         }
     }
 
-    fn named(&self, published: ChannelId) -> Option<&Channel> {
+    fn by_published_id(&self, published: ChannelId) -> Option<&Channel> {
         self.all.iter().find(|channel| channel.name.unwrap_or(channel.id) == published)
     }
 
@@ -157,7 +158,7 @@ impl Channels {
     fn route(&self, cycle: &Cycle) -> Option<Vec<Transfer>> {
         let mut sender = index(cycle.opener()?.node)?;
         let transfers = cycle.hops.iter().map(|hop| {
-            let to = self.named(hop.channel)?.peer_of(sender)?;
+            let to = self.by_published_id(hop.channel)?.peer_of(sender)?;
             Some(Transfer { from: std::mem::replace(&mut sender, to), to, msat: hop.amount_msat })
         });
         transfers.collect()
@@ -176,18 +177,19 @@ impl fmt::Display for Channels {
 
 impl World {
     /// The nodes' id for a channel of a plan.
-    pub(in crate::forwarded) fn own_id(&self, published: ChannelId) -> ChannelId {
-        let channel = self.rings.as_ref().and_then(|rings| rings.channels.named(published));
+    pub(in crate::record_forward) fn local_channel_id(&self, published: ChannelId) -> ChannelId {
+        let channel =
+            self.rings.as_ref().and_then(|rings| rings.channels.by_published_id(published));
         channel.map_or(published, |channel| channel.id)
     }
 
     /// Locks a cycle's amounts, or returns its failure. The market has no balances.
-    pub(in crate::forwarded) fn lock_cycle(
+    pub(in crate::record_forward) fn lock_cycle(
         &mut self,
         id: CycleId,
         cycle: &Cycle,
     ) -> Result<(), Outcome> {
-        self.note_activity();
+        self.record_activity();
         let Some(rings) = &mut self.rings else { return Ok(()) };
 
         let unroutable = Outcome::RolledBack { hop: 0, failure: HopFailure::Liquidity };
@@ -195,16 +197,16 @@ impl World {
         rings.channels.lock(&route)?;
         rings.channels.locked.insert(id, route);
 
-        if cycle.hops.iter().any(|hop| self.own_id(hop.channel) != hop.channel) {
+        if cycle.hops.iter().any(|hop| self.local_channel_id(hop.channel) != hop.channel) {
             self.count("cycle over a private channel");
         }
-        if self.authors[&id].group > 0 {
+        if self.planned_by[&id].group > 0 {
             self.count("cycle in a second group");
         }
         Ok(())
     }
 
-    pub(in crate::forwarded) fn unlock_cycle(&mut self, id: CycleId, is_settled: bool) {
+    pub(in crate::record_forward) fn unlock_cycle(&mut self, id: CycleId, is_settled: bool) {
         let Some(rings) = &mut self.rings else { return };
         let route = rings.channels.locked.remove(&id).unwrap_or_default();
         rings.channels.unlock(&route, is_settled);

@@ -10,15 +10,15 @@ use rand::Rng;
 const PAYMENT_PER_MILLE: u32 = 100;
 
 /// An amount that goes once around a ring, in separate payments of up to two hops.
-pub(super) struct Trade {
+pub(super) struct RingTraffic {
     ring: &'static [usize],
-    /// The hops that it has yet to settle on.
+    /// The hops on which the amount has not settled yet.
     remaining: Vec<Transfer>,
-    /// When its pending payment settles.
+    /// The time at which the pending payment settles.
     settles_ms: Option<u64>,
 }
 
-impl Trade {
+impl RingTraffic {
     pub(super) const fn new(ring: &'static [usize]) -> Self {
         Self { ring, remaining: Vec::new(), settles_ms: None }
     }
@@ -40,37 +40,37 @@ impl Trade {
 }
 
 impl World {
-    pub(super) fn move_trades(&mut self) {
+    pub(super) fn tick_ring_customers(&mut self) {
         let is_faulty_period = self.is_faulty_period();
         let Some(rings) = &mut self.rings else { return };
         let mut settled = Vec::new();
 
-        for trade in &mut rings.trades {
-            settled.extend(trade.settle(&mut rings.channels, self.now_ms));
-            if trade.is_over() && (is_faulty_period || rings.has_outages) {
+        for traffic in &mut rings.traffic {
+            settled.extend(traffic.settle(&mut rings.channels, self.now_ms));
+            if traffic.is_over() && (is_faulty_period || rings.has_outages) {
                 let msat = self.rng.random_range(50_000..400_000) * 1_000;
-                trade.remaining = around(trade.ring, msat).collect();
-                trade.remaining.rotate_left(self.rng.random_range(0..trade.ring.len()));
+                traffic.remaining = around(traffic.ring, msat).collect();
+                traffic.remaining.rotate_left(self.rng.random_range(0..traffic.ring.len()));
             }
 
             // A customer repeats a failed payment until it succeeds.
-            let is_due = !trade.is_over() && trade.settles_ms.is_none();
+            let is_due = !traffic.is_over() && traffic.settles_ms.is_none();
             if is_due
                 && happens(&mut self.rng, PAYMENT_PER_MILLE)
-                && rings.channels.lock(trade.next_payment()).is_ok()
+                && rings.channels.lock(traffic.next_payment()).is_ok()
             {
-                trade.settles_ms = Some(self.now_ms + self.rng.random_range(0..10_000));
+                traffic.settles_ms = Some(self.now_ms + self.rng.random_range(0..10_000));
             }
         }
 
         for route in settled {
             if let [into, out] = route[..] {
-                self.note_customer_forward(into, out);
+                self.record_customer_forward(into, out);
             }
         }
     }
 
-    fn note_customer_forward(&mut self, into: Transfer, out: Transfer) {
+    fn record_customer_forward(&mut self, into: Transfer, out: Transfer) {
         let id = |hop: Transfer| Some(self.rings.as_ref()?.channels.between(hop.from, hop.to)?.id);
         let Some(channels) = id(into).zip(id(out)) else { return };
 

@@ -29,7 +29,7 @@ struct Pass {
 pub(super) struct Manager {
     pub(super) exposure_sat: u64,
     max_cycles: usize,
-    /// Until then its operator shares no private channel.
+    /// The time until which the operator shares no private channel.
     pub(super) withholds_until_ms: u64,
     pass: Option<Pass>,
     /// The peers that had a request at the last poll.
@@ -40,7 +40,7 @@ pub(super) struct Manager {
 impl Manager {
     pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
         Self {
-            // The small ones make a correction take several turns.
+            // A small exposure makes a correction take several turns.
             exposure_sat: [400_000, 1_000_000, 20_000_000, 20_000_000][rng.random_range(0..4)],
             max_cycles: [1, CycleLimit::DEFAULT, CycleLimit::DEFAULT][rng.random_range(0..3)],
             withholds_until_ms: 0,
@@ -65,9 +65,14 @@ fn others(seat: Seat, group: &GroupReading) -> BTreeSet<NodeKey> {
 }
 
 impl Rings {
-    /// A group gets the channels with its own nodes (M3). They include private ones that do not
-    /// count, as those of an outdated pass can.
-    pub(in crate::forwarded) fn terms(&self, seat: Seat, group: &GroupReading) -> Option<Terms> {
+    /// The terms for one group, which cover only the channels with that group's nodes (M3). Like
+    /// those of an outdated pass, they can include private channels that the group has not agreed
+    /// on.
+    pub(in crate::record_forward) fn terms(
+        &self,
+        seat: Seat,
+        group: &GroupReading,
+    ) -> Option<Terms> {
         let manager = &self.managers[seat.member];
         let pass = manager.pass.as_ref()?;
         let private = self.channels.all.iter().filter(|channel| channel.name.is_some());
@@ -96,7 +101,7 @@ impl Rings {
             terms.offers.peers.insert(channel.peer, offer);
 
             limits.bands.extend(channel.online.then_some((channel.peer, BAND)));
-            // Counts that change with the balance are the hardest case for coming to rest.
+            // Forward counts that change with the balance make it hardest for the cycles to stop.
             limits.forward_counts.insert(channel.peer, 1 << (channel.local_sat % 8));
             if has_request(channel) {
                 let target = RequestTarget { local_sat: CAPACITY_SAT / 2, is_operators: false };
@@ -109,7 +114,7 @@ impl Rings {
 }
 
 impl World {
-    pub(in crate::forwarded) const fn wake_manager(&mut self, member: usize) {
+    pub(in crate::record_forward) const fn wake_manager(&mut self, member: usize) {
         if let Some(rings) = &mut self.rings {
             rings.managers[member].is_woken = true;
         }
@@ -137,7 +142,7 @@ impl World {
         }
     }
 
-    pub(in crate::forwarded) fn share_private_channels(
+    pub(in crate::record_forward) fn share_private_channels(
         &mut self,
         seat: Seat,
         group: &GroupReading,
@@ -162,7 +167,7 @@ impl World {
         };
         let ids = rings.channels.all.iter().filter_map(|channel| Some((channel.name?, channel.id)));
         let ids = ids.collect();
-        self.drive(seat, |participant, member, now| {
+        self.drive_participant(seat, |participant, member, now| {
             participant.share_private_channels(member, &view, &ids, now)
         });
     }

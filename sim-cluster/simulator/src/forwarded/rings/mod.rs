@@ -1,9 +1,9 @@
 //! Rings of honest lenders with real balances and the real planner. Some channels are private, some
 //! nodes are in two groups, and customers pay during the cycles.
 //!
-//! Customers' payments add up to circles, so every shortage can be removed. Once the faults and the
-//! suspensions have ended, it must be, also after each outage of a member. The network must then
-//! rest.
+//! Customers' payments add up to a circulation, so every shortage can be removed. The members must
+//! remove it once the faults and suspensions have ended, and again after each outage of a member.
+//! After that, all cycles must stop.
 
 mod audit;
 mod channels;
@@ -17,7 +17,7 @@ use super::group::Seat;
 use super::world::{DRAIN_MS, Faults, MEMBERS, START_MS, TICK_MS, World};
 use crate::streams::stream;
 use channels::Channels;
-use customers::Trade;
+use customers::RingTraffic;
 use debal_protocol::cycles::lending::{REQUEST_EPOCHS, WAIT_EPOCHS};
 use debal_protocol::cycles::limits::SUSPENSION_EPOCHS_MAX;
 use debal_protocol::cycles::refresh::spacing_ms;
@@ -26,12 +26,12 @@ use manager::Manager;
 use rand::Rng;
 use std::collections::BTreeMap;
 
-/// The product's own epoch. A shorter one would repair a stall before it is noticed.
+/// The default epoch length. A shorter epoch would end a stall before the audit notices it.
 const EPOCH_MS: u64 = 600_000;
 const FAULTY_EPOCHS: u64 = 2;
 /// The longest pause of a correction: one spacing for the refresh, one for the leader's turn, and
 /// two around a summary.
-const PATIENCE_SPACINGS: u64 = 4;
+const MAX_PAUSE_SPACINGS: u64 = 4;
 /// A slow hop holds cycles for this long on either side of an epoch's start. That is too short for
 /// them to count as stuck.
 const SLOW_HOP_MS: u64 = 14_000;
@@ -39,9 +39,9 @@ const SLOW_HOP_MS: u64 = 14_000;
 /// The members of each group, in the order of its ring.
 const LAYOUTS: [&[&[usize]]; 3] = [
     &[&[0, 1, 2, 3]],
-    // They have one channel in common.
+    // Two groups that share one channel.
     &[&[0, 1, 2], &[1, 2, 3]],
-    // Both leaders can plan the triangle.
+    // A group inside another, so both leaders can plan the same triangle.
     &[&[0, 1, 2, 3], &[0, 1, 2]],
 ];
 
@@ -52,7 +52,7 @@ pub(super) struct Rings {
     /// A planner is created at its first use after a start.
     planners: BTreeMap<Seat, CyclePlanner>,
     /// One for each ring.
-    trades: Vec<Trade>,
+    traffic: Vec<RingTraffic>,
     /// The time of the last cycle or refresh.
     active_ms: u64,
     /// The time of the last cycle that has settled.
@@ -71,7 +71,8 @@ impl Rings {
 impl World {
     pub(super) fn rings(seed: u64) -> Option<Self> {
         let mut world = Self::new(stream(seed, "rings"), false);
-        // A disputed rebate uses credit until an operator clears it. The market has those.
+        // A lost forward causes a dispute, which uses up credit until an operator clears it. Only
+        // the market simulates that.
         world.faults.forward_lost = 0;
 
         let layout = LAYOUTS[world.rng.random_range(0..LAYOUTS.len())];
@@ -86,7 +87,7 @@ impl World {
             channels,
             managers: std::array::from_fn(|_| Manager::draw(&mut world.rng)),
             planners: BTreeMap::new(),
-            trades: layout.iter().map(|ring| Trade::new(ring)).collect(),
+            traffic: layout.iter().map(|ring| RingTraffic::new(ring)).collect(),
             active_ms: START_MS,
             settled_ms: START_MS,
             has_outages: false,
@@ -95,23 +96,23 @@ impl World {
     }
 
     pub(super) fn run_rings(mut self) -> Outcome {
-        self.pass(FAULTY_EPOCHS * EPOCH_MS);
+        self.advance(FAULTY_EPOCHS * EPOCH_MS);
         self.faults = Faults::default();
-        self.pass(DRAIN_MS);
+        self.advance(DRAIN_MS);
 
-        self.await_supply();
+        self.await_no_shortage();
         self.check_outages();
-        self.await_supply();
+        self.await_no_shortage();
 
         self.check_correction();
-        self.check_rest();
+        self.check_quiescence();
         self.finish()
     }
 
-    fn await_supply(&mut self) {
-        self.pass_until(SUSPENSION_EPOCHS_MAX * EPOCH_MS, |world| !world.has_suspension());
-        if !self.pass_until(WAIT_EPOCHS * EPOCH_MS, Self::is_supplied) {
-            self.violate_progress("a shortage outlasts the faults");
+    fn await_no_shortage(&mut self) {
+        self.advance_until(SUSPENSION_EPOCHS_MAX * EPOCH_MS, |world| !world.has_suspension());
+        if !self.advance_until(WAIT_EPOCHS * EPOCH_MS, Self::is_free_of_shortage) {
+            self.report_no_progress("a shortage outlasts the faults");
         }
     }
 
@@ -120,25 +121,25 @@ impl World {
         self.now_ms < START_MS + FAULTY_EPOCHS * EPOCH_MS
     }
 
-    pub(super) fn move_rings(&mut self) {
-        self.move_trades();
+    pub(super) fn tick_rings(&mut self) {
+        self.tick_ring_customers();
         (0..MEMBERS).for_each(|member| self.run_manager(member));
     }
 
-    pub(super) const fn note_activity(&mut self) {
+    pub(super) const fn record_activity(&mut self) {
         if let Some(rings) = &mut self.rings {
             rings.active_ms = self.now_ms;
         }
     }
 
-    /// Returns whether the condition has come to hold within `limit_ms`.
-    fn pass_until(&mut self, limit_ms: u64, holds: impl Fn(&mut Self) -> bool) -> bool {
+    /// Advances the clock until the condition holds. Returns false if `limit_ms` passes first.
+    fn advance_until(&mut self, limit_ms: u64, condition: impl Fn(&mut Self) -> bool) -> bool {
         let deadline_ms = self.now_ms + limit_ms;
-        while !holds(self) {
+        while !condition(self) {
             if self.now_ms >= deadline_ms {
                 return false;
             }
-            self.pass(TICK_MS);
+            self.advance(TICK_MS);
         }
         true
     }
@@ -152,9 +153,9 @@ impl World {
     }
 
     /// Whether all customers have paid, and no channel is below theta.
-    fn is_supplied(&mut self) -> bool {
+    fn is_free_of_shortage(&mut self) -> bool {
         self.rings.as_ref().is_some_and(|rings| {
-            rings.trades.iter().all(Trade::is_over) && !rings.channels.has_shortage()
+            rings.traffic.iter().all(RingTraffic::is_over) && !rings.channels.has_shortage()
         })
     }
 
@@ -175,46 +176,46 @@ impl World {
     fn check_correction(&mut self) {
         let is_late = self.rng.random();
         let lead_ms = self.rng.random_range(20_000..if is_late { 70_000 } else { EPOCH_MS });
-        self.pass((self.epoch_remaining_ms() + EPOCH_MS - lead_ms) % EPOCH_MS);
-        self.pass_until(EPOCH_MS, |world| {
+        self.advance((self.epoch_remaining_ms() + EPOCH_MS - lead_ms) % EPOCH_MS);
+        self.advance_until(EPOCH_MS, |world| {
             world.agents.iter().all(|agent| agent.member.in_flight().next().is_none())
         });
 
         self.drain_rings();
 
-        let patience_ms = PATIENCE_SPACINGS * spacing_ms(EPOCH_MS);
+        let max_pause_ms = MAX_PAUSE_SPACINGS * spacing_ms(EPOCH_MS);
         let deadline_ms = self.now_ms + WAIT_EPOCHS * EPOCH_MS;
-        while !self.is_supplied() {
+        while !self.is_free_of_shortage() {
             let settled_ms = self.rings.as_ref().map_or(0, |rings| rings.settled_ms);
-            if self.now_ms > deadline_ms.min(settled_ms + patience_ms) {
-                return self.violate_progress("a correction has stalled without a fault");
+            if self.now_ms > deadline_ms.min(settled_ms + max_pause_ms) {
+                return self.report_no_progress("a correction has stalled without a fault");
             }
 
             if self.epoch_remaining_ms() <= SLOW_HOP_MS {
                 self.lightning.held_until_ms =
                     self.now_ms + self.epoch_remaining_ms() + SLOW_HOP_MS;
             }
-            self.pass(TICK_MS);
+            self.advance(TICK_MS);
         }
         self.count("shortage removed");
     }
 
     /// Cycles and refreshes must end with the requests (L2), and not resume for two epochs.
-    fn check_rest(&mut self) {
-        let rests = |world: &mut Self| {
+    fn check_quiescence(&mut self) {
+        let is_idle = |world: &mut Self| {
             world.rings.as_ref().is_some_and(|rings| world.now_ms >= rings.active_ms + 2 * EPOCH_MS)
         };
-        if !self.pass_until((REQUEST_EPOCHS + WAIT_EPOCHS + 2) * EPOCH_MS, rests) {
-            self.violate_progress("the network does not rest");
-        } else if !self.is_supplied() {
-            self.violate_progress("the network rests with a shortage");
+        if !self.advance_until((REQUEST_EPOCHS + WAIT_EPOCHS + 2) * EPOCH_MS, is_idle) {
+            self.report_no_progress("the network does not rest");
+        } else if !self.is_free_of_shortage() {
+            self.report_no_progress("the network rests with a shortage");
         }
     }
 
-    fn violate_progress(&mut self, what: &str) {
+    fn report_no_progress(&mut self, what: &str) {
         let balances = self.rings.as_ref().map(|rings| rings.channels.to_string());
         self.log_event(0, what);
-        self.violate(
+        self.report_violation(
             0,
             "progress",
             &format!("finds that {what}: {}", balances.unwrap_or_default()),

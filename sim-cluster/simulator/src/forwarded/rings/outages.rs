@@ -1,9 +1,9 @@
 //! Stops members, openers and leaders during a correction, and times the recovery (L15).
 //!
-//! No message is lost here other than by the outage, so nothing excuses a stall but a pending HTLC
-//! or a suspension.
+//! Only the outage loses messages here, so cycles may pause only during a pending HTLC or a
+//! suspension.
 
-use super::{EPOCH_MS, PATIENCE_SPACINGS};
+use super::{EPOCH_MS, MAX_PAUSE_SPACINGS};
 use crate::forwarded::group::Seat;
 use crate::forwarded::world::{DOWN_MS, MEMBERS, TICK_MS, World, index, key};
 use debal_protocol::cycles::refresh::spacing_ms;
@@ -17,7 +17,7 @@ const OUTAGES: usize = 6;
 /// record and its effects.
 const CRASH_PER_MILLE: u32 = 20;
 
-/// The member that an outage stops, and the time.
+/// The member that an outage stops, and when it does so.
 #[derive(Clone, Copy)]
 enum Victim {
     /// Any member, at the drain or at any time of the correction.
@@ -40,11 +40,11 @@ impl World {
         self.rings.iter_mut().for_each(|rings| rings.has_outages = true);
 
         for _ in 0..OUTAGES {
-            self.pass_up_to(2 * spacing_ms(EPOCH_MS));
+            self.advance_up_to(2 * spacing_ms(EPOCH_MS));
             let victim = VICTIMS[self.rng.random_range(0..VICTIMS.len())];
             self.drain_and_stop(victim);
 
-            self.pass_until(EPOCH_MS, |world| (0..MEMBERS).all(|member| world.is_up(member)));
+            self.advance_until(EPOCH_MS, |world| (0..MEMBERS).all(|member| world.is_up(member)));
             self.rings.iter_mut().for_each(|rings| rings.channels.stopped_node = None);
             self.log_event(0, "all members are back");
             self.check_recovery();
@@ -53,9 +53,9 @@ impl World {
         self.rings.iter_mut().for_each(|rings| rings.has_outages = false);
     }
 
-    fn pass_up_to(&mut self, limit_ms: u64) {
+    fn advance_up_to(&mut self, limit_ms: u64) {
         let span_ms = self.rng.random_range(0..=limit_ms);
-        self.pass(span_ms);
+        self.advance(span_ms);
     }
 
     fn drain_and_stop(&mut self, victim: Victim) {
@@ -65,7 +65,7 @@ impl World {
         match victim {
             Victim::Member | Victim::Leader => {
                 if self.rng.random() {
-                    self.pass_up_to(spacing_ms);
+                    self.advance_up_to(spacing_ms);
                 }
                 let leader = self.first_leader().filter(|_| matches!(victim, Victim::Leader));
                 let member = leader.unwrap_or_else(|| self.rng.random_range(0..MEMBERS));
@@ -73,14 +73,14 @@ impl World {
             }
             Victim::Opener | Victim::Forwarder => {
                 let opens = matches!(victim, Victim::Opener);
-                self.pass_until(2 * spacing_ms, |world| world.party_in_flight(opens).is_some());
+                self.advance_until(2 * spacing_ms, |world| world.party_in_flight(opens).is_some());
                 let Some(member) = self.party_in_flight(opens) else { return };
-                self.pass_up_to(3 * TICK_MS);
+                self.advance_up_to(3 * TICK_MS);
                 self.stop(member, if opens { "opener stops" } else { "forwarder stops" });
             }
             Victim::Random => {
                 self.faults.crash = CRASH_PER_MILLE;
-                self.pass_up_to(spacing_ms);
+                self.advance_up_to(spacing_ms);
                 self.faults.crash = 0;
             }
         }
@@ -117,7 +117,7 @@ impl World {
     /// Cycles must resume and go on. Under a small exposure they may not catch up with the
     /// customers, so the check ends with the first cycle after half an epoch.
     fn check_recovery(&mut self) {
-        let patience_ms = PATIENCE_SPACINGS * spacing_ms(EPOCH_MS);
+        let max_pause_ms = MAX_PAUSE_SPACINGS * spacing_ms(EPOCH_MS);
         let end_ms = self.now_ms + EPOCH_MS / 2;
         let mut pending_ms = self.now_ms;
 
@@ -130,24 +130,24 @@ impl World {
             if self.has_suspension() {
                 return self.count("recovery not timed during a suspension");
             }
-            if self.now_ms > idle_since_ms + patience_ms {
-                return self.violate_progress("cycles have not resumed after an outage");
+            if self.now_ms > idle_since_ms + max_pause_ms {
+                return self.report_no_progress("cycles have not resumed after an outage");
             }
             if idle_since_ms > end_ms {
                 break;
             }
-            self.pass(TICK_MS);
+            self.advance(TICK_MS);
         }
         self.count("recovery in time");
     }
 
     /// The members that are down. The market's agents do not notice that.
-    pub(in crate::forwarded) fn disconnected_members(&self) -> BTreeSet<NodeKey> {
+    pub(in crate::record_forward) fn disconnected_members(&self) -> BTreeSet<NodeKey> {
         let is_down = |member: &usize| self.rings.is_some() && !self.is_up(*member);
         (0..MEMBERS).filter(is_down).map(key).collect()
     }
 
-    pub(in crate::forwarded) fn report_offline_peers(&mut self, seat: Seat) {
+    pub(in crate::record_forward) fn report_offline_peers(&mut self, seat: Seat) {
         let Some(rings) = &self.rings else { return };
         let channels = rings.channels.of_node(seat.member).into_iter();
         let offline = channels.filter(|channel| !channel.online).map(|channel| channel.peer);

@@ -10,7 +10,7 @@ use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::group::{CyclePlanner, PrivateGraph};
 use rand::Rng;
 
-/// The terms of either end.
+/// The forwarding policy of a channel, which is the same for both ends.
 pub(super) fn forwarding(channel: &Channel) -> Forwarding {
     let policy = FeePolicy {
         ppm: channel.fee_ppm,
@@ -39,7 +39,7 @@ fn graph(channels: &Channels, participant: &Participant) -> PublicGraph {
 }
 
 impl World {
-    /// `None` in the market.
+    /// A member's planner for one group, which is created on first use. `None` in the market.
     fn planner(&mut self, seat: Seat) -> Option<&mut CyclePlanner> {
         let now_ms = self.clock_ms(seat.member);
         let rings = self.rings.as_mut()?;
@@ -54,7 +54,7 @@ impl World {
         Some(planner)
     }
 
-    pub(in crate::forwarded) fn learn(&mut self, seat: Seat, update: Update) {
+    pub(in crate::record_forward) fn learn(&mut self, seat: Seat, update: Update) {
         let now_s = self.clock_ms(seat.member) / 1_000;
         let Some(planner) = self.planner(seat) else { return };
 
@@ -72,12 +72,12 @@ impl World {
                 let graph = graph(&rings.channels, &self.memberships[&seat].participant);
                 rings.planners.entry(seat).and_modify(|planner| planner.set_graph(&graph, now_s));
             }
-            // They serve only the status.
+            // This update only feeds the status.
             Update::Loans { .. } => {}
         }
     }
 
-    pub(in crate::forwarded) fn plan_with_planner(
+    pub(in crate::record_forward) fn plan_with_planner(
         &mut self,
         seat: Seat,
         request: &PlanRequest,
@@ -99,7 +99,7 @@ impl World {
         Some(cycles)
     }
 
-    pub(in crate::forwarded) fn check_with_planner(
+    pub(in crate::record_forward) fn check_with_planner(
         &mut self,
         seat: Seat,
         plan: &Plan,

@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::hash::{Hash, Hasher};
 
-use super::ChargeProblem;
 use super::relax::State;
+use super::{ChargeProblem, ChargedLink};
 
 /// One ascent stops after visiting this many links.
 const MAX_VISITS: usize = 200_000_000;
@@ -23,7 +23,7 @@ const LINKS_PER_POLL: usize = 1_000_000;
 /// The scaled charges that remain after cuts have moved a part of them into `constant`.
 #[derive(Debug, Clone)]
 pub(super) struct Charges {
-    pub left: Vec<i128>,
+    pub remaining: Vec<i128>,
     /// The amount that cuts deducted beyond the charge. It is subtracted from the constant unless
     /// the link is off.
     pub refund: Vec<i128>,
@@ -33,17 +33,17 @@ pub(super) struct Charges {
 impl Charges {
     /// The full charges, without any cut.
     pub fn new(tight: &ChargeProblem, scale: i128) -> Charges {
-        let left: Vec<i128> = tight.links.iter().map(|link| link.fixed_cost * scale).collect();
-        let refund = vec![0; left.len()];
-        Charges { left, refund, constant: 0 }
+        let remaining: Vec<i128> = tight.links.iter().map(|link| link.fixed_cost * scale).collect();
+        let refund = vec![0; remaining.len()];
+        Charges { remaining, refund, constant: 0 }
     }
 
     /// Applies a node's decisions: a link that is on pays its remaining charge, and one that is off
     /// loses its refund.
-    pub fn decided(mut self, states: &[State]) -> Charges {
+    pub fn with_decisions(mut self, states: &[State]) -> Charges {
         for (link, state) in states.iter().enumerate() {
             if *state == State::On {
-                self.constant += std::mem::take(&mut self.left[link]);
+                self.constant += std::mem::take(&mut self.remaining[link]);
             }
             if *state == State::Off {
                 self.constant += std::mem::take(&mut self.refund[link]);
@@ -53,18 +53,18 @@ impl Charges {
     }
 
     /// Turns charges below zero into refunds.
-    pub fn settle(&mut self) {
-        for (left, refund) in self.left.iter_mut().zip(&mut self.refund) {
-            if *left < 0 {
-                self.constant += *left;
-                *refund -= std::mem::take(left);
+    pub fn refund_negative(&mut self) {
+        for (remaining, refund) in self.remaining.iter_mut().zip(&mut self.refund) {
+            if *remaining < 0 {
+                self.constant += *remaining;
+                *refund -= std::mem::take(remaining);
             }
         }
     }
 }
 
-/// Shares are fractions of `2^WHOLE_SHIFT`.
-const WHOLE_SHIFT: u32 = 30;
+/// Shares are fractions of `2^SHARE_BITS`.
+const SHARE_BITS: u32 = 30;
 
 /// An inequality over the border of a set: in every plan, the shares of the used links sum to at
 /// least one.
@@ -84,40 +84,43 @@ impl Hash for Cut {
 }
 
 impl Cut {
-    /// The cut in which the `counts` of the used links of `border` sum to at least `enough`, with
+    /// The cut in which the `coefficients` of the used links of `border` sum to at least `right_side`, with
     /// weight zero. `None` on overflow.
-    pub fn new(border: Vec<u32>, counts: &[i128], enough: i128) -> Option<Cut> {
-        let share = |&count: &i128| {
-            let up = count.min(enough).checked_mul(1 << WHOLE_SHIFT)?.checked_add(enough - 1)?;
-            i64::try_from(up / enough).ok()
+    pub fn new(border: Vec<u32>, coefficients: &[i128], right_side: i128) -> Option<Cut> {
+        let share = |&coefficient: &i128| {
+            let rounded_up = coefficient
+                .min(right_side)
+                .checked_mul(1 << SHARE_BITS)?
+                .checked_add(right_side - 1)?;
+            i64::try_from(rounded_up / right_side).ok()
         };
-        let shares = counts.iter().map(share).collect::<Option<Vec<i64>>>()?;
+        let shares = coefficients.iter().map(share).collect::<Option<Vec<i64>>>()?;
         Some(Cut { border, shares, weight: 0 })
     }
 
     /// Each link of the border, and the amount that the cut deducts from its charge, rounded up.
     /// The amount is `None` on overflow.
-    pub fn parts(&self) -> impl Iterator<Item = (u32, Option<i128>)> + '_ {
+    pub fn deductions(&self) -> impl Iterator<Item = (u32, Option<i128>)> + '_ {
         self.border.iter().zip(&self.shares).map(|(&link, &share)| {
             let product = self.weight.checked_mul(i128::from(share));
-            let up = product.and_then(|p| p.checked_add((1 << WHOLE_SHIFT) - 1));
-            (link, up.map(|up| up >> WHOLE_SHIFT))
+            let rounded_up = product.and_then(|p| p.checked_add((1 << SHARE_BITS) - 1));
+            (link, rounded_up.map(|rounded_up| rounded_up >> SHARE_BITS))
         })
     }
 
     /// The left side of the cut at `used`, in the units of `used`.
-    pub fn paid(&self, used: &[i64]) -> i64 {
-        let part = |(&link, &share): (&u32, &i64)| (used[link as usize] * share) >> WHOLE_SHIFT;
+    pub fn left_side(&self, used: &[i64]) -> i64 {
+        let part = |(&link, &share): (&u32, &i64)| (used[link as usize] * share) >> SHARE_BITS;
         self.border.iter().zip(&self.shares).map(part).sum()
     }
 
-    /// The largest weight that makes none of the charges in `left` negative.
-    fn most(&self, left: &[i128]) -> Option<i128> {
-        let most = |(&link, &share): (&u32, &i64)| {
-            let scaled = left[link as usize].checked_mul(1 << WHOLE_SHIFT)?;
+    /// The largest weight that makes none of the charges in `remaining` negative.
+    fn max_weight(&self, remaining: &[i128]) -> Option<i128> {
+        let weight_limit = |(&link, &share): (&u32, &i64)| {
+            let scaled = remaining[link as usize].checked_mul(1 << SHARE_BITS)?;
             Some(scaled / i128::from(share))
         };
-        self.border.iter().zip(&self.shares).map(most).min().flatten()
+        self.border.iter().zip(&self.shares).map(weight_limit).min().flatten()
     }
 }
 
@@ -129,19 +132,29 @@ enum Side {
     Deficit,
 }
 
+impl Side {
+    /// The end of a border link that is outside the set.
+    fn far_end(self, link: &ChargedLink) -> u32 {
+        if self == Side::Surplus { link.head } else { link.tail }
+    }
+}
+
 /// The adjacency lists and buffers of the dual ascent.
 pub(super) struct Ascent<'a> {
     tight: &'a ChargeProblem,
     leaving: Vec<Vec<u32>>,
     entering: Vec<Vec<u32>>,
+    /// A node is in the current set if its mark equals `stamp`.
     marks: Vec<u32>,
-    /// Per node, how many of its links lead into the set with this stamp.
-    seen: Vec<(u32, u32)>,
+    /// For each node, the stamp of the last set that it touched, and the number of its links into
+    /// that set.
+    links_into_set: Vec<(u32, u32)>,
     stamp: u32,
     inside: Vec<u32>,
     border: Vec<u32>,
-    small: Vec<u32>,
-    walked: usize,
+    /// The border's links without a charge that are too small for the seed's supply.
+    small_links: Vec<u32>,
+    visits: usize,
 }
 
 impl<'a> Ascent<'a> {
@@ -153,20 +166,18 @@ impl<'a> Ascent<'a> {
             leaving[link.tail as usize].push(number);
             entering[link.head as usize].push(number);
         }
-        let inside = Vec::new();
-        let border = Vec::new();
-        let small = Vec::new();
+
         Ascent {
             tight,
             leaving,
             entering,
             marks: vec![0; nodes],
-            seen: vec![(0, 0); nodes],
+            links_into_set: vec![(0, 0); nodes],
             stamp: 0,
-            inside,
-            border,
-            small,
-            walked: 0,
+            inside: Vec::new(),
+            border: Vec::new(),
+            small_links: Vec::new(),
+            visits: 0,
         }
     }
 
@@ -181,25 +192,27 @@ impl<'a> Ascent<'a> {
     ) -> Vec<(Cut, i128)> {
         let mut raised = Vec::new();
         let mut last_poll = 0;
-        self.walked = 0;
-        if charges.left.iter().all(|left| *left == 0) {
+        self.visits = 0;
+        if charges.remaining.iter().all(|remaining| *remaining == 0) {
             return raised;
         }
         let supplies = &self.tight.supplies;
         let seeds = (0u32..).zip(supplies).filter(|(_, supply)| **supply != 0);
         let mut queue: BinaryHeap<_> = seeds.map(|(seed, _)| Reverse((0usize, seed))).collect();
         while let Some(Reverse((size, seed))) = queue.pop() {
-            if self.walked > MAX_VISITS {
+            if self.visits > MAX_VISITS {
                 break;
             }
-            if self.walked - last_poll > LINKS_PER_POLL {
-                last_poll = self.walked;
+            if self.visits - last_poll > LINKS_PER_POLL {
+                last_poll = self.visits;
                 if !keep_going() {
                     break;
                 }
             }
             let side = if supplies[seed as usize] > 0 { Side::Surplus } else { Side::Deficit };
-            let Some(excess) = self.grow(seed, side, states, &charges.left) else { continue };
+            let Some(excess) = self.grow_set(seed, side, states, &charges.remaining) else {
+                continue;
+            };
             if self.border.len() > size {
                 queue.push(Reverse((self.border.len(), seed)));
                 continue;
@@ -218,45 +231,51 @@ impl<'a> Ascent<'a> {
     ///
     /// A link without a charge that is too small for the seed's supply is not crossed at first.
     /// Counting it as full gives a stronger cut.
-    fn grow(&mut self, seed: u32, side: Side, states: &[State], left: &[i128]) -> Option<i128> {
+    fn grow_set(
+        &mut self,
+        seed: u32,
+        side: Side,
+        states: &[State],
+        remaining: &[i128],
+    ) -> Option<i128> {
         self.stamp += 1;
         self.inside.clear();
         self.border.clear();
-        self.small.clear();
+        self.small_links.clear();
         self.inside.push(seed);
         self.marks[seed as usize] = self.stamp;
-        let enough = self.tight.supplies[seed as usize].abs();
+        let seed_supply = self.tight.supplies[seed as usize].abs();
         let mut next = 0;
         let mut excess = 0i128;
         loop {
             while let Some(&node) = self.inside.get(next) {
                 next += 1;
                 excess += i128::from(self.tight.supplies[node as usize]);
-                self.step(node, side, states, left, enough);
-                self.absorb(node, side, states);
+                self.visit_links(node, side, states, remaining, seed_supply);
+                self.add_enclosed_neighbours(node, side, states);
             }
             let links = &self.tight.links;
             let marks = &self.marks;
             let stamp = self.stamp;
-            let outside = |&number: &u32| {
+            let leads_outside = |&number: &u32| {
                 let link = &links[number as usize];
-                let other = if side == Side::Surplus { link.head } else { link.tail };
+                let other = side.far_end(link);
                 marks[other as usize] != stamp
             };
-            self.small.retain(outside);
-            let carried: i128 =
-                self.small.iter().map(|&n| i128::from(links[n as usize].capacity)).sum();
-            let held = if side == Side::Surplus { excess } else { -excess };
-            if held > carried {
-                self.border.retain(outside);
-                return (!self.border.is_empty()).then_some(held - carried);
+            self.small_links.retain(leads_outside);
+            let small_capacity: i128 =
+                self.small_links.iter().map(|&n| i128::from(links[n as usize].capacity)).sum();
+            let imbalance = if side == Side::Surplus { excess } else { -excess };
+            if imbalance > small_capacity {
+                self.border.retain(leads_outside);
+                return (!self.border.is_empty()).then_some(imbalance - small_capacity);
             }
-            if self.small.is_empty() {
+            if self.small_links.is_empty() {
                 return None;
             }
-            for number in std::mem::take(&mut self.small) {
+            for number in std::mem::take(&mut self.small_links) {
                 let link = &self.tight.links[number as usize];
-                let other = if side == Side::Surplus { link.head } else { link.tail };
+                let other = side.far_end(link);
                 if self.marks[other as usize] != self.stamp {
                     self.marks[other as usize] = self.stamp;
                     self.inside.push(other);
@@ -267,23 +286,29 @@ impl<'a> Ascent<'a> {
 
     /// Adds each node whose links all lead into the set, and whose surplus or deficit must
     /// therefore cross the set's border too.
-    fn absorb(&mut self, node: u32, side: Side, states: &[State]) {
+    fn add_enclosed_neighbours(&mut self, node: u32, side: Side, states: &[State]) {
         let incident = if side == Side::Surplus { &self.entering } else { &self.leaving };
-        self.walked += incident[node as usize].len();
+        self.visits += incident[node as usize].len();
         for &number in &incident[node as usize] {
             let link = &self.tight.links[number as usize];
             let other = if side == Side::Surplus { link.tail } else { link.head };
             let supply = self.tight.supplies[other as usize];
-            let helps = if side == Side::Surplus { supply > 0 } else { supply < 0 };
+            let has_same_sign = if side == Side::Surplus { supply > 0 } else { supply < 0 };
             let marked = self.marks[other as usize] == self.stamp;
-            if marked || !helps || states[number as usize] == State::Off {
+            if marked || !has_same_sign || states[number as usize] == State::Off {
                 continue;
             }
-            let seen = &mut self.seen[other as usize];
-            *seen = if seen.0 == self.stamp { (self.stamp, seen.1 + 1) } else { (self.stamp, 1) };
-            let open = |&&n: &&u32| states[n as usize] != State::Off;
-            let its = if side == Side::Surplus { &self.leaving } else { &self.entering };
-            if seen.1 as usize == its[other as usize].iter().filter(open).count() {
+            let links_into_set = &mut self.links_into_set[other as usize];
+            *links_into_set = if links_into_set.0 == self.stamp {
+                (self.stamp, links_into_set.1 + 1)
+            } else {
+                (self.stamp, 1)
+            };
+            let is_open = |&&n: &&u32| states[n as usize] != State::Off;
+            let own_links = if side == Side::Surplus { &self.leaving } else { &self.entering };
+            if links_into_set.1 as usize
+                == own_links[other as usize].iter().filter(is_open).coefficient()
+            {
                 self.marks[other as usize] = self.stamp;
                 self.inside.push(other);
             }
@@ -291,22 +316,29 @@ impl<'a> Ascent<'a> {
     }
 
     /// Visits the links that leave (or enter) one node of the set.
-    fn step(&mut self, node: u32, side: Side, states: &[State], left: &[i128], enough: i64) {
+    fn visit_links(
+        &mut self,
+        node: u32,
+        side: Side,
+        states: &[State],
+        remaining: &[i128],
+        seed_supply: i64,
+    ) {
         let incident = if side == Side::Surplus { &self.leaving } else { &self.entering };
-        self.walked += incident[node as usize].len();
+        self.visits += incident[node as usize].len();
         for &number in &incident[node as usize] {
             if states[number as usize] == State::Off {
                 continue;
             }
             let link = &self.tight.links[number as usize];
-            let other = if side == Side::Surplus { link.head } else { link.tail };
+            let other = side.far_end(link);
             if self.marks[other as usize] == self.stamp {
                 continue;
             }
-            if left[number as usize] > 0 {
+            if remaining[number as usize] > 0 {
                 self.border.push(number);
-            } else if link.capacity < enough {
-                self.small.push(number);
+            } else if link.capacity < seed_supply {
+                self.small_links.push(number);
             } else {
                 self.marks[other as usize] = self.stamp;
                 self.inside.push(other);
@@ -319,15 +351,15 @@ impl<'a> Ascent<'a> {
     fn raise_one(&mut self, excess: i128, charges: &mut Charges) -> Option<Cut> {
         let links = &self.tight.links;
         let capacity = |&number: &u32| i128::from(links[number as usize].capacity);
-        let counts: Vec<i128> = self.border.iter().map(capacity).collect();
-        let mut cut = Cut::new(self.border.clone(), &counts, excess)?;
-        cut.weight = cut.most(&charges.left).filter(|most| *most > 0)?;
-        if cut.parts().any(|(_, part)| part.is_none()) {
+        let coefficients: Vec<i128> = self.border.iter().map(capacity).collect();
+        let mut cut = Cut::new(self.border.clone(), &coefficients, excess)?;
+        cut.weight = cut.max_weight(&charges.remaining).filter(|weight| *weight > 0)?;
+        if cut.deductions().any(|(_, part)| part.is_none()) {
             return None;
         }
 
-        for (number, part) in cut.parts() {
-            charges.left[number as usize] -= part.unwrap_or(0);
+        for (number, part) in cut.deductions() {
+            charges.remaining[number as usize] -= part.unwrap_or(0);
         }
         charges.constant += cut.weight;
         Some(cut)

@@ -67,7 +67,7 @@ impl Pool {
 
     pub fn activate_violated(&mut self, used: &[i64]) {
         for ((index, cut), is_active) in (0u32..).zip(&self.cuts).zip(&mut self.is_active) {
-            if !*is_active && cut.paid(used) < ONE {
+            if !*is_active && cut.left_side(used) < ONE {
                 *is_active = true;
                 self.active.push(index);
             }
@@ -88,11 +88,11 @@ impl Pool {
                 continue;
             }
             charges.constant = charges.constant.checked_add(cut.weight)?;
-            for (link, part) in cut.parts() {
-                charges.left[link as usize] -= part?;
+            for (link, part) in cut.deductions() {
+                charges.remaining[link as usize] -= part?;
             }
         }
-        charges.settle();
+        charges.refund_negative();
         Some(charges)
     }
 
@@ -101,7 +101,7 @@ impl Pool {
     pub fn step(&mut self, used: &[i64], gain: i128) -> bool {
         let slack = |&index: &u32| {
             let cut = &self.cuts[index as usize];
-            let slack = ONE - cut.paid(used);
+            let slack = ONE - cut.left_side(used);
             if cut.weight > 0 || slack > 0 { slack } else { 0 }
         };
         let slacks: Vec<i64> = self.active.iter().map(slack).collect();
@@ -136,16 +136,17 @@ impl Pool {
         let open = |(link, &used): (&super::ChargedLink, &i64)| {
             if link.fixed_cost == 0 { 0 } else { i128::from((ONE - used).max(0)) }
         };
-        let left: Vec<i128> = tight.links.iter().zip(used).map(open).collect();
-        let refund = vec![0; left.len()];
-        let mut unused_shares = Charges { left, refund, constant: 0 };
+        let remaining: Vec<i128> = tight.links.iter().zip(used).map(open).collect();
+        let refund = vec![0; remaining.len()];
+        let mut unused_shares = Charges { remaining, refund, constant: 0 };
         for (cut, excess) in ascent.raise(states, &mut unused_shares, keep_going) {
-            if let Some(cut) = round::strongest(tight, &cut.border, excess, used) {
+            if let Some(cut) = round::most_violated_cut(tight, &cut.border, excess, used) {
                 self.add(cut);
             }
         }
-        for demand in sets::joined(tight, used) {
-            if let Some(cut) = round::strongest(tight, &demand.border, demand.excess, used) {
+        for demand in sets::candidate_sets(tight, used) {
+            if let Some(cut) = round::most_violated_cut(tight, &demand.border, demand.excess, used)
+            {
                 self.add(cut);
             }
         }

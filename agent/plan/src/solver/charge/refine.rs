@@ -121,6 +121,6 @@ impl<C: Cost> Search<'_, C> {
     pub fn remaining_charges(&self, states: &[State]) -> Charges {
         let scale = self.relaxation.scale();
         let charges = self.pool.charges(self.tight, scale);
-        charges.unwrap_or_else(|| Charges::new(self.tight, scale)).decided(states)
+        charges.unwrap_or_else(|| Charges::new(self.tight, scale)).with_decisions(states)
     }
 }

@@ -214,7 +214,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
 
     /// The part of an undecided link's remaining charge that `flow` leaves unpaid, scaled.
     pub fn gap(&self, link: u32, flow: i64) -> i128 {
-        self.charges.left[link as usize] - self.slope(link) * i128::from(flow)
+        self.charges.remaining[link as usize] - self.slope(link) * i128::from(flow)
     }
 
     /// A branching score: the unpaid part of the link's charge, times the used share of its
@@ -229,8 +229,8 @@ impl<'a, C: Cost> Relaxation<'a, C> {
     /// An undecided link's remaining charge per unit of capacity, scaled.
     pub fn slope(&self, link: u32) -> i128 {
         let capacity = self.tight.links[link as usize].capacity;
-        let left = self.charges.left[link as usize];
-        if capacity > 0 && left > 0 { left / i128::from(capacity) } else { 0 }
+        let remaining = self.charges.remaining[link as usize];
+        if capacity > 0 && remaining > 0 { remaining / i128::from(capacity) } else { 0 }
     }
 
     /// The amount by which the bound rises if an undecided link loses its refund. It is unscaled,
@@ -254,7 +254,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
             // That is linear in x, so one of the ends is the least.
             let per_unit = below.min(above).max(0);
             let least = i128::from(limits.minimum.max(1).min(limits.capacity));
-            let charge = self.charges.left[link as usize] - self.slope(link) * least;
+            let charge = self.charges.remaining[link as usize] - self.slope(link) * least;
             let at_least = charge.saturating_add(per_unit.saturating_mul(least));
             return at_least.min(per_unit.saturating_mul(capacity)) / self.scale;
         }

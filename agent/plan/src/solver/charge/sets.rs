@@ -14,7 +14,7 @@ pub(super) struct Demand {
 
 /// The demands of single nodes, and of each set that arises when the ends of links are merged in
 /// order of decreasing use.
-pub(super) fn joined(tight: &ChargeProblem, used: &[i64]) -> Vec<Demand> {
+pub(super) fn candidate_sets(tight: &ChargeProblem, used: &[i64]) -> Vec<Demand> {
     let nodes = tight.supplies.len();
     let mut set_of: Vec<u32> = (0..nodes as u32).collect();
     let mut members: Vec<Vec<u32>> = (0..nodes as u32).map(|node| vec![node]).collect();
@@ -24,43 +24,44 @@ pub(super) fn joined(tight: &ChargeProblem, used: &[i64]) -> Vec<Demand> {
         incident[link.head as usize].push(number);
     }
     let demand = |set: &[u32], set_of: &[u32]| demand(tight, set, set_of, &incident);
-    let mut found: Vec<Demand> = members.iter().filter_map(|set| demand(set, &set_of)).collect();
+    let mut demands: Vec<Demand> = members.iter().filter_map(|set| demand(set, &set_of)).collect();
     let mut order: Vec<u32> = (0..tight.links.len() as u32)
         .filter(|&link| used[link as usize] > 0 && tight.links[link as usize].capacity > 0)
         .collect();
     order.sort_by_key(|&link| std::cmp::Reverse(used[link as usize]));
     for link in order {
         let link = &tight.links[link as usize];
-        let mut one = set_of[link.tail as usize];
-        let mut other = set_of[link.head as usize];
-        if one == other {
+        let mut larger = set_of[link.tail as usize];
+        let mut smaller = set_of[link.head as usize];
+        if larger == smaller {
             continue;
         }
-        if members[one as usize].len() < members[other as usize].len() {
-            (one, other) = (other, one);
+        if members[larger as usize].len() < members[smaller as usize].len() {
+            std::mem::swap(&mut larger, &mut smaller);
         }
-        let moved = std::mem::take(&mut members[other as usize]);
-        moved.iter().for_each(|&node| set_of[node as usize] = one);
-        members[one as usize].extend(moved);
-        found.extend(demand(&members[one as usize], &set_of));
+        let moved = std::mem::take(&mut members[smaller as usize]);
+        moved.iter().for_each(|&node| set_of[node as usize] = larger);
+        members[larger as usize].extend(moved);
+        demands.extend(demand(&members[larger as usize], &set_of));
     }
-    found
+    demands
 }
 
-/// `None` if the set needs none of its border's charged links.
+/// The demand of one set; `None` if the border's links without a charge can carry all of it.
 fn demand(
     tight: &ChargeProblem,
     set: &[u32],
     set_of: &[u32],
     incident: &[Vec<u32>],
 ) -> Option<Demand> {
-    let net: i128 = set.iter().map(|&node| i128::from(tight.supplies[node as usize])).sum();
+    let net_supply: i128 = set.iter().map(|&node| i128::from(tight.supplies[node as usize])).sum();
     let mut border = Vec::new();
-    let mut excess = net.abs();
+    let mut excess = net_supply.abs();
     for &node in set {
         for &number in &incident[node as usize] {
             let link = &tight.links[number as usize];
-            let (near, far) = if net > 0 { (link.tail, link.head) } else { (link.head, link.tail) };
+            let (near, far) =
+                if net_supply > 0 { (link.tail, link.head) } else { (link.head, link.tail) };
             if near != node || set_of[far as usize] == set_of[node as usize] {
                 continue;
             }

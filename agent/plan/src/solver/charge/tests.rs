@@ -93,7 +93,7 @@ fn a_rounded_cut_holds_for_every_choice_of_links_that_carries_enough() {
         let tight = star(&capacities);
         for (excess, guess) in (1..=20i128).flat_map(|excess| (0..81).map(move |g| (excess, g))) {
             let used: Vec<i64> = (0..4).map(|link| thirds[guess / 3usize.pow(link) % 3]).collect();
-            let Some(cut) = round::strongest(&tight, &[0, 1, 2, 3], excess, &used) else {
+            let Some(cut) = round::most_violated_cut(&tight, &[0, 1, 2, 3], excess, &used) else {
                 continue;
             };
             rounded += 1;
@@ -103,7 +103,7 @@ fn a_rounded_cut_holds_for_every_choice_of_links_that_carries_enough() {
                     (0..4).filter(|&l| is_in(l)).map(|l| i128::from(capacities[l])).sum();
                 let paid: Vec<i64> = (0..4).map(|l| i64::from(is_in(l)) * pool::ONE).collect();
                 // Every link's part is rounded down.
-                let holds = cut.paid(&paid) + 4 >= pool::ONE;
+                let holds = cut.left_side(&paid) + 4 >= pool::ONE;
                 assert!(carried < excess || holds, "{capacities:?} {excess} {used:?} {chosen:b}");
             }
         }
@@ -114,10 +114,11 @@ fn a_rounded_cut_holds_for_every_choice_of_links_that_carries_enough() {
 #[test]
 fn three_links_are_needed_where_two_are_too_small() {
     // By amounts 2.1 links carry it; of whole links it takes all three.
-    let cut = round::strongest(&star(&[10, 10, 10]), &[0, 1, 2], 21, &[pool::ONE * 7 / 10; 3]);
+    let cut =
+        round::most_violated_cut(&star(&[10, 10, 10]), &[0, 1, 2], 21, &[pool::ONE * 7 / 10; 3]);
     let cut = cut.unwrap();
-    assert!(cut.paid(&[pool::ONE, pool::ONE, 0]) < pool::ONE);
-    assert!(cut.paid(&[pool::ONE; 3]) + 3 >= pool::ONE);
+    assert!(cut.left_side(&[pool::ONE, pool::ONE, 0]) < pool::ONE);
+    assert!(cut.left_side(&[pool::ONE; 3]) + 3 >= pool::ONE);
 }
 
 #[test]

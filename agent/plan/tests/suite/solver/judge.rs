@@ -28,15 +28,15 @@ pub fn runner(default_cases: u32) -> TestRunner {
 /// Checks flows and potentials from first principles: bounds, conservation, complementary
 /// slackness, and that the objective is what the flows cost. Together these prove optimality.
 pub fn check_optimal(problem: &Problem, solution: &Solution) -> Result<(), String> {
-    let mut excess: Vec<i128> = problem.supplies.iter().map(|&b| i128::from(b)).collect();
+    let mut excess: Vec<i128> = problem.supplies.iter().map(|&supply| i128::from(supply)).collect();
     let mut cost = 0i128;
     if solution.flows.len() != problem.arcs.len() {
         return Err("flows are missing".into());
     }
 
     for (index, (arc, &flow)) in problem.arcs.iter().zip(&solution.flows).enumerate() {
-        let price = |node: u32| i128::from(solution.potentials[node as usize]);
-        let reduced = i128::from(arc.cost) + price(arc.tail) - price(arc.head);
+        let potential = |node: u32| i128::from(solution.potentials[node as usize]);
+        let reduced = i128::from(arc.cost) + potential(arc.tail) - potential(arc.head);
         if flow < 0 || flow > arc.capacity {
             return Err(format!("arc {index} carries {flow} of {}", arc.capacity));
         }
